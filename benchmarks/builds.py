@@ -29,7 +29,7 @@ from automation.source.code import Code
 from benchmarks import peers, runtimes
 from benchmarks.measure import RESULTS, cpu_seconds, percentiles, publish
 from components.settings.storage import StorageSettings
-from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, ended, pod
+from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, pod, terminated_state
 
 FILES: Final = 5000
 FILE_BYTES: Final = 40_000
@@ -197,7 +197,7 @@ def _measure_report(folder: Path) -> tuple[float, float]:
     try:
         api.wait_for_reads(3)
         began = time.monotonic()
-        api.pod = pod(terminated=ended(0, message=DIGEST))
+        api.pod = pod(terminated=terminated_state(0, message=DIGEST))
         broker.wait_for_tries(1)
         seconds, memory = broker.tries[0] - began, process.peak_memory_mib()
         process.exit_status()

@@ -18,10 +18,10 @@ from automation.adapters.s3 import S3Objects
 from automation.durable.journal import JOURNALS, Journal, Timer
 from automation.durable.run_state import BEGUN, CALLED, Entry, Execution
 from benchmarks.measure import Measured, options, percentiles, publish
-from tests.automation.durable.handlers import begun, until
+from tests.automation.durable.handlers import begin_data, until
 from tests.automation.durable.injected_faults import injected_faults
 from tests.automation.durable.processes import anomalies, processes
-from tests.automation.storage import CONTEXTS, over_s3
+from tests.automation.storage import CONTEXTS, s3_settings
 
 TARGETS: Final = {
     "faults": "all ended, none doubled or lost",
@@ -93,7 +93,7 @@ def measure_timer_accuracy(waiting: int, due: int) -> Measured:
             running.begin(run, steps=1, until=moment)
         until(lambda: len(running.told("step")) >= due, 120)
         late = [_lateness(Path(folder), run) for run in runs]
-        journal = Journal(S3Objects(over_s3(running.storage)))
+        journal = Journal(S3Objects(s3_settings(running.storage)))
         began = time.perf_counter()
         key_count = sum(1 for _ in journal.due_timers(time.time(), time.time() - 3600))
         listing = time.perf_counter() - began
@@ -138,7 +138,7 @@ def measure_steps(count: int) -> Measured:
 def _store_orphaned_runs(folder: Path, runs: Iterable[str]) -> float:
     """Store runs whose replica has stopped. Return the time at which they resume."""
     for run in runs:
-        data = begun(payload={"run": run, "steps": 1}, secret="s", name=run)
+        data = begin_data(payload={"run": run, "steps": 1}, secret="s", name=run)
         _store(folder, f"{JOURNALS}{run}/{0:08d}", Entry(BEGUN, time.time(), data).dumps())
     moment = time.time() + SOON_SECONDS
     for run in runs:

@@ -19,7 +19,7 @@ from components import naming
 from engine import Engine, FileBackend
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.server import Server
-from tests.node.conftest import FUNCTIONS, HOST, KEY, REGISTRY, settings, up
+from tests.node.conftest import FUNCTIONS, HOST, KEY, REGISTRY, deploy_environment, settings
 from tests.node.environment import Environment
 from tests.node.images import Builder
 from tests.node.relay import Relay, running
@@ -42,7 +42,9 @@ class Node:
     def environment(self, **keys: str) -> Iterator[Environment]:
         """Create a temporary environment with these stack configuration keys."""
         server, config = Server(self._kubeconfig), {"kubernetes:kubeconfig": self._kubeconfig}
-        with up({**self._texts, **keys}, self._engine, config, server, self._relay) as namespace:
+        with deploy_environment(
+            {**self._texts, **keys}, self._engine, config, server, self._relay
+        ) as namespace:
             yield Environment(namespace, server, self._relay, self._storage)
 
 
@@ -62,8 +64,8 @@ def node(target: Cluster) -> Iterator[Node]:
         storage = boto3.client("s3", endpoint_url=url, **KEY)
         stack.callback(storage.close)
         builder = Builder(folder, REGISTRY)
-        images = builder.everything()
-        stack.callback(builder.unpush, FUNCTIONS, naming.cache_repository("dev"))
+        images = builder.build_all()
+        stack.callback(builder.delete_pushed, FUNCTIONS, naming.cache_repository("dev"))
         providers = KubernetesProviders()
         stack.callback(providers.close)
         engine = Engine(FileBackend(str(state)), {"kubernetes": providers}, passphrase="bench")

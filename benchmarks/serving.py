@@ -165,7 +165,7 @@ def measure(rounds: int) -> dict[str, Any]:
             ]
             samples = [{name: bench.measure_cold_start(name) for name in order} for order in orders]
         finally:
-            builder.unpush()
+            builder.delete_pushed()
     medians = {name: statistics.median(sample[name] for sample in samples) for name in images}
     return {
         "rounds": rounds,

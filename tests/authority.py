@@ -10,7 +10,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 
 def issue(folder, host="127.0.0.1"):
-    """Write tls.crt and tls.key for a host, client.crt and client.key, and ca.crt of who signed them."""
+    """Writes tls.crt and tls.key for a host, client.crt, client.key, and the signing ca.crt."""
     authority = ec.generate_private_key(ec.SECP256R1())
     root = _certificate("authority", authority.public_key(), authority, is_authority=True)
     (folder / "ca.crt").write_bytes(root.public_bytes(serialization.Encoding.PEM))
@@ -18,11 +18,11 @@ def issue(folder, host="127.0.0.1"):
         ("tls", ExtendedKeyUsageOID.SERVER_AUTH),
         ("client", ExtendedKeyUsageOID.CLIENT_AUTH),
     ):
-        own = ec.generate_private_key(ec.SECP256R1())
-        leaf = _certificate(host, own.public_key(), authority, usage)
+        leaf_key = ec.generate_private_key(ec.SECP256R1())
+        leaf = _certificate(host, leaf_key.public_key(), authority, usage)
         (folder / f"{name}.crt").write_bytes(leaf.public_bytes(serialization.Encoding.PEM))
         (folder / f"{name}.key").write_bytes(
-            own.private_bytes(
+            leaf_key.private_bytes(
                 serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
             )
         )
@@ -39,7 +39,7 @@ def _certificate(subject, key, signer, usage=None, *, is_authority=False):
         .not_valid_before(now - datetime.timedelta(minutes=5))
         .not_valid_after(now + datetime.timedelta(days=1))
         .add_extension(x509.BasicConstraints(ca=is_authority, path_length=None), critical=True)
-        # From 3.13 on Python wants these, and an authority's usage.
+        # Python 3.13 and later require these extensions, and a key usage for the CA.
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
         .add_extension(
             x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), critical=False
@@ -49,12 +49,12 @@ def _certificate(subject, key, signer, usage=None, *, is_authority=False):
         signs_certificates = x509.KeyUsage(*[False] * 5, True, *[False] * 3)
         builder = builder.add_extension(signs_certificates, critical=True)
     else:
-        builder = builder.add_extension(x509.SubjectAlternativeName([_named(subject)]), critical=False)
+        builder = builder.add_extension(x509.SubjectAlternativeName([_general_name(subject)]), critical=False)
         builder = builder.add_extension(x509.ExtendedKeyUsage([usage]), critical=False)
     return builder.sign(signer, hashes.SHA256())
 
 
-def _named(host):
+def _general_name(host):
     try:
         return x509.IPAddress(ipaddress.ip_address(host))
     except ValueError:

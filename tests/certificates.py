@@ -1,4 +1,4 @@
-"""Certificates for the tests' own servers and clients."""
+"""Certificates for test servers and clients."""
 
 import datetime
 import ipaddress
@@ -11,7 +11,7 @@ from cryptography.x509.oid import NameOID
 
 
 class Certificate:
-    """A certificate that signs itself: authority, unless told otherwise, server and client in one."""
+    """A self-signed certificate for servers and clients. It is also a CA by default."""
 
     def __init__(self, folder, name, *, authority=True):
         key = ec.generate_private_key(ec.SECP256R1())

@@ -1,4 +1,4 @@
-"""What all tests share: a real API server where there is one, with the operators' schemas."""
+"""Shared test setup, including an optional real API server with the operators' CRDs."""
 
 import fcntl
 import functools
@@ -19,26 +19,26 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal import charmap, conjecture
 from hypothesis.internal.intervalsets import IntervalSet
 
-from tests.searching import SEARCHING, examples
+from tests.searching import IS_LONG_PROFILE, examples
 
 if TYPE_CHECKING:  # each fixture imports it itself: it takes time, and most tests need none
     from engine.kubernetes import KubernetesProviders
 
-# How long an example takes says what else the machine does, not whether the code is right.
+# An example's duration depends on machine load, so there is no deadline.
 settings.register_profile(
     "quick",
     parent=settings(),
     deadline=None,
     max_examples=examples(30),
     suppress_health_check=[HealthCheck.too_slow],
-    derandomize=not SEARCHING,  # a search that differs from run to run is for who looks for something
+    derandomize=not IS_LONG_PROFILE,  # random examples are only for exploratory runs
 )
 settings.load_profile("quick")
-if not SEARCHING:
-    # Hypothesis also draws constants of whichever modules are loaded, so examples would differ with the tests
-    # that ran before; and it takes seconds to find them.
+if not IS_LONG_PROFILE:
+    # Hypothesis also draws constants from loaded modules, so examples would depend on earlier tests.
+    # Collecting the constants also takes seconds.
     conjecture.providers._get_local_constants = lambda: conjecture.providers._local_constants
-# In a new clone each process would spend four seconds on learning that UTF-8 has all but the surrogates.
+# In a fresh clone, each process would spend four seconds computing the UTF-8 character ranges.
 _UTF_8 = IntervalSet([(0, 0xD7FF), (0xE000, 0x10FFFF)]), IntervalSet([])
 _of_codec = charmap.intervals_from_codec
 charmap.intervals_from_codec = lambda name: _UTF_8 if name == "utf-8" else _of_codec(name)
@@ -47,7 +47,7 @@ charmap.intervals_from_codec = lambda name: _UTF_8 if name == "utf-8" else _of_c
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-_USUAL = gc.get_threshold()
+_DEFAULT_GC_THRESHOLD = gc.get_threshold()
 gc.set_threshold(100_000)  # else collecting the tests spends a tenth of its time on looking for cycles
 
 SHARED = Path(__file__).parents[2] / "shared"
@@ -65,7 +65,7 @@ CRDS = (
 )
 
 PING_SOURCE = Path(__file__).parent / "cluster" / "pingsources.yaml"
-"""A definition that is not among those of ../shared."""
+"""A CRD that is not in ../shared."""
 
 MARKED_FOLDERS = {Path(__file__).parent / mark: mark for mark in ("browser", "cluster", "node", "rabbitmq")}
 """Each test in one of these folders has the mark of its name."""
@@ -77,9 +77,9 @@ def pytest_itemcollected(item: pytest.Item) -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Read no folder whose tests are all left out: in a new clone their libraries take seconds to compile."""
-    mark, asked = MARKED_FOLDERS.get(collection_path), config.option.markexpr
-    return True if mark and f"not {mark}" in asked.split(" and ") and " or " not in asked else None
+    """Skip folders whose tests are all deselected. Their libraries take seconds to compile."""
+    mark, expression = MARKED_FOLDERS.get(collection_path), config.option.markexpr
+    return True if mark and f"not {mark}" in expression.split(" and ") and " or " not in expression else None
 
 
 def pytest_collection_finish() -> None:
@@ -92,7 +92,9 @@ def pytest_collection_finish() -> None:
         session.create_loader = functools.cache(session.create_loader)
         session.EventAliaser._alias_event_name = staticmethod(session.EventAliaser(None)._alias_event_name)
     gc.freeze()
-    gc.set_threshold(10 * _USUAL[0], *_USUAL[1:])  # short lives need it less often: a tenth of the CPU time
+    gc.set_threshold(
+        10 * _DEFAULT_GC_THRESHOLD[0], *_DEFAULT_GC_THRESHOLD[1:]
+    )  # fewer collections save a tenth of the CPU time
 
 
 @pytest.hookimpl(wrapper=True)
@@ -180,7 +182,7 @@ def every_definition(real_kubeconfig: str, shared_providers: "KubernetesProvider
 
 
 def _install(files: Iterable[Path], kubeconfig: str, providers: "KubernetesProviders") -> None:
-    """Create the definitions that are not there; one process of a run does it, the others wait for it."""
+    """Create the missing CRDs. One test process does this while the others wait."""
     from engine.kubernetes.yaml.manifests import decode
 
     provider = providers()
@@ -189,10 +191,10 @@ def _install(files: Iterable[Path], kubeconfig: str, providers: "KubernetesProvi
     path = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
     with open(kubeconfig) as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        there = {
+        installed = {
             item["metadata"]["name"] for item in provider._addressing.cluster().client.list(path)["items"]
         }
         for file in files:
             (document,) = decode(file.read_text())
-            if document["metadata"]["name"] not in there:
+            if document["metadata"]["name"] not in installed:
                 provider.create(urn=urn, inputs=document, timeout=30)

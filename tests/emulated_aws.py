@@ -1,4 +1,4 @@
-"""An emulated AWS for tests: moto's server, which answers for all services at one address."""
+"""An emulated AWS for tests: moto's server, which serves all services at one address."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,7 @@
-"""A registry of images in memory: as much of the distribution API as pushes and pulls of one image use.
+"""An in-memory image registry with enough of the distribution API to push and pull.
 
-Like the real ones it refuses blobs of another content than their digest, and manifests without their parts.
-`make test-node` uses a real one.
+Like a real registry, it rejects blobs that do not match their digest and manifests with missing blobs. `make
+test-node` uses a real registry.
 """
 
 import contextlib
@@ -14,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
-from tests.servers import answering
+from tests.servers import serve_in_thread
 
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 LAYER = "application/vnd.oci.image.layer.v1.tar+gzip"
@@ -26,7 +26,7 @@ def digest_of(data: bytes) -> str:
 
 @dataclass
 class ImageRegistry:
-    """What it holds, and who may come."""
+    """The registry's contents and credentials."""
 
     address: str = ""
     blobs: dict[str, bytes] = field(default_factory=dict)
@@ -36,9 +36,9 @@ class ImageRegistry:
     asked: list[str] = field(default_factory=list)
     """Methods and paths of the requests."""
     login: str = ""
-    """The Authorization that it wants; empty: none."""
+    """The required Authorization header, or empty for none."""
     written: int = 202
-    """Its answer to a blob's content; that of ECR is 201."""
+    """The status of a blob upload. ECR returns 201."""
 
     def add(self, layers: list[bytes], config: dict[str, Any], tag: str) -> str:
         """Add an image of compressed layers; return its digest."""
@@ -51,9 +51,9 @@ class ImageRegistry:
             "config": {"mediaType": "application/vnd.oci.image.config.v1+json", **described[0]},
             "layers": [{"mediaType": LAYER, **layer} for layer in described[1:]],
         }
-        return self.keep(tag, json.dumps(manifest).encode())
+        return self.store_manifest(tag, json.dumps(manifest).encode())
 
-    def keep(self, tag: str, manifest: bytes) -> str:
+    def store_manifest(self, tag: str, manifest: bytes) -> str:
         self.manifests |= {tag: manifest, digest_of(manifest): manifest}
         return digest_of(manifest)
 
@@ -76,7 +76,7 @@ def serving() -> Iterator[ImageRegistry]:
             body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
             registry.asked.append(f"{self.command} {self.path}")
             if registry.login and self.headers.get("Authorization") != registry.login:
-                self.say(401, WWW_Authenticate='Basic realm="images"')
+                self.respond(401, WWW_Authenticate='Basic realm="images"')
                 return
             url = urlsplit(self.path)
             kind, _, name = url.path.partition("/v2/functions/")[2].partition("/")
@@ -85,45 +85,45 @@ def serving() -> Iterator[ImageRegistry]:
         do_GET = do_HEAD = do_POST = do_PATCH = do_PUT = do
 
         def get_version(self, name: str, body: bytes, query: Any) -> None:
-            self.say(200 if self.path == "/v2/" else 404)
+            self.respond(200 if self.path == "/v2/" else 404)
 
         def get_manifests(self, name: str, body: bytes, query: Any) -> None:
-            found = registry.manifests.get(name)
-            self.say(200 if found else 404, found or b"", Content_Type=MANIFEST)
+            manifest = registry.manifests.get(name)
+            self.respond(200 if manifest else 404, manifest or b"", Content_Type=MANIFEST)
 
         def get_blobs(self, name: str, body: bytes, query: Any) -> None:
-            found = registry.blobs.get(name)
-            self.say(200 if found else 404, found or b"")
+            blob = registry.blobs.get(name)
+            self.respond(200 if blob else 404, blob or b"")
 
         def head_blobs(self, name: str, body: bytes, query: Any) -> None:
-            self.say(200 if name in registry.blobs else 404)
+            self.respond(200 if name in registry.blobs else 404)
 
         def post_blobs(self, name: str, body: bytes, query: Any) -> None:
-            place = f"/v2/functions/blobs/uploads/{uuid.uuid4().hex}"
-            registry.uploads[place] = b""
-            self.say(202, Location=f"{place}?state=new")
+            location = f"/v2/functions/blobs/uploads/{uuid.uuid4().hex}"
+            registry.uploads[location] = b""
+            self.respond(202, Location=f"{location}?state=new")
 
         def patch_blobs(self, name: str, body: bytes, query: Any) -> None:
-            place = urlsplit(self.path).path
-            registry.uploads[place] += body
-            self.say(registry.written, Location=f"{place}?state=written")
+            location = urlsplit(self.path).path
+            registry.uploads[location] += body
+            self.respond(registry.written, Location=f"{location}?state=written")
 
         def put_blobs(self, name: str, body: bytes, query: Any) -> None:
             data = registry.uploads.pop(urlsplit(self.path).path) + body
-            fits = query["digest"] == [digest_of(data)] and query["state"] == ["written"]
-            if fits:
+            is_valid = query["digest"] == [digest_of(data)] and query["state"] == ["written"]
+            if is_valid:
                 registry.blobs[digest_of(data)] = data
-            self.say(201 if fits else 400)
+            self.respond(201 if is_valid else 400)
 
         def put_manifests(self, name: str, body: bytes, query: Any) -> None:
             manifest = json.loads(body)
             parts = [manifest["config"], *manifest["layers"]]
-            whole = all(len(registry.blobs.get(part["digest"], b"")) == part["size"] for part in parts)
-            if whole:
-                registry.keep(name, body)
-            self.say(201 if whole else 400, b"" if whole else b"MANIFEST_BLOB_UNKNOWN")
+            is_complete = all(len(registry.blobs.get(part["digest"], b"")) == part["size"] for part in parts)
+            if is_complete:
+                registry.store_manifest(name, body)
+            self.respond(201 if is_complete else 400, b"" if is_complete else b"MANIFEST_BLOB_UNKNOWN")
 
-        def say(self, status: int, body: bytes = b"", **headers: str) -> None:
+        def respond(self, status: int, body: bytes = b"", **headers: str) -> None:
             self.send_response(status)
             for name, value in headers.items():
                 self.send_header(name.replace("_", "-"), value)
@@ -134,6 +134,6 @@ def serving() -> Iterator[ImageRegistry]:
         def log_message(self, *_: object) -> None:
             pass
 
-    with answering(ThreadingHTTPServer(("127.0.0.1", 0), Handler)) as server:
+    with serve_in_thread(ThreadingHTTPServer(("127.0.0.1", 0), Handler)) as server:
         registry.address = f"127.0.0.1:{server.server_port}"
         yield registry

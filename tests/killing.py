@@ -1,8 +1,7 @@
-"""Kills a process for real (SIGKILL) at the n-th moment of its work, such as at every write.
+"""Kills a process with SIGKILL at its n-th crash point, such as before a write.
 
-The process is forked from the test, so that it starts at once. What is killed leaves no chance to clean up:
-no `finally`, no released lock. What it does leave is its files; so one life is enough to see what a death at
-each of its moments would leave.
+The process is forked from the test, so it starts immediately. A killed process runs no `finally` and releases
+no lock. Only its files remain, so one run can show what a crash at each point would leave.
 """
 
 import gc
@@ -19,24 +18,24 @@ from state_storage.backend import Backend
 KILLED = -signal.SIGKILL
 
 
-class Moments:
-    """Counts the moments at which the process could end, and ends it at one; None lets it live."""
+class CrashPoints:
+    """Counts crash points and kills the process at the given one, or never if it is None."""
 
     def __init__(self, last: int | None) -> None:
         self.changing = threading.Lock()
-        """Held while files change: the engine records steps beside running calls, from another thread."""
+        """Held while files change, because the engine records steps from another thread."""
         self._last = last
         self._passed = 0
 
     def passed(self) -> None:
-        """Be at one more moment."""
+        """Pass one crash point."""
         if self._passed == self._last:
             os.kill(os.getpid(), signal.SIGKILL)
         self._passed += 1
 
 
-class Remains(Moments):
-    """Lets the process live, and keeps what is in its folder at each moment; only once if nothing changed."""
+class CrashSnapshots(CrashPoints):
+    """Snapshots the folder at each crash point instead of killing. Skips unchanged snapshots."""
 
     def __init__(self, folder: Path) -> None:
         super().__init__(None)
@@ -54,40 +53,40 @@ class Remains(Moments):
                 self.found.append(files)
 
 
-class MortalBackend:
-    """A backend with a moment before each of its changes."""
+class CrashingBackend:
+    """A backend with a crash point before each write."""
 
-    def __init__(self, backend: Backend, moments: Moments) -> None:
+    def __init__(self, backend: Backend, moments: CrashPoints) -> None:
         self._backend = backend
         self._moments = moments
 
     def __getattr__(self, name: str) -> Any:
-        found = getattr(self._backend, name)
+        attribute = getattr(self._backend, name)
         if name not in ("write", "replace", "create", "copy", "delete"):
-            return found
+            return attribute
 
         def change(*arguments: Any, **options: Any) -> None:
             self._moments.passed()
             with self._moments.changing:
-                found(*arguments, **options)
+                attribute(*arguments, **options)
 
         return change
 
 
-def in_a_process(work: Callable[[], object]) -> int:
-    """Do some work in a forked process; return how it ended: 0, or the negative number of a signal.
+def run_forked(work: Callable[[], object]) -> int:
+    """Run `work` in a forked process, and return 0 or the negated signal number.
 
-    An exception of the work is an AssertionError here, with its traceback.
+    An exception in the child becomes an AssertionError with its traceback.
     """
     reader, writer = os.pipe()
     pid = os.fork()
     if pid == 0:
-        gc.disable()  # a collection would copy all that the tests have in memory
+        gc.disable()  # a collection would copy all of the parent's memory
         status = 1
         try:
             work()
             status = 0
-        except BaseException:  # whatever it is, it must not get into the test's own frames
+        except BaseException:  # no exception may unwind into the test's frames
             os.write(writer, traceback.format_exc()[-4000:].encode())
         finally:
             os._exit(status)
@@ -95,6 +94,6 @@ def in_a_process(work: Callable[[], object]) -> int:
     _, status = os.waitpid(pid, 0)
     with os.fdopen(reader, "rb") as pipe:  # the report is shorter than what a pipe holds
         report = pipe.read().decode()
-    ended = os.waitstatus_to_exitcode(status)
-    assert ended in (0, KILLED), report or f"ended with {ended}"
-    return ended
+    exit_code = os.waitstatus_to_exitcode(status)
+    assert exit_code in (0, KILLED), report or f"ended with {exit_code}"
+    return exit_code

@@ -26,7 +26,7 @@ def running(folder: Path, *buckets: str) -> Iterator[str]:
     if program is None:
         pytest.skip("no MinIO here: put `minio` on the PATH, such as from conda-forge's minio-server")
     address = f"127.0.0.1:{_free_port()}"
-    # No console, and no look for newer versions elsewhere.
+    # Disable the console and the update check.
     options = {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
     environment = {**os.environ, **options, "MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": SECRET}
     command = [program, "server", "--quiet", "--address", address, str(folder / "data")]

@@ -1,12 +1,13 @@
-"""Puts small faults into a folder's code, one at a time, and names those that its tests do not find.
+"""Mutation testing: injects small faults one at a time and lists those that the tests miss.
 
     make test-mutants FOLDER=automation/functions [TESTS=tests/automation] [COUNT=50]
 
-The same code gets the same faults, so tests that are rewritten can be held to what they found before. It
-works in a copy: whatever ends it, the checkout stays as it is.
+The same code gets the same mutants, so rewritten tests can be compared with the old ones. It works on a copy
+and never changes the checkout.
 
-A fault meets the files of tests that call its function; all of them if it is in a module's constant, or in
-code that runs in another process. To learn which those are, this file is also a plugin of pytest.
+A mutant runs against the test files that call its function. It runs against all test files if it is in a
+module constant or in code that runs in another process. This file is also the pytest plugin that records the
+callers.
 """
 
 import argparse
@@ -29,7 +30,7 @@ from typing import NamedTuple
 import pytest
 
 ROOT = Path(__file__).parents[1]
-HERE = "not cluster and not node and not rabbitmq and not browser and not long"
+MARKER_EXPRESSION = "not cluster and not node and not rabbitmq and not browser and not long"
 PAIRS = (
     (ast.Lt, ast.LtE),
     (ast.Gt, ast.GtE),
@@ -39,20 +40,20 @@ PAIRS = (
     (ast.And, ast.Or),
     (ast.Add, ast.Sub),
 )
-OTHER = {one: other for pair in PAIRS for one, other in (pair, pair[::-1])}
+OPPOSITE_OPERATOR = {one: other for pair in PAIRS for one, other in (pair, pair[::-1])}
 CALLERS = "callers.json"
-"""In the copy: the files of tests that have called a function, by each `path:line` of it."""
+"""A file in the copy that maps each `path:line` to the test files that called its function."""
 
 
 class Mutant(NamedTuple):
-    """An expression of a file, and what takes its place."""
+    """An expression in a file, and its replacement."""
 
     file: Path
     node: ast.expr
     instead: ast.expr
 
     def __str__(self) -> str:
-        before, after = (ast.unparse(one)[:60] for one in (self.node, self.instead))
+        before, after = (ast.unparse(expression)[:60] for expression in (self.node, self.instead))
         return f"{self.file}:{self.node.lineno}: {before}  →  {after}"
 
     def applied(self, source: bytes) -> bytes:
@@ -64,17 +65,24 @@ class Mutant(NamedTuple):
 
 
 def mutants_of(file: Path, source: bytes) -> Iterator[Mutant]:
-    """Yield the faults that a file can get. Python 3.11 does not say where the parts of an f-string are."""
+    """Yield the mutants of a file. F-strings are skipped because Python 3.11 has no positions in them."""
     tree = ast.parse(source)
-    texts = {id(part) for one in ast.walk(tree) if isinstance(one, ast.JoinedStr) for part in ast.walk(one)}
-    for node in (one for one in ast.walk(tree) if id(one) not in texts):
+    f_string_parts = {
+        id(part)
+        for candidate in ast.walk(tree)
+        if isinstance(candidate, ast.JoinedStr)
+        for part in ast.walk(candidate)
+    }
+    for node in (candidate for candidate in ast.walk(tree) if id(candidate) not in f_string_parts):
         match node:
-            case ast.Compare(ops=[op]) if type(op) in OTHER:
-                yield Mutant(file, node, ast.Compare(node.left, [OTHER[type(op)]()], node.comparators))
+            case ast.Compare(ops=[op]) if type(op) in OPPOSITE_OPERATOR:
+                yield Mutant(
+                    file, node, ast.Compare(node.left, [OPPOSITE_OPERATOR[type(op)]()], node.comparators)
+                )
             case ast.BoolOp(op=op):
-                yield Mutant(file, node, ast.BoolOp(OTHER[type(op)](), node.values))
+                yield Mutant(file, node, ast.BoolOp(OPPOSITE_OPERATOR[type(op)](), node.values))
             case ast.BinOp(op=ast.Add() | ast.Sub() as op):
-                yield Mutant(file, node, ast.BinOp(node.left, OTHER[type(op)](), node.right))
+                yield Mutant(file, node, ast.BinOp(node.left, OPPOSITE_OPERATOR[type(op)](), node.right))
             case ast.UnaryOp(op=ast.Not()):
                 yield Mutant(file, node, node.operand)
             case ast.Constant(value=bool(value)):
@@ -96,15 +104,15 @@ class Callers:
         self._test, self._root = "", str(ROOT)
         self._called = defaultdict[tuple[str, CodeType], set[str]](set)
 
-    def _note(self, frame: FrameType, *_: object) -> None:
+    def _record_call(self, frame: FrameType, *_: object) -> None:
         code = frame.f_code
         if code.co_filename.startswith(self._root) and code.co_flags & CO_OPTIMIZED:  # no module or class
             self._called[code.co_filename, code].add(self._test)
 
     def pytest_runtest_logstart(self, nodeid: str) -> None:
         self._test = nodeid.partition("::")[0]
-        sys.settrace(self._note)
-        threading.settrace(self._note)
+        sys.settrace(self._record_call)
+        threading.settrace(self._record_call)
 
     def pytest_sessionfinish(self) -> None:
         sys.settrace(None)
@@ -121,41 +129,43 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def passes(copy: Path, tests: list[str]) -> bool:
     """Return whether the tests pass in the copy."""
-    command = [sys.executable, "-m", "pytest", "-xq", "--timeout", "60", "-m", HERE, *tests]
-    # Bytecode is known by its source's size and second, which two mutants may share.
+    command = [sys.executable, "-m", "pytest", "-xq", "--timeout", "60", "-m", MARKER_EXPRESSION, *tests]
+    # Cached bytecode is keyed by source size and mtime in seconds, which two mutants may share.
     variables = {**os.environ, "PYTHONDONTWRITEBYTECODE": "1"}
     return subprocess.run(command, cwd=copy, env=variables, capture_output=True, check=False).returncode == 0
 
 
 def main() -> str | None:
-    """Try the mutants; return what is wrong with the arguments, or with the tests."""
+    """Run the mutants. Return an error message if the arguments or the tests are invalid."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("folder", type=Path, help="a folder or a file of the source")
     parser.add_argument("tests", nargs="*", help="its tests (default: the same folder in tests/)")
     parser.add_argument("--count", type=int, default=50)
-    given = parser.parse_args()
-    folder = given.folder if given.folder.is_dir() else given.folder.parent
-    tests = given.tests or [f"tests/{folder}"]
-    files = sorted(given.folder.rglob("*.py")) if given.folder.is_dir() else [given.folder]
-    found = [one for file in files if file.is_file() for one in mutants_of(file, file.read_bytes())]
-    if not found:
-        return f"{given.folder} has no Python code; name a folder of the source, such as automation/functions"
-    chosen, killed = random.Random(0).sample(found, min(given.count, len(found))), 0
-    with tempfile.TemporaryDirectory() as place:
-        copy = shutil.copytree(ROOT, Path(place) / "copy", ignore=shutil.ignore_patterns(".*", "__pycache__"))
+    arguments = parser.parse_args()
+    folder = arguments.folder if arguments.folder.is_dir() else arguments.folder.parent
+    tests = arguments.tests or [f"tests/{folder}"]
+    files = sorted(arguments.folder.rglob("*.py")) if arguments.folder.is_dir() else [arguments.folder]
+    mutants = [mutant for file in files if file.is_file() for mutant in mutants_of(file, file.read_bytes())]
+    if not mutants:
+        return f"{arguments.folder} has no Python code; name a folder of the source, such as automation/functions"
+    chosen, killed = random.Random(0).sample(mutants, min(arguments.count, len(mutants))), 0
+    with tempfile.TemporaryDirectory() as temporary:
+        copy = shutil.copytree(
+            ROOT, Path(temporary) / "copy", ignore=shutil.ignore_patterns(".*", "__pycache__")
+        )
         if not passes(copy, ["-p", "tests.mutants", *tests]):
             return (
                 f"{' '.join(tests)}: these tests are not there, or fail without a fault; name others by TESTS"
             )
         callers = json.loads((copy / CALLERS).read_text())
-        for one in chosen:
-            source = one.file.read_bytes()
-            (copy / one.file).write_bytes(one.applied(source))
-            if passes(copy, sorted(set(callers.get(f"{one.file}:{one.node.lineno}", tests)))):
-                sys.stdout.write(f"not found: {one}\n")
+        for mutant in chosen:
+            source = mutant.file.read_bytes()
+            (copy / mutant.file).write_bytes(mutant.applied(source))
+            if passes(copy, sorted(set(callers.get(f"{mutant.file}:{mutant.node.lineno}", tests)))):
+                sys.stdout.write(f"not found: {mutant}\n")
             else:
                 killed += 1
-            (copy / one.file).write_bytes(source)
+            (copy / mutant.file).write_bytes(source)
     sys.stdout.write(f"{killed} of {len(chosen)} mutants were found\n")
     return None
 

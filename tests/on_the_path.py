@@ -1,4 +1,4 @@
-"""Programs of others that tests start, where they are there."""
+"""A marker that skips tests whose external programs are not installed."""
 
 import shutil
 

@@ -1,6 +1,6 @@
-"""Ordinary projects, with what they answer: built by the local builder, and on a cluster in pods.
+"""Typical projects and their responses, for the local builder and for cluster builds.
 
-Whatever they need lies in them, so that neither place asks a registry for more than pip.
+They are self-contained, so builds need nothing from a registry except pip.
 """
 
 from dataclasses import dataclass, field
@@ -9,7 +9,7 @@ from typing import Any
 
 @dataclass(frozen=True)
 class Project:
-    """Files by path, what the function is called with, and its answer."""
+    """Files by path, the invocation's payload and the expected response."""
 
     files: dict[str, str]
     answer: Any

@@ -1,6 +1,6 @@
-"""A package index, an npm registry and a Go module proxy in one; each has the package `greeting` 1.0.0.
+"""A combined PyPI index, npm registry and Go proxy that serves the package `greeting` 1.0.0.
 
-npm's registry also has it as `@acme/greeting`. A private server refuses requests without credentials.
+The npm registry also serves it as `@acme/greeting`. A private server rejects requests without credentials.
 """
 
 import base64
@@ -40,7 +40,7 @@ var Escape = template.HTMLEscapeString
 
 
 class Registries:
-    """What is served by path, and which paths were asked for."""
+    """The served files by path, and the requested paths."""
 
     def __init__(self, url: str, folder: Path) -> None:
         self.url = url
@@ -48,7 +48,7 @@ class Registries:
         self.files = {**_python(folder), **_npm(url), **_go(MODULE), **_go(PAGES)}
 
     def mirror(self, language: str) -> str:
-        """The setting that makes builds of a language come here."""
+        """Return the mirror URL for builds of a language."""
         return f"{self.url}/simple/" if language == "python" else self.url
 
 
@@ -98,8 +98,8 @@ def serving(
 def go_sum(module: str = MODULE) -> str:
     """Return the go.sum of a module that requires this one."""
     files = {"go.mod": _go_mod(module), "a.go": _GO_SOURCES[module]}
-    whole = _h1({f"{module}@v1.0.0/{name}": text for name, text in files.items()})
-    return f"{module} v1.0.0 {whole}\n{module} v1.0.0/go.mod {_h1({'go.mod': files['go.mod']})}\n"
+    module_hash = _h1({f"{module}@v1.0.0/{name}": text for name, text in files.items()})
+    return f"{module} v1.0.0 {module_hash}\n{module} v1.0.0/go.mod {_h1({'go.mod': files['go.mod']})}\n"
 
 
 def _go_mod(module: str) -> str:
@@ -139,15 +139,15 @@ def npm_package(url: str, files: Mapping[str, bytes]) -> dict[str, bytes]:
             archive.addfile(member, io.BytesIO(data))
     manifest, tarball = json.loads(files["package.json"]), buffer.getvalue()
     name, version = manifest["name"], manifest["version"]
-    place = f"/{name}/-/{name.rpartition('/')[2]}-{version}.tgz"
+    tarball_path = f"/{name}/-/{name.rpartition('/')[2]}-{version}.tgz"
     integrity = "sha512-" + base64.b64encode(hashlib.sha512(tarball).digest()).decode()
-    dist = {"tarball": f"{url}{place}", "integrity": integrity}
+    dist = {"tarball": f"{url}{tarball_path}", "integrity": integrity}
     packument = {
         "name": name,
         "dist-tags": {"latest": version},
         "versions": {version: {**manifest, "dist": dist}},
     }
-    return {f"/{name.replace('/', '%2f')}": json.dumps(packument).encode(), place: tarball}
+    return {f"/{name.replace('/', '%2f')}": json.dumps(packument).encode(), tarball_path: tarball}
 
 
 def _go(module: str) -> dict[str, bytes]:

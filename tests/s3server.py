@@ -1,4 +1,4 @@
-"""States in a server that speaks S3, and what is asked of it."""
+"""Helpers for state backends on an S3-compatible server."""
 
 import functools
 import itertools
@@ -16,7 +16,7 @@ def url(address: str, bucket: str, prefix: str = "") -> str:
     return f"s3://{bucket}/{prefix}?endpoint={quote(address)}&s3ForcePathStyle=true&region=us-east-1"
 
 
-def fresh(address: str, prefix: str = "") -> str:
+def create_bucket_url(address: str, prefix: str = "") -> str:
     """Make a bucket of its own, and return the address of a prefix in it."""
     bucket = f"states-{next(_BUCKETS)}"
     _client(address).create_bucket(Bucket=bucket)
@@ -26,19 +26,19 @@ def fresh(address: str, prefix: str = "") -> str:
 @functools.cache
 def _client(address: str) -> Any:
     """Return a client that serves all tests: making one takes longer than most requests."""
-    return opened(url(address, "any")).client
+    return open_s3_backend(url(address, "any")).client
 
 
-def opened(place: str) -> S3Backend:
+def open_s3_backend(backend_url: str) -> S3Backend:
     """Open an address that is one of S3."""
-    backend = open_backend(place)
+    backend = open_backend(backend_url)
     assert isinstance(backend, S3Backend)
     return backend
 
 
-def by_client(place: str) -> S3Backend:
-    """Open an address so that boto3's client sends every request, and can be watched."""
-    backend = opened(place)
+def open_with_boto3(backend_url: str) -> S3Backend:
+    """Open a backend that sends every request through boto3, so that requests can be recorded."""
+    backend = open_s3_backend(backend_url)
     backend._s3._plain = False
     return backend
 
@@ -48,9 +48,9 @@ class Requests:
 
     def __init__(self, backend: S3Backend) -> None:
         self.made: list[str] = []
-        backend.client.meta.events.register("before-send.s3", self._note)
+        backend.client.meta.events.register("before-send.s3", self._record)
 
-    def _note(self, request: object, **_: object) -> None:
+    def _record(self, request: object, **_: object) -> None:
         url, headers = str(getattr(request, "url", "")), getattr(request, "headers", {})
         method = str(getattr(request, "method", ""))
         if "list-type" in url:

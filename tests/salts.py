@@ -1,6 +1,6 @@
-"""Keys of passphrases in no time.
+"""Fast passphrase keys for tests.
 
-Deriving one takes up to a second of CPU by design, and most tests need one.
+Deriving a key takes up to a second of CPU by design, and most tests need one.
 """
 
 import base64
@@ -32,20 +32,20 @@ _derive: Final = encryption.derive
 _new_state: Final = encryption.new_state
 
 
-def know() -> None:
-    """Have the engine know these keys, as if this process had derived them."""
+def preload_known_keys() -> None:
+    """Cache these keys in the engine, as if this process had derived them."""
     for (passphrase, salt), key in KNOWN.items():
         encryption._keys[passphrase, base64.b64decode(salt)] = AESGCM(base64.b64decode(key))
 
 
-def be_same(patch: "pytest.MonkeyPatch") -> None:
-    """Have the same salts drawn in the same order each time, so that a process derives each key once."""
+def use_fixed_salts(patch: "pytest.MonkeyPatch") -> None:
+    """Use a fixed sequence of salts, so that a process derives each key once."""
     salts = (b"same%04d" % number for number in itertools.count())
     patch.setattr(encryption, "new_salt", lambda: next(salts))
 
 
-def be_quick(patch: "pytest.MonkeyPatch") -> None:
-    """The same, with keys that are derived in one round: Pulumi could not open what is made with them."""
+def use_fast_keys(patch: "pytest.MonkeyPatch") -> None:
+    """Use fixed salts and single-round key derivation. Pulumi cannot open the resulting states."""
     salts = (_QUICK + b"%04d" % number for number in itertools.count())
     patch.setattr(encryption, "new_salt", lambda: next(salts))
     patch.setattr(encryption, "derive", _derive_quickly)
@@ -57,7 +57,7 @@ def record(passphrase: str) -> str:
     from pytest import MonkeyPatch  # noqa: PT013 - processes that only want to know the keys need no pytest
 
     with MonkeyPatch.context() as patch:
-        be_quick(patch)
+        use_fast_keys(patch)
         return _new_state(passphrase)
 
 

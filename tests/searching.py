@@ -1,14 +1,14 @@
-"""How many examples property tests try: few and always the same ones, or many new ones.
+"""The number of examples for property tests: a few fixed ones, or many random ones.
 
-`HYPOTHESIS_PROFILE=long make test PYTEST_ARGS=tests/automation/events` searches on.
+`HYPOTHESIS_PROFILE=long make test PYTEST_ARGS=tests/automation/events` runs the long search.
 """
 
 import os
 from typing import Final
 
-SEARCHING: Final = os.environ.get("HYPOTHESIS_PROFILE") == "long"
+IS_LONG_PROFILE: Final = os.environ.get("HYPOTHESIS_PROFILE") == "long"
 
 
 def examples(number: int) -> int:
-    """Return how many examples to try where so many do for a change that is to be checked."""
-    return number * 50 if SEARCHING else number
+    """Return the number of examples: as given by default, or 50 times as many in the long profile."""
+    return number * 50 if IS_LONG_PROFILE else number

@@ -1,4 +1,4 @@
-"""Servers of the standard library for as long as a test needs them."""
+"""Runs standard library servers for the duration of a test."""
 
 import socketserver
 import threading
@@ -10,9 +10,9 @@ _Server = TypeVar("_Server", bound=socketserver.BaseServer)
 
 
 @contextmanager
-def answering(server: _Server) -> Iterator[_Server]:
-    """Have a server answer from a thread of its own."""
-    # It looks whether it is to end twice a second by default, and each test would wait for that.
+def serve_in_thread(server: _Server) -> Iterator[_Server]:
+    """Run a server in a background thread within this context."""
+    # The default poll interval of half a second would delay the end of each test.
     thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
     thread.start()
     try:

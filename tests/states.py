@@ -1,4 +1,4 @@
-"""Reading checkpoints in tests, as files: independent of the engine's own reader."""
+"""Reads checkpoint files in tests, independently of the engine's reader."""
 
 import json
 from pathlib import Path
@@ -8,7 +8,7 @@ from state_storage.stack_names import StackRef
 
 
 def checkpoint_file(root: Path, stack: StackRef) -> Path:
-    """Return where the stack's checkpoint is."""
+    """Return the path of the stack's checkpoint."""
     return root / ".pulumi" / "stacks" / stack.project / f"{stack.name}.json"
 
 
@@ -23,13 +23,13 @@ def resources(root: Path, stack: StackRef) -> list[dict[str, Any]]:
 
 
 def named(root: Path, stack: StackRef, name: str) -> dict[str, Any]:
-    """Return the one live resource of a name."""
-    [found] = [
+    """Return the only live resource with this name."""
+    [resource] = [
         item
         for item in resources(root, stack)
         if item["urn"].endswith(f"::{name}") and not item.get("delete")
     ]
-    return found
+    return resource
 
 
 def names(root: Path, stack: StackRef) -> list[str]:
@@ -38,15 +38,15 @@ def names(root: Path, stack: StackRef) -> list[str]:
 
 
 def assert_sound(root: Path, stack: StackRef) -> None:
-    """Check the invariants that Pulumi checks, written anew here.
+    """Check Pulumi's state invariants with an independent implementation.
 
-    Order of references, one live entry per URN.
+    References must point to earlier resources, and each URN must have only one live entry.
     """
     assert_in_order(resources(root, stack))
 
 
 def assert_in_order(recorded: list[dict[str, Any]]) -> None:
-    """Check these invariants of recorded resources in file order."""
+    """Check the invariants of `assert_sound` for recorded resources in file order."""
     seen: set[str] = set()
     alive: set[str] = set()
     ids: set[str] = set()
@@ -67,5 +67,5 @@ def assert_in_order(recorded: list[dict[str, Any]]) -> None:
 
 
 def names_now(root: Path, stack: StackRef) -> list[str]:
-    """Return the names of the recorded resources; none as long as there is no state."""
+    """Return the names of the recorded resources, or an empty list if there is no state yet."""
     return names(root, stack) if checkpoint_file(root, stack).exists() else []

@@ -1,22 +1,22 @@
-"""The tests that `make test-changed` finds for a change: those that it can break, the nearest first."""
+"""Tests that `make test-changed` selects the tests that a change can break, nearest first."""
 
 import pytest
 
-from tests.changed import reached
+from tests.changed import affected_tests
 
 
-def test_tests_of_a_module_come_before_those_that_reach_it_through_others():
-    found = reached(["automation/functions/builds.py"])
+def test_direct_tests_come_before_indirect_tests():
+    selected = affected_tests(["automation/functions/builds.py"])
 
-    assert found.index("tests/automation/functions/test_deployments.py") < found.index(
+    assert selected.index("tests/automation/functions/test_deployments.py") < selected.index(
         "tests/automation/plans/test_approval_outcomes.py"
     )
-    assert not any(path.startswith(("tests/emulator/", "tests/textfiles/")) for path in found)
+    assert not any(path.startswith(("tests/emulator/", "tests/textfiles/")) for path in selected)
 
 
-def test_tests_of_the_engine_run_for_the_engine_and_for_what_it_stands_on():
+def test_engine_tests_run_for_engine_and_dependencies():
     def runs(change: str) -> bool:
-        return "engine/tests/storage/test_locks.py" in reached([change])
+        return "engine/tests/storage/test_locks.py" in affected_tests([change])
 
     assert runs("engine/api.py")
     assert runs("state_storage/locks.py")
@@ -39,4 +39,4 @@ def test_tests_of_the_engine_run_for_the_engine_and_for_what_it_stands_on():
     ],
 )
 def test_changed_files_that_are_read_started_or_shared_reach_their_tests(change, test):
-    assert test in reached([change])
+    assert test in affected_tests([change])

@@ -1,4 +1,4 @@
-"""The faults that `make test-mutants` puts into code."""
+"""Tests the mutations that `make test-mutants` applies."""
 
 import ast
 from pathlib import Path
@@ -22,6 +22,6 @@ from tests.mutants import mutants_of
     ],
 )
 def test_each_mutant_differs_in_one_expression(source, mutated):
-    found = mutants_of(Path("a.py"), source.encode())
+    mutants = mutants_of(Path("a.py"), source.encode())
 
-    assert {ast.unparse(ast.parse(one.applied(source.encode()))) for one in found} == mutated
+    assert {ast.unparse(ast.parse(mutant.applied(source.encode()))) for mutant in mutants} == mutated

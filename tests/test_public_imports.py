@@ -1,4 +1,4 @@
-"""What programs of others import and start is where release 45d6c23 had it, whatever room it lives in."""
+"""Tests that the public imports and entry points of release 45d6c23 still work."""
 
 import importlib
 import importlib.util
@@ -84,12 +84,12 @@ COMMANDS = (
 
 
 @pytest.mark.parametrize("module", NAMES)
-def test_names_are_imported_from_where_they_were(module: str) -> None:
-    found = importlib.import_module(module)
+def test_public_names_remain_importable(module: str) -> None:
+    imported = importlib.import_module(module)
 
-    assert [name for name in NAMES[module].split() if not hasattr(found, name)] == []
+    assert [name for name in NAMES[module].split() if not hasattr(imported, name)] == []
 
 
 @pytest.mark.parametrize("module", COMMANDS)
-def test_commands_are_started_by_the_same_name(module: str) -> None:
+def test_entry_point_modules_still_exist(module: str) -> None:
     assert importlib.util.find_spec(module) is not None

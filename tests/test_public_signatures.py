@@ -22,16 +22,16 @@ POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 def describe(function):
     """Return the named parameters of a function in the file's notation."""
     words = []
-    for one in inspect.signature(function).parameters.values():
-        if one.kind is Parameter.KEYWORD_ONLY and "*" not in words:
+    for parameter in inspect.signature(function).parameters.values():
+        if parameter.kind is Parameter.KEYWORD_ONLY and "*" not in words:
             words.append("*")
-        if one.kind in (*POSITIONAL, Parameter.KEYWORD_ONLY):
-            words.append(one.name + ("" if one.default is Parameter.empty else "="))
+        if parameter.kind in (*POSITIONAL, Parameter.KEYWORD_ONLY):
+            words.append(parameter.name + ("" if parameter.default is Parameter.empty else "="))
     return words
 
 
 def find_breaks(released, function):
-    """Return how calls that were written for the released parameters fail with the function."""
+    """Return the ways in which calls written for the released parameters now fail."""
     current = describe(function)
 
     def names(words):
@@ -52,10 +52,10 @@ def list_public_callables():
     for module_name, names in NAMES.items():
         module = importlib.import_module(module_name)
         for name in {*names.split(), *getattr(module, "__all__", ())}:
-            found = getattr(module, name)
-            if callable(found):
-                yield f"{module_name}:{name}", found
-            for member, method in inspect.getmembers(found) if inspect.isclass(found) else ():
+            member_object = getattr(module, name)
+            if callable(member_object):
+                yield f"{module_name}:{name}", member_object
+            for member, method in inspect.getmembers(member_object) if inspect.isclass(member_object) else ():
                 is_ours = (getattr(method, "__module__", None) or "").partition(".")[0] in PACKAGES
                 if not member.startswith("_") and inspect.isroutine(method) and is_ours:
                     yield f"{module_name}:{name}.{member}", method
@@ -71,7 +71,7 @@ def pin_current_signatures():
     RELEASED.write_text("".join(f"{line}\n" for line in sorted(lines)))
 
 
-def test_the_signatures_of_all_releases_are_still_accepted():
+def test_released_signatures_are_still_accepted():
     released = [line.split() for line in RELEASED.read_text().splitlines()]
 
     breaks = [
@@ -95,7 +95,7 @@ def test_the_signatures_of_all_releases_are_still_accepted():
         (lambda a, *, b=0, c=0: None, ["positional parameters have moved"]),
     ],
 )
-def test_each_kind_of_break_is_found(function, breaks):
+def test_detects_each_kind_of_breaking_change(function, breaks):
     assert find_breaks(["a", "b=", "*", "c="], function) == breaks
 
 

@@ -1,4 +1,4 @@
-"""A test that takes too long fails, and the others run."""
+"""Tests that a test fails when it times out, and that the other tests still run."""
 
 import re
 import subprocess
@@ -48,7 +48,7 @@ def test_others():
 """
 
 
-def test_time_limits_end_single_tests_and_not_the_run(tmp_path):
+def test_timeout_fails_only_the_slow_test(tmp_path):
     (tmp_path / "conftest.py").write_text(SLOW_REPORTS)
     (tmp_path / "test_slow.py").write_text(TESTS)
     options = ["-c", "pyproject.toml", "-p", "tests.conftest", "-rA", "--tb", "no"]

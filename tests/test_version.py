@@ -1,4 +1,4 @@
-"""One version, wherever it is told."""
+"""Tests that all programs and documents report the same version."""
 
 import json
 import subprocess
@@ -18,7 +18,7 @@ ROOT = Path(__file__).parents[1]
     [["-m", "hatchling", "version"], ["-m", "kn_lambda", "--version"]],
     ids=["the wheel", "kn-lambda"],
 )
-def test_programs_tell_it_and_nothing_else(command):
+def test_programs_print_only_the_version(command):
     assert subprocess.check_output([sys.executable, *command], cwd=ROOT, text=True) == f"{VERSION}\n"
 
 
@@ -30,5 +30,5 @@ def test_programs_tell_it_and_nothing_else(command):
         pytest.param(lambda: yaml.safe_load((ROOT / "docs/asyncapi.yaml").read_text()), id="its file"),
     ],
 )
-def test_documents_have_it(document):
+def test_api_documents_have_the_version(document):
     assert document()["info"]["version"] == VERSION

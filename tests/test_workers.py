@@ -1,4 +1,4 @@
-"""No test is lost with the process that runs it, and no fixture outlives the tests."""
+"""Tests that a crashed worker loses no test results, and that fixtures are always torn down."""
 
 import os
 import re
@@ -56,13 +56,13 @@ def test_last(leaking): pass
 """
 
 
-def start(folder: Path, files: dict[str, str], *options: str) -> subprocess.Popen:
+def start_pytest(folder: Path, files: dict[str, str], *options: str) -> subprocess.Popen:
     for name, text in {"conftest.py": FIXTURE, **files}.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         (folder / name).write_text(text)
-    usual = ["-c", "pyproject.toml", "-p", "tests.workers", "--workers", "2", "-rA", "--tb", "short"]
+    base_options = ["-c", "pyproject.toml", "-p", "tests.workers", "--workers", "2", "-rA", "--tb", "short"]
     return subprocess.Popen(
-        [sys.executable, "-m", "pytest", *usual, *options, folder],
+        [sys.executable, "-m", "pytest", *base_options, *options, folder],
         cwd=REPO,
         stdout=subprocess.PIPE,
         text=True,
@@ -71,13 +71,13 @@ def start(folder: Path, files: dict[str, str], *options: str) -> subprocess.Pope
     )
 
 
-def test_tests_of_a_process_that_ended_fail_and_others_run(tmp_path):
+def test_crashed_worker_fails_only_its_tests(tmp_path):
     files = {"one/a/test_dying.py": DYING, "one/b/test_others.py": OTHERS, "two/test_leaking.py": LEAKING}
-    with start(tmp_path, files) as run:
-        said = run.stdout.read()
+    with start_pytest(tmp_path, files) as run:
+        output = run.stdout.read()
 
     assert run.returncode == 1
-    assert sorted(re.findall(r"^([A-Z]+) \S+::(\w+)(?: - (.*))?", said, re.MULTILINE)) == [
+    assert sorted(re.findall(r"^([A-Z]+) \S+::(\w+)(?: - (.*))?", output, re.MULTILINE)) == [
         ("ERROR", "test_last", "AssertionError: left behind"),
         ("FAILED", "test_after", "its process had ended before"),
         ("FAILED", "test_deadly", "its process ended with status 1"),
@@ -85,21 +85,21 @@ def test_tests_of_a_process_that_ended_fail_and_others_run(tmp_path):
         ("PASSED", "test_before", ""),
         ("PASSED", "test_last", ""),
         ("PASSED", "test_right", ""),
-    ], said
+    ], output
 
 
-def test_a_run_that_ends_with_the_first_failure_waits_for_no_report(tmp_path):
+def test_exitfirst_does_not_wait_for_reports(tmp_path):
     wrong = "import time\ndef test_wrong(): time.sleep(0.5); assert False"
     noisy = "import time\ndef test_noisy(): time.sleep(1); print('a lot' * 100_000); assert False"
-    with start(tmp_path, {"test_noisy.py": noisy, "test_wrong.py": wrong}, "-x") as run:
-        said = run.stdout.read()
+    with start_pytest(tmp_path, {"test_noisy.py": noisy, "test_wrong.py": wrong}, "-x") as run:
+        output = run.stdout.read()
 
     assert run.returncode == 1
-    assert "stopping after 1 failures" in said
+    assert "stopping after 1 failures" in output
 
 
-def test_an_interrupt_removes_the_fixtures_of_all_processes(tmp_path):
-    with start(tmp_path, {"test_one.py": LONG, "test_two.py": LONG}) as run:
+def test_interrupt_tears_down_fixtures_in_all_workers(tmp_path):
+    with start_pytest(tmp_path, {"test_one.py": LONG, "test_two.py": LONG}) as run:
         while len(list(tmp_path.glob("*.begun"))) < 2:
             assert run.poll() is None, run.stdout.read()
             time.sleep(0.05)

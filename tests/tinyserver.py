@@ -1,4 +1,4 @@
-"""A small HTTP server whose answers a test scripts; it keeps what it was sent."""
+"""A small HTTP server that returns scripted responses and records requests."""
 
 import json
 import queue
@@ -23,44 +23,44 @@ class Request:
 
 
 @dataclass(frozen=True)
-class Answer:
+class Response:
     status: int = 200
     body: Any = None
     headers: dict[str, str] = field(default_factory=dict)
     stream: "queue.Queue[Any] | None" = None
-    """JSON lines, or bytes, to send one by one as they come; None in the queue ends the answer."""
+    """JSON lines or bytes to send as they are queued. None ends the response."""
 
 
-Handler = Callable[[Request], Answer]
+Handler = Callable[[Request], Response]
 
 
-def _content(raw: bytes) -> Any:
+def _parse_body(raw: bytes) -> Any:
     try:
         return json.loads(raw) if raw else None
     except ValueError:
         return raw.decode()
 
 
-def status(code: int, reason: str, message: str, **details: Any) -> Answer:
-    """Return a failure as the API server words it."""
+def status(code: int, reason: str, message: str, **details: Any) -> Response:
+    """Return a failure in the API server's Status format."""
     body = {"kind": "Status", "status": "Failure", "code": code, "reason": reason, "message": message}
-    return Answer(code, body | ({"details": details} if details else {}))
+    return Response(code, body | ({"details": details} if details else {}))
 
 
 class _Server(ThreadingHTTPServer):
-    request_queue_size = 128  # a connection that finds the queue full is tried again a second later
+    request_queue_size = 128  # a client that finds the queue full retries only after a second
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        if not isinstance(sys.exception(), ConnectionError):  # a client may give up
+        if not isinstance(sys.exception(), ConnectionError):  # a client may disconnect
             super().handle_error(request, client_address)
 
 
 class TinyServer:
-    """Answers by the queued `answers` first, then by `handler`; keeps requests and counts connections."""
+    """Returns the queued `answers`, then uses `handler`. Records requests and counts connections."""
 
     def __init__(self, tls: ssl.SSLContext | None = None, port: int = 0) -> None:
         self.requests: list[Request] = []
-        self.answers: list[Answer] = []
+        self.answers: list[Response] = []
         self.handler: Handler = lambda request: status(404, "NotFound", f"nothing at {request.path}")
         self.connections = 0
         self._server = _Server(("127.0.0.1", port), self._handler_class())
@@ -101,7 +101,7 @@ class TinyServer:
         self.stop()
 
     def stop(self) -> None:
-        """Take no more connections."""
+        """Stop accepting connections."""
         self._server.shutdown()
         self._server.server_close()
         self._thread.join()
@@ -109,9 +109,9 @@ class TinyServer:
     def _handler_class(self) -> type[BaseHTTPRequestHandler]:
         owner = self
 
-        class Handling(BaseHTTPRequestHandler):
+        class RequestHandler(BaseHTTPRequestHandler):
             protocol_version = "HTTP/1.1"
-            disable_nagle_algorithm = True  # else each body waits 40 ms behind its headers
+            disable_nagle_algorithm = True  # otherwise each body is sent 40 ms after its headers
 
             def setup(self) -> None:
                 owner.connections += 1
@@ -125,21 +125,21 @@ class TinyServer:
                     parts.path,
                     {key: values[0] for key, values in parse_qs(parts.query).items()},
                     {name: ", ".join(self.headers.get_all(name, ())) for name in self.headers},
-                    _content(raw),
+                    _parse_body(raw),
                 )
                 owner.requests.append(request)
                 self._send(owner.answers.pop(0) if owner.answers else owner.handler(request))
 
-            def _send(self, answer: Answer) -> None:
-                self.send_response(answer.status)
-                for key, value in answer.headers.items():
+            def _send(self, response: Response) -> None:
+                self.send_response(response.status)
+                for key, value in response.headers.items():
                     self.send_header(key, value)
-                if answer.stream is not None:
+                if response.stream is not None:
                     self.send_header("Transfer-Encoding", "chunked")
                     self.end_headers()
-                    self._stream(answer.stream)
+                    self._stream(response.stream)
                     return
-                data = json.dumps(answer.body).encode()
+                data = json.dumps(response.body).encode()
                 self.send_header("Content-Length", str(len(data)))
                 self.end_headers()
                 self.wfile.write(data)
@@ -152,8 +152,8 @@ class TinyServer:
                 self.wfile.write(b"0\r\n\r\n")
 
             def log_message(self, *arguments: Any) -> None:
-                """Say nothing."""
+                """Suppress request logging."""
 
         for method in ("GET", "POST", "PUT", "PATCH", "DELETE"):
-            setattr(Handling, f"do_{method}", Handling.handle_any)
-        return Handling
+            setattr(RequestHandler, f"do_{method}", RequestHandler.handle_any)
+        return RequestHandler

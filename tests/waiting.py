@@ -1,4 +1,4 @@
-"""Waiting for what another thread or process does."""
+"""Waits for a condition that another thread or process fulfills."""
 
 import threading
 from collections.abc import Callable

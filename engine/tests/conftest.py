@@ -11,13 +11,13 @@ from tests import salts
 from tests.conftest import *  # noqa: F403 - fixtures and limits of all tests
 from tests.state_storage.conftest import s3_credentials, s3_server, s3_url, url  # noqa: F401 - fixtures
 
-salts.know()
+salts.preload_known_keys()
 
 
 @pytest.fixture(autouse=True)
 def quick_keys(monkeypatch: pytest.MonkeyPatch) -> None:
     """Makes key derivation fast. The tests of secrets cover the real derivation."""
-    salts.be_quick(monkeypatch)
+    salts.use_fast_keys(monkeypatch)
 
 
 @pytest.fixture

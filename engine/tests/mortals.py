@@ -8,7 +8,7 @@ from typing import Any
 from engine import Engine
 from engine.provider import CreateResult, Properties, ReadResult
 from engine.tests.fake import FakeProvider, World
-from tests.killing import Moments
+from tests.killing import CrashPoints
 
 
 class FileWorld(World):
@@ -35,7 +35,7 @@ class FileWorld(World):
 class KillableProvider(FakeProvider):
     """The `fake` provider with a kill point before and after each resource call."""
 
-    def __init__(self, world: FileWorld, moments: Moments) -> None:
+    def __init__(self, world: FileWorld, moments: CrashPoints) -> None:
         super().__init__(world)
         self._file = world
         self._moments = moments
@@ -64,7 +64,7 @@ class KillableProvider(FakeProvider):
 class FindingProvider(KillableProvider):
     """Finds the result of an interrupted create: an unrecorded resource with that name."""
 
-    def __init__(self, world: FileWorld, moments: Moments, recorded: Callable[[], set[str]]) -> None:
+    def __init__(self, world: FileWorld, moments: CrashPoints, recorded: Callable[[], set[str]]) -> None:
         super().__init__(world, moments)
         self._recorded = recorded
 
@@ -76,6 +76,8 @@ class FindingProvider(KillableProvider):
         return None
 
 
-def engine_on(backend: Any, world: FileWorld, moments: Moments, recorded: Callable[[], set[str]]) -> Engine:
+def engine_on(
+    backend: Any, world: FileWorld, moments: CrashPoints, recorded: Callable[[], set[str]]
+) -> Engine:
     """Returns a sequential engine, so that the kill points are the same in each run."""
     return Engine(backend, {"fake": lambda: FindingProvider(world, moments, recorded)}, parallel=1)

@@ -19,7 +19,7 @@ from engine.tests.fake import Group, Thing
 from engine.tests.mortals import FileWorld, engine_on
 from state_storage.backend import Backend
 from tests import states
-from tests.killing import KILLED, Moments, MortalBackend, Remains, in_a_process
+from tests.killing import KILLED, CrashingBackend, CrashPoints, CrashSnapshots, run_forked
 
 pytestmark = pytest.mark.long
 
@@ -85,10 +85,10 @@ class Sandbox:
             self._opened[process] = open_backend(self._url)
         return self._opened[process]
 
-    def engine(self, moments: Moments | None = None) -> Engine:
+    def engine(self, moments: CrashPoints | None = None) -> Engine:
         """Return an engine whose process ends at one of the moments, if they are given."""
-        moments, world = moments or Moments(None), FileWorld(self.world)
-        return engine_on(MortalBackend(self.backend, moments), world, moments, self.recorded)
+        moments, world = moments or CrashPoints(None), FileWorld(self.world)
+        return engine_on(CrashingBackend(self.backend, moments), world, moments, self.recorded)
 
     def exists(self) -> set[str]:
         """Return the ids of what exists in the world and is ours."""
@@ -119,7 +119,7 @@ def test_recovers_from_kill_at_any_point(
     monkeypatch.setattr(journal, "FLUSH_SECONDS", 0.0)  # as often as it can, also beside running calls
     alive = tmp_path / "alive"
     prepare(Sandbox(alive), before)
-    remains = Remains(alive)
+    remains = CrashSnapshots(alive)
 
     operation(Sandbox(alive).engine(remains))
 
@@ -157,7 +157,7 @@ def prepare(sandbox: Sandbox, before: Program | None) -> None:
 
 def run_and_kill(sandbox: Sandbox, operation: Operation, last: int) -> bool:
     """Runs the operation in a process that dies at kill point `last`. Returns whether it died."""
-    return in_a_process(lambda: operation(sandbox.engine(Moments(last)))) == KILLED
+    return run_forked(lambda: operation(sandbox.engine(CrashPoints(last)))) == KILLED
 
 
 def assert_recovers(sandbox: Sandbox, after: Program) -> None:

@@ -1,4 +1,4 @@
-"""Plays eventing-rabbitmq's part: a queue in the real RabbitMQ for each Trigger, and its dispatcher."""
+"""Emulates eventing-rabbitmq with a real RabbitMQ queue and a dispatcher for each Trigger."""
 
 import asyncio
 import base64
@@ -18,36 +18,36 @@ from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 from yarl import URL
 
 from emulator.eventing.retries import Policy, Response, compile_policy
-from tests.cluster.server import Manifest, Refused, Server
+from tests.cluster.server import Manifest, RequestRejected, Server
 
-_AWAY = (AMQPError, ChannelInvalidStateError, OSError, Refused)
+_UNAVAILABLE_ERRORS = (AMQPError, ChannelInvalidStateError, OSError, RequestRejected)
 _PARALLELISM = "rabbitmq.eventing.knative.dev/parallelism"
 
 
 class Broker:
-    """The Broker of a namespace. It takes and sends events in binary mode, or whole in their bodies."""
+    """The Broker of a namespace. Accepts and delivers events in binary or structured mode."""
 
     def __init__(self, server: Server, namespace: str, rabbitmq: str) -> None:
         self.url = ""
         self.stopped: set[str] = set()
-        """Names of Triggers that are to have no dispatcher."""
+        """Names of Triggers whose dispatcher is stopped."""
         self._server, self._namespace, self._rabbitmq = server, namespace, rabbitmq
         self._triggers: dict[str, Manifest] = {}
-        """By the names of their queues."""
+        """Triggers by queue name."""
         self._addresses: dict[str, str] = {}
-        """Of Services, by their names."""
+        """Cluster IPs by Service name."""
         self._channel: AbstractChannel | None = None
         self._loop, self._ended = asyncio.new_event_loop(), threading.Event()
 
     @contextlib.contextmanager
     def running(self, host: str) -> Iterator["Broker"]:
-        """Take events at an address of this machine until the end of the block."""
-        take = self.take
+        """Accepts events on a local address until the block ends."""
+        accept = self.accept_event
 
         class Ingress(http.server.BaseHTTPRequestHandler):
             def do_POST(self) -> None:
                 body = self.rfile.read(int(self.headers["Content-Length"]))
-                self.send_response(take({key.lower(): text for key, text in self.headers.items()}, body))
+                self.send_response(accept({key.lower(): text for key, text in self.headers.items()}, body))
                 self.send_header("Content-Length", "0")
                 self.end_headers()
 
@@ -70,36 +70,44 @@ class Broker:
                 self._ended.set()
                 controller.join()
 
-    def take(self, headers: Mapping[str, str], body: bytes, only: str = "") -> int:
-        """Put an event into the queues of its Triggers, or into one; return what its sender is answered."""
+    def accept_event(self, headers: Mapping[str, str], body: bytes, only: str = "") -> int:
+        """Publishes an event to its Triggers' queues, or to `only`. Returns the HTTP status."""
         try:
             asyncio.run_coroutine_threadsafe(self._publish(headers, body, only), self._loop).result(10)
-        except _AWAY:
+        except _UNAVAILABLE_ERRORS:
             return 500
         return 202
 
     def queue_of(self, trigger: str) -> str:
         """Return the name of a Trigger's queue."""
-        return next(queue for queue, one in self._triggers.items() if one["metadata"]["name"] == trigger)
+        return next(
+            queue for queue, manifest in self._triggers.items() if manifest["metadata"]["name"] == trigger
+        )
 
     async def _publish(self, headers: Mapping[str, str], body: bytes, only: str = "") -> None:
         if self._channel is None:
             raise ConnectionError
-        own = {key: text for key, text in headers.items() if key.startswith(("ce-", "content-type"))}
-        said = {key.removeprefix("ce-"): own[key] for key in own} if "ce-type" in own else json.loads(body)
-        wanted = [
+        event_headers = {
+            key: text for key, text in headers.items() if key.startswith(("ce-", "content-type"))
+        }
+        attributes = (
+            {key.removeprefix("ce-"): event_headers[key] for key in event_headers}
+            if "ce-type" in event_headers
+            else json.loads(body)
+        )
+        queues = [
             queue
             for queue, trigger in self._triggers.items()
-            if trigger["spec"].get("filter", {}).get("attributes", {}).items() <= said.items()
+            if trigger["spec"].get("filter", {}).get("attributes", {}).items() <= attributes.items()
         ]
-        for queue in [only] if only else wanted:
-            message = aio_pika.Message(body, headers={**own}, delivery_mode=2)
+        for queue in [only] if only else queues:
+            message = aio_pika.Message(body, headers={**event_headers}, delivery_mode=2)
             await self._channel.default_exchange.publish(message, queue)
 
     async def _control(self) -> None:
         async with httpx.AsyncClient(trust_env=False, limits=httpx.Limits()) as self._http:
             while not self._ended.is_set():
-                with contextlib.suppress(*_AWAY):
+                with contextlib.suppress(*_UNAVAILABLE_ERRORS):
                     async with aio_pika.Connection(URL(self._rabbitmq)) as connection:
                         await connection.connect(timeout=5)
                         self._channel = await connection.channel()
@@ -126,59 +134,68 @@ class Broker:
                 ("api/v1", "services"),
             )
         ]
-        self._addresses = {one["metadata"]["name"]: one["spec"]["clusterIP"] for one in services}
-        found = {"{namespace}.{name}.{uid}".format(**one["metadata"]): one for one in triggers}
-        for queue in found.keys() - self._triggers.keys():
-            await channel.declare_queue(queue, durable=True)
-        gone, self._triggers = self._triggers.keys() - found.keys(), found
-        wanted = {
-            (queue, json.dumps([one["spec"], one["metadata"]["annotations"][_PARALLELISM]])): one
-            for queue, one in found.items()
-            if self._url(one["spec"]["subscriber"]) and one["metadata"]["name"] not in self.stopped
+        self._addresses = {service["metadata"]["name"]: service["spec"]["clusterIP"] for service in services}
+        current = {
+            "{namespace}.{name}.{uid}".format(**manifest["metadata"]): manifest for manifest in triggers
         }
-        for key in dispatchers.keys() - wanted.keys():
+        for queue in current.keys() - self._triggers.keys():
+            await channel.declare_queue(queue, durable=True)
+        gone, self._triggers = self._triggers.keys() - current.keys(), current
+        desired = {
+            (
+                queue,
+                json.dumps([manifest["spec"], manifest["metadata"]["annotations"][_PARALLELISM]]),
+            ): manifest
+            for queue, manifest in current.items()
+            if self._url(manifest["spec"]["subscriber"]) and manifest["metadata"]["name"] not in self.stopped
+        }
+        for key in dispatchers.keys() - desired.keys():
             await dispatchers.pop(key).close()
         for queue in gone:
             await channel.queue_delete(queue)
-        for key in wanted.keys() - dispatchers.keys():
-            trigger, own = wanted[key], await connection.channel()
-            dispatchers[key] = own
-            await own.set_qos(prefetch_count=int(trigger["metadata"]["annotations"][_PARALLELISM]))
+        for key in desired.keys() - dispatchers.keys():
+            trigger, consumer_channel = desired[key], await connection.channel()
+            dispatchers[key] = consumer_channel
+            await consumer_channel.set_qos(
+                prefetch_count=int(trigger["metadata"]["annotations"][_PARALLELISM])
+            )
             dispatch = partial(self._dispatch, trigger["spec"], brokers[0]["spec"]["delivery"])
-            await (await own.get_queue(key[0])).consume(dispatch)
+            await (await consumer_channel.get_queue(key[0])).consume(dispatch)
 
     async def _dispatch(self, trigger: Manifest, delivery: Manifest, event: AbstractIncomingMessage) -> None:
-        """Deliver an event. Its reply goes to the Broker; what fails for good is a dead letter."""
+        """Delivers an event. Publishes its reply, or dead-letters it after the last retry."""
         headers = {key: str(text) for key, text in event.headers.items()}
         policy, subscriber = compile_policy(trigger.get("delivery"), delivery), trigger["subscriber"]
-        answer = await self._delivered(subscriber, headers, event.body, policy)
-        with contextlib.suppress(*_AWAY):
-            if answer.is_retryable:
-                why = {
-                    "ce-knativeerrorcode": str(answer.status),
-                    "ce-knativeerrordata": base64.b64encode(answer.body[:1024]).decode(),
+        response = await self._deliver(subscriber, headers, event.body, policy)
+        with contextlib.suppress(*_UNAVAILABLE_ERRORS):
+            if response.is_retryable:
+                error_headers = {
+                    "ce-knativeerrorcode": str(response.status),
+                    "ce-knativeerrordata": base64.b64encode(response.body[:1024]).decode(),
                     "ce-knativeerrordest": self._url(subscriber),
                 }
-                await self._delivered(delivery["deadLetterSink"], headers | why, event.body, policy)
-            elif "ce-type" in answer.headers:
-                await self._publish(answer.headers, answer.body)
+                await self._deliver(delivery["deadLetterSink"], headers | error_headers, event.body, policy)
+            elif "ce-type" in response.headers:
+                await self._publish(response.headers, response.body)
             await event.ack()
 
-    async def _delivered(
+    async def _deliver(
         self, sink: Manifest, headers: dict[str, str], body: bytes, policy: Policy
     ) -> Response:
         for attempt in range(policy.retry + 1):
             try:
-                found = await self._http.post(
+                http_response = await self._http.post(
                     self._url(sink), headers=headers, content=body, timeout=policy.timeout
                 )
-                answer = Response(found.status_code, dict(found.headers), found.content)
+                response = Response(
+                    http_response.status_code, dict(http_response.headers), http_response.content
+                )
             except httpx.HTTPError as error:
-                answer = Response(-1, {}, repr(error).encode())
-            if not answer.is_retryable or attempt == policy.retry:
+                response = Response(-1, {}, repr(error).encode())
+            if not response.is_retryable or attempt == policy.retry:
                 break
             await asyncio.sleep(policy.wait(attempt, None))
-        return answer
+        return response
 
     def _url(self, sink: Manifest) -> str:
         """Return a destination's URL with the address of its Service; empty while there is none."""

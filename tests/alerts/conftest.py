@@ -1,4 +1,4 @@
-"""The watch needs a cluster with a node, as tests/node does."""
+"""The alert tests need a cluster with a node, as tests/node does."""
 
 from tests.node.conftest import images, make, names, programs, registries, server, storage
 

@@ -1,4 +1,4 @@
-"""What an environment needs around it, as pods in one namespace: storage, RabbitMQ, and who watches."""
+"""An environment's dependencies as pods in one namespace: storage, RabbitMQ and monitoring."""
 
 import base64
 import contextlib
@@ -16,16 +16,16 @@ from tests import authority
 from tests.cluster.server import Manifest, Server, eventually, path_of
 from tests.node import servers
 from tests.node.conftest import KEY
-from tests.node.connecting import reached
+from tests.node.connecting import is_reachable
 from tests.rabbitmq.conftest import ARGS, PASSWORD, Operator, Rabbit
 
-STORAGE, RABBITMQ, PROMETHEUS, STATES = "minio", ARGS.cluster, "prometheus", "kube-state-metrics"
+STORAGE, RABBITMQ, PROMETHEUS, KUBE_STATE_METRICS = "minio", ARGS.cluster, "prometheus", "kube-state-metrics"
 PORTS = {
     STORAGE: {"s3": 9000},
     # With TLS its operator leaves out the port `prometheus` (cluster-operator, internal/resource/service.go).
     RABBITMQ: {"management": 15672, "amqp": 5672, "amqps": 5671, "prometheus-tls": 15691},
     PROMETHEUS: {"web": 9090},
-    STATES: {"http": 8080},
+    KUBE_STATE_METRICS: {"http": 8080},
 }
 """Each is ready once its first port is open."""
 _RABBITMQ = """\
@@ -44,14 +44,17 @@ management.ssl.keyfile = {0}/amqp/tls.key
 
 
 def install(folder: Path) -> None:
-    """Install their programs. Nobody packages kube-state-metrics: Go builds it, in minutes the first time."""
+    """Installs the programs.
+
+    kube-state-metrics has no package, so Go builds it. The first build takes minutes.
+    """
     servers.install(folder, "minio-server", "rabbitmq-server>=4", "prometheus")
     variables = {**os.environ, "GOBIN": str(folder / "bin"), "CGO_ENABLED": "0"}
     subprocess.run(["go", "install", "k8s.io/kube-state-metrics/v2@v2.16.0"], env=variables, check=True)
 
 
-class Neighbours:
-    """They keep their data in `folder`, and end with `stack`."""
+class DependencyPods:
+    """Dependency pods that store their data in `folder`. `stack` cleans them up."""
 
     def __init__(
         self, server: Server, namespace: str, image: str, programs: Path, stack: contextlib.ExitStack
@@ -76,38 +79,38 @@ class Neighbours:
         stack.enter_context(servers.applied(server, [space, *_reader(namespace), *services]))
 
     def address(self, name: str) -> str:
-        """Return the address of one's Service."""
+        """Returns the cluster IP of a dependency's Service."""
         return str(
             self._server.call(f"/api/v1/namespaces/{self.namespace}/services/{name}")["spec"]["clusterIP"]
         )
 
     def url(self, name: str, *, inside: bool = False) -> str:
-        """Return the URL of one's first port, for this machine or for pods."""
+        """Returns the URL of a dependency's first port, for this machine or for pods."""
         host = f"{name}.{self.namespace}.svc" if inside else self.address(name)
         return f"http://{host}:{next(iter(PORTS[name].values()))}"
 
     def start(self, name: str, command: Sequence[str], **variables: str) -> None:
-        """Start one, and wait for it."""
+        """Starts a dependency and waits for it."""
         probe = {"tcpSocket": {"port": next(iter(PORTS[name].values()))}, "periodSeconds": 2}
         container = {"command": command, "workingDir": str(self.folder), "readinessProbe": probe}
         pod = servers.pod(self.namespace, name, self._image, self._programs, {"main": container})
         pod["metadata"]["labels"] = _labels(name)
         pod["spec"] |= {"serviceAccountName": "reader", "securityContext": {}}
-        (made,) = pod["spec"]["containers"]
-        made["env"] += [{"name": key, "value": text} for key, text in variables.items()]
-        made["volumeMounts"][0]["readOnly"] = False
-        made["resources"]["requests"]["cpu"] = "50m"
+        (main_container,) = pod["spec"]["containers"]
+        main_container["env"] += [{"name": key, "value": text} for key, text in variables.items()]
+        main_container["volumeMounts"][0]["readOnly"] = False
+        main_container["resources"]["requests"]["cpu"] = "50m"
         self._pods[name] = pod
         self._begin(name)
 
     def _begin(self, name: str) -> None:
         self._server.apply(self._pods[name], "tests")
-        place = self.address(name), next(iter(PORTS[name].values()))
-        eventually(lambda: reached((name, *place)), seconds=300)
+        endpoint = self.address(name), next(iter(PORTS[name].values()))
+        eventually(lambda: is_reachable((name, *endpoint)), seconds=300)
 
     @contextlib.contextmanager
-    def away(self, name: str) -> Iterator[None]:
-        """Kill one for a block, and start it again with what it has on its disk."""
+    def unavailable(self, name: str) -> Iterator[None]:
+        """Kills a dependency for the block, then restarts it with its stored data."""
         self._server.delete(path_of(self._pods[name]))
         try:
             yield
@@ -138,18 +141,20 @@ class Neighbours:
         (home / "rabbitmq.conf").write_text(ours + _RABBITMQ.format(home))
         (home / "plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
         files = {"CONFIG_FILE": "rabbitmq", "ENABLED_PLUGINS_FILE": "plugins", "MNESIA_BASE": "mnesia"}
-        places = {f"RABBITMQ_{key}": str(home / file) for key, file in (files | {"LOG_BASE": "log"}).items()}
-        self.start(RABBITMQ, ["rabbitmq-server"], HOME=str(home), LANG="C.UTF-8", **places)
+        path_variables = {
+            f"RABBITMQ_{key}": str(home / file) for key, file in (files | {"LOG_BASE": "log"}).items()
+        }
+        self.start(RABBITMQ, ["rabbitmq-server"], HOME=str(home), LANG="C.UTF-8", **path_variables)
         trusted = home / "ca.crt"
         rabbit = Rabbit(
-            5672, 5671, self.url(RABBITMQ), trusted, 0, 15691, trusted, lambda: self.away(RABBITMQ)
+            5672, 5671, self.url(RABBITMQ), trusted, 0, 15691, trusted, lambda: self.unavailable(RABBITMQ)
         )
         for manifest in (rabbitmq_topology.topology(ARGS) | rabbitmq_topology.connections(ARGS)).values():
             Operator(rabbit, "/").apply(manifest)
         return rabbit
 
     def secrets(self, namespace: str) -> None:
-        """Give an environment what cert-manager and RabbitMQ's topology operator would."""
+        """Creates the Secrets that cert-manager and RabbitMQ's topology operator would."""
         user = rabbitmq_topology.HANDLER_USER
         for name, texts in (
             (f"{RABBITMQ}-tls", {"ca.crt": (self.folder / "ca.crt").read_text()}),
@@ -167,14 +172,14 @@ def _labels(name: str) -> dict[str, str]:
 def _reader(namespace: str) -> list[Manifest]:
     """Return an account that may read what Prometheus and kube-state-metrics do."""
     kinds = ["endpoints", "jobs", "nodes", "nodes/proxy", "pods", "resourcequotas", "services"]
-    rights = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": namespace}}
+    rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": namespace}}
     rule = {"apiGroups": ["", "batch"], "resources": kinds, "verbs": ["get", "list", "watch"]}
     account = {"name": "reader", "namespace": namespace}
     return [
         {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account},
-        {**rights, "kind": "ClusterRole", "rules": [rule]},
+        {**rbac, "kind": "ClusterRole", "rules": [rule]},
         {
-            **rights,
+            **rbac,
             "kind": "ClusterRoleBinding",
             "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": namespace},
             "subjects": [{"kind": "ServiceAccount", **account}],

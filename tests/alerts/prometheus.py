@@ -1,4 +1,4 @@
-"""A real Prometheus, told what prometheus-operator makes of an environment's monitors and rules."""
+"""Runs a real Prometheus with the configuration that prometheus-operator would generate."""
 
 import contextlib
 import json
@@ -21,28 +21,28 @@ _AGE = re.compile(r"(time\(\) - .* > )(\d+)$")
 _META = "__meta_kubernetes_"
 _ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"
 START_SECONDS = 45
-"""What a pod may take until Prometheus has found it, at any speed."""
+"""The time that a pod may need until Prometheus discovers it, at any speed."""
 
 
 def faster(text: str, speed: float) -> str:
-    """Return a duration, or a query with its durations, for a time that runs so many times as fast."""
-    text = _AGE.sub(lambda found: f"{found[1]}{int(found[2]) / speed}", text)
-    return _DURATION.sub(lambda found: f"{int(1000 * int(found[1]) * _SECONDS[found[2]] / speed)}ms", text)
+    """Divides a duration, or the durations in a query, by `speed`."""
+    text = _AGE.sub(lambda match: f"{match[1]}{int(match[2]) / speed}", text)
+    return _DURATION.sub(lambda match: f"{int(1000 * int(match[1]) * _SECONDS[match[2]] / speed)}ms", text)
 
 
 def faster_rules(groups: Sequence[Mapping[str, Any]], speed: float) -> list[dict[str, Any]]:
-    """Return groups of rules for such a time. Those that miss a pod leave it the time to start."""
+    """Speeds up rule groups. Rules that detect a missing pod still allow it time to start."""
 
-    def timed(said: Mapping[str, Any]) -> dict[str, Any]:
-        made = {
-            **said,
-            **{key: faster(said[key], speed) for key in said.keys() & {"expr", "for", "interval"}},
+    def speed_up(rule: Mapping[str, Any]) -> dict[str, Any]:
+        scaled = {
+            **rule,
+            **{key: faster(rule[key], speed) for key in rule.keys() & {"expr", "for", "interval"}},
         }
-        if "absent(" in said.get("expr", ""):
-            made["for"] = f"{max(int(made['for'].removesuffix('ms')), 1000 * START_SECONDS)}ms"
-        return made
+        if "absent(" in rule.get("expr", ""):
+            scaled["for"] = f"{max(int(scaled['for'].removesuffix('ms')), 1000 * START_SECONDS)}ms"
+        return scaled
 
-    return [timed(group) | {"rules": [*map(timed, group["rules"])]} for group in groups]
+    return [speed_up(group) | {"rules": [*map(speed_up, group["rules"])]} for group in groups]
 
 
 def scrapes(
@@ -60,17 +60,17 @@ def scrapes(
             "scheme": endpoint.get("scheme", "http"),
             "tls_config": {"ca_file": str(authority), "server_name": tls["serverName"]} if tls else {},
             "file_sd_configs": [{"files": [f"{name}.json"], "refresh_interval": "1s"}],
-            "relabel_configs": [*map(_in_prometheus_words, endpoint.get("relabelings", []))],
-            "metric_relabel_configs": [*map(_in_prometheus_words, endpoint.get("metricRelabelings", []))],
+            "relabel_configs": [*map(_to_snake_case, endpoint.get("relabelings", []))],
+            "metric_relabel_configs": [*map(_to_snake_case, endpoint.get("metricRelabelings", []))],
             "sample_limit": spec.get("sampleLimit", 0),
             "body_size_limit": spec.get("bodySizeLimit", 0),
         }
 
 
 def discovered(monitor: Mapping[str, Any], speed: float, authority: Path) -> Iterator[dict[str, Any]]:
-    """Yield the same for a Prometheus in the cluster, whose API server tells it the targets.
+    """Yields scrape configs that use Kubernetes service discovery.
 
-    As prometheus-operator has it in pkg/prometheus/promcfg.go.
+    Follows pkg/prometheus/promcfg.go in prometheus-operator.
     """
     spec, (namespace, name) = monitor["spec"], (monitor["metadata"][key] for key in ("namespace", "name"))
     if "endpoints" in spec:
@@ -81,26 +81,26 @@ def discovered(monitor: Mapping[str, Any], speed: float, authority: Path) -> Ite
         job = {"replacement": f"{namespace}/{name}"}
     spaces = spec.get("namespaceSelector", {}).get("matchNames", [namespace])
     labels = spec["selector"]["matchLabels"]
-    kept = {f"{selected}_label_" + re.sub(r"\W", "_", key): text for key, text in labels.items()}
+    selector_labels = {f"{selected}_label_" + re.sub(r"\W", "_", key): text for key, text in labels.items()}
     copied = {"namespace": "namespace", "pod": "pod_name", "container": "pod_container_name"}
     for endpoint, scrape in zip(endpoints, scrapes(monitor, speed, authority), strict=True):
-        wanted = kept | {port: endpoint["port"]}
-        found = [
+        required = selector_labels | {port: endpoint["port"]}
+        relabelings = [
             {"action": "drop", "source_labels": [f"{_META}pod_phase"], "regex": "Failed|Succeeded"},
-            *({"action": "keep", "source_labels": [_META + key], "regex": wanted[key]} for key in wanted),
+            *({"action": "keep", "source_labels": [_META + key], "regex": required[key]} for key in required),
             *({"source_labels": [_META + source], "target_label": key} for key, source in copied.items()),
             {**job, "target_label": "job"},
         ]
         yield scrape | {
             "file_sd_configs": [],
             "kubernetes_sd_configs": [{"role": role, "namespaces": {"names": spaces}}],
-            "relabel_configs": [*found, *scrape["relabel_configs"]],
+            "relabel_configs": [*relabelings, *scrape["relabel_configs"]],
         }
 
 
-def of_the_cluster(states: str, speed: float) -> list[dict[str, Any]]:
+def cluster_scrapes(states: str, speed: float) -> list[dict[str, Any]]:
     """Return the configuration for kube-state-metrics at a URL, and for the kubelets, by the API server."""
-    own = {"scrape_interval": faster("30s", speed), "honor_labels": True}
+    common = {"scrape_interval": faster("30s", speed), "honor_labels": True}
     path = {
         "source_labels": [f"{_META}node_name"],
         "target_label": "__metrics_path__",
@@ -117,15 +117,15 @@ def of_the_cluster(states: str, speed: float) -> list[dict[str, Any]]:
         "relabel_configs": [path, {"target_label": "__address__", "replacement": "kubernetes.default.svc"}],
     }
     targets = [{"targets": [states.removeprefix("http://")]}]
-    return [own | kubelets, own | {"job_name": "kube-state-metrics", "static_configs": targets}]
+    return [common | kubelets, common | {"job_name": "kube-state-metrics", "static_configs": targets}]
 
 
-def _in_prometheus_words(relabeling: Mapping[str, Any]) -> dict[str, Any]:
+def _to_snake_case(relabeling: Mapping[str, Any]) -> dict[str, Any]:
     return {re.sub("[A-Z]", lambda c: f"_{c[0].lower()}", name): value for name, value in relabeling.items()}
 
 
 class Prometheus:
-    """A running one."""
+    """A client of a running Prometheus."""
 
     def __init__(self, folder: Path, client: httpx.Client) -> None:
         self._folder = folder
@@ -134,28 +134,30 @@ class Prometheus:
     def discover(self, monitor: Mapping[str, Any], targets: Mapping[str, Mapping[str, str]]) -> None:
         """Have a monitor find these addresses, with the labels that the cluster would give them."""
         name = monitor["metadata"]["name"]
-        found = [{"targets": [address], "labels": {"job": name, **own}} for address, own in targets.items()]
-        (self._folder / "new").write_text(json.dumps(found))
+        groups = [
+            {"targets": [address], "labels": {"job": name, **labels}} for address, labels in targets.items()
+        ]
+        (self._folder / "new").write_text(json.dumps(groups))
         (self._folder / "new").replace(self._folder / f"{name}.json")
 
     def find(self, query: str) -> list[dict[str, str]]:
         """Return the labels of each result of a query."""
-        return [one["metric"] for one in self._get("query", query=query).get("result", ())]
+        return [result["metric"] for result in self._get("query", query=query).get("result", ())]
 
     def value(self, query: str) -> float:
         """Return the only result of a query."""
-        (one,) = self._get("query", query=query)["result"]
-        return float(one["value"][1])
+        (result,) = self._get("query", query=query)["result"]
+        return float(result["value"][1])
 
     def firing(self) -> list[dict[str, Any]]:
         """Return the alerts that fire, with `labels` and `annotations`."""
-        return [one for one in self._get("alerts").get("alerts", ()) if one["state"] == "firing"]
+        return [alert for alert in self._get("alerts").get("alerts", ()) if alert["state"] == "firing"]
 
-    def troubles(self) -> list[str]:
+    def rule_errors(self) -> list[str]:
         """Return the rules that were not evaluated, with their errors."""
         rules = [rule for group in self._get("rules").get("groups", ()) for rule in group["rules"]]
-        found = [f"{rule['name']}: {rule.get('lastError')}" for rule in rules if rule["health"] != "ok"]
-        return found if rules else ["there are no rules"]
+        errors = [f"{rule['name']}: {rule.get('lastError')}" for rule in rules if rule["health"] != "ok"]
+        return errors if rules else ["there are no rules"]
 
     def _get(self, path: str, **query: str) -> dict[str, Any]:
         response = self._client.get(path, params=query)
@@ -176,8 +178,8 @@ def configure(
 
 
 @contextlib.contextmanager
-def asked(url: str, folder: Path) -> Iterator[Prometheus]:
-    """Connect to one that runs in a folder."""
+def connect(url: str, folder: Path) -> Iterator[Prometheus]:
+    """Connects to a Prometheus that runs in `folder`."""
     transport = httpx.HTTPTransport(retries=9)
     with httpx.Client(base_url=f"{url}/api/v1", transport=transport, timeout=60) as client:
         yield Prometheus(folder, client)
@@ -195,8 +197,8 @@ def running(
     with (folder / "log").open("w") as log:
         process = subprocess.Popen([*command, f"--web.listen-address={address}"], cwd=folder, stderr=log)
     try:
-        with asked(f"http://{address}", folder) as made:
-            yield made
+        with connect(f"http://{address}", folder) as instance:
+            yield instance
     finally:
         process.terminate()
         process.wait()

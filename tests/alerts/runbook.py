@@ -1,4 +1,4 @@
-"""The commands of the alerts and of their runbooks, and a shell to paste them into."""
+"""The commands in alerts and runbooks, and a shell that runs them."""
 
 import re
 import shlex
@@ -16,23 +16,26 @@ _LABELS = {"component": "dead-letters", "event_type": "network.notifi.lambda.bui
 
 
 def commands() -> list[str]:
-    """Return each once, for `dev`; NAME stands for a function, POD for a pod of the service."""
+    """Returns each command once, for `dev`. NAME stands for a function, POD for a control plane pod."""
     runbooks = section((ROOT / "docs" / "operations.md").read_text(), "## Alerts")
     written = re.findall(r"`((?:kubectl|kn-lambda) [^`]+)`", " ".join(runbooks.split()))
-    told = [alert.command.replace(GET, "kn-lambda describe NAME") for alert in alerts(SCOPE)]
-    filled = [re.sub(r"{{ \$labels\.(\w+) }}", lambda found: _LABELS[found[1]], one) for one in told]
+    alert_commands = [alert.command.replace(GET, "kn-lambda describe NAME") for alert in alerts(SCOPE)]
+    filled = [
+        re.sub(r"{{ \$labels\.(\w+) }}", lambda match: _LABELS[match[1]], command)
+        for command in alert_commands
+    ]
     return sorted({*written, *filled})
 
 
-def pasted(command: str, folder: Path, variables: Mapping[str, str]) -> tuple[int, str]:
-    """Return the exit status of a command, without that of a `grep` behind it, and all that it says."""
-    own = f'kn-lambda() {{ {shlex.quote(sys.executable)} -m kn_lambda "$@"; }}'
-    done = subprocess.run(
-        ["bash", "-c", f'{own}; {command}; exit "${{PIPESTATUS[0]}}"'],
+def run_in_shell(command: str, folder: Path, variables: Mapping[str, str]) -> tuple[int, str]:
+    """Returns a command's exit status, ignoring any `grep` after it, and its output."""
+    shell_function = f'kn-lambda() {{ {shlex.quote(sys.executable)} -m kn_lambda "$@"; }}'
+    process = subprocess.run(
+        ["bash", "-c", f'{shell_function}; {command}; exit "${{PIPESTATUS[0]}}"'],
         env={"HOME": str(folder), "PYTHONPATH": str(ROOT), **variables},
         cwd=folder,
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
     )
-    return done.returncode, done.stdout + done.stderr
+    return process.returncode, process.stdout + process.stderr

@@ -1,27 +1,27 @@
-"""What can be said of the runbook's commands without an environment; tests/e2e and tests/node run them."""
+"""Static checks of the runbook's commands. tests/e2e and tests/node run them."""
 
 import re
 
 import pytest
 
 from tests.alerts import runbook
-from tests.docs.test_log_messages import phrases
+from tests.docs.test_log_messages import logged_messages
 
 COMMANDS = runbook.commands()
 
 
 @pytest.mark.parametrize("command", [one for one in COMMANDS if one.startswith("kubectl")])
-def test_a_command_names_its_namespace_and_changes_nothing(command):
-    looks = r"kubectl (-n (knative-lambda|rabbitmq)-dev (get|describe|logs) |get \w+ --all-namespaces)"
+def test_commands_are_namespaced_and_read_only(command):
+    read_only = r"kubectl (-n (knative-lambda|rabbitmq)-dev (get|describe|logs) |get \w+ --all-namespaces)"
 
-    assert re.match(looks, command)
+    assert re.match(read_only, command)
 
 
-def test_lines_that_commands_look_for_are_written():
+def test_grepped_log_messages_exist():
     written = "\n".join(
-        text for folder in ("service", "automation", "state_storage") for text in phrases(folder)
+        text for folder in ("service", "automation", "state_storage") for text in logged_messages(folder)
     )
-    sought = {text for one in COMMANDS for text in re.findall(r"grep '(\w+ [\w ]+)'", one)}
+    sought = {text for command in COMMANDS for text in re.findall(r"grep '(\w+ [\w ]+)'", command)}
 
     assert len(sought) >= 8
     assert {text for text in sought if text not in written} == set()

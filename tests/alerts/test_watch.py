@@ -1,6 +1,6 @@
-"""A real Prometheus watches an environment: silence at rest, and for each fault its alert until the repair.
+"""With a real Prometheus, no alert fires at rest, and each fault fires its alert until fixed.
 
-WATCH_SPEED says how many times as fast Prometheus' time runs; at 1 this takes three hours.
+WATCH_SPEED is the factor by which Prometheus' time is sped up. At 1, the tests take three hours.
 """
 
 import contextlib
@@ -20,7 +20,7 @@ from components import naming
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.promql import DEAD_LETTERS_JOB, DISPATCHER_PODS, SERVICE_JOB
 from tests.alerts import neighbours
-from tests.alerts.environment import SERVICE_MIB, SOUND, Environment
+from tests.alerts.environment import HEALTHY_CODE, SERVICE_MIB, Environment
 from tests.cluster.server import Server, eventually
 from tests.components.examples import SCOPE
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
@@ -34,7 +34,7 @@ from tests.registries import Registries
 
 SPEED = float(os.environ.get("WATCH_SPEED", 0))
 ROUNDS_SECONDS = 150
-"""The service's rounds of half a minute, retries, and restarts of functions take their time at any speed."""
+"""The control plane's 30-second loops, retries and function restarts are not sped up."""
 
 pytestmark = [
     pytest.mark.skipif(not SPEED, reason="the watch of alerts takes 40 minutes: make test-alerts"),
@@ -57,56 +57,59 @@ print(subprocess.Popen(["python", "-c", hoard], stdout=subprocess.DEVNULL, stder
 def environment(
     server: Server, make: Make, images: Images, names: None, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Environment]:
-    """One with a function that is called all the time, `sound`, and one to break, `mail`."""
+    """An environment with a continuously invoked function, `sound`, and one to break, `mail`."""
     if missing := [name for name in ("kubectl", "go", "micromamba") if not shutil.which(name)]:
         pytest.skip(f"the watch needs {' and '.join(missing)} on the PATH")
     folder, namespace = tmp_path_factory.mktemp("watch"), f"watch-{uuid.uuid4().hex[:6]}-around"
     neighbours.install(folder / "programs")
     with contextlib.ExitStack() as stack:
-        around = neighbours.Neighbours(server, namespace, images.base, folder / "programs", stack)
-        made = Environment(server, make, around, folder, stack)
-        made.watch(SPEED)
-        made.deploy("sound", DIVIDES, on=["order.paid"])
-        made.deploy("mail")
-        stack.enter_context(made.busy("sound"))
-        yield made
+        around = neighbours.DependencyPods(server, namespace, images.base, folder / "programs", stack)
+        deployed = Environment(server, make, around, folder, stack)
+        deployed.start_prometheus(SPEED)
+        deployed.deploy("sound", DIVIDES, on=["order.paid"])
+        deployed.deploy("mail")
+        stack.enter_context(deployed.sending_events("sound"))
+        yield deployed
 
 
-def about(labels: dict[str, str]) -> tuple[str, str]:
-    """Return an alert's name, and what it names."""
-    named = (
-        labels.get(each) for each in ("name", "dependency", "component", "source", "event_type", "function")
+def alert_key(labels: dict[str, str]) -> tuple[str, str]:
+    """Returns an alert's name and subject."""
+    subjects = (
+        labels.get(label) for label in ("name", "dependency", "component", "source", "event_type", "function")
     )
-    return labels["alertname"], next(filter(None, named), "")
+    return labels["alertname"], next(filter(None, subjects), "")
 
 
 def firing(environment: Environment) -> dict[tuple[str, str], str]:
     """Return the texts of the alerts that fire."""
-    return {about(one["labels"]): one["annotations"]["summary"] for one in environment.prometheus.firing()}
+    return {
+        alert_key(alert["labels"]): alert["annotations"]["summary"]
+        for alert in environment.prometheus.firing()
+    }
 
 
 def fired(environment: Environment, since: float) -> set[tuple[str, str]]:
     """Return the alerts that have fired since a time, however briefly."""
     query = f'max_over_time(ALERTS{{alertstate="firing"}}[{int(time.monotonic() - since)}s])'
-    return set(map(about, environment.prometheus.find(query)))
+    return set(map(alert_key, environment.prometheus.find(query)))
 
 
 def within(minutes: float, probe: Callable[[], Any], seconds: float = ROUNDS_SECONDS) -> Any:
-    """Return the first true answer in so many of Prometheus' minutes and real seconds, else the last one."""
+    """Polls `probe` for `minutes` of Prometheus time plus real `seconds`. Returns its last result."""
     deadline = time.monotonic() + 60 * (minutes + 1) / SPEED + seconds
-    while not (answer := probe()) and time.monotonic() < deadline:
+    while not (result := probe()) and time.monotonic() < deadline:
         time.sleep(1)
-    return answer
+    return result
 
 
-def test_nothing_fires_while_nobody_loses(
+def test_no_alerts_without_user_impact(
     environment: Environment, registries: Registries, tmp_path: Path
 ) -> None:
-    published.offer(registries, ROOT / "examples" / "refund", tmp_path)
+    published.mirror_dependencies(registries, ROOT / "examples" / "refund", tmp_path)
     began = time.monotonic()
     environment.deploy("wrong", files={"requirements.txt": "no-such-package\n"}, works=False)
     shutil.copytree(ROOT / "examples" / "refund", environment.folder / "refund")
-    waits = environment.paste(
+    waits = environment.run_command(
         """kn-lambda deploy refund && kn-lambda invoke refund --async '{"order": "18"}'"""
     )
     for trigger, events in (("lambda-acme-mail", 200), ("lambda-acme-deleted", 0)):
@@ -119,7 +122,7 @@ def test_nothing_fires_while_nobody_loses(
     assert waits[0] == 0, waits[1]
     assert not within(10, lambda: firing(environment), seconds=60)
     assert fired(environment, began) == set()
-    assert environment.prometheus.troubles() == []
+    assert environment.prometheus.rule_errors() == []
 
 
 Fault = Callable[[Environment], Iterator[None]]
@@ -127,21 +130,21 @@ Fault = Callable[[Environment], Iterator[None]]
 
 
 def purge(environment: Environment) -> None:
-    """Throw dead letters away, once no event is on its way to become one."""
+    """Purges the dead letters, once no event is still being retried."""
     queues = f'queue=~"{environment.namespace}[.].+",queue!~".+{REPLACED}"'
     empty = f"sum(rabbitmq_detailed_queue_messages{{{queues}}}) == 0"
     eventually(lambda: environment.prometheus.find(empty), seconds=ROUNDS_SECONDS)
-    status, said = environment.paste("kn-lambda dlq purge --yes")
-    assert status == 0, said
+    status, output = environment.run_command("kn-lambda dlq purge --yes")
+    assert status == 0, output
 
 
 def calls_fail(code: str, **spec: Any) -> Fault:
     def fault(environment: Environment) -> Iterator[None]:
         environment.deploy("mail", code, **spec)
         environment.send("mail", times=12)
-        with environment.busy("mail"):
+        with environment.sending_events("mail"):
             yield
-        environment.deploy("mail", SOUND)
+        environment.deploy("mail", HEALTHY_CODE)
 
     return fault
 
@@ -152,21 +155,21 @@ def one_event_fails(environment: Environment) -> Iterator[None]:
 
 
 def does_not_start(environment: Environment) -> Iterator[None]:
-    environment.deploy("new", "import os\nos.no_such_name\n" + SOUND, works=False)
+    environment.deploy("new", "import os\nos.no_such_name\n" + HEALTHY_CODE, works=False)
     assert within(1, lambda: environment.prometheus.find("knative_lambda_broken_functions"))
     environment.send("new", times=3)
     yield
-    environment.paste("kn-lambda delete new --yes")
+    environment.run_command("kn-lambda delete new --yes")
 
 
-def no_third_party(environment: Environment) -> Iterator[None]:
+def event_without_tenant(environment: Environment) -> Iterator[None]:
     environment.send("17", times=20, type="order.paid", source="shop")
     yield
 
 
-def away(name: str) -> Fault:
+def outage(name: str) -> Fault:
     def fault(environment: Environment) -> Iterator[None]:
-        with environment.around.away(name):
+        with environment.around.unavailable(name):
             yield
 
     return fault
@@ -174,7 +177,7 @@ def away(name: str) -> Fault:
 
 def scaled_to_zero(deployment: str, component: str) -> Fault:
     def fault(environment: Environment) -> Iterator[None]:
-        with environment.without(deployment, component):
+        with environment.scaled_to_zero(deployment, component):
             yield
 
     return fault
@@ -184,7 +187,7 @@ def slow_function(environment: Environment) -> Iterator[None]:
     environment.deploy("mail", SLEEPS, scaling={"maxReplicas": 1, "containerConcurrency": 1})
     environment.send("mail", times=200, only=environment.broker.queue_of("lambda-acme-mail"))
     yield
-    environment.deploy("mail", SOUND)
+    environment.deploy("mail", HEALTHY_CODE)
 
 
 def no_dispatcher(environment: Environment) -> Iterator[None]:
@@ -193,33 +196,33 @@ def no_dispatcher(environment: Environment) -> Iterator[None]:
     environment.broker.stopped.clear()
 
 
-def lose(environment: Environment, stacks: str) -> dict[str, bytes]:
-    """Delete the stacks whose names begin so from the state's bucket; return them by their keys."""
-    place = {"Bucket": naming.state_bucket("dev")}
-    keys = [one["Key"] for one in environment.storage.list_objects_v2(**place)["Contents"]]
+def delete_stacks(environment: Environment, stacks: str) -> dict[str, bytes]:
+    """Deletes the stacks with this name prefix from the state bucket. Returns their data by key."""
+    bucket = {"Bucket": naming.state_bucket("dev")}
+    keys = [entry["Key"] for entry in environment.storage.list_objects_v2(**bucket)["Contents"]]
     lost = {
-        key: environment.storage.get_object(Key=key, **place)["Body"].read()
+        key: environment.storage.get_object(Key=key, **bucket)["Body"].read()
         for key in keys
         if f".pulumi/stacks/knative-lambda-functions/{stacks}" in key
     }
     for key in lost:
-        environment.storage.delete_object(Key=key, **place)
+        environment.storage.delete_object(Key=key, **bucket)
     return lost
 
 
 def empty_state(environment: Environment) -> Iterator[None]:
-    lost = lose(environment, "fn-")
+    lost = delete_stacks(environment, "fn-")
     yield
     for key, data in lost.items():
         environment.storage.put_object(Bucket=naming.state_bucket("dev"), Key=key, Body=data)
 
 
-def stack_lost_for_good(environment: Environment) -> Iterator[None]:
+def stack_lost_permanently(environment: Environment) -> Iterator[None]:
     environment.deploy("lost", schedules=[{"name": "nightly", "schedule": "0 3 29 2 *"}])
-    lose(environment, "fn-acme-lost.")
+    delete_stacks(environment, "fn-acme-lost.")
     yield
-    (remedy,) = re.findall("kubectl .*", environment.paste("kn-lambda doctor")[1])
-    environment.paste(remedy)
+    (remedy,) = re.findall("kubectl .*", environment.run_command("kn-lambda doctor")[1])
+    environment.run_command(remedy)
     environment.deploy("lost", schedules=[{"name": "nightly", "schedule": "0 3 29 2 *"}])
 
 
@@ -241,21 +244,21 @@ def build_out_of_memory(environment: Environment) -> Iterator[None]:
 def build_hangs(environment: Environment) -> Iterator[None]:
     environment.deploy("endless", files=SLOW, how="--no-wait")
     yield
-    environment.paste("kn-lambda delete endless --yes")
+    environment.run_command("kn-lambda delete endless --yes")
 
 
 class Row(NamedTuple):
-    """What is broken, and its alert with what that names."""
+    """A fault, with its expected alert and the alert's subject."""
 
     fault: Fault
     alert: str
     names: str
     minutes: int
-    """Until it fires."""
+    """Minutes until the alert fires."""
     told: str
-    """What its command says."""
+    """Expected text in the output of the alert's command."""
     ends: int = 1
-    """Minutes from the repair to its end."""
+    """Minutes from the fix until the alert resolves."""
 
 
 SMALL = {"requests": {"memory": "64Mi"}, "limits": {"memory": "128Mi"}}
@@ -267,9 +270,9 @@ FAULTS = {
     "out of memory": Row(calls_fail(GROWS, resources=SMALL), ERRORS, "acme/mail", 5, "out of memory"),
     "one event fails": Row(one_event_fails, LETTERS, "", 5, "ZeroDivisionError"),
     "does not start": Row(does_not_start, "FunctionDoesNotWork", "acme/new", 2, "no_such_name"),
-    "no third party": Row(no_third_party, "EventsWithheld", "order.paid", 0, "shop", ends=15),
-    "RabbitMQ away": Row(away(neighbours.RABBITMQ), "RabbitMQDown", "", 2, "Stopping container"),
-    "storage away": Row(away(neighbours.STORAGE), "DependencyServiceDown", "storage", 1, "minio"),
+    "no third party": Row(event_without_tenant, "EventsWithheld", "order.paid", 0, "shop", ends=15),
+    "RabbitMQ away": Row(outage(neighbours.RABBITMQ), "RabbitMQDown", "", 2, "Stopping container"),
+    "storage away": Row(outage(neighbours.STORAGE), "DependencyServiceDown", "storage", 1, "minio"),
     "service away": Row(SERVICE, "BuilderServiceDown", "", 2, "0/0"),
     "letters away": Row(HANDLER, "DeliveryPartDown", "dead-letters", 2, "0/0"),
     "slow function": Row(slow_function, "FunctionBacklog", "acme/mail", 10, "acme/mail"),
@@ -277,34 +280,34 @@ FAULTS = {
     "empty state": Row(
         empty_state, "FunctionsUnknown", "", 2, "acme/mail is running but is missing from the state"
     ),
-    "stack lost": Row(stack_lost_for_good, "FunctionsUnknown", "", 2, "acme/lost is running"),
+    "stack lost": Row(stack_lost_permanently, "FunctionsUnknown", "", 2, "acme/lost is running"),
     "little memory": Row(service_short_of_memory, "ConsumerHighMemoryUsage", "", 5, f"{SERVICE_MIB}Mi"),
     "greedy build": Row(build_out_of_memory, "KanikoOOMKilled", "", 0, "acme/greedy", ends=15),
     "endless build": Row(build_hangs, "BuildJobStuck", "", 21, "kaniko-build-acme-endless"),
 }
-BESIDES = {
+ALSO_FIRING = {
     ERRORS: {(LETTERS, "")},
     "BuilderServiceDown": {(LETTERS, "")},
     "DependencyServiceDown": {(LETTERS, ""), ("DependencyServiceDown", "state")},
 }
-"""What is just as true then: events that fail become dead letters, and the state is in the same storage."""
+"""Alerts that also fire: failed events become dead letters, and the state shares the storage."""
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_a_fault_has_its_alert_alone_until_the_repair(environment: Environment, name: str) -> None:
+def test_fault_fires_only_its_alert(environment: Environment, name: str) -> None:
     row, began = FAULTS[name], time.monotonic()
 
     with contextlib.contextmanager(row.fault)(environment):
         text = within(row.minutes, lambda: firing(environment).get((row.alert, row.names))) or ""
-        _, said = environment.paste(text.partition(" Next: ")[2] or "true")
-        logging.getLogger(__name__).warning("after %.0f s: %s\n%s", time.monotonic() - began, text, said)
-    besides = BESIDES.get(row.alert, set())
-    if row.alert == LETTERS or (LETTERS, "") in besides:
+        _, output = environment.run_command(text.partition(" Next: ")[2] or "true")
+        logging.getLogger(__name__).warning("after %.0f s: %s\n%s", time.monotonic() - began, text, output)
+    also_firing = ALSO_FIRING.get(row.alert, set())
+    if row.alert == LETTERS or (LETTERS, "") in also_firing:
         purge(environment)
     within(row.ends, lambda: not firing(environment))
 
-    assert fired(environment, began) - besides == {(row.alert, row.names)}
-    assert row.told in said
+    assert fired(environment, began) - also_firing == {(row.alert, row.names)}
+    assert row.told in output
     assert firing(environment) == {}
 
 
@@ -313,17 +316,24 @@ NOT_YET = {
     "knative_lambda_failing_events",
     "knative_lambda_gated_plans_total",
 }
-"""What has series only with settings or faults that are not tried here."""
+"""Metrics that have series only with settings or faults that are not tested here."""
 
 
-def test_all_that_queries_select_was_there(environment: Environment) -> None:
+def test_all_queried_series_exist(environment: Environment) -> None:
     spaces = {SCOPE.namespace: environment.namespace, SCOPE.rabbitmq_namespace: environment.around.namespace}
     panels = [query for _, source, query in dashboard_queries() if source != LOKI]
-    queries = [re.sub("|".join(spaces), lambda found: spaces[found[0]], query) for query in panels]
+    queries = [re.sub("|".join(spaces), lambda match: spaces[match[0]], query) for query in panels]
     queries += [rule["expr"] for group in environment.groups for rule in group["rules"]]
-    wanted = {one for query in queries for one in selectors(query) if one.metric not in NOT_YET}
-    wanted -= {one for one in wanted if DISPATCHER_PODS in str(one)}  # they are played, and no pods
+    expected = {
+        selector for query in queries for selector in selectors(query) if selector.metric not in NOT_YET
+    }
+    # dispatchers are emulated and have no pods
+    expected -= {selector for selector in expected if DISPATCHER_PODS in str(selector)}
 
-    missing = [str(one) for one in wanted if not environment.prometheus.find(f"count_over_time({one}[1d])")]
+    missing = [
+        str(selector)
+        for selector in expected
+        if not environment.prometheus.find(f"count_over_time({selector}[1d])")
+    ]
 
     assert sorted(missing) == []

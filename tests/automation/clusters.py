@@ -1,4 +1,4 @@
-"""An API server's client over objects in memory."""
+"""An in-memory fake of the Kubernetes client."""
 
 import pickle
 
@@ -8,7 +8,7 @@ from tests.automation.fakes import Fake
 
 
 class Cluster(Fake):
-    """Open to be looked at and broken: `refuse` makes calls of a verb on a kind fail."""
+    """An inspectable fake cluster. `reject` makes a verb fail for a kind."""
 
     def __init__(self, system=REAL):
         self.system = system
@@ -16,7 +16,7 @@ class Cluster(Fake):
         self.calls = []
         self.refusals = set()
 
-    def refuse(self, verb, kind):
+    def reject(self, verb, kind):
         self.refusals.add((verb, kind))
 
     def kinds(self):
@@ -24,56 +24,56 @@ class Cluster(Fake):
 
     def the(self, kind):
         """Return the one object of a kind."""
-        found = [value for (name, _), value in self.objects.items() if name == kind]
-        assert len(found) == 1, f"{len(found)} objects of kind {kind}"
-        return found[0]
+        matches = [value for (name, _), value in self.objects.items() if name == kind]
+        assert len(matches) == 1, f"{len(matches)} objects of kind {kind}"
+        return matches[0]
 
-    def done_to(self, kind):
-        """Return verb and name of each call that was to change an object of a kind."""
+    def writes_to(self, kind):
+        """Returns the verb and name of each write to objects of a kind."""
         return [(verb, name) for verb, its_kind, name in self.calls if its_kind == kind]
 
     def get(self, path):
-        return _copy(self._at(path)[1])
+        return _copy(self._lookup(path)[1])
 
     def create(self, path, body, **query):
-        self._did("create", body)
+        self._record_write("create", body)
         if _key(body) in self.objects:
             raise AlreadyExists(409, "AlreadyExists", f"{_key(body)} exists")
-        made = _copy(body)
-        made["metadata"] |= {"uid": str(self.system.uuid()), "resourceVersion": "1"}
-        made["metadata"]["managedFields"] = [{"manager": query["fieldManager"], "operation": "Update"}]
-        self.objects[_key(body)] = made
-        return _copy(made)
+        created = _copy(body)
+        created["metadata"] |= {"uid": str(self.system.uuid()), "resourceVersion": "1"}
+        created["metadata"]["managedFields"] = [{"manager": query["fieldManager"], "operation": "Update"}]
+        self.objects[_key(body)] = created
+        return _copy(created)
 
     def patch(self, path, body, kind, **query):
         assert kind == "merge"
-        key, found = self._at(path, body["metadata"].get("uid"))
-        version = found["metadata"]["resourceVersion"]
+        key, current = self._lookup(path, body["metadata"].get("uid"))
+        version = current["metadata"]["resourceVersion"]
         if body["metadata"].get("resourceVersion", version) != version:
             raise Conflict(409, "Conflict", "the object has been modified")
-        changed = _merged(found, _copy(body))
-        changed["metadata"]["resourceVersion"] = str(int(version) + (changed != found))
+        changed = _merge_patch(current, _copy(body))
+        changed["metadata"]["resourceVersion"] = str(int(version) + (changed != current))
         if "dryRun" not in query:
-            self._did("update", found)
+            self._record_write("update", current)
             self.objects[key] = changed
         return _copy(changed)
 
     def delete(self, path, options):
-        key, found = self._at(path, options["preconditions"].get("uid"))
-        self._did("delete", found)
+        key, current = self._lookup(path, options["preconditions"].get("uid"))
+        self._record_write("delete", current)
         self.objects.pop(key, None)
         return {}
 
-    def _at(self, path, uid=None):
+    def _lookup(self, path, uid=None):
         *_, namespace, plural, name = path.split("/")
-        for (kind, id_), found in list(self.objects.items()):
+        for (kind, id_), stored in list(self.objects.items()):
             if f"{kind.lower()}s" == plural and id_ == f"{namespace}/{name}":
-                if uid and uid != found["metadata"]["uid"]:
+                if uid and uid != stored["metadata"]["uid"]:
                     raise Conflict(409, "Conflict", "Precondition failed: UID in precondition")
-                return (kind, id_), found
+                return (kind, id_), stored
         raise NotFound(404, "NotFound", f"{path} is not there")
 
-    def _did(self, verb, manifest):
+    def _record_write(self, verb, manifest):
         self.calls.append((verb, manifest["kind"], manifest["metadata"]["name"]))
         if (verb, manifest["kind"]) in self.refusals:
             raise ApiError(422, "Refused", f"the cluster refuses to {verb} {manifest['kind']}")
@@ -84,13 +84,15 @@ def _copy(manifest):
     return pickle.loads(pickle.dumps(manifest))
 
 
-def _merged(found, patch):
+def _merge_patch(target, patch):
     """RFC 7386."""
     if not isinstance(patch, dict):
         return patch
-    found = found if isinstance(found, dict) else {}
-    kept = {key: value for key, value in found.items() if key not in patch}
-    return kept | {key: _merged(found.get(key), value) for key, value in patch.items() if value is not None}
+    target = target if isinstance(target, dict) else {}
+    unpatched = {key: value for key, value in target.items() if key not in patch}
+    return unpatched | {
+        key: _merge_patch(target.get(key), value) for key, value in patch.items() if value is not None
+    }
 
 
 def _key(manifest):

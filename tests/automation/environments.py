@@ -1,4 +1,4 @@
-"""The settings of an environment, with what has to be set."""
+"""Automation settings with the required values filled in."""
 
 from automation.settings import AutomationSettings
 

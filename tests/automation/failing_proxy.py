@@ -1,4 +1,4 @@
-"""A proxy before a real server that fails on request: refuses, breaks off, stalls."""
+"""A proxy in front of a real server that can reject, drop or stall requests."""
 
 import http.client
 import threading
@@ -7,9 +7,9 @@ from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
 
-from tests.servers import answering
+from tests.servers import serve_in_thread
 
-ANSWER = "<?xml version='1.0'?><Error><Code>{code}</Code><Message>as the test says</Message></Error>"
+S3_ERROR = "<?xml version='1.0'?><Error><Code>{code}</Code><Message>as the test says</Message></Error>"
 
 
 class Proxy:
@@ -19,7 +19,7 @@ class Proxy:
         self.requests: list[str] = []
         """Method and path of every request, in order."""
         self.credentials: list[str | None] = []
-        """What each of them logged in with."""
+        """The Authorization header of each request."""
         self._target = urlsplit(target).netloc
         self._faults: list[tuple[str, str, int, Callable[[BaseHTTPRequestHandler], None]]] = []
         self._lock = threading.Lock()
@@ -29,16 +29,15 @@ class Proxy:
         """Let requests of a method whose path contains a text fail, so many times."""
         self._faults.append((method, part, times, how))
 
-    def mend(self) -> None:
-        """Let no more requests fail."""
+    def clear_faults(self) -> None:
         self._faults.clear()
 
-    def refuse(self, status: int, code: str) -> Callable[..., None]:
-        """Answer with an error of S3."""
-        return self.say(status, ANSWER.format(code=code).encode())
+    def s3_error(self, status: int, code: str) -> Callable[..., None]:
+        """Returns a fault that responds with an S3 error."""
+        return self.respond_with(status, S3_ERROR.format(code=code).encode())
 
-    def say(self, status: int, body: bytes, **headers: str) -> Callable[..., None]:
-        """Answer with this; `_` in a header's name is a dash."""
+    def respond_with(self, status: int, body: bytes, **headers: str) -> Callable[..., None]:
+        """Returns a fault that sends this response. `_` in a header name becomes a dash."""
 
         def how(handler: BaseHTTPRequestHandler) -> None:
             handler.send_response(status)
@@ -51,7 +50,7 @@ class Proxy:
         return how
 
     def drop(self, handler: BaseHTTPRequestHandler) -> None:
-        """Close the connection without an answer."""
+        """Closes the connection without a response."""
         handler.close_connection = True
 
     def break_off(self, handler: BaseHTTPRequestHandler) -> None:
@@ -63,7 +62,7 @@ class Proxy:
         handler.close_connection = True
 
     def stall(self, handler: BaseHTTPRequestHandler) -> None:
-        """Say nothing until the test ends."""
+        """Sends nothing until the test ends."""
         self.ended.wait(60)
         handler.close_connection = True
 
@@ -77,7 +76,7 @@ class Proxy:
         return None
 
     def answer(self, handler: BaseHTTPRequestHandler) -> None:
-        """Fail, or forward one request and its answer."""
+        """Injects a fault, or forwards the request and its response."""
         length = int(handler.headers.get("Content-Length") or 0)
         body = handler.rfile.read(length)
         self.credentials.append(handler.headers.get("Authorization"))
@@ -87,14 +86,14 @@ class Proxy:
             return
         connection = http.client.HTTPConnection(self._target, timeout=30)
         connection.request(handler.command, handler.path, body, dict(handler.headers.items()))
-        answer = connection.getresponse()
-        data = answer.read()
+        response = connection.getresponse()
+        data = response.read()
         connection.close()
-        handler.send_response(answer.status)
-        for name, value in answer.getheaders():
+        handler.send_response(response.status)
+        for name, value in response.getheaders():
             if name.lower() not in {"transfer-encoding", "connection", "date", "server", "content-length"}:
                 handler.send_header(name, value)
-        known = answer.getheader("Content-Length") if handler.command == "HEAD" else None
+        known = response.getheader("Content-Length") if handler.command == "HEAD" else None
         handler.send_header("Content-Length", known or str(len(data)))
         handler.end_headers()
         handler.wfile.write(data)
@@ -102,23 +101,23 @@ class Proxy:
 
 @contextmanager
 def proxy(target: str, host: str = "127.0.0.1") -> Iterator[tuple[Proxy, str]]:
-    """Run a proxy at this address before the server at this URL; yields it and its own URL."""
-    made = Proxy(target)
+    """Runs a proxy on `host` in front of `target`. Yields the proxy and its URL."""
+    instance = Proxy(target)
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
         disable_nagle_algorithm = True  # else each body waits 40 ms behind its headers
 
-        def _answer(self) -> None:
-            made.answer(self)
+        def _handle(self) -> None:
+            instance.answer(self)
 
-        do_GET = do_PUT = do_POST = do_HEAD = do_DELETE = do_PATCH = _answer
+        do_GET = do_PUT = do_POST = do_HEAD = do_DELETE = do_PATCH = _handle
 
         def log_message(self, format: str, *args: object) -> None:
             del format, args
 
-    with answering(ThreadingHTTPServer((host, 0), Handler)) as server:
+    with serve_in_thread(ThreadingHTTPServer((host, 0), Handler)) as server:
         try:
-            yield made, f"http://{host}:{server.server_port}"
+            yield instance, f"http://{host}:{server.server_port}"
         finally:
-            made.ended.set()
+            instance.ended.set()

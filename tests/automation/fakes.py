@@ -1,4 +1,4 @@
-"""Outside systems in memory, open to be looked at and changed."""
+"""Inspectable in-memory fakes of external systems."""
 
 import copy
 import datetime
@@ -11,17 +11,19 @@ from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
 from tests.automation import worlds
 
-BEGAN = 1_769_860_800  # seconds since 1970
+START_EPOCH = 1_769_860_800  # seconds since 1970
 KNATIVE = "lambda-tp1-parser1-0000"
-ANSWER = FunctionResponse(status=200, headers={"ce-type": "io.knative.lambda.response.success"}, body=b"{}")
+SUCCESS_RESPONSE = FunctionResponse(
+    status=200, headers={"ce-type": "io.knative.lambda.response.success"}, body=b"{}"
+)
 
 
 class Killed(BaseException):
-    """The process ends here."""
+    """Simulates the death of the process."""
 
 
-def away(*_):
-    """Stand in for a method of a system that does not answer."""
+def raise_unavailable(*_):
+    """Replaces a method of an unavailable system."""
     raise DependencyUnavailable("it is away")
 
 
@@ -33,7 +35,7 @@ class Fake:
 
 
 class Broker(Fake):
-    """Takes events, or does not."""
+    """Records events, or raises `error`."""
 
     def __init__(self):
         self.sent, self.error = [], None
@@ -45,10 +47,10 @@ class Broker(Fake):
 
 
 class Functions(Fake):
-    """Answers calls."""
+    """Records invocations and returns a fixed response."""
 
     def __init__(self):
-        self.called, self.answer, self.held = [], ANSWER, None
+        self.called, self.answer, self.held = [], SUCCESS_RESPONSE, None
         self.probed = []
 
     def call(self, name, message, seconds, most_bytes=0):
@@ -67,7 +69,7 @@ class Functions(Fake):
 
 
 class Pods(Fake):
-    """Pods with lines at seconds after BEGAN, as an API server tells of them."""
+    """Pods with log lines at seconds after START_EPOCH, as an API server reports them."""
 
     def __init__(self):
         self.written = {}
@@ -106,15 +108,15 @@ class Pods(Fake):
         if pod in self.lost:
             raise DependencyUnavailable("no route to host")
         lines = (self.before if previous else self.written).get(pod, [])
-        found = [(at, text) for at, text in lines if int(BEGAN + at) >= since][-tail:]
-        return "".join(f"{stamp(at)} {text}\n" for at, text in found).encode()[:limit]
+        selected = [(at, text) for at, text in lines if int(START_EPOCH + at) >= since][-tail:]
+        return "".join(f"{stamp(at)} {text}\n" for at, text in selected).encode()[:limit]
 
 
 def stamp(second):
     """Return a time as containerd writes it: nanoseconds, without zeros at the end."""
-    whole = datetime.datetime.fromtimestamp(BEGAN + int(second), datetime.UTC)
+    moment = datetime.datetime.fromtimestamp(START_EPOCH + int(second), datetime.UTC)
     fraction = f"{round(second % 1 * 10**9):09}".rstrip("0")
-    return f"{whole:%Y-%m-%dT%H:%M:%S}{'.' + fraction if fraction else ''}Z"
+    return f"{moment:%Y-%m-%dT%H:%M:%S}{'.' + fraction if fraction else ''}Z"
 
 
 class JobCluster(Fake):
@@ -159,18 +161,18 @@ class JobCluster(Fake):
     report = read_response
 
     def replay_test_jobs(self):
-        found = [job for name, job in self.all.items() if name.startswith("trial-")]
-        made = {"uid": "1", "creationTimestamp": worlds.NOW.isoformat()}
-        return [{**job, "metadata": made | job["metadata"]} for job in found]
+        trial_jobs = [job for name, job in self.all.items() if name.startswith("trial-")]
+        defaults = {"uid": "1", "creationTimestamp": worlds.NOW.isoformat()}
+        return [{**job, "metadata": defaults | job["metadata"]} for job in trial_jobs]
 
     def ensure_config_map(self, config_map):
         assert config_map["metadata"]["name"] in self.all
 
-    def end(self, job, status=None, *, at=60, reason="", kind="", **said):
-        """Have a Job end: with the function's answer if a status is given."""
+    def end(self, job, status=None, *, at=60, reason="", kind="", **body):
+        """Ends a Job, with the function's response if a status is given."""
         if status:
             self.pods[job] = {"metadata": {"name": job}, "spec": {"containers": []}, "status": {}}
-            self.answers[job] = {"status": status, "body": json.dumps(said)}
+            self.answers[job] = {"status": status, "body": json.dumps(body)}
         kind = kind or ("Complete" if status and status < 400 else "Failed")
         when = worlds.at(at).isoformat()
         condition = {"type": kind, "status": "True", "lastTransitionTime": when, "reason": reason}
@@ -208,7 +210,7 @@ class Services(Fake):
 
 
 class Subscriptions:
-    """Says what functions ask for: nothing."""
+    """A subscription source without subscriptions."""
 
     def __init__(self):
         self._closed = threading.Event()

@@ -1,4 +1,4 @@
-"""Stores in memory: for tests and trials, held to the same contracts as the real ones."""
+"""In-memory stores for tests, which satisfy the same contracts as the real ones."""
 
 import itertools
 import threading
@@ -17,9 +17,9 @@ from tests.automation.fakes import Fake
 
 
 class MemoryStore(Fake):
-    """A SourceStore: objects by (bucket, key), open to be looked at and changed.
+    """An inspectable SourceStore with objects by (bucket, key).
 
-    Each step on the dictionary is atomic, and loops go through copies: threads need no lock.
+    Each dictionary operation is atomic and loops use copies, so threads need no lock.
     """
 
     def __init__(self, context_bucket: str = "contexts", limits: SourceLimits = SourceLimits()) -> None:  # noqa: B008 - frozen
@@ -29,21 +29,21 @@ class MemoryStore(Fake):
 
     def load(self, source: ObjectLocation) -> Code:
         folder = source.key.rstrip("/") + "/"
-        found = {
+        members = {
             key.removeprefix(folder): Member(size=len(data), place=key)
             for (bucket, key), data in self.objects.copy().items()
             if bucket == source.bucket and key.startswith(folder) and not key.endswith("/")
         }
-        code = Code(found or self._single(source), lambda wanted: self._contents(source.bucket, wanted))
-        code = select_source_files(code) if found else code
+        code = Code(members or self._single(source), lambda wanted: self._contents(source.bucket, wanted))
+        code = select_source_files(code) if members else code
         self._limits.validate_stored(code.sizes)
         return code
 
     def copy(self, source: ObjectLocation, target: ObjectLocation) -> bool:
-        found = self.objects.get((source.bucket, source.key))
-        if found is not None:
-            self.objects[target.bucket, target.key] = found
-        return found is not None
+        data = self.objects.get((source.bucket, source.key))
+        if data is not None:
+            self.objects[target.bucket, target.key] = data
+        return data is not None
 
     def keys(self, folder: ObjectLocation) -> list[str]:
         inside = (key for bucket, key in self.objects.copy() if bucket == folder.bucket)
@@ -83,7 +83,7 @@ class MemoryStore(Fake):
 
 
 class MemoryObjects(Fake):
-    """See Objects: a store in memory, open to be looked at."""
+    """An inspectable in-memory `Objects` store."""
 
     def __init__(self) -> None:
         self.objects: dict[str, bytes] = {}
@@ -110,8 +110,8 @@ class MemoryObjects(Fake):
 
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
         with self._lock:
-            found = sorted(key for key in self.objects if key.startswith(prefix) and key > after)
-        yield from found
+            matches = sorted(key for key in self.objects if key.startswith(prefix) and key > after)
+        yield from matches
 
 
 class MemoryScanCursor(Fake):

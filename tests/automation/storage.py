@@ -6,8 +6,8 @@ from tests.automation.environments import settings
 CONTEXTS = "contexts"
 
 
-def over_s3(endpoint, **values):
-    """Return settings that lead to an endpoint, with the keys of the local object store by default."""
+def s3_settings(endpoint, **values):
+    """Return settings for an S3 endpoint. The keys default to those of the local object store."""
     keys = {"access_key_id": "local", "secret_access_key": "local-secret"}
     storage = {"storage": StorageSettings(endpoint=endpoint), "context_bucket": CONTEXTS}
     return settings(**{"environment": "local", **keys, **storage, **values})

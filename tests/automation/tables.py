@@ -1,4 +1,4 @@
-"""Tables of cases, a line for each, and what a refusal has to say."""
+"""Helpers for table-driven tests and expected errors."""
 
 import contextlib
 import inspect
@@ -10,7 +10,10 @@ from automation.errors import InvalidEvent
 
 
 def cases(*rows, **named):
-    """Run a test for each row. A tuple fills the test's first arguments, anything else only the first one."""
+    """Parametrize a test by rows.
+
+    A tuple fills the leading parameters. Any other value fills only the first parameter.
+    """
     table = [*((None, row) for row in rows), *named.items()]
     table = [pytest.param(*(row if type(row) is tuple else [row]), id=name) for name, row in table]
 
@@ -21,7 +24,7 @@ def cases(*rows, **named):
     return decorate
 
 
-def refused(text, error=InvalidEvent):
-    """Expect an error that says this, where … stands for anything; with an empty text expect none."""
+def expect_error(text, error=InvalidEvent):
+    """Expect an error that matches `text`, where … is a wildcard. Empty text expects no error."""
     pattern = "(?s)" + ".*".join(map(re.escape, text.split("…")))
     return pytest.raises(error, match=pattern) if text else contextlib.nullcontext()

@@ -1,4 +1,4 @@
-"""A world that emits events: an automation with an outbox, and sinks that can fail."""
+"""A test harness with an outbox and event sinks that can fail."""
 
 import json
 import random
@@ -19,8 +19,8 @@ EVERYTHING = frozenset(Kind)
 NEVER_OPEN = BreakerPolicy(failures=1_000_000, open_seconds=0)
 
 
-class Listener(Fake):
-    """A sink that keeps what it takes; `failing` is the share of calls that it fails."""
+class RecordingSink(Fake):
+    """A sink that records events. `failing` is the fraction of calls that fail."""
 
     def __init__(self, seed=1):
         self.got = []
@@ -43,13 +43,13 @@ class Listener(Fake):
             raise DependencyUnavailable("the listener took it, and nobody will know")
 
     def wait_for(self, enough, seconds=30):
-        """Wait until `enough` says so of what came."""
+        """Wait until the predicate `enough` is true for the received events."""
         with self._arrived:
             assert self._arrived.wait_for(lambda: enough(self.got), seconds), self.types
 
     @property
     def types(self):
-        """Return the types in order, each event once however often it came."""
+        """Return the event types in order, without duplicate deliveries."""
         return [event["type"].removeprefix("io.knative.lambda.") for event in self.events]
 
     @property
@@ -58,31 +58,31 @@ class Listener(Fake):
         return list(reversed(once.values()))
 
 
-class TellingWorld(World):
-    """See World. `broker` and `scheduler` outlive the processes."""
+class EmittingWorld(World):
+    """A World that emits events. `broker` and `scheduler` persist across restarts."""
 
     def __init__(self, folder, kinds=EVERYTHING, **settings):
         self.kinds = kinds
-        self.broker, self.scheduler = Listener(), Listener(2)
+        self.broker, self.scheduler = RecordingSink(), RecordingSink(2)
         super().__init__(folder, **settings)
 
     def restart(self):
-        telling = OutboxConfig(kinds=self.kinds, environment="local", url_of=self.settings.url_of)
+        config = OutboxConfig(kinds=self.kinds, environment="local", url_of=self.settings.url_of)
         sinks = [
             GuardedSink(listener, CircuitBreaker(NEVER_OPEN)) for listener in (self.broker, self.scheduler)
         ]
-        self.outbox = Outbox(telling, Sinks(*sinks))
+        self.outbox = Outbox(config, Sinks(*sinks))
         super().restart()
 
-    def told(self):
-        """Send the events of the outbox, end the process, and return the types that the broker has."""
+    def flush_events(self):
+        """Flush the outbox, restart, and return the event types that the broker received."""
         self.outbox.close(30)
         self.restart()
         return self.broker.types
 
 
-def valid(event):
-    """Return the data of an event that the platform has sent, once it is known to fit its schema."""
+def validated_data(event):
+    """Validate an emitted event against its schema and return its data."""
     schema = schemas.document(event["type"], TYPES[event["type"]].latest)
     jsonschema.Draft202012Validator(schema).validate(event["data"])
     return event["data"]

@@ -1,4 +1,7 @@
-"""Knative does not update a Route that names a failed revision. That must not block the fix."""
+"""Tests that a failed revision does not block a fix.
+
+Knative does not update a Route that references a failed revision.
+"""
 
 from dataclasses import replace
 
@@ -17,8 +20,8 @@ PLAIN = Configuration()
 STEPS = Configuration(rollout=RolloutPolicy(steps=(10,), pause_seconds=60))
 
 
-class Routed(Site):
-    """Applies the local platform's Route rule to the function's Service. `failed` has revision numbers."""
+class RoutedSite(Site):
+    """Applies the emulator's Route logic to the Service. `failed` holds revision numbers."""
 
     failed, route = frozenset(), ()
 
@@ -57,10 +60,10 @@ class Routed(Site):
 
 @pytest.fixture
 def site(make_world):
-    return make_world(Routed, functions=FunctionSettings(domain="fn.example.com"))
+    return make_world(RoutedSite, functions=FunctionSettings(domain="fn.example.com"))
 
 
-def test_failed_revisions_of_durable_runs_leave_the_route_and_healthy_ones_stay(site):
+def test_route_drops_only_failed_durable_revisions(site):
     for code in (b"1", b"2", b"3"):
         site.deploy_fix(DURABLE, code)
     site.failed = {1, 3}
@@ -71,13 +74,13 @@ def test_failed_revisions_of_durable_runs_leave_the_route_and_healthy_ones_stay(
 @pytest.mark.parametrize(
     ("failure", "is_tagged"), [("exit code 1", False), ("9 of 20 calls failed, more than 5 %", True)]
 )
-def test_an_abandoned_revision_keeps_its_tag_only_if_it_runs(site, failure, is_tagged):
+def test_abandoned_revision_keeps_tag_only_if_running(site, failure, is_tagged):
     site.run(DURABLE)
     assert replace(site.recorded.deployment, failure=failure).is_tagged == is_tagged
 
 
 @pytest.mark.parametrize("configuration", [STEPS, replace(STEPS, durable=Durable())])
-def test_a_canary_gets_all_traffic_if_the_stable_revision_has_failed(site, configuration):
+def test_canary_gets_all_traffic_when_stable_failed(site, configuration):
     site.run(configuration)
     site.failed = {1}
     site.deploy_fix(configuration)
@@ -87,7 +90,7 @@ def test_a_canary_gets_all_traffic_if_the_stable_revision_has_failed(site, confi
 
 @pytest.mark.parametrize("percent", [50, 100])
 @pytest.mark.parametrize("configuration", [PLAIN, DURABLE])
-def test_a_waiting_canary_needs_its_promotion_even_if_the_stable_revision_fails(site, configuration, percent):
+def test_paused_canary_needs_promotion_when_stable_fails(site, configuration, percent):
     site.run(configuration)
     site.deploy_fix(configuration, canary=(10,))
     site.failed = {1}
@@ -101,7 +104,7 @@ def test_a_waiting_canary_needs_its_promotion_even_if_the_stable_revision_fails(
 
 @pytest.mark.parametrize(("status", "opens"), [(None, True), (200, False)])
 @pytest.mark.parametrize("before", [TOKEN_A, ANONYMOUS])
-def test_a_public_address_is_closed_until_the_fix_has_passed_its_probe(site, before, status, opens):
+def test_public_address_closed_until_fix_passes_probe(site, before, status, opens):
     site.run(before)
     site.failed = {1}
     if status:
@@ -115,7 +118,7 @@ def test_a_public_address_is_closed_until_the_fix_has_passed_its_probe(site, bef
     assert (site.is_open, site.served) == (opens, {"r-2": 100})
 
 
-def test_a_stable_revision_that_does_not_start_again_does_not_hold_up_the_next_deployment(site):
+def test_failed_stable_revision_does_not_block_deployment(site):
     site.run(STEPS)
     site.deploy_fix(STEPS)
     site.automation.apply(site.function, ServiceLost())

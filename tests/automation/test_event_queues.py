@@ -1,4 +1,4 @@
-"""Queues: order within a function, parallel functions, superseding, repetitions, limits, shutdown."""
+"""Tests for event queues: ordering, concurrency, superseding, duplicates, limits, shutdown."""
 
 import asyncio
 import threading
@@ -9,14 +9,14 @@ import pytest
 from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
 from automation.event_queues import EventQueues
 from automation.events.model import Batch, FunctionId, Reply, Sender
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import at, delete, dry, start, with_meta
 
 ERRORS = {"wrong": SourceNotFound, "away": DependencyUnavailable, "defect": KeyError}
 
 
 class Queues(EventQueues):
-    """Handles events once its gate is open. An event's id says how that ends."""
+    """Handles events after `gate` is set. The event ID selects the outcome."""
 
     def __init__(self, threads=4):
         super().__init__(self.handle, threads=threads, limit=10)
@@ -36,23 +36,23 @@ class Queues(EventQueues):
         return Reply(status="done", message=id, decided=id != "known", repeated=id == "recorded")
 
     async def put(self, *events, running=0):
-        """Submit events in this order, and wait until so many have begun; return the answers to come."""
-        answers = []
+        """Submit events in order, wait until `running` have started, and return their tasks."""
+        tasks = []
         for event in events:
-            answers.append(asyncio.create_task(self.submit(event)))
+            tasks.append(asyncio.create_task(self.submit(event)))
             await asyncio.sleep(0)
         for _ in range(running):
             assert await asyncio.to_thread(self.started.acquire, timeout=10)
-        return answers
+        return tasks
 
-    async def told(self, answers):
-        """Open the gate, and return each answer in a word."""
+    async def drain(self, answers):
+        """Set the gate and return one word for each result."""
         self.gate.set()
-        ends = await asyncio.wait_for(asyncio.gather(*answers, return_exceptions=True), 20)
-        return " ".join(map(word, ends))
+        results = await asyncio.wait_for(asyncio.gather(*answers, return_exceptions=True), 20)
+        return " ".join(map(summarize_result, results))
 
 
-def word(end):
+def summarize_result(end):
     return ("again" if end.repeated else end.status) if isinstance(end, Reply) else type(end).__name__
 
 
@@ -64,22 +64,22 @@ async def queues():
     await queues.close(5)
 
 
-def of(parser, event, third_party="tp1"):
+def for_function(parser, event, third_party="tp1"):
     return replace(event, function=FunctionId(third_party, parser))
 
 
 def functions(count):
-    return [of(f"p{number}", delete(f"d{number}")) for number in range(count)]
+    return [for_function(f"p{number}", delete(f"d{number}")) for number in range(count)]
 
 
-def again(event, **attributes):
-    """Return the event as it is delivered once more."""
+def redelivered(event, **attributes):
+    """Return the event as a redelivery."""
     return with_meta(event, traceparent=f"00-{'1' * 32}-{'2' * 16}-01", correlation_id="other", **attributes)
 
 
 def batch(*events):
     together = Batch()
-    return [again(event, batch=together) for event in events]
+    return [redelivered(event, batch=together) for event in events]
 
 
 A, B, C, AWAY = start("a"), start("b"), start("c"), delete("away")
@@ -101,54 +101,59 @@ OTHERS = ({"dry_run": True}, {"plan_id": "p"}, {"source": "x"}, {"sender": Sende
     a_batch_goes_on_after_a_mistake=(batch(delete("wrong"), A), "wrong a", "SourceNotFound done"),
     a_batch_waits_for_a_retry=([*batch(AWAY, delete("a")), B], "away b", f"{DOWN} OutOfTurn done"),
     also_that_of_a_repetition=([AWAY, *batch(AWAY, delete("a"))], "away", f"{DOWN} {DOWN} OutOfTurn"),
-    repetitions_share_the_reply=([A, again(A), again(A)], "a", "done again again"),
+    repetitions_share_the_reply=([A, redelivered(A), redelivered(A)], "a", "done again again"),
     and_the_error=([AWAY] * 3, "away", f"{DOWN} {DOWN} {DOWN}"),
 )
-async def test_events_that_wait_are_handled_and_answered_like_this(events, handled, answers, queues):
-    """`c<a` is c in the place of a."""
+async def test_queued_event_order_and_results(events, handled, answers, queues):
+    """`c<a` means that c supersedes a."""
     assert await queues.told(await queues.put(delete("first"), *events)) == f"done {answers}"
     assert " ".join(queues.handled) == f"first {handled}"
 
 
-async def test_a_batch_holds_up_one_function_and_what_its_event_had_superseded_is_handled(queues):
-    fails, newer, other = batch(AWAY, B, of("another", C))
+async def test_failed_batch_blocks_only_its_function(queues):
+    fails, newer, other = batch(AWAY, B, for_function("another", C))
     assert await queues.told(await queues.put(fails, A, newer, other)) == f"{DOWN} done OutOfTurn done"
 
 
-async def test_a_build_start_names_its_successor_which_reports_to_its_context(queues):
+async def test_superseded_build_references_successor(queues):
     answers = await queues.put(delete("first"), *(start(id, context_id=f"ctx-{id}") for id in "abc"))
     await queues.told(answers)
     assert answers[1].result().fields == {"event_id": "a", "superseded_by": "c"}
     assert sorted(queues.contexts["c"]) == ["ctx-a", "ctx-b", "ctx-c"]
 
 
-@cases(*(again(A, **one) for one in OTHERS), start("a", language="go"), of("other", A), delete("a"))
-async def test_events_of_one_id_and_other_content_are_no_repetition(other, queues):
+@cases(
+    *(redelivered(A, **one) for one in OTHERS),
+    start("a", language="go"),
+    for_function("other", A),
+    delete("a"),
+)
+async def test_same_id_with_different_content_is_not_duplicate(other, queues):
     answers = await queues.put(A, running=1) + await queues.put(other, other)
     assert (await queues.told(answers), queues.handled) == ("done done again", ["a", "a"])
 
 
-async def test_a_third_party_with_all_its_threads_and_places_is_refused_and_holds_up_nobody_else(queues):
+async def test_saturated_tenant_does_not_block_others(queues):
     loud = await queues.put(*functions(10), running=4)
     assert (queues.stats.active, queues.stats.queue_depth) == (4, 6)
-    with refused("10 events of tp1 are queued", Saturated) as error:
+    with expect_error("10 events of tp1 are queued", Saturated) as error:
         await queues.submit(A)
-    quiet = await queues.put(of("p", A, "tp2"), running=1)
+    quiet = await queues.put(for_function("p", A, "tp2"), running=1)
     assert (error.value.retry_after, queues.stats.active, queues.stats.queue_depth) == (5, 5, 6)
     assert await queues.told(loud + quiet) == " ".join(["done"] * 11)
     assert (queues.stats.active, queues.stats.queue_depth, (await queues.submit(A)).status) == (0, 0, "done")
 
 
-async def test_repetitions_take_no_place_and_have_a_limit_of_their_own(queues):
-    answers = await queues.put(A, running=1) + await queues.put(*[again(A)] * 100)
-    with refused("100 repeated events of tp1 are queued", Saturated):
+async def test_duplicates_have_separate_limit(queues):
+    answers = await queues.put(A, running=1) + await queues.put(*[redelivered(A)] * 100)
+    with expect_error("100 repeated events of tp1 are queued", Saturated):
         await queues.submit(A)
     answers += await queues.put(*functions(9))
     assert (await queues.told(answers)).split() == ["done", *["again"] * 100, *["done"] * 9]
 
 
-async def test_later_only_what_the_record_called_a_repetition_is_answered_from_memory(queues, monkeypatch):
-    """For a while, and also where the queue is full: senders repeat whole batches because of that."""
+async def test_caches_only_recorded_duplicates(queues, monkeypatch):
+    """The cache expires. It also serves a full queue, because senders then retry whole batches."""
     for event in (AWAY, AWAY, A, A):
         await queues.told(await queues.put(event))
     later, recorded = [], delete("recorded")
@@ -158,7 +163,7 @@ async def test_later_only_what_the_record_called_a_repetition_is_answered_from_m
     assert queues.handled == ["away", "away", "a", "a", "recorded"]
     queues.gate.clear()
     full = await queues.put(*functions(10))
-    assert await queues.submit(again(recorded)) == first
+    assert await queues.submit(redelivered(recorded)) == first
     await queues.told(full)
     ((forget, *arguments),) = later
     forget(*arguments)
@@ -167,7 +172,7 @@ async def test_later_only_what_the_record_called_a_repetition_is_answered_from_m
 
 
 @cases(([0], "CancelledError"), ([0, 2], "CancelledError again CancelledError"))
-async def test_an_event_is_handled_and_its_repetitions_answered_though_senders_are_gone(gone, told, queues):
+async def test_handles_event_after_sender_disconnects(gone, told, queues):
     answers = await queues.put(*[A] * (gone[-1] + 1), running=1)
     for index in gone:
         answers[index].cancel()
@@ -177,18 +182,18 @@ async def test_an_event_is_handled_and_its_repetitions_answered_though_senders_a
     assert queues.handled == ["a", "b"]
 
 
-async def test_functions_without_events_take_no_memory(queues):
+async def test_idle_functions_use_no_memory(queues):
     await queues.told(await queues.put(*functions(5), A, B))
     await asyncio.sleep(0)
     assert [name for name, one in vars(queues).items() if isinstance(one, dict | set) and one] == ["contexts"]
 
 
 @cases((10, "done superseded done"), (0.01, f"{DOWN} {DOWN} {DOWN}"))
-async def test_a_shutdown_takes_no_new_events_and_finishes_the_others_within_its_grace(grace, told):
+async def test_shutdown_rejects_new_events_and_drains_queue(grace, told):
     answers = await (queues := Queues(threads=1)).put(delete("first"), A, B, running=1)
     closing = asyncio.create_task(queues.close(grace))
     await (closing if grace < 1 else asyncio.sleep(0))
-    with refused("shutting down", DependencyUnavailable):
+    with expect_error("shutting down", DependencyUnavailable):
         await queues.submit(C)
-    assert await queues.told(answers) == told
+    assert await queues.drain(answers) == told
     await closing

@@ -1,7 +1,7 @@
-"""The service dies at every write of every flow, and is then fed the same events again: same end.
+"""Tests that a crash at any write, followed by redelivery, gives the same final state.
 
-Writes are those of the state, of the cluster, of the storage and of the turns. A process that dies leaves its
-files as they are: so one life is enough, whose files are kept at each moment.
+The writes cover state, cluster, storage and build admissions. A crash leaves files unchanged,
+so one run with a snapshot at each write is enough.
 """
 
 import json
@@ -20,9 +20,9 @@ from tests.automation.conftest import CODE, OTHER_DIGEST
 from tests.automation.functions import stories
 from tests.automation.functions.rollouts import CANARY
 from tests.automation.tables import cases
-from tests.automation.telling import TellingWorld
+from tests.automation.telling import EmittingWorld
 from tests.automation.worlds import dry, with_meta
-from tests.killing import Moments, MortalBackend, Remains
+from tests.killing import CrashingBackend, CrashPoints, CrashSnapshots
 
 pytestmark = pytest.mark.long
 
@@ -31,11 +31,11 @@ KINDS = frozenset({Kind.LIFECYCLE, Kind.AUDIT, Kind.CALLBACKS})
 GATES = GateSettings(rules='[{"name": "no-deleting", "when": {"steps": ["delete"], "kinds": ["Service"]}}]')
 
 
-class MortalWorld(TellingWorld):
-    """See TellingWorld; all that it works on is in files. One thing at a time, so moments repeat."""
+class KillableWorld(EmittingWorld):
+    """A harness that stores everything in files. It runs serially, so crash points are repeatable."""
 
     def __init__(self, folder, moments=None, **settings):
-        self.folder, self.moments = folder, moments or Moments(None)
+        self.folder, self.moments = folder, moments or CrashPoints(None)
         folder.mkdir(exist_ok=True)
         super().__init__(folder / "state", KINDS, **settings)
 
@@ -47,19 +47,19 @@ class MortalWorld(TellingWorld):
         super().restart()
 
     def open_state(self):
-        return MortalBackend(super().open_state(), self.moments)
+        return CrashingBackend(super().open_state(), self.moments)
 
     def keep(self, fake, attribute, *writes):
-        """Have an attribute outlive the process: these methods save it, with a moment before and after."""
+        """Persist an attribute after each of these methods, with a crash point before and after."""
 
         def saving(write):
             def call(*arguments, **options):
-                answer = write(*arguments, **options)
+                result = write(*arguments, **options)
                 self.moments.passed()
                 file.with_suffix(".draft").write_bytes(pickle.dumps(getattr(fake, attribute)))
                 file.with_suffix(".draft").replace(file)
                 self.moments.passed()
-                return answer
+                return result
 
             return call
 
@@ -77,26 +77,26 @@ class MortalWorld(TellingWorld):
         return [*map(json.loads, file.read_text().splitlines())] if file.exists() else []
 
     def do(self, event):
-        """Have an event carried out, and write down that it was answered."""
+        """Handle an event and record that it was acknowledged."""
         self.reply = super().do(event)
         self.note("answered", event.meta.id)
 
-    def live(self, flow):
-        """Take these steps, from the beginning."""
+    def run_flow(self, flow):
+        """Run the steps from the beginning."""
         self.put()
         for step in flow.split():
             STEPS[step](self)
         self.outbox.close(30)
 
 
-def seen(world, number):
-    """The observation of a round that finds a revision ready."""
+def observe_ready(world, number):
+    """Report a revision as ready."""
     revision = f"lambda-tp1-p1-0000{number}"
     world.automation.apply(world.function, RolloutObserved(number=number, ready=True, revision=revision))
 
 
 def approve(world, asking):
-    """Ask for the plan of a deletion, and send the same event with the plan's id if it gets one."""
+    """Request a deletion plan. If one is returned, resend the event with the plan ID."""
     if plan := world.automation.carry_out(asking).fields.get("plan_id"):
         world.do(with_meta(asking, plan_id=plan, dry_run=False))
 
@@ -117,9 +117,9 @@ STEPS = {
     "code": lambda world: world.specify("deploy", code={"parser.py": CODE}, language="python"),
     "configure": lambda world: world.specify("configure", has_source=False, configuration=VARIABLE),
     "image": lambda world: world.specify("deploy", image=stories.OTHER),
-    "ready": lambda world: seen(world, 1),
+    "ready": lambda world: observe_ready(world, 1),
     "canary": lambda world: world.specify("canary", **NEWER),
-    "ready-2": lambda world: seen(world, 2),
+    "ready-2": lambda world: observe_ready(world, 2),
     "promote": lambda world: world.do(replace(with_meta(stories.promote(), id="p"), function=world.function)),
     "plan": lambda world: approve(world, dry(world.delete("delete"))),
     "park": lambda world: approve(world, world.delete("delete")),
@@ -128,10 +128,10 @@ STEPS = {
 UPDATE = "start complete edit start-2 complete-2"
 
 
-def end_of(folder, flow, **settings):
-    """Have the events again, and the next replica tell what was left to tell; return the end."""
-    MortalWorld(folder, **settings).live(flow)
-    world = MortalWorld(folder, **settings)
+def final_state(folder, flow, **settings):
+    """Redeliver the events, flush the outbox from a new replica, and return the final state."""
+    KillableWorld(folder, **settings).run_flow(flow)
+    world = KillableWorld(folder, **settings)
     state = world.recorded
     world.outbox.send(STACK, state)
     world.outbox.close(30)
@@ -146,7 +146,7 @@ def end_of(folder, flow, **settings):
         )
     text = record.dumps(replace(state, outbox=()))
     return {
-        # Whether a build had to wait when it was asked for depends on the death.
+        # Whether a build was queued depends on the crash point.
         "record": text.replace('"status":"queued"', '"status":"started"'),
         "cluster": world.cluster.objects,
         "store": world.store.objects,
@@ -156,13 +156,13 @@ def end_of(folder, flow, **settings):
     }
 
 
-def carried_on(folder, flow, **settings):
-    """Return the end after a death, by which no answered event may be lost."""
-    world = MortalWorld(folder, **settings)
+def recover(folder, flow, **settings):
+    """Return the final state after a crash. Assert that no acknowledged event was lost."""
+    world = KillableWorld(folder, **settings)
     world.outbox.close(30)
     assert set(world.notes("answered")) <= {one.id for one in world.recorded.handled}, folder.name
-    world.age_locks()
-    return end_of(folder, flow, **settings)
+    world.expire_leases()
+    return final_state(folder, flow, **settings)
 
 
 @cases(
@@ -186,12 +186,12 @@ def carried_on(folder, flow, **settings):
     ("", "start turn", {"build_limit": 1}),
     ("", "start", {"build_limit": 5, "slots": True}),
 )
-def test_flows_cut_off_at_any_write_end_like_undisturbed_ones(before, then, settings, tmp_path):
-    """No process is killed in the steps `before`."""
-    flow, remains = f"{before} {then}", Remains(tmp_path / "life")
-    end = end_of(tmp_path / "whole", flow, **settings)
-    MortalWorld(tmp_path / "life", **settings).live(before)
-    MortalWorld(tmp_path / "life", remains, **settings).live(flow)
+def test_flow_recovers_from_crash_at_any_write(before, then, settings, tmp_path):
+    """No crash occurs during the steps in `before`."""
+    flow, remains = f"{before} {then}", CrashSnapshots(tmp_path / "life")
+    end = final_state(tmp_path / "whole", flow, **settings)
+    KillableWorld(tmp_path / "life", **settings).run_flow(before)
+    KillableWorld(tmp_path / "life", remains, **settings).run_flow(flow)
     assert len(remains.found) > 3
     assert end["locks"] == []
     for moment, files in enumerate(remains.found):
@@ -199,4 +199,4 @@ def test_flows_cut_off_at_any_write_end_like_undisturbed_ones(before, then, sett
         for path, data in files.items():
             (folder / path).parent.mkdir(parents=True, exist_ok=True)
             (folder / path).write_bytes(data)
-        assert carried_on(folder, flow, **settings) == end, folder.name
+        assert recover(folder, flow, **settings) == end, folder.name

@@ -1,4 +1,4 @@
-"""Authentication belongs to a public address: it holds through canaries, rollbacks, failures and probes."""
+"""Tests that public authentication holds through canaries, rollbacks, failures and probes."""
 
 from dataclasses import replace
 
@@ -93,14 +93,14 @@ def protected(site):
 
 
 @cases(**WITHDRAWALS)
-def test_the_address_closes_before_any_other_object_changes(withdraw, protected):
+def test_address_closes_before_other_changes(withdraw, protected):
     withdraw(protected)
     assert protected.cluster.calls[0] == ("delete", "DomainMapping", HOST)
     assert not protected.is_open
 
 
 @cases(**WITHDRAWALS)
-def test_nothing_changes_while_the_address_cannot_be_closed(withdraw, protected):
+def test_nothing_changes_if_address_cannot_close(withdraw, protected):
     protected.cluster.refuse("delete", "DomainMapping")
     for _ in range(2):
         with pytest.raises(DeployFailed):
@@ -109,7 +109,7 @@ def test_nothing_changes_while_the_address_cannot_be_closed(withdraw, protected)
     assert protected.is_open
 
 
-def test_an_update_that_fails_after_closing_the_address_leaves_it_closed(protected):
+def test_failed_update_leaves_address_closed(protected):
     protected.cluster.refuse("update", "Service")
     with pytest.raises(DeployFailed):
         protected.configure(PRIVATE)
@@ -119,7 +119,7 @@ def test_an_update_that_fails_after_closing_the_address_leaves_it_closed(protect
     assert not protected.is_open
 
 
-def test_a_withdrawn_address_does_not_reopen_to_a_revision_with_weaker_authentication(site):
+def test_address_does_not_reopen_with_weaker_auth(site):
     site.run(ANONYMOUS)
     site.fail_build(site.build(PRIVATE, b"2"))
     started = site.build(TOKEN_A, b"3")
@@ -144,7 +144,7 @@ def test_a_withdrawn_address_does_not_reopen_to_a_revision_with_weaker_authentic
     (TOKEN_A, replace(TOKEN_A, max_scale=3), True),
 )
 @pytest.mark.parametrize("source", ["event", "environment"])
-def test_traffic_is_not_shared_with_a_revision_that_admits_more(before, after, is_split, source, site):
+def test_no_traffic_split_with_more_permissive_revision(before, after, is_split, source, site):
     site.run(before)
     if source == "environment":
         after = replace(after, rollout=RolloutPolicy(steps=(30,)))
@@ -156,7 +156,7 @@ def test_traffic_is_not_shared_with_a_revision_that_admits_more(before, after, i
     assert site.is_open
 
 
-def test_a_canary_that_an_earlier_release_began_with_a_new_token_gets_all_traffic(site):
+def test_legacy_canary_with_new_token_gets_all_traffic(site):
     site.run(ANONYMOUS)
     site.configure(TOKEN_A)
     site.record(rollout=replace(site.recorded.rollout, percent=30, step_at=site.clock()))
@@ -181,7 +181,7 @@ def test_a_canary_that_an_earlier_release_began_with_a_new_token_gets_all_traffi
     (PRIVATE, ANONYMOUS, None),
     (literal("old"), ANONYMOUS, None),
 )
-def test_a_rollback_that_widens_access_says_so_and_trips_a_gate(first, second, widening, site):
+def test_rollback_that_widens_access_requires_approval(first, second, widening, site):
     site.run(first)
     site.configure(second)
     site.settle()
@@ -192,7 +192,7 @@ def test_a_rollback_that_widens_access_says_so_and_trips_a_gate(first, second, w
     assert site.do(site.rollback()).status == ("parked" if widening else "rolled_back")
 
 
-def test_an_automatic_rollback_keeps_a_function_private(protected):
+def test_automatic_rollback_keeps_function_private(protected):
     protected.configure(PRIVATE)
     protected.fail("exit code 1")
     protected.settle()
@@ -201,7 +201,7 @@ def test_an_automatic_rollback_keeps_a_function_private(protected):
     assert protected.recorded.configuration.public is None
 
 
-def test_an_automatic_rollback_keeps_authentication_that_was_in_effect(site):
+def test_automatic_rollback_keeps_active_authentication(site):
     site.run(ANONYMOUS)
     first_image = site.container()["image"]
     site.complete(site.build(TOKEN_A, b"2"), image_digest="sha256:" + "2" * 64)
@@ -215,7 +215,7 @@ def test_an_automatic_rollback_keeps_authentication_that_was_in_effect(site):
     assert (site.is_open, site.recorded.configuration.secrets) == (True, SECRETS[:1])
 
 
-def test_a_token_that_keeps_its_revision_from_starting_is_rolled_back_with_it(site):
+def test_token_that_breaks_startup_is_rolled_back(site):
     site.run(ANONYMOUS)
     site.configure(literal("short"))
     site.fail("KEY cannot guard the public address")
@@ -238,7 +238,7 @@ def respond(site, without_credentials, to_event):
     (TOKEN_A, 401, 401, "a CloudEvent from the internet got 401 instead of 403"),
     (ANONYMOUS, 200, 200, "a CloudEvent from the internet got 200 instead of 403"),
 )
-def test_the_address_of_an_image_opens_only_after_the_probe(configuration, plain, event, problem, site):
+def test_image_address_opens_only_after_probe(configuration, plain, event, problem, site):
     respond(site, plain, event)
     site.specify(image=IMAGE, configuration=configuration)
     assert not site.is_open
@@ -248,7 +248,7 @@ def test_the_address_of_an_image_opens_only_after_the_probe(configuration, plain
     assert problem in (described["rollout"]["failure"] if problem else "")
 
 
-def test_an_image_stays_closed_while_the_probe_gets_no_response(site):
+def test_address_stays_closed_without_probe_response(site):
     def unreachable(name, headers):
         raise DependencyUnavailable("its gateway says 503")
 
@@ -258,7 +258,7 @@ def test_an_image_stays_closed_while_the_probe_gets_no_response(site):
     assert (site.is_open, site.describe()["phase"]) == (False, "updating")
 
 
-def test_a_new_image_gets_no_public_traffic_before_the_probe(site):
+def test_new_image_gets_no_traffic_before_probe(site):
     site.run(TOKEN_A)
     site.specify(image=IMAGE, configuration=TOKEN_A, canary=(10,))
     assert (site.is_open, site.traffic) == (True, {"lambda-00001": 100})
@@ -271,7 +271,7 @@ def test_a_new_image_gets_no_public_traffic_before_the_probe(site):
 
 
 @cases((30, {"lambda-00001": 70, "latest": 30}), (100, {"latest": 100}))
-def test_a_promotion_before_the_probe_takes_effect_after_it(percent, traffic, site):
+def test_promotion_waits_for_probe(percent, traffic, site):
     site.run(TOKEN_A)
     site.specify(image=IMAGE, configuration=TOKEN_A, canary=(10,))
     site.do(FunctionPromote(meta=site.meta("function.promote"), function=site.function, percent=percent))
@@ -280,7 +280,7 @@ def test_a_promotion_before_the_probe_takes_effect_after_it(percent, traffic, si
     assert site.traffic == traffic
 
 
-def test_an_image_that_fails_the_probe_is_rolled_back_without_having_had_traffic(site):
+def test_failed_probe_rolls_back_without_traffic(site):
     site.run(TOKEN_A)
     respond(site, 200, 200)
     site.specify(image=IMAGE, configuration=TOKEN_A)
@@ -289,7 +289,7 @@ def test_an_image_that_fails_the_probe_is_rolled_back_without_having_had_traffic
     assert (site.is_open, site.traffic) == (True, {"lambda-00001": 100})
 
 
-def test_the_address_stays_closed_while_a_revision_that_was_never_probed_holds_the_traffic(site):
+def test_address_closed_while_unprobed_revision_serves(site):
     site.specify(image=IMAGE, configuration=TOKEN_A)
     site.complete(site.build(TOKEN_A))
     site.record(rollout=replace(site.recorded.rollout, stable_revision="lambda-00001", failure="exit code 1"))
@@ -299,7 +299,7 @@ def test_the_address_stays_closed_while_a_revision_that_was_never_probed_holds_t
     assert site.is_open
 
 
-def test_an_unprobed_image_gets_no_traffic_while_the_deployment_after_it_starts(site):
+def test_unprobed_image_gets_no_traffic_during_next_deployment(site):
     site.run(TOKEN_A)
     site.specify(image=IMAGE, configuration=TOKEN_A)
     site.complete(site.build(TOKEN_A, b"2"))
@@ -309,7 +309,7 @@ def test_an_unprobed_image_gets_no_traffic_while_the_deployment_after_it_starts(
 
 
 @cases((401, 403, True), (200, 200, False))
-def test_an_image_that_an_earlier_release_made_public_is_probed_after_the_upgrade(plain, event, stays, site):
+def test_legacy_public_image_is_probed_after_upgrade(plain, event, stays, site):
     site.specify(image=IMAGE, configuration=TOKEN_A)
     site.settle()
     site.record(probed=None)
@@ -325,7 +325,7 @@ def test_an_image_that_an_earlier_release_made_public_is_probed_after_the_upgrad
 
 
 @cases((TOKEN_A, True), (ANONYMOUS, True), (PRIVATE, False))
-def test_a_public_function_has_an_outdated_wrapper_until_its_next_build(configuration, is_outdated, site):
+def test_wrapper_is_outdated_until_next_build(configuration, is_outdated, site):
     site.run(configuration)
     assert not public.has_outdated_wrapper(site.recorded)
     site.record(strict_wrappers=())

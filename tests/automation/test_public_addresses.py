@@ -1,4 +1,4 @@
-"""A public address is ready only with its certificate, and its host is short enough to get one."""
+"""Tests for the certificate status and host length of public addresses."""
 
 import datetime
 import re
@@ -39,7 +39,7 @@ def problem_of(mapping, **objects):
     ("claimed", (False, "The domain name is already in use")),
     ("new", (False, "")),
 )
-def test_an_address_is_ready_only_with_its_certificate(state, expected):
+def test_address_readiness_requires_certificate(state, expected):
     problem = problem_of(domain_mapping(state, NOW))
     assert (problem and (problem.waits_for_certificate, problem.message)) == expected
 
@@ -51,12 +51,12 @@ def test_an_address_is_ready_only_with_its_certificate(state, expected):
     ([challenge(reason="")], [], certificate(), "Issuing certificate as Secret does not exist"),
     ([], [certificate_request("no", "other.example.com")], certificate("no", "other.example.com"), ""),
 )
-def test_the_most_specific_reason_for_the_host_is_reported(challenges, requests, issued, expected):
+def test_reports_most_specific_certificate_reason(challenges, requests, issued, expected):
     objects = {"Challenge": challenges, "CertificateRequest": requests, "Certificate": [issued]}
     assert problem_of(domain_mapping("downgraded", NOW), **objects).message == expected
 
 
-def test_a_host_that_is_too_long_fails_at_once_and_names_the_setting():
+def test_long_host_fails_immediately():
     problem = problem_of(domain_mapping("downgraded", NOW, LONG_HOST))
     assert problem.overdue
     assert re.search("66 characters.*functionLongHosts", problem.message)
@@ -105,7 +105,7 @@ async def list_statuses(world):
 
 
 @cases((1, "ready", "waits", "get tp1/p1 --watch"), (11, "failing", "failed", "env doctor"))
-async def test_a_missing_certificate_is_reported_and_fails_no_rollout(minutes, state, level, command, world):
+async def test_missing_certificate_does_not_fail_rollout(minutes, state, level, command, world):
     publish(world, "downgraded")
     world.clock.now = NOW + datetime.timedelta(minutes=minutes)
     listed, described = (await list_statuses(world))["p1"], world.describe()
@@ -117,7 +117,7 @@ async def test_a_missing_certificate_is_reported_and_fails_no_rollout(minutes, s
     assert (described["phase"], deployment_outcome(described, 1)) == ("ready", None)
 
 
-async def test_the_condition_ends_when_the_certificate_is_issued(world):
+async def test_condition_clears_when_certificate_is_issued(world):
     publish(world, "downgraded")
     assert world.describe()["address_problem"]
     world.addresses.mappings[world.function] = domain_mapping("issued", NOW)
@@ -125,7 +125,7 @@ async def test_the_condition_ends_when_the_certificate_is_issued(world):
     assert (await list_statuses(world))["p1"]["conditions"] == []
 
 
-async def test_a_list_reads_each_kind_once_for_all_functions(world):
+async def test_list_reads_each_kind_once(world):
     for number in range(1, 7):
         publish(world, "downgraded" if number % 2 else "issued", FunctionId("tp1", f"p{number}"))
     world.addresses.requests.clear()
@@ -141,7 +141,7 @@ async def test_private_functions_cost_no_request(world):
     assert ("address_problem" in world.describe(), world.addresses.requests) == (False, [])
 
 
-async def test_objects_that_cannot_be_read_leave_out_only_their_information(world):
+async def test_tolerates_unreadable_objects(world):
     publish(world, "downgraded")
     world.addresses.forbidden = {"Challenge"}
     (pending,) = (await list_statuses(world))["p1"]["conditions"]
@@ -160,13 +160,13 @@ async def test_objects_that_cannot_be_read_leave_out_only_their_information(worl
     (FunctionId("t" * 16, "p" * 26), "localhost", "", ""),
     (LONG, f"{'a' * 47}.com", "shorten", "set a shorter functionDomain"),
 )
-def test_a_new_host_has_to_fit_a_certificate(function, domain, long_hosts, error):
+def test_new_host_must_fit_certificate(function, domain, long_hosts, error):
     state = FunctionState(function=function, configuration=PUBLIC)
     errors = check_host_length(state, FunctionSettings(domain=domain, long_hosts=long_hosts))
     assert [bool(re.search(error, one)) for one in errors] == [True] * bool(error)
 
 
-def test_a_long_host_that_is_in_use_changes_only_on_request(make_world):
+def test_existing_long_host_changes_only_on_request(make_world):
     functions = FunctionSettings(domain=LONG_DOMAIN, long_hosts="keep")
     world = make_world(functions=functions)
     world.function = LONG
@@ -188,7 +188,7 @@ IDS = st.from_regex(r"[a-z0-9]([a-z0-9-]{0,40}[a-z0-9])?", fullmatch=True)
 
 
 @given(IDS, IDS, st.integers(1, 46))
-def test_a_shortened_host_fits_and_cannot_be_the_host_of_another_name(tenant, function, length):
+def test_shortened_host_fits_and_cannot_collide(tenant, function, length):
     name, domain = naming.function_name(tenant, function), f"{'d' * length}.com"
     host, plain = naming.public_host(name, domain, shorten=True), naming.public_host(name, domain)
     label = host.removesuffix(f".{domain}")

@@ -1,4 +1,4 @@
-"""A function is on the internet only by its word, with a guard before it, and within its owner's limit."""
+"""Tests for public functions: opt-in, authentication and tenant limits."""
 
 from dataclasses import replace
 
@@ -9,7 +9,7 @@ from automation.events.model import FunctionId
 from automation.events.parser import parse
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 DOMAIN, URL = "fn.example.com", "https://tp1-p1.fn.example.com"
 INSIDE = Configuration(http=True)
@@ -29,15 +29,15 @@ def deploy(world, configuration, **fields):
 
 
 def address(world):
-    """Return the address that is told, which has to be the one that Knative serves."""
-    found = [one for one in world.cluster.objects.values() if one["kind"] == "DomainMapping"]
-    served = ["https://" + one["metadata"]["name"] for one in found]
-    told = world.describe().get("public_url")
-    assert served == ([told] if told else [])
-    return told
+    """Return the reported address and assert that Knative serves it."""
+    mappings = [one for one in world.cluster.objects.values() if one["kind"] == "DomainMapping"]
+    served = ["https://" + one["metadata"]["name"] for one in mappings]
+    reported = world.describe().get("public_url")
+    assert served == ([reported] if reported else [])
+    return reported
 
 
-def test_a_public_function_gets_an_address_and_a_guard_and_stays_cluster_local(world):
+def test_public_function_gets_address_and_authentication(world):
     deploy(world, replace(WITH_TOKEN, env=(("FUNCTION_TOKEN_FROM", ""), *WITH_TOKEN.env)))
     world.ready()
     service, mapping = world.cluster.the("Service"), world.cluster.the("DomainMapping")
@@ -49,8 +49,8 @@ def test_a_public_function_gets_an_address_and_a_guard_and_stays_cluster_local(w
     assert mapping["metadata"]["annotations"]["networking.knative.dev/http-protocol"] == "redirected"
 
 
-def test_the_address_never_leads_to_a_revision_that_is_not_public(world):
-    def while_it_starts_and_then(configuration, **fields):
+def test_address_never_routes_to_private_revision(world):
+    def addresses_during_and_after_rollout(configuration, **fields):
         deploy(world, configuration, **fields)
         first = address(world)
         world.ready()
@@ -58,11 +58,11 @@ def test_the_address_never_leads_to_a_revision_that_is_not_public(world):
             world.ready()
         return first, address(world)
 
-    assert while_it_starts_and_then(INSIDE) == (None, None)
-    assert while_it_starts_and_then(PUBLIC) == (None, URL)
-    assert while_it_starts_and_then(WITH_TOKEN) == (URL, URL)
-    assert while_it_starts_and_then(INSIDE) == (None, None)
-    assert while_it_starts_and_then(PUBLIC, canary=(10,)) == (None, None)
+    assert addresses_during_and_after_rollout(INSIDE) == (None, None)
+    assert addresses_during_and_after_rollout(PUBLIC) == (None, URL)
+    assert addresses_during_and_after_rollout(WITH_TOKEN) == (URL, URL)
+    assert addresses_during_and_after_rollout(INSIDE) == (None, None)
+    assert addresses_during_and_after_rollout(PUBLIC, canary=(10,)) == (None, None)
 
 
 @cases(
@@ -72,7 +72,7 @@ def test_the_address_never_leads_to_a_revision_that_is_not_public(world):
     (PUBLIC, WITH_TOKEN, []),
     (PUBLIC, INSIDE, []),
 )
-def test_a_gate_holds_what_lets_more_callers_in(before, after, gained, world):
+def test_wider_access_requires_approval(before, after, gained, world):
     deploy(world, before)
     world.ready()
     world.reconfigure(gates=GateSettings(rules='[{"name": "rights", "when": {"rights": "widened"}}]'))
@@ -88,34 +88,34 @@ def test_a_gate_holds_what_lets_more_callers_in(before, after, gained, world):
     (DOMAIN, "50,tp1=0", PUBLIC, "are limited to 0 replicas in total…remove `public`"),
     (DOMAIN, "4,tp2=50", PUBLIC, "requests 10 and the others use 0; set spec.scaling.maxReplicas to 4"),
 )
-def test_what_cannot_be_public_is_refused_before_anything_is_made(domain, most, wanted, problem, make_world):
+def test_rejects_invalid_public_function_early(domain, most, wanted, problem, make_world):
     world = make_world(functions=FunctionSettings(domain=domain, public_instances=most))
-    with refused(problem):
+    with expect_error(problem):
         deploy(world, wanted)
     assert not world.cluster.objects
 
 
-def test_an_image_without_a_wrapper_is_not_public(world):
-    with refused("an image built from a Dockerfile cannot prevent callers from impersonating"):
+def test_dockerfile_image_cannot_be_public(world):
+    with expect_error("an image built from a Dockerfile cannot prevent callers from impersonating"):
         world.specify(code={"Dockerfile": b"FROM scratch\n"}, configuration=PUBLIC)
 
 
-def test_public_functions_of_a_third_party_share_its_limit_also_on_the_way_back(make_world):
+def test_tenant_public_limit_applies_to_rollbacks(make_world):
     world = make_world(functions=FunctionSettings(domain=DOMAIN, public_instances="15"))
     deploy(world, PUBLIC)
     world.ready()
     deploy(world, PUBLIC, function=FunctionId("tp10", "p2"))
-    with refused("the others use 10"):
+    with expect_error("the others use 10"):
         deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
     deploy(world, INSIDE)
     world.ready()
     deploy(world, PUBLIC, function=FunctionId("tp1", "p2"))
-    with refused("the others use 10"):
+    with expect_error("the others use 10"):
         world.do(world.rollback())
 
 
 @cases({"http": {}}, {})
-def test_a_function_is_public_as_long_as_its_file_says_so(later, world):
+def test_public_setting_follows_function_file(later, world):
     spec = {"source": {"type": "image", "image": {"repository": "registry.test/other", "tag": "1"}}}
     for id, file, url in (("1", {"http": {"public": True}}, URL), ("2", later, None)):
         attributes = {"id": id, "source": "ci", "type": "io.knative.lambda.command.service.update"}

@@ -1,4 +1,4 @@
-"""The platform finishes interrupted work without the sender. The simulation searches for further cases."""
+"""Tests that the reconciler finishes interrupted work. The simulation covers further cases."""
 
 from unittest.mock import Mock
 
@@ -20,7 +20,7 @@ RUNNING = ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
 
 
 def reconcile(world):
-    """Run the two rounds after which a stack is updated; return how many were."""
+    """Run the two passes that trigger a stack update and return the number of updated stacks."""
     reconciler = Reconciler(world.parts, world.automation.apply)
     assert reconciler.run_once() == 0, "a sender that retries goes first"
     return reconciler.run_once()
@@ -41,7 +41,7 @@ def kill_after(world, verb, kind, event):
         world.do(event)
     delattr(world.cluster, verb)
     world.restart()
-    world.age_locks()
+    world.expire_leases()
 
 
 @pytest.fixture
@@ -58,18 +58,18 @@ def test_an_interrupted_deletion_is_finished(running):
     assert reconcile(running) == 0
 
 
-def test_a_function_that_is_restored_after_an_interrupted_deletion_has_all_its_objects(running):
+def test_restore_after_interrupted_deletion_recreates_objects(running):
     kill_after(running, "delete", "Service", running.delete())
     running.do(running.rollback("1"))
     assert running.cluster.kinds() == RUNNING
 
 
-def test_an_object_that_an_interrupted_update_has_added_is_deleted(running):
+def test_deletes_object_from_interrupted_update(running):
     kill_after(running, "create", "PingSource", running.function_deploy(image=IMAGE, configuration=SCHEDULED))
     assert (reconcile(running), running.cluster.kinds()) == (1, RUNNING)
 
 
-def test_a_change_is_undone_if_a_later_object_is_rejected(running):
+def test_reverts_change_when_later_object_is_rejected(running):
     running.cluster.refuse("create", "PingSource")
     with pytest.raises(DeployFailed, match="cannot create PingSource"):
         running.specify(image=OTHER_IMAGE, configuration=SCHEDULED)
@@ -77,25 +77,25 @@ def test_a_change_is_undone_if_a_later_object_is_rejected(running):
     assert (reconcile(running), running.container()["image"]) == (1, IMAGE)
 
 
-def test_the_objects_of_an_interrupted_first_deployment_are_deleted(world):
+def test_cleans_up_interrupted_first_deployment(world):
     kill_after(world, "create", "Service", world.function_deploy(image=IMAGE))
     assert (reconcile(world), world.cluster.kinds()) == (1, [])
 
 
-def test_a_build_whose_job_an_interrupted_update_has_deleted_runs_again(world):
+def test_recreates_deleted_build_job(world):
     job = world.start().fields["job_name"]
     kill_after(world, "delete", "Job", world.build_start(force=True))
     assert (reconcile(world), world.cluster.the("Job")["metadata"]["name"]) == (1, job)
 
 
-def test_a_replay_test_whose_job_is_gone_runs_again(running):
+def test_recreates_missing_replay_test_job(running):
     running.specify(image=OTHER_IMAGE, tries=True)
     jobs = set(running.jobs.all)
     running.jobs.all.clear()
     assert (reconcile(running), set(running.jobs.all)) == (1, jobs)
 
 
-def test_the_unrecorded_revision_of_a_public_function_gets_no_traffic_during_recovery(make_world):
+def test_unrecorded_public_revision_gets_no_traffic(make_world):
     world = make_world(functions=FunctionSettings(domain="fn.example.com"))
     public = Configuration(http=True, public=Public())
     world.specify(image=IMAGE, configuration=public)
@@ -112,7 +112,7 @@ def test_the_unrecorded_revision_of_a_public_function_gets_no_traffic_during_rec
     assert (world.recorded.rollout, "traffic" in world.cluster.the("Service")["spec"]) == (None, False)
 
 
-def test_a_canary_is_not_recorded_as_ready_if_its_service_is_gone(running):
+def test_canary_without_service_is_not_ready(running):
     running.specify(image=OTHER_IMAGE, canary=(10,))
     running.cluster.objects = {
         key: one for key, one in running.cluster.objects.items() if key[0] != "Service"
@@ -121,7 +121,7 @@ def test_a_canary_is_not_recorded_as_ready_if_its_service_is_gone(running):
     assert running.recorded.deployment.ready_at is None
 
 
-def test_the_status_of_an_unrecorded_revision_is_not_taken_for_a_later_one_with_its_number(running):
+def test_ignores_status_of_unrecorded_revision(running):
     running.specify(image=OTHER_IMAGE)
     running.services.service = lambda function: {"metadata": {"uid": "1", "generation": 3}}
     for generation, is_recorded in ((2, False), (3, True)):
@@ -129,14 +129,14 @@ def test_the_status_of_an_unrecorded_revision_is_not_taken_for_a_later_one_with_
         assert running.automation.apply(running.function, seen) is is_recorded
 
 
-def test_a_deletion_keeps_a_context_that_another_replica_is_about_to_record(running):
+def test_deletion_keeps_context_of_other_replica(running):
     key = "build-context/p1/tp1/next/context.tar.gz"
     running.store.objects[running.settings.context_bucket, key] = b""
     running.do(running.delete())
     assert running.contexts() == [key]
 
 
-def test_a_recovery_that_fails_is_retried_and_logged_in_every_round(running, caplog):
+def test_failed_recovery_is_retried_and_logged(running, caplog):
     running.cluster.refuse("delete", "Trigger")
     with pytest.raises(DeployFailed):
         running.do(running.delete())
@@ -150,7 +150,7 @@ def test_a_recovery_that_fails_is_retried_and_logged_in_every_round(running, cap
     assert running.cluster.kinds() == []
 
 
-def test_a_round_reads_only_stacks_that_have_changed(running):
+def test_reads_only_changed_stacks(running):
     reconciler = Reconciler(running.parts, running.automation.apply)
     reconciler.run_once()
     running.specify(image=IMAGE, function=FunctionId("tp1", "p2"))
@@ -165,7 +165,7 @@ def test_a_round_reads_only_stacks_that_have_changed(running):
     (ApiError(429, "TooManyRequests", "slow down"), 503),
     (ApiError(422, "Invalid", "no such field"), 500),
 )
-def test_a_failed_update_says_why_and_whether_a_dependency_is_at_fault(cause, status, world):
+def test_failed_update_reports_cause_and_status(cause, status, world):
     world.cluster.create = Mock(side_effect=cause)
     with pytest.raises((DependencyUnavailable, DeployFailed)) as error:
         world.specify(image=IMAGE)
@@ -177,7 +177,7 @@ def test_a_failed_update_says_why_and_whether_a_dependency_is_at_fault(cause, st
     )
 
 
-def test_a_deletion_keeps_the_context_of_a_build_that_follows_it(world):
+def test_deletion_keeps_context_of_next_build(world):
     world.start()
     up = world.engine.up
 
@@ -192,7 +192,7 @@ def test_a_deletion_keeps_the_context_of_a_build_that_follows_it(world):
     assert world.contexts() == [world.recorded.build.context_key]
 
 
-def test_a_deployment_cannot_slip_in_before_the_record_of_a_deleted_function_is_removed(running, pauses):
+def test_record_removal_blocks_concurrent_deployment(running, pauses):
     running.do(running.delete())
     running.clock.forward(hours=25)
     other, backend = running.replica(), running.engine._storage.backend

@@ -1,4 +1,4 @@
-"""A replay test whose pod gets no node says so while it waits, and can be tried again."""
+"""Tests for a replay test whose pod cannot be scheduled."""
 
 from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.state import TrialEnded
@@ -8,7 +8,7 @@ from automation.functions.verdicts import Verdict
 WHY = "waiting for a node: 1 Insufficient cpu"
 
 
-async def test_the_status_names_what_the_pod_waits_for_and_then_offers_another_try(make_world):
+async def test_status_shows_scheduling_reason_and_offers_retry(make_world):
     world = make_world()
     world.specify(image="registry.test/other:1")
     world.ready()

@@ -5,7 +5,7 @@ import pytest
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.events.parser import parse
 from automation.functions.state import RolloutObserved
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"
 
@@ -32,7 +32,7 @@ def running(world):
     return world
 
 
-def test_each_restart_makes_a_knative_revision_that_gets_all_traffic(running):
+def test_restart_creates_revision_with_all_traffic(running):
     templates = [template(running)]
     for id in ("first", "second"):
         reply = restart(running, id)
@@ -44,13 +44,13 @@ def test_each_restart_makes_a_knative_revision_that_gets_all_traffic(running):
     assert "Job" not in running.cluster.kinds()
 
 
-def test_a_forced_deployment_of_the_same_image_makes_a_knative_revision(running):
+def test_forced_deployment_creates_revision(running):
     before = template(running)
     running.specify(image=IMAGE, said=frozenset(), force=True)
     assert template(running) != before
 
 
-def test_during_a_canary_both_revisions_restart_and_keep_their_shares(running):
+def test_restart_during_canary_keeps_traffic_split(running):
     running.specify(image=OTHER_IMAGE, said=frozenset())
     running.ready()
     restart(running)
@@ -62,7 +62,7 @@ def test_during_a_canary_both_revisions_restart_and_keep_their_shares(running):
     assert (described["phase"], described["rollout"]["steps"]) == ("ready", [50])
 
 
-def test_a_restart_leaves_a_build_and_its_settings_alone(running):
+def test_restart_does_not_affect_build(running):
     started = running.specify(source_prefix="global/parser/p1/", configuration=Configuration(max_scale=3))
     restart(running)
     assert running.recorded.deployment.configuration.max_scale is None
@@ -70,7 +70,7 @@ def test_a_restart_leaves_a_build_and_its_settings_alone(running):
     assert running.recorded.deployment.configuration.max_scale == 3
 
 
-def test_a_restart_leaves_a_replay_test_alone(running):
+def test_restart_does_not_affect_replay_test(running):
     running.specify(image=OTHER_IMAGE, tries=True)
     restart(running)
     assert (running.container()["image"], running.describe()["trial"]["status"]) == (IMAGE, "running")
@@ -78,5 +78,5 @@ def test_a_restart_leaves_a_replay_test_alone(running):
 
 @cases(({}, "cannot restart tp1/p1: it is absent"), ({"spec": {"env": {}}}, "cannot change settings"))
 def test_an_impossible_restart_is_rejected(data, problem, world):
-    with refused(problem):
+    with expect_error(problem):
         restart(world, **data)

@@ -1,6 +1,6 @@
-"""A function whose code alone has changed gets an earlier image with that code: by a Job, or by the service.
+"""Tests for reusing an earlier image when only the code changed.
 
-Any doubt and any error lead to a build.
+A Job or the control plane adds the new code. Any uncertainty or error falls back to a build.
 """
 
 from unittest.mock import Mock
@@ -32,7 +32,7 @@ FIRST, SECOND = (f"registry.test/knative-lambdas@{digest}" for digest in (DIGEST
 
 @pytest.fixture
 def deployed(make_world):
-    """Makes a world whose function was built once. As by default, only images that run are scanned."""
+    """Return a factory for a harness with one built function. Only running images are scanned."""
 
     def make(reuse="job", digest=DIGEST, code=None, **settings):
         scans = ScanSettings(image="registry.test/trivy:1", builds=False)
@@ -50,16 +50,16 @@ def change(world, number=1, **fields):
 
 
 def reused(world):
-    """Return the image that the Job puts the code into; None if it builds."""
+    """Return the image that the Job reuses, or None if the Job builds."""
     container = world.container("Job")
     return None if container["image"] == KANIKO else container["args"][1]
 
 
-async def test_changed_code_always_reuses_the_built_image_by_a_job_that_is_watched_like_a_build(deployed):
+async def test_code_change_reuses_image_through_job(deployed):
     world = deployed()
     summary = (await world.send(dry(world.function_deploy(code=EDITED)))).fields["summary"]
-    told = {line["about"]: line["text"] for line in summary}
-    assert told["build"] == "not needed: an earlier image is reused with the new code"
+    summary_texts = {line["about"]: line["text"] for line in summary}
+    assert summary_texts["build"] == "not needed: an earlier image is reused with the new code"
     reply, container = change(world), world.container("Job")
     assert REUSES in reply.message
     assert container["image"] == "registry.test/monitor:1"
@@ -74,7 +74,7 @@ async def test_changed_code_always_reuses_the_built_image_by_a_job_that_is_watch
     assert reused(world) == FIRST
 
 
-def test_changed_code_passes_the_builds_that_wait(deployed):
+def test_image_reuse_bypasses_build_queue(deployed):
     world = deployed(slots=True, build_limit=2)  # its Job counts until Kubernetes has seen its end
     others = [change(world, function=FunctionId("tp1", parser), force=True) for parser in ("runs", "waits")]
     assert [one.status for one in (*others, change(world))] == ["started", "queued", "started"]
@@ -89,23 +89,23 @@ def test_changed_code_passes_the_builds_that_wait(deployed):
     a_new_function_a_day_later=(24, {"function": FunctionId("tp1", "p2")}, False),
     of_another_third_party=(0, {"function": FunctionId("tp2", "p2")}, False),
 )
-def test_an_image_is_reused_only_if_no_more_than_the_code_may_differ(hours, fields, is_reused, deployed):
+def test_reuses_image_only_for_code_changes(hours, fields, is_reused, deployed):
     (world := deployed()).clock.forward(hours=hours)
     reply = world.specify(**{"code": EDITED, **fields})
     assert (reply.status, REUSES in reply.message) == ("started", is_reused)
 
 
 @cases((None, False), (DIGEST, True))
-def test_an_image_is_not_reused_without_a_known_digest_or_by_a_retry(digest, retry, deployed):
+def test_no_reuse_without_digest_or_on_retry(digest, retry, deployed):
     assert change(world := deployed(digest=digest), retry=retry).status == "started"
     assert reused(world) is None
 
 
-def test_an_image_with_new_vulnerabilities_is_built_once(deployed):
+def test_vulnerable_image_is_rebuilt_once(deployed):
     (world := deployed()).ready()
     world.clock.forward(hours=1)
-    found = Finding(id="CVE-1", severity="CRITICAL", package="openssl")
-    world.automation.apply(world.function, ImageScanned(image=FIRST, findings=(found,)))
+    vulnerability = Finding(id="CVE-1", severity="CRITICAL", package="openssl")
+    world.automation.apply(world.function, ImageScanned(image=FIRST, findings=(vulnerability,)))
     for number, image in ((1, None), (2, SECOND)):
         reply = change(world, number)
         assert reused(world) == image
@@ -113,7 +113,7 @@ def test_an_image_with_new_vulnerabilities_is_built_once(deployed):
 
 
 @cases(({"reason": "registry_access"}, [SECOND]), ({"exit_code": EXIT_NOT_REPLACEABLE}, [None, None, SECOND]))
-def test_a_failed_reuse_is_built_under_its_name_and_an_unfit_image_tried_once_a_day(failure, then, deployed):
+def test_failed_reuse_falls_back_to_build(failure, then, deployed):
     started = change(world := deployed())
     reply = world.fail_build(started, **failure)
     assert (reply.status, reply.fields["build_id"]) == ("started", started.fields["build_id"])
@@ -128,7 +128,7 @@ def test_a_failed_reuse_is_built_under_its_name_and_an_unfit_image_tried_once_a_
 
 
 @cases("job", "service")
-def test_changed_go_is_compiled_with_the_compiler_that_the_build_has_kept(reuse, deployed):
+def test_go_change_uses_cached_compiler(reuse, deployed):
     go = b"package parser\n\nfunc Handler(event any) (any, error) { return 1, nil }\n"
     world = deployed(reuse, code={"parser.go": go})
     (keeper,) = world.cluster.the("Job")["spec"]["template"]["spec"]["initContainers"]
@@ -138,7 +138,7 @@ def test_changed_go_is_compiled_with_the_compiler_that_the_build_has_kept(reuse,
     assert "Job" not in world.cluster.kinds(), "a build would find the same error, later"
 
 
-def test_a_service_that_may_push_rolls_changed_code_out_at_once_and_pushes_nothing_for_a_plan(deployed):
+def test_control_plane_pushes_code_except_in_dry_run(deployed):
     def push(image, reused, context):
         pushed.append((image, reused, context.read(2)))
         world.destination.pushed[image] = OTHER_DIGEST
@@ -147,16 +147,16 @@ def test_a_service_that_may_push_rolls_changed_code_out_at_once_and_pushes_nothi
     world, pushed = deployed("service"), []
     world.destination.push_code = push
     world.do(dry(world.function_deploy(code=EDITED)))
-    reply, told = change(world), world.describe()
+    reply, description = change(world), world.describe()
     assert pushed == [(reply.fields["image_uri"], FIRST, b"\x1f\x8b")]
     assert "Job" not in world.cluster.kinds()
-    assert (told["revision"], told["revisions"][0]["image_uri"]) == (2, SECOND)
-    assert (told["build"]["status"], told["build"]["image_bytes"]) == ("succeeded", 7)
+    assert (description["revision"], description["revisions"][0]["image_uri"]) == (2, SECOND)
+    assert (description["build"]["status"], description["build"]["image_bytes"]) == ("succeeded", 7)
     assert reply.fields["content_hash"] in world.contexts()[-1]
     assert change(world).status == "skipped"
 
 
 @cases(DependencyUnavailable("no answer"), NotReplaceable("it is another"))
-def test_a_service_that_cannot_push_has_the_code_built(error, deployed):
+def test_failed_push_falls_back_to_build(error, deployed):
     (world := deployed("service")).destination.push_code = Mock(side_effect=error)
     assert (change(world).status, reused(world)) == ("started", None)

@@ -1,4 +1,4 @@
-"""The automation that is put together from its settings, and what its errors tell senders."""
+"""Tests for assembling the automation from settings, and for error status codes."""
 
 from automation import assembly, errors
 from components.settings.storage import StorageSettings
@@ -6,15 +6,15 @@ from tests.automation.environments import settings
 from tests.automation.tables import cases
 
 
-async def test_the_automation_is_assembled_from_settings_alone(tmp_path, nobody, monkeypatch):
+async def test_assembles_automation_from_settings(tmp_path, nobody, monkeypatch):
     monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
     monkeypatch.setattr("botocore.retries.standard.ExponentialBackoff.delay_amount", lambda *_: 0.0)
     storage = {"storage": StorageSettings(endpoint=nobody), "access_key_id": "k", "secret_access_key": "s"}
-    made = assembly.create(settings(backend_url=f"file://{tmp_path}", **storage))
-    told = await made.ready()
-    await made.close(1)
-    assert (told.keys(), told["state"]) == ({"state", "storage"}, "ok")
-    assert "storage" in told["storage"], "readiness says what is wrong with the dependency that is down"
+    automation = assembly.create(settings(backend_url=f"file://{tmp_path}", **storage))
+    readiness = await automation.ready()
+    await automation.close(1)
+    assert (readiness.keys(), readiness["state"]) == ({"state", "storage"}, "ok")
+    assert "storage" in readiness["storage"], "readiness says what is wrong with the dependency that is down"
 
 
 @cases(
@@ -23,5 +23,5 @@ async def test_the_automation_is_assembled_from_settings_alone(tmp_path, nobody,
     (errors.PlanOutdated, 412, None),
     (errors.ReplicaOutdated, 503, 5),
 )
-def test_senders_are_told_when_to_try_again(error, status, seconds):
+def test_errors_have_status_and_retry_after(error, status, seconds):
     assert (error.status, error.retry_after) == (status, seconds)

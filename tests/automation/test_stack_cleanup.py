@@ -1,4 +1,4 @@
-"""The hourly look at all stacks: deleted functions, lost builds, and settings."""
+"""Tests for the hourly stack cleanup: deleted functions, lost builds and changed settings."""
 
 from dataclasses import replace
 from unittest.mock import Mock
@@ -12,7 +12,7 @@ from components.settings.functions import FUNCTION, SERVICE, FunctionSettings
 pytestmark = pytest.mark.usefixtures("pauses")
 
 
-def test_functions_that_are_gone_are_swept_after_a_day_with_their_code_also_beside_one_that_moves(world):
+def test_removes_deleted_functions_after_one_day(world):
     world.roll_out()
     world.do(world.delete())
     world.do(world.delete(function=FunctionId("tp1", "moves")))
@@ -27,7 +27,7 @@ def test_functions_that_are_gone_are_swept_after_a_day_with_their_code_also_besi
     assert [one.name for one in world.engine.listed()] == ["fn-tp1-lives", "fn-tp1-moves"]
 
 
-def test_a_function_that_came_back_meanwhile_is_not_swept(world):
+def test_keeps_recreated_function(world):
     world.do(world.delete())
     world.clock.forward(hours=25)
     before = world.engine.outputs("fn-tp1-p1")
@@ -36,7 +36,7 @@ def test_a_function_that_came_back_meanwhile_is_not_swept(world):
     assert (world.cleanup.round(), "Service" in world.cluster.kinds()) == (0, True)
 
 
-def test_a_build_is_left_alone_until_its_deadline_and_then_ends_as_lost_unless_the_process_ends(world):
+def test_marks_build_lost_after_deadline(world):
     started, before = world.start(), world.everything()
     assert (world.cleanup.round(), world.everything()) == (0, before)
     world.cluster.objects.clear()
@@ -45,7 +45,7 @@ def test_a_build_is_left_alone_until_its_deadline_and_then_ends_as_lost_unless_t
     assert world.start().fields["job_name"] != started.fields["job_name"]
 
 
-def test_a_sweep_reads_only_stacks_that_changed_or_have_a_build_under_way(world):
+def test_reads_only_changed_or_building_stacks(world):
     world.start()
     for parser, tag in (("p2", 1), ("p3", 1), ("p3", 2)):
         world.cleanup.round()
@@ -55,8 +55,8 @@ def test_a_sweep_reads_only_stacks_that_changed_or_have_a_build_under_way(world)
     assert [call.args[0] for call in reads.call_args_list] == ["fn-tp1-p1", "fn-tp1-p3"]
 
 
-def test_events_of_durable_functions_go_where_the_settings_say_without_a_new_revision(world):
-    """To the service after an upgrade, and to the functions again before the way back."""
+def test_reroutes_durable_events_without_new_revision(world):
+    """Events go to the control plane after an upgrade, and to the functions before a downgrade."""
 
     def swept(where):
         world.reconfigure(functions=FunctionSettings(durable_events=where))

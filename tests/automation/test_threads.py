@@ -1,4 +1,4 @@
-"""Work beside the event loop: fair places, threads for questions, processes for long input, and rounds."""
+"""Tests for work outside the event loop: semaphores, threads, processes and periodic tasks."""
 
 import asyncio
 import datetime
@@ -21,30 +21,38 @@ from automation.threads import BoundedExecutor, FairSemaphore
 from state_storage.locks import process_identity
 from tests.automation.conftest import Clock
 from tests.automation.memory import MemoryScanCursor
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.waiting import wait_for
 
 MIDDLING, LONG = long_messages.SHORT_BYTES + 1, long_messages.LONG_BYTES + 1
 
 
 @cases((1, "aab", "a"), (2, "aab", "ab"), (8, "aaaaaabbbbcc", "aaaabbc"), (8, "abcdefghi", "abcdefgh"))
-def test_a_third_party_gets_at_most_half_of_what_is_free(places, third_parties, got):
+def test_tenant_gets_at_most_half_of_free_slots(places, third_parties, got):
     assert "".join(filter(FairSemaphore(places).acquire, third_parties)) == got
 
 
-def test_a_place_goes_to_the_third_party_with_the_fewest_and_there_to_who_came_first():
-    room = FairSemaphore(4)
-    waiting = [number for number, each in enumerate("aaaabbb") if not room.acquire_or_wait(each, number)]
-    assert [room.release(each) for each in "aaabb"] == [[("a", 2)], [("a", 3)], [("b", 5)], [("b", 6)], []]
-    assert (waiting, any(number in room for number in waiting)) == ([2, 3, 5, 6], False)
+def test_slot_goes_to_least_served_tenant():
+    semaphore = FairSemaphore(4)
+    waiting = [
+        number for number, tenant in enumerate("aaaabbb") if not semaphore.acquire_or_wait(tenant, number)
+    ]
+    assert [semaphore.release(tenant) for tenant in "aaabb"] == [
+        [("a", 2)],
+        [("a", 3)],
+        [("b", 5)],
+        [("b", 6)],
+        [],
+    ]
+    assert (waiting, any(number in semaphore for number in waiting)) == ([2, 3, 5, 6], False)
 
 
 @cases((1, 2, ()), (8, 4, ("acme",)))
-async def test_questions_beyond_the_limit_are_refused_meanwhile_and_hold_up_no_others(threads, limit, whose):
+async def test_rejects_reads_over_limit(threads, limit, whose):
     readers, end = BoundedExecutor(threads=threads, limit=limit), threading.Event()
     waiting = [asyncio.create_task(readers.run(end.wait, *whose)) for _ in range(limit)]
     await asyncio.sleep(0)
-    with refused(f"{limit} read requests are in progress, which is the limit", Saturated):
+    with expect_error(f"{limit} read requests are in progress, which is the limit", Saturated):
         await readers.run(int, *whose)
     assert not whose or await readers.run(int, "other") == 0
     end.set()
@@ -53,40 +61,40 @@ async def test_questions_beyond_the_limit_are_refused_meanwhile_and_hold_up_no_o
     readers.close()
 
 
-async def test_questions_come_again_that_wait_at_the_end_come_later_or_lose_their_own_threads():
+async def test_reads_fail_as_unavailable_during_shutdown():
     def read():
         begun.set()
         end.wait(5)
-        return own.submit(int).result()
+        return pool.submit(int).result()
 
-    readers, own = BoundedExecutor(threads=1), ThreadPoolExecutor(1)
+    readers, pool = BoundedExecutor(threads=1), ThreadPoolExecutor(1)
     begun, end = threading.Event(), threading.Event()
-    answers = [asyncio.create_task(readers.run(one)) for one in (read, int, int)]
+    tasks = [asyncio.create_task(readers.run(one)) for one in (read, int, int)]
     await asyncio.to_thread(begun.wait)
-    answers[-1].cancel()
+    tasks[-1].cancel()
     readers.close()
-    own.shutdown()
+    pool.shutdown()
     end.set()
-    ends = await asyncio.gather(readers.run(int), *answers, return_exceptions=True)
-    assert [type(one) for one in ends] == [*[DependencyUnavailable] * 3, asyncio.CancelledError]
+    results = await asyncio.gather(readers.run(int), *tasks, return_exceptions=True)
+    assert [type(one) for one in results] == [*[DependencyUnavailable] * 3, asyncio.CancelledError]
 
 
 REFUSES = "from automation.errors import InvalidEvent; raise InvalidEvent('no', details=('a', 'b'))"
-"""As a text: for a function of this file, the process would import all that the tests do."""
+"""Source text, because a function from this file would make the process import all test dependencies."""
 
 
-async def test_long_input_runs_in_processes_by_length_which_tell_details_and_are_replaced():
+async def test_long_input_runs_in_worker_processes():
     pids = [await long_messages.run(size, os.getpid) for size in (MIDDLING - 1, MIDDLING, LONG)]
     assert (pids[0], len(set(pids)), long_messages.run_blocking(LONG, os.getpid)) == (os.getpid(), 3, pids[2])
-    with refused("no") as error:
+    with expect_error("no") as error:
         await long_messages.run(LONG, exec, REFUSES)
-    with refused("exited; resend the message", DependencyUnavailable):
+    with expect_error("exited; resend the message", DependencyUnavailable):
         await long_messages.run(LONG, signal.raise_signal, signal.SIGKILL)
     assert (error.value.details, await long_messages.run(LONG, abs, -1)) == (("a", "b"), 1)
 
 
-def test_work_may_fail_while_other_work_is_taken(monkeypatch):
-    """From Python 3.12 on, a pool holds its lock while it fails what a dead process had before it."""
+def test_failure_during_submit_does_not_deadlock(monkeypatch):
+    """Since Python 3.12, a pool holds its lock while it fails the work of a dead process."""
 
     def submit(function, *_):
         if function is not abs:
@@ -103,7 +111,7 @@ def test_work_may_fail_while_other_work_is_taken(monkeypatch):
     assert process.waiting_bytes == 2
 
 
-async def test_work_beyond_the_memory_limit_is_refused_unless_it_is_alone():
+async def test_rejects_concurrent_work_over_memory_limit():
     long_messages.admit(long_messages.MAX_WAITING_BYTES + 1)
     working = asyncio.create_task(long_messages.run(long_messages.MAX_WAITING_BYTES, time.sleep, 0.2))
     await asyncio.sleep(0)
@@ -114,7 +122,7 @@ async def test_work_beyond_the_memory_limit_is_refused_unless_it_is_alone():
     long_messages.admit(LONG)
 
 
-def test_processes_end_with_a_parent_that_was_killed():
+def test_workers_exit_when_parent_is_killed():
     program = f"import os, automation.long_messages as it; print(it.wait_for({LONG}, os.getpid), flush=True)"
     command = [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"]
     done = subprocess.run(command, capture_output=True, check=False)
@@ -122,8 +130,8 @@ def test_processes_end_with_a_parent_that_was_killed():
     wait_for(lambda: process_identity(int(done.stdout)) is None)
 
 
-async def test_a_periodic_task_goes_on_after_a_defect_and_tasks_that_wait_hold_up_no_others(caplog):
-    """More of them wait than asyncio's own pool has threads."""
+async def test_periodic_tasks_survive_errors_and_run_independently(caplog):
+    """More tasks block than the default asyncio pool has threads."""
 
     def quick(ended):
         if not rounds:
@@ -145,7 +153,7 @@ async def test_a_periodic_task_goes_on_after_a_defect_and_tasks_that_wait_hold_u
 
 
 @cases((StackBusy, "WARNING"), (UnreadableRecord, "WARNING"), (KeyError, "ERROR"))
-def test_an_error_with_one_object_of_a_round_is_logged_and_an_interruption_is_raised(error, level, caplog):
+def test_isolated_logs_errors_and_propagates_interrupts(error, level, caplog):
     with Isolated("not swept", kl_stack="fn-1"):
         raise error("it is busy")
     with pytest.raises(KeyboardInterrupt), Isolated("not swept"):
@@ -155,10 +163,10 @@ def test_an_error_with_one_object_of_a_round_is_logged_and_an_interruption_is_ra
     assert ("it is busy" in line.kl_error, bool(line.exc_info)) == (True, level == "ERROR")
 
 
-def test_another_replica_goes_on_for_one_that_is_silent():
+def test_replica_takes_over_expired_lease():
     cursor, clock = MemoryScanCursor(), Clock()
-    one, other = (TaskLease(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
-    for seconds, holder, waiting in ((0, one, other), (0, one, other), (1, other, one)):
+    first, other = (TaskLease(cursor, clock, datetime.timedelta(seconds=40)) for _ in range(2))
+    for seconds, holder, waiting in ((0, first, other), (0, first, other), (1, other, first)):
         clock.forward(seconds=seconds)
         assert holder.try_acquire()
         clock.forward(seconds=39)

@@ -1,4 +1,4 @@
-"""States of a function to start from, and events to happen in them."""
+"""Factories for function states and events."""
 
 import datetime
 import hashlib
@@ -39,12 +39,12 @@ def dry(event):
 
 
 def approving(event, plan):
-    """Return an event that approves the plan that a reply has."""
+    """Return the event with an approval of the plan in a reply."""
     return with_meta(event, plan_id=plan.fields["plan_id"])
 
 
 def name(handler, id="n1", time=None):
-    """Return an update that names the handler, and brings no code."""
+    """Return an update that sets the handler and has no code."""
     event = deploy(id, time, has_source=False, handler=handler, said=frozenset())
     return with_meta(event, type="io.knative.lambda.command.service.update")
 
@@ -90,7 +90,7 @@ def content_hash(content):
 
 
 def ready(event, content="v1", superseded=()):
-    """Return the event with the build that its code makes."""
+    """Return the event with its prepared build."""
     return EventInput(event=event, superseded=superseded, build=prepared(event, content))
 
 
@@ -156,8 +156,8 @@ def cancelled():
     return replace(building(), build=build(status=BuildStatus.CANCELLED))
 
 
-def grown():
-    """A function that has run three contents; the second one has another image than the others."""
+def with_three_revisions():
+    """Return a function with three revisions. The second uses a different image."""
     first, second, third = (
         replace(deployment(f"v{n}"), number=n, cause=f"e{n}", build_id=f"build-{n}", ready_at=at(-150))
         for n in (1, 2, 3)

@@ -1,3 +1,3 @@
-"""A browser, and a console for it."""
+"""Browser and console fixtures."""
 
 from tests.browser.pages import browser, chromium, server, world  # noqa: F401 - fixtures

@@ -1,4 +1,4 @@
-"""Pages of the console in Debian's chromium."""
+"""Helpers for testing console pages in Debian's Chromium."""
 
 import os
 import shutil
@@ -9,15 +9,15 @@ import axe_playwright_python
 import pytest
 import pytest_asyncio
 
-from tests.service.console_world import populated
+from tests.service.console_world import populated_platform
 from tests.service.rest_world import TOKEN, serving
 
 CHROMIUM = shutil.which("chromium")
 _NEEDLESS = (
-    # Pages of a window's own frame, and processes and frames that are kept ready: half of the CPU time.
+    # Browser UI pages and spare processes and frames use half of the CPU time.
     "WebUIOmniboxPopup,WebUIOmniboxAimPopup,PreloadTopChromeWebUI,InitialWebUI,WebUIReloadButton",
     "SpareRendererForSitePerProcess,RenderDocument,BackForwardCache",
-    # This list takes the place of Playwright's own.
+    # This list replaces Playwright's default list.
     "AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,HttpsUpgrades,LensOverlay,MediaRouter",
     "PaintHolding,OptimizationHints,NetworkTimeServiceQuerying,AimEnabled,PreconnectToSearch",
 )
@@ -38,26 +38,26 @@ fixture = partial(pytest_asyncio.fixture, loop_scope="session")
 
 
 async def signed_in(browser, server, path="/console", clock=False, **context):
-    """Return a page after its sign-in, and what the browser complains about from then on.
+    """Return a signed-in page and a list that collects later browser errors.
 
-    With `clock` the test can move the page's time on.
+    With `clock`, the test can advance the page's time.
     """
     page = await (await browser.new_context(**context)).new_page()
     page.set_default_timeout(20_000)
-    complaints = []
+    errors = []
     if clock:
         await page.clock.install()
     await page.goto(server.address + path)
     await page.get_by_label("Token").fill(TOKEN)
     await page.keyboard.press("Enter")
-    page.on("console", lambda said: complaints.append(said.text) if said.type == "error" else None)
-    page.on("pageerror", lambda error: complaints.append(str(error)))
+    page.on("console", lambda said: errors.append(said.text) if said.type == "error" else None)
+    page.on("pageerror", lambda error: errors.append(str(error)))
     await page.wait_for_selector("live-view")
-    return page, complaints
+    return page, errors
 
 
-def pages_of(world):
-    """Return the address of every page, by a name for its picture."""
+def page_paths(world):
+    """Return the path of every page, keyed by screenshot name."""
     return {
         "functions": "/console",
         "function": "/console/functions/acme/hello",
@@ -75,27 +75,30 @@ def pages_of(world):
     }
 
 
-async def show(page, name):
-    """Take pictures if CONSOLE_PICTURES names a folder; nothing is wider than a phone, or a user's markup."""
+async def check_layout(page, name):
+    """Assert that the page fits a phone and contains no injected markup.
+
+    Take screenshots if CONSOLE_PICTURES is set to a directory.
+    """
     await page.set_viewport_size(PHONE)
     if pictures := os.environ.get("CONSOLE_PICTURES"):
-        await picture(page, Path(pictures), name)
+        await take_screenshots(page, Path(pictures), name)
     widths = await page.locator("html, main").evaluate_all("all => all.map(one => one.scrollWidth)")
     assert (max(widths) <= PHONE["width"], await page.locator("#injected").count()) == (True, 0), name
 
 
-async def faults(page):
-    """Return what axe finds, which needs `bypass_csp`. A dark page differs in its colours alone."""
+async def accessibility_violations(page):
+    """Return axe violations. Requires `bypass_csp`. Dark mode runs only the color rules."""
     if not await page.evaluate("'axe' in window"):
         await page.add_script_tag(content=AXE)
-    found = []
+    violations = []
     for scheme, rules in (("dark", ["color-contrast", "link-in-text-block"]), ("light", None)):
         await page.emulate_media(color_scheme=scheme)
-        found += await page.evaluate(FAULTS, rules)
-    return found
+        violations += await page.evaluate(FAULTS, rules)
+    return violations
 
 
-async def picture(page, folder, name):
+async def take_screenshots(page, folder, name):
     await page.screenshot(path=folder / f"{name}-phone.png", full_page=True)
     await page.set_viewport_size({"width": 1200, "height": 800})
     for scheme in ("dark", "light"):
@@ -106,7 +109,7 @@ async def picture(page, folder, name):
 
 @fixture
 async def world(tmp_path):
-    world = await populated(tmp_path, holder="name=ann rights=deploy,approve")
+    world = await populated_platform(tmp_path, holder="name=ann rights=deploy,approve")
     yield world
     await world.close()
 
@@ -129,7 +132,7 @@ async def chromium():
 
 @fixture
 async def browser(chromium):
-    """The browser, without the pages of other tests."""
+    """Yield the browser and close its contexts afterward."""
     yield chromium
     for context in chromium.contexts:
         await context.close()

@@ -1,4 +1,4 @@
-"""A build's log as it is written."""
+"""Tests for streaming build logs in the console."""
 
 import queue
 
@@ -22,12 +22,12 @@ async def test_a_log_is_streamed_as_text(browser, server, world):
     assert complaints == []
 
 
-async def test_a_running_builds_log_appears_as_it_is_written(browser, server, world, monkeypatch):
-    written, kept = queue.Queue(), world.logs.open
+async def test_streams_log_of_running_build(browser, server, world, monkeypatch):
+    written, original_open = queue.Queue(), world.logs.open
     pieces = iter(lambda: written.get(timeout=30), b"")
     live = LiveLog(MemoryStream(pieces), ended=True)
     monkeypatch.setattr(
-        world.logs, "open", lambda job, *, follow: live if follow else kept(job, follow=False)
+        world.logs, "open", lambda job, *, follow: live if follow else original_open(job, follow=False)
     )
     world.function = FunctionId("acme", "another")
     world.put(parser="another")

@@ -1,4 +1,4 @@
-"""The editor of code: what was typed is kept."""
+"""Tests for the console's code editor."""
 
 from tests.browser.pages import MARKS, signed_in
 from tests.service.console_world import HOSTILE
@@ -6,7 +6,7 @@ from tests.service.console_world import HOSTILE
 pytestmark = MARKS
 
 
-async def test_a_draft_is_there_again_after_a_look_at_its_plan(browser, server, world):
+async def test_draft_survives_preview(browser, server, world):
     code = "/console/functions/acme/hello/code"
     page, complaints = await signed_in(browser, server)
     await page.goto(server.address + code)
@@ -21,7 +21,7 @@ async def test_a_draft_is_there_again_after_a_look_at_its_plan(browser, server, 
     assert complaints == []
 
 
-async def test_code_has_colours_and_stays_text(browser, server, world):
+async def test_highlights_and_escapes_code(browser, server, world):
     page, complaints = await signed_in(browser, server)
     await page.goto(f"{server.address}/console/new")
     code = f'def iffy(e):  # if "no"\n    return e.type // 2, "#1"\n{HOSTILE}'

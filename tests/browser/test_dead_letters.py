@@ -1,20 +1,20 @@
-"""Dead letters by the keyboard alone."""
+"""Tests for keyboard access to dead letters."""
 
 import base64
 
-from tests.browser.pages import MARKS, serving, show, signed_in
+from tests.browser.pages import MARKS, check_layout, serving, signed_in
 from tests.service.console_world import HOSTILE
-from tests.service.letters_world import keeping
-from tests.service.rest_world import RestWorld
+from tests.service.letters_world import running_dead_letter_service
+from tests.service.rest_world import RestHarness
 
 pytestmark = MARKS
 
 
-async def test_dead_letters_are_sent_again_by_the_keyboard_alone_on_a_phone(browser, tmp_path):
-    async with keeping(tmp_path / "letters", tmp_path / "tokens") as program:
+async def test_retries_dead_letters_by_keyboard_on_phone(browser, tmp_path):
+    async with running_dead_letter_service(tmp_path / "letters", tmp_path / "tokens") as program:
         program.keep("e-1", knativeerrordata=base64.b64encode(HOSTILE.encode()).decode())
         program.keep("e-2", code="504", subject="acme/a-function-with-quite-a-long-name", type="t" * 99)
-        world = RestWorld(tmp_path, console=True, dead_letters_url=program.url)
+        world = RestHarness(tmp_path, console=True, dead_letters_url=program.url)
         async with serving(world) as server:
             page, complaints = await signed_in(browser, server, viewport={"width": 390, "height": 844})
             for number, link in enumerate(
@@ -22,10 +22,10 @@ async def test_dead_letters_are_sent_again_by_the_keyboard_alone_on_a_phone(brow
             ):
                 await page.get_by_role("link", name=link).first.press("Enter")
                 await page.wait_for_url(f"**/dead-letters{['', '?*', '/*', '/replay?*'][number]}")
-                await show(page, f"dead-letters-{number}")
+                await check_layout(page, f"dead-letters-{number}")
             await page.get_by_role("button", name="Retry 1 event").press("Enter")
             await page.get_by_role("status").get_by_text("1 event retried").wait_for()
-            await show(page, "dead-letters-done")
+            await check_layout(page, "dead-letters-done")
         await world.close()
 
     assert [event["id"] for event in program.sent] == ["e-1"]

@@ -1,4 +1,4 @@
-"""What pages do by themselves: they follow what happens, and say when a session is over."""
+"""Tests for automatic page refresh and session expiry."""
 
 import re
 
@@ -10,7 +10,7 @@ from tests.browser.pages import MARKS, signed_in
 pytestmark = MARKS
 
 
-async def test_a_list_follows_what_happens_and_keeps_the_focus(browser, server, world, monkeypatch):
+async def test_list_refreshes_and_keeps_focus(browser, server, world, monkeypatch):
     page, complaints = await signed_in(browser, server, clock=True)
     link = page.get_by_role("link", name="acme/resize")
     await link.focus()
@@ -26,9 +26,7 @@ async def test_a_list_follows_what_happens_and_keeps_the_focus(browser, server, 
     assert complaints == []
 
 
-async def test_a_page_says_that_the_service_is_gone_and_that_a_session_is_over(
-    browser, server, world, tmp_path
-):
+async def test_reports_outage_and_expired_session(browser, server, world, tmp_path):
     page, _ = await signed_in(browser, server, clock=True)
     await page.route("**/console", lambda route: route.abort())
     await page.clock.fast_forward(5000)
@@ -47,12 +45,12 @@ PROXIES = {
     "a redirect": {"status": 302, "headers": {"location": "https://accounts.example.com/"}},
     "a status": {"status": 401, "body": "{}"},
 }
-"""What proxies answer that sign people in, once their session is over."""
+"""Responses of authenticating proxies after their session expires."""
 CALLS = re.compile("/console/(call|static)")
 
 
 @pytest.mark.parametrize("said", PROXIES.values(), ids=PROXIES)
-async def test_the_end_of_a_proxys_session_is_told_with_a_way_back(browser, server, world, said):
+async def test_reports_expired_proxy_session(browser, server, world, said):
     page, _ = await signed_in(browser, server, clock=True)
     await page.route("**/console", lambda route: route.fulfill(**said))
     await page.clock.fast_forward(5000)
@@ -72,7 +70,7 @@ async def test_the_end_of_a_proxys_session_is_told_with_a_way_back(browser, serv
     assert len(world.functions.called) == 1
 
 
-async def test_a_tab_that_nobody_looks_at_asks_for_nothing(browser, server):
+async def test_hidden_tab_does_not_poll(browser, server):
     page, _ = await signed_in(browser, server, clock=True)
     await page.evaluate(
         "() => { window.asked = 0; const real = fetch; fetch = (...given) => (asked++, real(...given)); }"
@@ -96,7 +94,7 @@ async def test_a_tab_that_nobody_looks_at_asks_for_nothing(browser, server):
         await page.clock.fast_forward(5000)
 
 
-async def test_a_key_leads_to_the_search_from_any_page(browser, server):
+async def test_shortcut_focuses_search(browser, server):
     page, _ = await signed_in(browser, server, "/console/platform")
 
     await page.keyboard.press("Control+k")

@@ -1,16 +1,16 @@
-"""Payloads that a function was called with before."""
+"""Tests for the payload history on the invoke page."""
 
 import json
 import os
 from pathlib import Path
 
-from tests.browser.pages import MARKS, picture, signed_in
+from tests.browser.pages import MARKS, signed_in, take_screenshots
 from tests.service.console_world import HOSTILE
 
 pytestmark = MARKS
 
 
-async def test_a_function_is_called_by_keyboard_and_its_payloads_are_offered_again(browser, server, world):
+async def test_invokes_by_keyboard_and_offers_previous_payloads(browser, server, world):
     page, complaints = await signed_in(browser, server)
     await page.goto(f"{server.address}/console/call?function=acme/hello")
 
@@ -24,7 +24,7 @@ async def test_a_function_is_called_by_keyboard_and_its_payloads_are_offered_aga
         await page.get_by_label("Payload").focus()
 
     if pictures := os.environ.get("CONSOLE_PICTURES"):
-        await picture(page, Path(pictures), "called")
+        await take_screenshots(page, Path(pictures), "called")
     await page.get_by_role("button", name=HOSTILE).click()
     assert await page.get_by_label("Payload").input_value() == json.dumps(HOSTILE)
     assert await page.locator("#injected").count() == 0

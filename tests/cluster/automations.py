@@ -1,4 +1,4 @@
-"""The automation in a cluster: what is kept in buckets is in memory, and no function is called."""
+"""An automation for cluster tests, with in-memory storage and fake function invocations."""
 
 from dataclasses import replace
 
@@ -10,7 +10,7 @@ from tests.automation.fakes import Functions
 from tests.automation.memory import MemoryObjects, MemoryStore
 
 
-def automation_of(settings: AutomationSettings, store: MemoryStore) -> Automation:
-    """No registry is there either: images are known by what their builds tell."""
+def create_automation(settings: AutomationSettings, store: MemoryStore) -> Automation:
+    """Create an automation without a registry. Image details come from build results."""
     parts = replace(connect(settings), store=store, images=ImageRegistry())
     return assemble(replace(parts, objects=MemoryObjects(), functions=Functions()))

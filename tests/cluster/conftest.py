@@ -1,4 +1,4 @@
-"""What the tests on a real API server share: the server, and a namespace that only our own guards protect."""
+"""Shared fixtures: a real API server and a namespace with only the platform's admission policies."""
 
 import contextlib
 import uuid
@@ -14,7 +14,7 @@ from components.manifests.mesh import Mesh
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.pods import REGISTRIES, build_objects, changed, function_objects, relabelled
-from tests.cluster.server import Server, eventually, refusal
+from tests.cluster.server import Server, eventually, rejection_message
 
 
 @pytest.fixture(scope="session")
@@ -29,7 +29,7 @@ def guarded(
     shared_providers: KubernetesProviders,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[str]:
-    """A namespace of a random name with accounts and admission policies that are in force."""
+    """Yield a randomly named namespace with service accounts and active admission policies."""
     engine = Engine(FileBackend(str(tmp_path_factory.mktemp("g"))), {"kubernetes": shared_providers})
     with guards(engine, real_kubeconfig, server) as namespace:
         yield namespace
@@ -37,32 +37,34 @@ def guarded(
 
 @contextlib.contextmanager
 def guards(engine: Engine, real_kubeconfig: str, server: Server, mesh: Mesh | None = None) -> Iterator[str]:
-    """Make such a namespace for pods of a mesh, or of none."""
+    """Create a namespace with admission policies, optionally for a service mesh."""
     namespace = f"guarded-{uuid.uuid4().hex[:8]}"
     stack, config = StackRef("guards", namespace), {"kubernetes:kubeconfig": real_kubeconfig}
 
     def program() -> None:
-        made = Namespace("namespace", metadata={"name": namespace})
-        after = pulumi.ResourceOptions(depends_on=[made])
-        Access("access", AccessArgs(namespace=made.metadata["name"]), after)
+        manifest = Namespace("namespace", metadata={"name": namespace})
+        after = pulumi.ResourceOptions(depends_on=[manifest])
+        Access("access", AccessArgs(namespace=manifest.metadata["name"]), after)
         ServiceAccount(
-            "function", metadata={"name": "lambda-tp-p", "namespace": made.metadata["name"]}, opts=after
+            "function", metadata={"name": "lambda-tp-p", "namespace": manifest.metadata["name"]}, opts=after
         )
         wanted = AdmissionArgs(namespace=namespace, allowed_registries=REGISTRIES, mesh=mesh)
         Admission("admission", wanted, after)
 
     engine.up(stack, program, config=config)
     token = server.token(namespace, "knative-lambda-builder")
-    for component, made in (
+    for component, manifest in (
         ("function", function_objects(namespace)[1]),
         ("build", build_objects(namespace)[1]),
     ):
-        bad = changed(made, lambda spec: spec.update(hostPID=True))
+        bad = changed(manifest, lambda spec: spec.update(hostPID=True))
         eventually(
-            lambda bad=bad, component=component: f"{component} pod: namespaces" in refusal(server, bad)
+            lambda bad=bad, component=component: (
+                f"{component} pod: namespaces" in rejection_message(server, bad)
+            )
         )
     wrong = relabelled(build_objects(namespace)[0], "none-of-ours")
-    eventually(lambda: "object: pods labelled" in refusal(server, wrong, token))
+    eventually(lambda: "object: pods labelled" in rejection_message(server, wrong, token))
     try:
         yield namespace
     finally:

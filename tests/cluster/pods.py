@@ -1,4 +1,4 @@
-"""The pods that the platform's own manifests lead to, as Knative and the Job controller would make them."""
+"""The pods that Knative and the Job controller would create from the platform's manifests."""
 
 import copy
 from collections.abc import Callable
@@ -38,7 +38,10 @@ def function_objects(namespace: str) -> tuple[Manifest, Manifest]:
 
 
 def queue_proxy() -> Manifest:
-    """Knative's sidecar (serving, pkg/reconciler/revision/resources/queue.go), which names no limits."""
+    """Return Knative's sidecar, which sets no limits.
+
+    See pkg/reconciler/revision/resources/queue.go in Knative Serving.
+    """
     return {
         "name": "queue-proxy",
         "image": "gcr.io/knative-releases/knative.dev/serving/cmd/queue@sha256:" + "b" * 64,
@@ -100,9 +103,9 @@ def pod(namespace: str, name: str, labels: dict[str, str], spec: Manifest) -> Ma
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
 
 
-def changed(made: Manifest, change: Callable[[Manifest], object]) -> Manifest:
-    """A copy of a pod whose spec was changed, with limits everywhere."""
-    copied = copy.deepcopy(made)
+def changed(manifest: Manifest, change: Callable[[Manifest], object]) -> Manifest:
+    """Return a copy of a pod with a changed spec and limits on every container."""
+    copied = copy.deepcopy(manifest)
     for container in copied["spec"]["containers"]:
         container["resources"].setdefault("limits", {"cpu": "100m", "memory": "128Mi"})
     change(copied["spec"])
@@ -115,8 +118,8 @@ def relabelled(manifest: Manifest, component: str) -> Manifest:
     return copied
 
 
-def with_linkerd(made: Manifest) -> Manifest:
-    """A pod as Linkerd's injector leaves it, with its CNI plugin (charts/patch, charts/partials)."""
+def with_linkerd(manifest: Manifest) -> Manifest:
+    """Return a pod after Linkerd injection with the CNI plugin (charts/patch, charts/partials)."""
     image, limits = "cr.l5d.io/linkerd/proxy:edge-26.8.3", {"cpu": "500m", "memory": "128Mi"}
     security = {
         "allowPrivilegeEscalation": False,
@@ -154,4 +157,4 @@ def with_linkerd(made: Manifest) -> Manifest:
         spec["initContainers"] = [*added, *spec.get("initContainers", ())]
         spec["volumes"] = [*volumes, *spec.get("volumes", ())]
 
-    return changed(made, inject)
+    return changed(manifest, inject)

@@ -1,4 +1,4 @@
-"""The real API server, asked directly, and what a stack's state says was declared on it."""
+"""A direct client for the real API server, and helpers to read objects from stack state."""
 
 import json
 import ssl
@@ -17,13 +17,13 @@ Manifest = dict[str, Any]
 
 
 def declared_objects(backend: Path, stack: StackRef) -> list[Manifest]:
-    """The objects that a stack's state says were declared."""
+    """Return the objects declared in a stack's state."""
     records = Engine(FileBackend(str(backend)), {}).resources(stack)
     return [record.inputs for record in records if "apiVersion" in record.inputs]
 
 
-class Refused(Exception):
-    """The server's answer was an error; the text is its message with all causes."""
+class RequestRejected(Exception):
+    """The server returned an error. The text is its message with all causes."""
 
 
 class Server:
@@ -37,24 +37,24 @@ class Server:
         self._trust = ssl._create_unverified_context()
 
     def call(self, path: str, body: Manifest | None = None, token: str = "") -> Manifest:
-        """GET the path, or POST the body to it. Raises Refused."""
+        """GET the path, or POST the body to it. Raises RequestRejected."""
         return self._send("POST" if body else "GET", path, body, token)
 
     def patch(self, path: str, change: Manifest) -> Manifest:
-        """Merge a change into the object at the path. Raises Refused."""
+        """Merge a change into the object at the path. Raises RequestRejected."""
         return self._send("PATCH", path, change)
 
     def merge(self, path: str, change: Manifest) -> Manifest:
-        """Do as `patch`, for custom resources too. Raises Refused."""
+        """Apply a JSON merge patch, which also works for custom resources. Raises RequestRejected."""
         return self._send("PATCH", path, change, kind="application/merge-patch+json")
 
     def apply(self, manifest: Manifest, manager: str) -> Manifest:
-        """Apply an object as `kubectl apply --server-side` does, with strict validation. Raises Refused."""
+        """Apply an object server-side with strict validation. Raises RequestRejected."""
         path = f"{path_of(manifest)}?fieldManager={manager}&fieldValidation=Strict"
         return self._send("PATCH", path, manifest, kind="application/apply-patch+yaml")
 
     def delete(self, path: str) -> None:
-        """Delete the object at the path. Raises Refused."""
+        """Delete the object at the path. Raises RequestRejected."""
         self._send("DELETE", path, None)
 
     def _send(
@@ -72,7 +72,7 @@ class Server:
                 return json.load(response)
         except urllib.error.HTTPError as error:
             with error:
-                raise Refused(error.read().decode()) from error
+                raise RequestRejected(error.read().decode()) from error
 
     def token(self, namespace: str, account: str) -> str:
         """A token of a service account, good for an hour."""
@@ -90,41 +90,41 @@ class Server:
         self.would_create({**manifest, "metadata": {**manifest["metadata"], "name": name}})
 
     def exists(self, path: str) -> bool:
-        """Say whether there is an object at the path."""
+        """Return whether an object exists at the path."""
         try:
             self.call(path)
-        except Refused as error:
+        except RequestRejected as error:
             if '"reason":"NotFound"' in str(error):
                 return False
             raise
         return True
 
 
-def refusal(server: Server, manifest: Manifest, token: str = "") -> str:
-    """The server's reasons against an object; empty if it would take it."""
+def rejection_message(server: Server, manifest: Manifest, token: str = "") -> str:
+    """Return the server's rejection message for an object, or an empty string if it is accepted."""
     try:
         server.would_create(manifest, token)
-    except Refused as error:
+    except RequestRejected as error:
         return str(error)
     return ""
 
 
 def eventually(probe: Callable[[], Any], seconds: float = 60) -> Any:
-    """Ask until the answer is true."""
+    """Poll until the result is truthy."""
     deadline = time.monotonic() + seconds
-    while not (answer := probe()):
+    while not (result := probe()):
         assert time.monotonic() < deadline, "it never came true"
         time.sleep(0.2)
-    return answer
+    return result
 
 
 def path_of(manifest: Manifest) -> str:
-    """Where an object is."""
+    """Return the API path of an object."""
     return f"{collection_of(manifest)}/{manifest['metadata']['name']}"
 
 
 def collection_of(manifest: Manifest) -> str:
-    """Where all objects of its kind are, in its namespace."""
+    """Return the API path of the object's collection."""
     group, namespace = manifest["apiVersion"], manifest["metadata"].get("namespace")
     root = f"/apis/{group}" if "/" in group else f"/api/{group}"
     scope = f"/namespaces/{namespace}" if namespace else ""

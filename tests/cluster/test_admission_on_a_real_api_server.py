@@ -1,7 +1,7 @@
-"""What the admission policies of an environment refuse, on a real API server.
+"""Tests for admission policies on a real API server.
 
-The namespace has a random name and no pod security level, so that what refuses a pod is ours.
-Pods are dry runs but for one, which goes with the namespace.
+The namespace has a random name and no Pod Security level, so only these policies reject pods.
+All pods but one are dry runs. That one is deleted with the namespace.
 """
 
 import copy
@@ -26,7 +26,7 @@ from tests.cluster.pods import (
     rescan_objects,
     with_linkerd,
 )
-from tests.cluster.server import Manifest, Refused, Server, refusal
+from tests.cluster.server import Manifest, RequestRejected, Server, rejection_message
 
 
 def of_first(change: Callable[[Manifest], object]) -> Callable[[Manifest], object]:
@@ -52,7 +52,7 @@ def init_container(spec: Manifest) -> None:
 
 FUNCTION, BUILD = "function", "build"
 TOKEN = {"sources": [{"serviceAccountToken": {"path": "token"}}]}
-REFUSED = [
+REJECTED = [
     pytest.param(
         FUNCTION,
         lambda spec: spec.update(hostNetwork=True, hostIPC=True),
@@ -199,20 +199,20 @@ REFUSED = [
 ]
 
 
-@pytest.mark.parametrize(("kind", "change", "message"), REFUSED)
-def test_a_pod_outside_the_rules_is_refused_with_what_to_do(
+@pytest.mark.parametrize(("kind", "change", "message"), REJECTED)
+def test_rejects_noncompliant_pod(
     server: Server, guarded: str, kind: str, change: Callable[[Manifest], object], message: str
 ) -> None:
-    (_, made) = function_objects(guarded) if kind == FUNCTION else build_objects(guarded)
+    (_, manifest) = function_objects(guarded) if kind == FUNCTION else build_objects(guarded)
 
-    assert message in refusal(server, changed(made, change))
+    assert message in rejection_message(server, changed(manifest, change))
 
 
 @pytest.mark.parametrize("make", [function_objects, build_objects, rescan_objects])
-def test_our_own_pods_pass(
+def test_admits_platform_pods(
     server: Server, guarded: str, make: Callable[[str], tuple[Manifest, Manifest]]
 ) -> None:
-    assert refusal(server, changed(make(guarded)[1], lambda spec: None)) == ""
+    assert rejection_message(server, changed(make(guarded)[1], lambda spec: None)) == ""
 
 
 @pytest.fixture(scope="module")
@@ -228,67 +228,61 @@ def meshed(
         yield namespace
 
 
-def test_sidecar_of_a_mesh_is_taken_where_the_stack_names_it(
-    server: Server, guarded: str, meshed: str
-) -> None:
+def test_admits_sidecar_of_configured_mesh(server: Server, guarded: str, meshed: str) -> None:
     for make in (function_objects, build_objects):
-        assert refusal(server, with_linkerd(make(meshed)[1])) == ""
-        assert "disallowed registries: linkerd-network-validator" in refusal(
+        assert rejection_message(server, with_linkerd(make(meshed)[1])) == ""
+        assert "disallowed registries: linkerd-network-validator" in rejection_message(
             server, with_linkerd(make(guarded)[1])
         )
     stolen = changed(function_objects(meshed)[1], add_volume(projected=TOKEN))
-    assert "volumes with a service account token: extra" in refusal(server, stolen)
+    assert "volumes with a service account token: extra" in rejection_message(server, stolen)
 
 
-def test_other_pods_and_other_namespaces_are_none_of_the_policies_business(
-    server: Server, guarded: str
-) -> None:
+def test_policies_ignore_other_pods_and_namespaces(server: Server, guarded: str) -> None:
     bad = changed(function_objects(guarded)[1], lambda spec: spec.update(hostPID=True))
     unlabelled = {**bad, "metadata": {**bad["metadata"], "labels": {}}}
     elsewhere = {**bad, "metadata": {**bad["metadata"], "namespace": "default"}}
     elsewhere["spec"] = {**bad["spec"], "serviceAccountName": "default"}
 
-    assert "function pod" in refusal(server, bad)
-    assert refusal(server, unlabelled) == ""
-    assert refusal(server, elsewhere) == ""
+    assert "function pod" in rejection_message(server, bad)
+    assert rejection_message(server, unlabelled) == ""
+    assert rejection_message(server, elsewhere) == ""
 
 
-def test_a_pod_from_before_a_rule_can_still_be_let_go_but_not_given_another_foreign_image(
-    server: Server, guarded: str
-) -> None:
-    """Finalizers are taken off by updates, which must pass while the spec stays as it is."""
-    made = changed(function_objects(guarded)[1], lambda spec: spec["containers"][0].update(image="evil/x:1"))
+def test_existing_pod_allows_only_metadata_updates(server: Server, guarded: str) -> None:
+    """Removing a finalizer is an update, so updates that keep the spec must pass."""
+    manifest = changed(
+        function_objects(guarded)[1], lambda spec: spec["containers"][0].update(image="evil/x:1")
+    )
     path = f"/api/v1/namespaces/{guarded}/pods"
     name = f"old-{uuid.uuid4().hex[:8]}"
-    server.call(path, {**made, "metadata": {"name": name, "namespace": guarded}})
+    server.call(path, {**manifest, "metadata": {"name": name, "namespace": guarded}})
 
-    server.patch(f"{path}/{name}", {"metadata": {"labels": made["metadata"]["labels"]}})
+    server.patch(f"{path}/{name}", {"metadata": {"labels": manifest["metadata"]["labels"]}})
     server.patch(f"{path}/{name}", {"metadata": {"annotations": {"touched": "yes"}}})
     another = {"spec": {"containers": [{"name": "function", "image": "evil/x:2"}]}}
-    with pytest.raises(Refused, match="disallowed registries: function=evil/x:2"):
+    with pytest.raises(RequestRejected, match="disallowed registries: function=evil/x:2"):
         server.patch(f"{path}/{name}", another)
 
 
-def test_the_service_cannot_make_pods_that_escape_the_policies_by_their_labels(
-    server: Server, guarded: str
-) -> None:
+def test_control_plane_cannot_bypass_policies_with_labels(server: Server, guarded: str) -> None:
     token = server.token(guarded, "knative-lambda-builder")
     service, job = function_objects(guarded)[0], build_objects(guarded)[0]
     message = "pods labelled app.kubernetes.io/component: {}; knative-lambda-builder may only create Jobs"
 
-    assert refusal(server, service, token) == ""
-    assert refusal(server, job, token) == ""
-    assert refusal(server, rescan_objects(guarded)[0], token) == ""
-    assert refusal(server, relabelled(job, "function"), token) == "", "as the Jobs of runs are"
-    assert message.format("other") in refusal(server, relabelled(job, "other"), token)
-    assert message.format("other") in refusal(server, relabelled(service, "other"), token)
+    assert rejection_message(server, service, token) == ""
+    assert rejection_message(server, job, token) == ""
+    assert rejection_message(server, rescan_objects(guarded)[0], token) == ""
+    assert rejection_message(server, relabelled(job, "function"), token) == "", "as the Jobs of runs are"
+    assert message.format("other") in rejection_message(server, relabelled(job, "other"), token)
+    assert message.format("other") in rejection_message(server, relabelled(service, "other"), token)
     unlabelled = copy.deepcopy(job)
     unlabelled["spec"]["template"]["metadata"] = {}
-    assert message.format("none") in refusal(server, unlabelled, token)
-    assert refusal(server, relabelled(job, "other")) == ""
+    assert message.format("none") in rejection_message(server, unlabelled, token)
+    assert rejection_message(server, relabelled(job, "other")) == ""
 
 
-def test_the_pod_of_a_functions_job_is_taken(server: Server, guarded: str) -> None:
+def test_admits_function_job_pod(server: Server, guarded: str) -> None:
     args = RunArgs(
         name="run-1",
         run_id="1",
@@ -314,5 +308,5 @@ def test_the_pod_of_a_functions_job_is_taken(server: Server, guarded: str) -> No
     metadata = {**template["metadata"], "name": "run-1", "namespace": guarded}
     template["spec"]["serviceAccountName"] = "default"
 
-    made = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
-    assert refusal(server, made) == ""
+    manifest = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
+    assert rejection_message(server, manifest) == ""

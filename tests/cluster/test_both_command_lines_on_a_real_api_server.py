@@ -1,6 +1,6 @@
-"""The platform program by Pulumi's CLI and by ours: one project, one state, the same objects.
+"""Tests that Pulumi's CLI and the engine CLI are interchangeable for the platform program.
 
-Each takes over what the other deployed and finds nothing to do; a change is foretold alike by both.
+Each adopts the other's deployment without changes. Both preview a change the same way.
 """
 
 import json
@@ -29,7 +29,7 @@ OURS = (sys.executable, "-m", "engine", "--non-interactive", "--color", "never")
 
 @dataclass(frozen=True)
 class Checkout:
-    """A copy of the project, and commands run in it as a person would."""
+    """A copy of the project in which to run commands."""
 
     folder: Path
     env: dict[str, str]
@@ -60,23 +60,25 @@ def checkout(
         shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__"))
     (folder / ".venv").symlink_to(sys.prefix)
     (tmp_path / "state").mkdir()
-    made = Checkout(folder, environment(tmp_path, real_kubeconfig))
-    made.ok(CLI, "stack", "init", "dev")
+    project = Checkout(folder, environment(tmp_path, real_kubeconfig))
+    project.ok(CLI, "stack", "init", "dev")
     for key, value in ELSEWHERE.items():
-        made.ok(CLI, "config", "set", "-s", "dev", key, value)
-    made.ok(CLI, "config", "set", "-s", "dev", "--secret", "storageSecretAccessKey", "very-secret")
+        project.ok(CLI, "config", "set", "-s", "dev", key, value)
+    project.ok(CLI, "config", "set", "-s", "dev", "--secret", "storageSecretAccessKey", "very-secret")
     try:
-        yield made
+        yield project
     finally:
-        made.ok(OURS, "destroy", "-s", "dev", "--yes", "--skip-preview", "--refresh")
+        project.ok(OURS, "destroy", "-s", "dev", "--yes", "--skip-preview", "--refresh")
     assert not server.exists(NAMESPACE)
 
 
 def environment(folder: Path, kubeconfig: str) -> dict[str, str]:
-    """Variables of a shell of its own: this Python, this engine, a state in a folder."""
-    kept = {key: value for key, value in os.environ.items() if not key.startswith(("PULUMI_", "PYTEST_"))}
+    """Return an isolated environment with this Python, this engine and a file backend."""
+    inherited = {
+        key: value for key, value in os.environ.items() if not key.startswith(("PULUMI_", "PYTEST_"))
+    }
     return {
-        **kept,
+        **inherited,
         "PYTHONPATH": str(ROOT),
         "KUBECONFIG": kubeconfig,
         "PULUMI_HOME": str(folder / "home"),
@@ -121,7 +123,7 @@ ELSEWHERE = {
     ("first", "second"),
     [pytest.param(CLI, OURS, id="cli-then-ours"), pytest.param(OURS, CLI, id="ours-then-cli")],
 )
-def test_stacks_of_one_command_line_have_no_changes_in_the_other(
+def test_stacks_are_interchangeable_between_clis(
     checkout: Checkout, server: Server, first: tuple[str, ...], second: tuple[str, ...]
 ) -> None:
     checkout.ok(first, "up", "-s", "dev", "--yes", "--skip-preview")

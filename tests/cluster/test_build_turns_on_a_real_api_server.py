@@ -1,4 +1,4 @@
-"""Turns of builds on a real API server: the service's own rights, the guards of an environment."""
+"""Tests for build admission on a real API server, with the control plane's permissions."""
 
 import copy
 import dataclasses
@@ -32,12 +32,12 @@ def builds(server: Server, guarded: str, tmp_path: Path) -> Iterator[KubernetesB
         registry="registry.test",
         monitor_image="registry.test/monitor:1",
     )
-    made = KubernetesBuilds(settings)
-    yield made
-    made.close()
+    adapter = KubernetesBuilds(settings)
+    yield adapter
+    adapter.close()
 
 
-def test_of_two_replicas_that_give_turns_at_once_one_is_told_so(builds: KubernetesBuilds) -> None:
+def test_concurrent_admission_write_conflicts(builds: KubernetesBuilds) -> None:
     first, second = builds.admissions(), builds.admissions()
 
     assert builds.record_admissions(Admissions(frozenset({"a", "b"}), first.version))
@@ -50,7 +50,7 @@ def test_of_two_replicas_that_give_turns_at_once_one_is_told_so(builds: Kubernet
     assert builds.admissions().jobs == frozenset()
 
 
-def test_reserved_slots_are_kept_and_an_older_replica_that_does_not_know_them_leaves_them(
+def test_older_replica_preserves_reserved_slots(
     builds: KubernetesBuilds, server: Server, guarded: str
 ) -> None:
     at = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
@@ -67,7 +67,7 @@ def test_reserved_slots_are_kept_and_an_older_replica_that_does_not_know_them_le
     assert builds.admissions().reserved == ()
 
 
-def test_a_suspended_job_waits_and_one_that_is_released_counts_as_running(
+def test_suspended_job_counts_as_running_after_release(
     builds: KubernetesBuilds, server: Server, guarded: str
 ) -> None:
     waiting: dict[str, Any] = copy.deepcopy(build_objects(guarded)[0])
@@ -80,8 +80,8 @@ def test_a_suspended_job_waits_and_one_that_is_released_counts_as_running(
     name = server.call(path, waiting)["metadata"]["name"]
     limits = BuildLimits(running=1, third_party=0, waiting=0)
 
-    found = build_queue(builds.jobs(), limits)
-    assert [(one.name, one.priority) for one in found.admissible()] == [(name, "high")]
+    queue = build_queue(builds.jobs(), limits)
+    assert [(one.name, one.priority) for one in queue.admissible()] == [(name, "high")]
     assert suspended_job_names(builds.jobs()) == {name}
 
     server.patch(f"{path}/{name}", {"spec": {"suspend": False}})
@@ -92,11 +92,11 @@ def test_a_suspended_job_waits_and_one_that_is_released_counts_as_running(
     server.delete(f"{path}/{name}")
 
 
-def test_a_build_without_a_node_is_found(builds: KubernetesBuilds, server: Server, guarded: str) -> None:
-    made = copy.deepcopy(build_objects(guarded)[1])
-    made["spec"]["schedulerName"] = "of-the-test"
+def test_detects_unschedulable_build(builds: KubernetesBuilds, server: Server, guarded: str) -> None:
+    manifest = copy.deepcopy(build_objects(guarded)[1])
+    manifest["spec"]["schedulerName"] = "of-the-test"
     path = f"/api/v1/namespaces/{guarded}/pods"
-    server.call(path, made)
+    server.call(path, manifest)
     assert not builds.has_unschedulable_build()
 
     condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}

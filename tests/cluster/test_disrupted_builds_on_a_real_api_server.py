@@ -1,4 +1,4 @@
-"""What Kubernetes does with a build whose node is lost or drained. The pods never get a node."""
+"""Tests for builds whose node is lost or drained. The pods are never scheduled."""
 
 import uuid
 from collections.abc import Iterator
@@ -13,7 +13,7 @@ DRAINED = {"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEv
 
 
 class Build:
-    """A build's Job, whose pods end as the test says."""
+    """A build Job whose pods the test terminates."""
 
     def __init__(self, server: Server, namespace: str) -> None:
         self._server, self._pods = server, f"/api/v1/namespaces/{namespace}/pods"
@@ -23,7 +23,7 @@ class Build:
         self._path = f"{jobs}/{server.call(jobs, job)['metadata']['name']}"
 
     def end_pod(self, *conditions: dict[str, str]) -> None:
-        """Let the pod that has not ended yet fail as by a signal."""
+        """Fail the pending pod as if by a signal."""
         (name,) = eventually(lambda: [*self._waiting()], seconds=60)
         ended = {"exitCode": 143, "reason": "Error"}
         status = {
@@ -38,7 +38,7 @@ class Build:
         self._server.patch(f"{self._pods}/{name}/status", change)
 
     def failure(self) -> str:
-        """Return the reason for which the Job has failed; empty: it goes on."""
+        """Return the Job's failure reason, or an empty string if it has not failed."""
         conditions: list[dict[str, Any]] = self._server.call(self._path)["status"].get("conditions") or []
         return next((str(each["reason"]) for each in conditions if each["type"] == "Failed"), "")
 
@@ -61,14 +61,14 @@ def build(real_kubeconfig: str) -> Iterator[Build]:
         server.delete(f"/api/v1/namespaces/{name}")
 
 
-def test_a_drained_build_is_begun_again_once(build: Build) -> None:
+def test_drained_build_is_retried_once(build: Build) -> None:
     build.end_pod(DRAINED)
     build.end_pod(DRAINED)
 
     assert eventually(build.failure) == "BackoffLimitExceeded"
 
 
-def test_a_build_that_fails_by_itself_is_not_begun_again(build: Build) -> None:
+def test_failed_build_is_not_retried(build: Build) -> None:
     build.end_pod()
 
     assert eventually(build.failure) == "PodFailurePolicy"

@@ -1,4 +1,4 @@
-"""Drift on a real API server: with its defaults nothing differs, what others do is found, and put back."""
+"""Tests for drift detection and repair on a real API server."""
 
 import asyncio
 import dataclasses
@@ -20,7 +20,7 @@ from automation.settings import AutomationSettings
 from components import naming
 from components.settings.drift import DriftSettings
 from tests.automation.memory import MemoryStore
-from tests.cluster.automations import automation_of
+from tests.cluster.automations import create_automation
 from tests.cluster.server import Server
 
 FUNCTION = FunctionId("tp1", "drifting")
@@ -46,15 +46,15 @@ def settings(server: Server, guarded: str, tmp_path: Path) -> AutomationSettings
 @pytest_asyncio.fixture
 async def automation(settings: AutomationSettings) -> AsyncIterator[Automation]:
     """An automation whose function runs an image; deleted afterwards."""
-    made = automation_of(settings, MemoryStore(settings.context_bucket))
+    instance = create_automation(settings, MemoryStore(settings.context_bucket))
     image = "registry.test/ours@sha256:" + "1" * 64
     environment = Configuration(env=(("MODE", "calm"),), min_scale=1)
-    await made.handle(
+    await instance.handle(
         FunctionDeploy(meta=meta("d1"), function=FUNCTION, image=image, configuration=environment)
     )
-    yield made
-    await made.handle(ServiceDelete(meta=meta("d2"), function=FUNCTION))
-    await made.close(10)
+    yield instance
+    await instance.handle(ServiceDelete(meta=meta("d2"), function=FUNCTION))
+    await instance.close(10)
 
 
 def meta(id: str) -> EventMeta:
@@ -62,23 +62,21 @@ def meta(id: str) -> EventMeta:
     return EventMeta(id=id, source="test", type="test", time=now, correlation_id="c1")
 
 
-async def looked_at(automation: Automation) -> Any:
-    found = await automation.check_drift(FUNCTION)
-    assert found is not None
-    return found["drift"]
+async def detect_drift(automation: Automation) -> Any:
+    result = await automation.check_drift(FUNCTION)
+    assert result is not None
+    return result["drift"]
 
 
-async def test_fields_that_the_api_server_adds_are_no_drift(
-    automation: Automation, server: Server, guarded: str
-) -> None:
+async def test_server_defaults_are_not_drift(automation: Automation, server: Server, guarded: str) -> None:
     note = {"metadata": {"annotations": {"somebody.test/else": "was here"}}}
     trigger = f"/apis/eventing.knative.dev/v1/namespaces/{guarded}/triggers/{NAME}"
     await asyncio.to_thread(server.merge, trigger, note)
 
-    assert await looked_at(automation) is None
+    assert await detect_drift(automation) is None
 
 
-async def test_changed_and_deleted_objects_are_found_and_put_back_by_kind(
+async def test_detects_and_repairs_drift_by_kind(
     automation: Automation, server: Server, guarded: str
 ) -> None:
     triggers = f"/apis/eventing.knative.dev/v1/namespaces/{guarded}/triggers/{NAME}"
@@ -87,22 +85,22 @@ async def test_changed_and_deleted_objects_are_found_and_put_back_by_kind(
     await asyncio.to_thread(server.merge, triggers, {"spec": {"filter": {"attributes": {"type": "other"}}}})
     await asyncio.to_thread(server.delete, config_map)
 
-    assert await looked_at(automation) is None, "both kinds are healed"
+    assert await detect_drift(automation) is None, "both kinds are healed"
     attributes = (await asyncio.to_thread(server.call, triggers))["spec"]["filter"]["attributes"]
     assert attributes["type"] == "network.notifi.lambda.parser.start"
     assert (await asyncio.to_thread(server.call, config_map))["data"]["PARSER_ID"] == "drifting"
 
     again = Configuration(env=(("MODE", "wild"),), min_scale=1)
-    said = frozenset({"env", "secrets"})
+    specified = frozenset({"env", "secrets"})
     event = FunctionDeploy(
-        meta=meta("d3"), function=FUNCTION, has_source=False, configuration=again, said=said
+        meta=meta("d3"), function=FUNCTION, has_source=False, configuration=again, said=specified
     )
     assert (await automation.handle(event)).status == "updated", "what follows is not disturbed"
-    assert await looked_at(automation) is None
+    assert await detect_drift(automation) is None
 
     await asyncio.to_thread(server.merge, service, {"spec": {"template": {"spec": {"timeoutSeconds": 7}}}})
 
-    (drifted,) = (await looked_at(automation))["resources"]
+    (drifted,) = (await detect_drift(automation))["resources"]
     assert (drifted["kind"], drifted["name"], drifted["change"]) == (
         "Service",
         f"{guarded}/{NAME}",
@@ -113,7 +111,7 @@ async def test_changed_and_deleted_objects_are_found_and_put_back_by_kind(
     ]
 
 
-async def test_the_round_is_kept_by_the_cluster_for_all_replicas(settings: AutomationSettings) -> None:
+async def test_scan_cursor_is_shared_between_replicas(settings: AutomationSettings) -> None:
     ledger, other = KubernetesTaskCursor(settings), KubernetesTaskCursor(settings)
     now = datetime.datetime.now(datetime.UTC)
     try:
@@ -121,9 +119,9 @@ async def test_the_round_is_kept_by_the_cluster_for_all_replicas(settings: Autom
         assert await asyncio.to_thread(ledger.advance, dataclasses.replace(first, last="fn-a", at=now))
         assert not await asyncio.to_thread(other.advance, dataclasses.replace(second, last="fn-b", at=now))
 
-        found = await asyncio.to_thread(other.position)
-        assert dataclasses.replace(found, version="") == Position(last="fn-a", at=now)
-        assert await asyncio.to_thread(other.advance, dataclasses.replace(found, last="fn-b"))
+        cursor = await asyncio.to_thread(other.position)
+        assert dataclasses.replace(cursor, version="") == Position(last="fn-a", at=now)
+        assert await asyncio.to_thread(other.advance, dataclasses.replace(cursor, last="fn-b"))
     finally:
         ledger.close()
         other.close()

@@ -1,4 +1,4 @@
-"""A whole production environment: one part on a real API server, the other in an emulated AWS."""
+"""Tests for a production environment on a real API server and emulated AWS."""
 
 import json
 import uuid
@@ -36,7 +36,7 @@ GIVEN = {
 
 
 class Production:
-    """The stack of the environment, and the two places that it is in."""
+    """The environment's stack, which spans Kubernetes and AWS."""
 
     def __init__(
         self, state: Path, kubeconfig: str, kubernetes: KubernetesProviders, aws: AwsProviders, address: str
@@ -63,11 +63,11 @@ class Production:
         return _changed(done.changes)
 
     def refresh(self) -> dict[str, int]:
-        """Read everything anew; return how many resources were other than they were."""
+        """Refresh the stack and return the change counts."""
         return _changed(self._engine.refresh(self._stack, config=self._config).changes)
 
     def destroy(self) -> None:
-        """Let go of the buckets that are protected, and delete all."""
+        """Unprotect the buckets and destroy the stack."""
         self.up(storageProtect="false")
         self._engine.destroy(self._stack, config=self._config)
 
@@ -98,10 +98,10 @@ def production(
     emulated.start()
     host, port = emulated.get_host_and_port()
     providers, state = AwsProviders(), tmp_path_factory.mktemp("prd")
-    made = Production(state, real_kubeconfig, shared_providers, providers, f"http://{host}:{port}")
-    made.up()
-    yield made
-    made.destroy()
+    stack = Production(state, real_kubeconfig, shared_providers, providers, f"http://{host}:{port}")
+    stack.up()
+    yield stack
+    stack.destroy()
     providers.close()
     emulated.stop()
 
@@ -110,7 +110,7 @@ def test_a_second_update_changes_nothing(production: Production) -> None:
     assert production.up() == {}
 
 
-def test_accounts_of_the_cluster_name_roles_that_trust_them(server: Server, production: Production) -> None:
+def test_iam_roles_trust_service_accounts(server: Server, production: Production) -> None:
     iam = production.aws("iam")
     for account in ("knative-lambda-builder", "kaniko-builder"):
         arn = server.call(f"{ACCOUNTS}/{account}")["metadata"]["annotations"]["eks.amazonaws.com/role-arn"]
@@ -127,7 +127,7 @@ def test_a_setting_updates_both_parts_in_place(production: Production) -> None:
     assert production.up() == {"update": 2}
 
 
-def test_changes_by_hand_are_found_and_undone_on_both_sides(server: Server, production: Production) -> None:
+def test_manual_changes_are_detected_and_reverted(server: Server, production: Production) -> None:
     s3, bucket = production.aws("s3"), naming.source_bucket("prd")
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Suspended"})
     without_role = {"metadata": {"annotations": {"eks.amazonaws.com/role-arn": None}}}
@@ -142,7 +142,7 @@ def test_changes_by_hand_are_found_and_undone_on_both_sides(server: Server, prod
 
 
 def test_destroy_leaves_nothing_on_either_side(server: Server, production: Production) -> None:
-    """And what was destroyed can be made again, which is what the other tests need of this one."""
+    """Also recreate the environment, because the other tests need it."""
     production.destroy()
 
     assert not server.exists(f"/api/v1/namespaces/{NAMESPACE}")

@@ -1,4 +1,4 @@
-"""Whole environments on a real API server: deployed, checked, changed, destroyed; and what fits into them."""
+"""Tests for deploying, updating and destroying environments on a real API server."""
 
 import copy
 import uuid
@@ -13,8 +13,8 @@ from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.pods import REGISTRIES, build_objects, function_objects
-from tests.cluster.secrets_operator import making_secrets
-from tests.cluster.server import Server, declared_objects, eventually, refusal
+from tests.cluster.secrets_operator import fake_secrets_operator
+from tests.cluster.server import Server, declared_objects, eventually, rejection_message
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 BINDINGS = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings"
@@ -26,7 +26,7 @@ ELSEWHERE = {
     "allowedRegistries": ",".join(REGISTRIES),
     "buildExecutorImage": f"{REGISTRIES[0]}/kaniko:1",
 }
-"""Nothing is in AWS: that is the business of another module here."""
+"""These settings avoid AWS, which another module tests."""
 
 
 @dataclass(frozen=True)
@@ -37,7 +37,7 @@ class Environment:
     state: Path
     stack: StackRef
     own: str
-    """What the names of its namespaces end in that are not named for it."""
+    """The suffix of the environment's additional namespaces."""
 
 
 @pytest.fixture(scope="module")
@@ -60,11 +60,11 @@ def environment(
     shared_providers: KubernetesProviders,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[Environment]:
-    """An environment's stack, up; destroyed afterwards. What a cluster has once is elsewhere than usual."""
-    own = uuid.uuid4().hex[:8]
+    """Deploy an environment and destroy it afterward. Cluster singletons use separate namespaces."""
+    suffix = uuid.uuid4().hex[:8]
     state = tmp_path_factory.mktemp(request.param)
     engine = Engine(FileBackend(str(state)), {"kubernetes": shared_providers})
-    namespace = f"{request.param}-{own}"
+    namespace = f"{request.param}-{suffix}"
     stack, config = StackRef("knative-lambda", request.param), {"kubernetes:kubeconfig": real_kubeconfig}
 
     def up(**settings: str) -> dict[str, int]:
@@ -73,9 +73,9 @@ def environment(
                 "environment": request.param,
                 "namespace": namespace,
                 **ELSEWHERE,
-                "rabbitmqNamespace": f"rabbitmq-{own}",
-                "servingNamespace": f"serving-{own}",
-                "knativeEventingNamespace": f"eventing-{own}",
+                "rabbitmqNamespace": f"rabbitmq-{suffix}",
+                "servingNamespace": f"serving-{suffix}",
+                "knativeEventingNamespace": f"eventing-{suffix}",
                 "tlsAuthorityNamespace": authorities,
                 **settings,
             }
@@ -87,14 +87,12 @@ def environment(
 
     try:
         up()
-        yield Environment(namespace, up, destroy, state, stack, own)
+        yield Environment(namespace, up, destroy, state, stack, suffix)
     finally:  # an update that failed half way has left things as well
         destroy()
 
 
-def test_every_object_of_an_environment_passes_strict_validation(
-    server: Server, environment: Environment
-) -> None:
+def test_objects_pass_strict_validation(server: Server, environment: Environment) -> None:
     objects = declared_objects(environment.state, environment.stack)
 
     assert len(objects) > 100
@@ -102,7 +100,7 @@ def test_every_object_of_an_environment_passes_strict_validation(
         server.accepts(manifest)
 
 
-def test_a_second_update_changes_nothing_and_a_setting_updates_in_place(environment: Environment) -> None:
+def test_update_is_idempotent_and_in_place(environment: Environment) -> None:
     assert environment.up().keys() == {"same"}
     # The quota; the policies of builds, the service and RabbitMQ; Knative Serving; RabbitMQ.
     changed = {
@@ -115,11 +113,9 @@ def test_a_second_update_changes_nothing_and_a_setting_updates_in_place(environm
     assert environment.up() | {"same": 0} == {"same": 0, "update": 6}
 
 
-def test_secrets_from_a_store_pass_strict_validation_and_none_is_made_here(
-    server: Server, environment: Environment
-) -> None:
+def test_external_secrets_replace_secrets(server: Server, environment: Environment) -> None:
     stored = {"secretsStore": "vault", "secretsStored": "storage,state,registry,rabbitmq"}
-    with making_secrets(server, environment.namespace):
+    with fake_secrets_operator(server, environment.namespace):
         environment.up(**stored)
     objects = declared_objects(environment.state, environment.stack)
     environment.up()
@@ -131,9 +127,7 @@ def test_secrets_from_a_store_pass_strict_validation_and_none_is_made_here(
     assert "Secret" not in kinds
 
 
-def test_an_environment_without_knative_eventing_passes_strict_validation_and_has_none_of_it(
-    server: Server, environment: Environment
-) -> None:
+def test_amqp_delivery_omits_knative_eventing(server: Server, environment: Environment) -> None:
     environment.up(eventingDelivery="amqp")
     objects = declared_objects(environment.state, environment.stack)
     environment.up()
@@ -148,24 +142,22 @@ def test_an_environment_without_knative_eventing_passes_strict_validation_and_ha
     }
 
 
-def test_our_pods_fit_into_an_environment_with_all_its_guards(
-    server: Server, environment: Environment
-) -> None:
+def test_environment_admits_platform_pods(server: Server, environment: Environment) -> None:
     """Quota, defaults, pod security level and admission policies together, on pods as Knative makes them."""
     namespace = environment.namespace
-    made = copy.deepcopy(function_objects(namespace)[1])
-    made["spec"]["serviceAccountName"] = "default"
+    manifest = copy.deepcopy(function_objects(namespace)[1])
+    manifest["spec"]["serviceAccountName"] = "default"
 
-    eventually(lambda: refusal(server, made) == "")
-    assert refusal(server, build_objects(namespace)[1]) == ""
-    sidecar = server.would_create(made)["spec"]["containers"][1]["resources"]
+    eventually(lambda: rejection_message(server, manifest) == "")
+    assert rejection_message(server, build_objects(namespace)[1]) == ""
+    sidecar = server.would_create(manifest)["spec"]["containers"][1]["resources"]
     assert sidecar == {
         "limits": {"cpu": "500m", "memory": "128Mi"},
         "requests": {"cpu": "25m", "memory": "64Mi"},
     }
 
 
-def test_load_balancers_are_refused_in_an_environment(server: Server, environment: Environment) -> None:
+def test_rejects_load_balancers(server: Server, environment: Environment) -> None:
     namespace = environment.namespace
     exposed = {
         "apiVersion": "v1",
@@ -174,11 +166,11 @@ def test_load_balancers_are_refused_in_an_environment(server: Server, environmen
         "spec": {"type": "LoadBalancer", "ports": [{"port": 80}]},
     }
 
-    assert "exceeded quota: knative-lambda-quota" in eventually(lambda: refusal(server, exposed))
+    assert "exceeded quota: knative-lambda-quota" in eventually(lambda: rejection_message(server, exposed))
 
 
 def test_destroy_leaves_nothing(server: Server, environment: Environment) -> None:
-    """And what was destroyed can be made again, which is what the other tests need of this one."""
+    """Also recreate the environment, because the other tests need it."""
     namespace = environment.namespace
     left = [f"/api/v1/namespaces/{namespace}"]
     left += [f"/api/v1/namespaces/{made}-{environment.own}" for made in ("rabbitmq", "serving", "eventing")]
@@ -197,9 +189,7 @@ def test_destroy_leaves_nothing(server: Server, environment: Environment) -> Non
     assert remaining == []
 
 
-def test_a_function_beyond_the_quota_is_refused_with_the_quotas_name(
-    server: Server, environment: Environment
-) -> None:
+def test_rejects_function_over_quota(server: Server, environment: Environment) -> None:
     namespace = environment.namespace
     service = copy.deepcopy(function_objects(namespace)[0])
     service["spec"]["template"]["spec"]["serviceAccountName"] = "default"  # Knative looks for it in dry runs
@@ -207,9 +197,9 @@ def test_a_function_beyond_the_quota_is_refused_with_the_quotas_name(
     server.call(f"/apis/serving.knative.dev/v1/namespaces/{namespace}/services", service)
     second = {**service, "metadata": {**service["metadata"], "name": "second"}}
 
-    refused = eventually(lambda: refusal(server, second))
+    refused = eventually(lambda: rejection_message(server, second))
 
     assert "exceeded quota: knative-lambda-quota" in refused
     assert "count/services.serving.knative.dev" in refused
     environment.up()
-    assert eventually(lambda: refusal(server, second) == "")
+    assert eventually(lambda: rejection_message(server, second) == "")

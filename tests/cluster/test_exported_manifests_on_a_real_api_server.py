@@ -1,4 +1,4 @@
-"""What `manifests` writes is what the stack made: applied to a cluster without it, the same objects come."""
+"""Tests that exported manifests create the same objects as the stack."""
 
 import copy
 import uuid
@@ -63,16 +63,18 @@ def namespace_of(name: str) -> Manifest:
     return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
 
 
-def said(live: Manifest) -> Manifest:
+def declared_content(live: Manifest) -> Manifest:
     """Return the declared content of an object, without its status and the metadata of its creation."""
-    kept = copy.deepcopy({key: value for key, value in creation_id.remove(live).items() if key != "status"})
+    content = copy.deepcopy(
+        {key: value for key, value in creation_id.remove(live).items() if key != "status"}
+    )
     for key in ("uid", "resourceVersion", "creationTimestamp", "managedFields", "generation"):
-        kept["metadata"].pop(key, None)
-    return kept
+        content["metadata"].pop(key, None)
+    return content
 
 
 @pytest.mark.parametrize(("declare", "count"), [(environment, 49), (function, 5)])
-def test_exported_manifests_make_the_stacks_objects_and_the_stack_takes_them_for_its_own(
+def test_exported_manifests_match_stack_objects(
     real_kubeconfig: str,
     server: Server,
     shared_providers: KubernetesProviders,
@@ -95,14 +97,14 @@ def test_exported_manifests_make_the_stacks_objects_and_the_stack_takes_them_for
     recorded = engine.export(stack)
     exported = export(recorded["deployment"], stack="dev")
     documents = [yaml.safe_load(text) for name, text in exported.files.items() if name != KUSTOMIZATION]
-    by_the_stack = [said(server.call(path_of(document))) for document in documents]
+    by_the_stack = [declared_content(server.call(path_of(document))) for document in documents]
     engine.destroy(stack, config=config)
 
     engine.import_deployment(stack, recorded)
     try:
         for document in documents:
             server.apply(document, "gitops")
-        by_the_manifests = [said(server.call(path_of(document))) for document in documents]
+        by_the_manifests = [declared_content(server.call(path_of(document))) for document in documents]
         refreshed = engine.refresh(stack, config=config).changes
         after = engine.up(stack, program, config=config).changes
     finally:

@@ -1,4 +1,4 @@
-"""What an environment gives to Flux, against Flux's own schemas and a real authorizer."""
+"""Tests for an environment's Flux resources, against Flux's schemas and a real authorizer."""
 
 import uuid
 from collections.abc import Callable, Iterator
@@ -15,12 +15,12 @@ from components.manifests.flux import FluxResource
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.server import Server, path_of
-from tests.cluster.test_rights_on_a_real_api_server import may
+from tests.cluster.test_rights_on_a_real_api_server import is_allowed
 
 
 @dataclass(frozen=True)
-class Told:
-    """A namespace, that of its Flux, and how to change what Flux is told."""
+class GitopsStack:
+    """A deployed GitOps stack, its namespaces and a function that updates it."""
 
     namespace: str
     flux: str
@@ -35,13 +35,13 @@ def told(
     every_definition: None,
     shared_providers: KubernetesProviders,
     tmp_path_factory: pytest.TempPathFactory,
-) -> Iterator[Told]:
+) -> Iterator[GitopsStack]:
     state, digits = tmp_path_factory.mktemp("gitops"), uuid.uuid4().hex[:8]
     engine = Engine(FileBackend(str(state)), {"kubernetes": shared_providers}, passphrase="pw")
     stack, config = StackRef("gitops", "dev"), {"kubernetes:kubeconfig": real_kubeconfig}
     namespace, flux = f"told-{digits}", f"flux-{digits}"
 
-    def spaces() -> None:
+    def declare_namespaces() -> None:
         for name in (namespace, flux):
             Namespace(name, metadata={"name": name})
 
@@ -62,19 +62,19 @@ def told(
 
         return engine.up(stack, program, config=config).changes
 
-    engine.up(StackRef("gitops", "spaces"), spaces, config=config)
+    engine.up(StackRef("gitops", "spaces"), declare_namespaces, config=config)
     up()
-    yield Told(namespace, flux, up, state, stack)
+    yield GitopsStack(namespace, flux, up, state, stack)
     engine.destroy(stack, config=config)
     engine.destroy(StackRef("gitops", "spaces"), config=config)
     assert engine.resources(stack) == []
 
 
-def test_every_object_passes_fluxs_own_schemas(server: Server, told: Told) -> None:
+def test_objects_pass_flux_schemas(server: Server, told: GitopsStack) -> None:
     records = Engine(FileBackend(str(told.state)), {}, passphrase="pw").resources(told.stack)
     live = [server.call(path_of(record.outputs)) for record in records if "apiVersion" in record.inputs]
 
-    assert {(found["kind"], found["metadata"]["name"]) for found in live} >= {
+    assert {(manifest["kind"], manifest["metadata"]["name"]) for manifest in live} >= {
         ("Receiver", "lambda-lifecycle-dev"),
         ("Receiver", "build-complete-dev"),
         ("Receiver", "security-alert-dev"),
@@ -83,14 +83,17 @@ def test_every_object_passes_fluxs_own_schemas(server: Server, told: Told) -> No
         ("Provider", "knative-lambda-dev"),
         ("Alert", "knative-lambda-dev"),
     }
-    for found in live:
-        kept = {key: value for key, value in found.items() if key != "status"}
+    for manifest in live:
+        without_status = {key: value for key, value in manifest.items() if key != "status"}
         server.accepts(
-            {**kept, "metadata": {key: found["metadata"].get(key) for key in ("name", "namespace")}}
+            {
+                **without_status,
+                "metadata": {key: manifest["metadata"].get(key) for key in ("name", "namespace")},
+            }
         )
 
 
-def test_a_second_update_changes_nothing_and_other_receivers_update_in_place(told: Told) -> None:
+def test_update_is_idempotent_and_in_place(told: GitopsStack) -> None:
     assert told.up().keys() == {"same"}
 
     changed = told.up(receiver="cdevents")
@@ -128,16 +131,16 @@ MAY_NOT = [
     ("allowed", "verb", "group", "resource"),
     [*((True, *row) for row in MAY), *((False, *row) for row in MAY_NOT)],
 )
-def test_flux_may_apply_functions_and_nothing_else(
-    server: Server, told: Told, allowed: bool, verb: str, group: str, resource: str
+def test_flux_can_apply_only_function_resources(
+    server: Server, told: GitopsStack, allowed: bool, verb: str, group: str, resource: str
 ) -> None:
     account = (told.flux, "knative-lambda-gitops-dev")
 
-    assert may(server, account, told.namespace, verb, group, resource) is allowed
-    assert not may(server, account, "default", verb, group, resource)
+    assert is_allowed(server, account, told.namespace, verb, group, resource) is allowed
+    assert not is_allowed(server, account, "default", verb, group, resource)
 
 
-def test_no_secret_is_in_the_state_in_the_clear(told: Told) -> None:
+def test_state_contains_no_plaintext_secrets(told: GitopsStack) -> None:
     texts = [path.read_text() for path in told.state.rglob("*.json")]
 
     assert any("lambda-lifecycle-dev" in text for text in texts)

@@ -1,7 +1,7 @@
-"""The environment and a function's whole life against a real API server, with the operators' real schemas.
+"""Tests for an environment and a function lifecycle on a real API server with real CRDs.
 
-No operator and no node run there: what is proved is that every object is accepted as it is, that the
-service's own account has the rights that it needs, that nothing changes twice and nothing is left behind.
+No operators or nodes run. The tests check that objects are accepted, that the control plane has
+the permissions it needs, that updates are idempotent and that deletion removes everything.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ from components.settings.functions import FunctionSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.automation.memory import MemoryStore
-from tests.cluster.automations import automation_of
+from tests.cluster.automations import create_automation
 from tests.cluster.server import Server, declared_objects
 from tests.on_the_path import needs
 
@@ -57,7 +57,7 @@ PATHS = {
 
 
 class Cluster(Server):
-    """The API server, with questions about the environment's namespace."""
+    """An API client with queries for the environment's namespace."""
 
     def of_function(self, plural: str) -> list[dict[str, Any]]:
         labels = "build.notifi.network%2Fparser-id%3Dp1"
@@ -82,7 +82,7 @@ def cluster(real_kubeconfig: str, every_definition: None) -> Cluster:
 
 @pytest.fixture(scope="module")
 def environment(real_kubeconfig: str, cluster: Cluster, tmp_path_factory: pytest.TempPathFactory):
-    """The environment's stack, up; destroyed afterwards. Yields a function that updates it once more."""
+    """Deploy the environment, yield a function that updates it, and destroy it afterward."""
     providers = KubernetesProviders()
     engine = Engine(FileBackend(str(tmp_path_factory.mktemp("platform"))), {"kubernetes": providers})
     stack, config = StackRef("knative-lambda", "dev"), {"kubernetes:kubeconfig": real_kubeconfig}
@@ -94,7 +94,7 @@ def environment(real_kubeconfig: str, cluster: Cluster, tmp_path_factory: pytest
             "knative-lambda:engine": functions_by,
             "knative-lambda:storageEndpoint": "http://minio.storage.svc:9000",
             "knative-lambda:registryAddress": "registry.test",
-            # Of these a cluster has one, and others test on this one as well.
+            # These are cluster singletons, and other tests share this cluster.
             "knative-lambda:knativeManaged": "false",
             "knative-lambda:tlsEnabled": "false",
         }
@@ -110,7 +110,7 @@ def environment(real_kubeconfig: str, cluster: Cluster, tmp_path_factory: pytest
 async def automation(
     request: pytest.FixtureRequest, cluster: Cluster, environment: Callable[[str], object], tmp_path: Path
 ):
-    """The automation as it runs in a cluster: with its own account's token and nobody else's."""
+    """Yield an automation that uses only its service account's token."""
     await asyncio.to_thread(environment, request.param)
     settings = AutomationSettings(
         environment="dev",
@@ -124,7 +124,7 @@ async def automation(
     store = MemoryStore(settings.context_bucket)
     code = b"def handler(event):\n    return {}\n"
     store.objects[settings.source_bucket, "global/parser/p1/parser.py"] = code
-    automation = automation_of(settings, store)
+    automation = create_automation(settings, store)
     yield automation
     await automation.close(10)
 
@@ -134,13 +134,13 @@ def meta(number: int) -> EventMeta:
     return EventMeta(id=f"e{number}", source="test", type="test", time=now, correlation_id="c1")
 
 
-def test_a_second_update_of_the_environment_changes_nothing(
+def test_environment_update_is_idempotent(
     environment: Callable[[], dict[str, int]],
 ) -> None:
     assert environment().keys() == {"same"}
 
 
-async def test_builds_are_found_on_the_cluster_with_the_services_own_rights(
+async def test_control_plane_can_list_builds(
     automation: Automation, cluster: Cluster, tmp_path: Path
 ) -> None:
     started = await automation.handle(BuildStart(meta=meta(1), function=FUNCTION))
@@ -159,31 +159,31 @@ async def test_builds_are_found_on_the_cluster_with_the_services_own_rights(
         assert [build.job["metadata"]["name"] for build in builds] == [started.fields["job_name"]]
         assert overdue_result(BuildObjects(builds[0].job, ()), late) is None
         failed = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "too late"}
-        told = BuildObjects({**builds[0].job, "status": {"conditions": [failed]}}, ())
-        found = overdue_result(told, late)
-        assert found is None, "it ended this moment"
+        failed_build = BuildObjects({**builds[0].job, "status": {"conditions": [failed]}}, ())
+        result = overdue_result(failed_build, late)
+        assert result is None, "it ended this moment"
         failed["lastTransitionTime"] = started_at(builds[0].job)
-        found = overdue_result(told, late)
-        assert found is not None
-        assert found.function == FUNCTION
-        assert found.build.image_uri == started.fields["image_uri"]
-        assert found.verdict.diagnosis is not None
-        assert found.verdict.diagnosis.reason == "deadline"
+        result = overdue_result(failed_build, late)
+        assert result is not None
+        assert result.function == FUNCTION
+        assert result.build.image_uri == started.fields["image_uri"]
+        assert result.verdict.diagnosis is not None
+        assert result.verdict.diagnosis.reason == "deadline"
     finally:
         observer.close()
         await automation.handle(ServiceDelete(meta=meta(2), function=FUNCTION))
 
 
-def plain(made: dict[str, Any]) -> dict[str, Any]:
+def declared_metadata(manifest: dict[str, Any]) -> dict[str, Any]:
     """Return the metadata that an object was declared with."""
-    return {key: made["metadata"][key] for key in ("name", "namespace", "labels")}
+    return {key: manifest["metadata"][key] for key in ("name", "namespace", "labels")}
 
 
 def started_at(job: dict[str, Any]) -> str:
     return str(job["metadata"]["creationTimestamp"])
 
 
-async def test_a_functions_whole_life(automation: Automation, cluster: Cluster, tmp_path: Path) -> None:
+async def test_function_lifecycle(automation: Automation, cluster: Cluster, tmp_path: Path) -> None:
     async def send(event: Event) -> Any:
         return await automation.handle(event)
 
@@ -224,14 +224,14 @@ async def test_a_functions_whole_life(automation: Automation, cluster: Cluster, 
     (source,) = cluster.of_function("pingsources")
     assert source["spec"]["schedule"] == "0 3 * * *"
     cluster.accepts(
-        {key: source[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": plain(source)}
+        {key: source[key] for key in ("apiVersion", "kind", "spec")} | {"metadata": declared_metadata(source)}
     )
 
     async def set_public(number: int, public: Public | None) -> None:
-        wanted, said = Configuration(public=public), frozenset({"public"})
+        wanted, specified = Configuration(public=public), frozenset({"public"})
         await send(
             FunctionDeploy(
-                meta=meta(number), function=FUNCTION, has_source=False, configuration=wanted, said=said
+                meta=meta(number), function=FUNCTION, has_source=False, configuration=wanted, said=specified
             )
         )
 

@@ -1,4 +1,4 @@
-"""Which of our pods the API server's own `restricted` standard takes: all but Kaniko's."""
+"""Tests that all platform pods except Kaniko's meet the `restricted` Pod Security Standard."""
 
 import re
 import uuid
@@ -10,7 +10,7 @@ from components.manifests import service
 from components.service import ServiceArgs
 from components.settings.environment_defaults import CAPACITIES
 from tests.cluster.pods import build_objects, function_objects, pod
-from tests.cluster.server import Manifest, Server, eventually, refusal
+from tests.cluster.server import Manifest, Server, eventually, rejection_message
 
 
 @pytest.fixture(scope="module")
@@ -44,18 +44,18 @@ def service_pod(namespace: str) -> Manifest:
     return pod(namespace, "service", template["metadata"]["labels"], template["spec"])
 
 
-def as_default(made: Manifest) -> Manifest:
-    """The same pod under the one account that the namespace has."""
-    return {**made, "spec": {**made["spec"], "serviceAccountName": "default"}}
+def as_default(manifest: Manifest) -> Manifest:
+    """Return the pod with the namespace's default service account."""
+    return {**manifest, "spec": {**manifest["spec"], "serviceAccountName": "default"}}
 
 
-def test_the_services_and_the_functions_pods_are_restricted(server: Server, strict: str) -> None:
-    assert refusal(server, as_default(service_pod(strict))) == ""
-    assert refusal(server, as_default(function_objects(strict)[1])) == ""
+def test_control_plane_and_function_pods_are_restricted(server: Server, strict: str) -> None:
+    assert rejection_message(server, as_default(service_pod(strict))) == ""
+    assert rejection_message(server, as_default(function_objects(strict)[1])) == ""
 
 
-def test_of_a_builds_pod_only_the_executor_is_not(server: Server, strict: str) -> None:
-    refused = refusal(server, as_default(build_objects(strict)[1]))
+def test_only_build_executor_violates_restricted(server: Server, strict: str) -> None:
+    refused = rejection_message(server, as_default(build_objects(strict)[1]))
 
     assert 'violates PodSecurity \\"restricted:latest\\"' in refused
     assert set(re.findall(r'container \\"([\w-]+)\\"', refused)) == {"kaniko"}

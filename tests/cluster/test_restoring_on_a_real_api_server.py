@@ -1,4 +1,4 @@
-"""A lost namespace comes back: the environment by its stack, functions by what is kept beside theirs."""
+"""Tests for restoring an environment and its functions after the namespace is deleted."""
 
 import asyncio
 import datetime
@@ -20,7 +20,7 @@ from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from engine.options import Options
 from tests.automation.memory import MemoryStore
-from tests.cluster.automations import automation_of
+from tests.cluster.automations import create_automation
 from tests.cluster.server import Server, eventually
 
 FUNCTION = FunctionId("tp1", "restored")
@@ -31,15 +31,15 @@ NAME = naming.function_name("tp1", "restored")
 def environment(
     real_kubeconfig: str, every_definition: None, shared_providers: KubernetesProviders, tmp_path: Path
 ) -> Iterator[tuple[str, Callable[[], object]]]:
-    """The namespace of an environment that is up, and what a person does when its objects are lost."""
-    own = uuid.uuid4().hex[:8]
+    """Yield the namespace of a deployed environment and a function that restores its objects."""
+    suffix = uuid.uuid4().hex[:8]
     engine = Engine(FileBackend(str(tmp_path / "platform")), {"kubernetes": shared_providers})
     stack, config = StackRef("knative-lambda", "dev"), {"kubernetes:kubeconfig": real_kubeconfig}
-    given = PlatformSettings.parse(
+    settings = PlatformSettings.parse(
         {
             "environment": "dev",
-            "namespace": f"lost-{own}",
-            "rabbitmqNamespace": f"rabbitmq-{own}",
+            "namespace": f"lost-{suffix}",
+            "rabbitmqNamespace": f"rabbitmq-{suffix}",
             "storageEndpoint": "http://minio.storage.svc:9000",
             "registryAddress": "registry.test",
             "knativeManaged": "false",
@@ -49,18 +49,18 @@ def environment(
     )
 
     def up() -> object:
-        program = lambda: Platform("platform", given)  # noqa: E731
+        program = lambda: Platform("platform", settings)  # noqa: E731
         return engine.up(stack, program, config=config, options=Options(refresh=True))
 
     try:
         up()
-        yield f"lost-{own}", up
+        yield f"lost-{suffix}", up
     finally:
         engine.destroy(stack, config=config)
 
 
 def replica(server: Server, namespace: str, store: MemoryStore, folder: Path) -> Automation:
-    """Return an automation with the rights of the service's own account."""
+    """Return an automation with the control plane's permissions."""
     user = {"token": server.token(namespace, "knative-lambda-builder")}
     kubeconfig = folder / "kubeconfig"
     kubeconfig.write_text(json.dumps({**server.config, "users": [{"name": "admin", "user": user}]}))
@@ -72,7 +72,7 @@ def replica(server: Server, namespace: str, store: MemoryStore, folder: Path) ->
         registry="registry.test",
         monitor_image="registry.test/monitor:1",
     )
-    return automation_of(settings, store)
+    return create_automation(settings, store)
 
 
 def meta(id: str) -> EventMeta:
@@ -80,7 +80,7 @@ def meta(id: str) -> EventMeta:
     return EventMeta(id=id, source="test", type="test", time=now, correlation_id="c1")
 
 
-async def test_functions_come_back_after_their_namespace_was_lost(
+async def test_restores_functions_after_namespace_deletion(
     environment: tuple[str, Callable[[], object]], server: Server, tmp_path: Path
 ) -> None:
     namespace, up = environment

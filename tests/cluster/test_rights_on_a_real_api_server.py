@@ -1,4 +1,4 @@
-"""What each account may and may not do, by the authorizer of a real API server."""
+"""Tests for service account permissions, checked by a real API server's authorizer."""
 
 import pytest
 
@@ -15,7 +15,7 @@ APPLIED = [
     ("sources.knative.dev", "pingsources"),
 ]
 LISTED = [("batch", "jobs"), ("serving.knative.dev", "services"), ("serving.knative.dev", "domainmappings")]
-"""The service finds unreported builds, pending rollouts and public addresses by their labels."""
+"""The control plane lists unreported builds, pending rollouts and public addresses by label."""
 MAY = [
     *((SERVICE, verb, *what) for what in APPLIED for verb in ("get", "create", "patch", "delete", "watch")),
     *((SERVICE, "list", *what) for what in LISTED),
@@ -62,10 +62,10 @@ MAY_NOT = [
 ]
 
 
-def may(
+def is_allowed(
     server: Server, account: tuple[str, str], namespace: str, verb: str, group: str, resource: str
 ) -> bool:
-    """What the server's own authorizer says about an account, given by namespace and name."""
+    """Return the authorizer's decision for a service account, given as (namespace, name)."""
     name, _, subresource = resource.partition("/")
     attributes = {"verb": verb, "group": group, "resource": name, "subresource": subresource}
     owner = account[0]
@@ -85,15 +85,15 @@ def may(
 
 
 @pytest.mark.parametrize(("account", "verb", "group", "resource"), MAY)
-def test_an_account_may_do_its_work_and_only_at_home(
+def test_permissions_are_limited_to_own_namespace(
     server: Server, guarded: str, account: str, verb: str, group: str, resource: str
 ) -> None:
-    assert may(server, (guarded, account), guarded, verb, group, resource)
-    assert not may(server, (guarded, account), "default", verb, group, resource)
+    assert is_allowed(server, (guarded, account), guarded, verb, group, resource)
+    assert not is_allowed(server, (guarded, account), "default", verb, group, resource)
 
 
 @pytest.mark.parametrize(("account", "verb", "group", "resource"), MAY_NOT)
-def test_an_account_may_do_nothing_else(
+def test_other_permissions_are_denied(
     server: Server, guarded: str, account: str, verb: str, group: str, resource: str
 ) -> None:
-    assert not may(server, (guarded, account), guarded, verb, group, resource)
+    assert not is_allowed(server, (guarded, account), guarded, verb, group, resource)

@@ -1,4 +1,4 @@
-"""What Kubernetes does with the Job of a run whose node says nothing any more."""
+"""Tests for a run's Job when its node is unreachable."""
 
 import uuid
 from collections.abc import Iterator
@@ -25,7 +25,7 @@ def namespace(real_kubeconfig: str) -> Iterator[tuple[Server, str]]:
         server.delete(f"/api/v1/namespaces/{name}")
 
 
-def test_a_run_has_ended_whose_pod_nobody_can_end(namespace: tuple[Server, str]) -> None:
+def test_run_fails_when_pod_cannot_be_terminated(namespace: tuple[Server, str]) -> None:
     server, name = namespace
     function = FunctionArgs(
         function_name="lambda-tp-p",

@@ -1,6 +1,6 @@
-"""An environment that exists is brought up to date, where webhooks refuse what may not change.
+"""Tests for upgrading an environment when webhooks reject changes to immutable fields.
 
-The webhooks are stood in for by admission policies, made of the table that the program has of them.
+Admission policies generated from IMMUTABLE replace the webhooks.
 """
 
 import contextlib
@@ -20,8 +20,16 @@ from components.platform import Platform
 from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
-from tests.cluster.secrets_operator import making_secrets
-from tests.cluster.server import Manifest, Refused, Server, collection_of, eventually, path_of, plural_of
+from tests.cluster.secrets_operator import fake_secrets_operator
+from tests.cluster.server import (
+    Manifest,
+    RequestRejected,
+    Server,
+    collection_of,
+    eventually,
+    path_of,
+    plural_of,
+)
 
 MADE = Path(__file__).parents[1] / "components" / "golden" / "made"
 
@@ -38,31 +46,31 @@ SETTINGS = {
 
 @pytest.fixture
 def namespace(every_definition: None) -> str:
-    """The name of an environment's namespace, and the end of that of its RabbitMQ."""
+    """Return a namespace name. It is also the suffix of the RabbitMQ namespace."""
     return f"upgrade-{uuid.uuid4().hex[:8]}"
 
 
 @contextlib.contextmanager
 def registered(server: Server, policies: Iterable[tuple[Manifest, Manifest]]) -> Iterator[None]:
-    """Have policies and their bindings on the server."""
-    with contextlib.ExitStack() as left:
-        for one in itertools.chain.from_iterable(policies):
-            server.call(collection_of(one), one)
-            left.callback(server.delete, path_of(one))
+    """Create policies and their bindings, and delete them afterward."""
+    with contextlib.ExitStack() as cleanup:
+        for manifest in itertools.chain.from_iterable(policies):
+            server.call(collection_of(manifest), manifest)
+            cleanup.callback(server.delete, path_of(manifest))
         yield
 
 
 @pytest.fixture
 def nothing_changes_that_cannot(server: Server, namespace: str) -> Iterator[None]:
-    with registered(server, stand_ins(namespace)):
+    with registered(server, immutability_policies(namespace)):
         yield
 
 
 @pytest.fixture
 def users_need_secrets(server: Server, namespace: str) -> Iterator[None]:
-    """No User is taken while the namespace has no Secret that RabbitMQ's topology operator reads.
+    """Reject Users until the namespace has a Secret for RabbitMQ's topology operator.
 
-    So does its webhook (internal/webhook/v1beta1/label_validation.go), which looks for just the User's.
+    The real webhook (internal/webhook/v1beta1/label_validation.go) checks the User's own Secret.
     """
     policy, binding = policy_for("users-secrets", namespace, "rabbitmq.com/v1beta1", "User", "CREATE")
     policy["spec"] |= {
@@ -75,14 +83,14 @@ def users_need_secrets(server: Server, namespace: str) -> Iterator[None]:
         yield
 
 
-def stand_ins(namespace: str) -> Iterator[tuple[Manifest, Manifest]]:
+def immutability_policies(namespace: str) -> Iterator[tuple[Manifest, Manifest]]:
     """Yield a policy and its binding for each kind of the table."""
     probed = {"expression": f"!('{PROBE}' in object.metadata.?annotations.orValue({{}}))", "message": AT_WORK}
     for key, known in IMMUTABLE.items():
         api_version, kind = key.split(":")
         policy, binding = policy_for(kind.lower(), namespace, api_version, kind, "UPDATE")
-        places = [field.replace(".", ".?") for field in known.fields]
-        same = [f"object.?{place} == oldObject.?{place}" for place in places]
+        paths = [field.replace(".", ".?") for field in known.fields]
+        same = [f"object.?{place} == oldObject.?{place}" for place in paths]
         refusals = [{"expression": text, "message": "Immutable fields changed"} for text in same]
         policy["spec"]["validations"] = [probed, *refusals]
         yield policy, binding
@@ -113,7 +121,7 @@ def policy_for(
 
 @pytest.fixture
 def secrets_operator(server: Server, namespace: str) -> Iterator[None]:
-    with making_secrets(server, namespace):
+    with fake_secrets_operator(server, namespace):
         yield
 
 
@@ -121,21 +129,21 @@ def secrets_operator(server: Server, namespace: str) -> Iterator[None]:
 def up(
     real_kubeconfig: str, shared_providers: KubernetesProviders, namespace: str, tmp_path: Path
 ) -> Iterator[Callable[..., dict[str, int]]]:
-    """Brings the environment to what the program says; destroyed afterwards."""
+    """Yield a function that updates the environment. Destroy the environment afterward."""
     engine = Engine(FileBackend(str(tmp_path)), {"kubernetes": shared_providers})
     stack, config = StackRef("knative-lambda", "dev"), {"kubernetes:kubeconfig": real_kubeconfig}
     own = {"namespace": namespace, "rabbitmqNamespace": f"rabbitmq-{namespace}"}
 
-    def bring(**values: str) -> dict[str, int]:
+    def update(**values: str) -> dict[str, int]:
         settings = PlatformSettings.parse({**SETTINGS, **own, **values})
         return engine.up(stack, lambda: Platform("platform", settings), config=config).changes
 
-    yield bring
+    yield update
     engine.destroy(stack, config=config)
 
 
 @pytest.mark.parametrize("commit", ["45d6c23", "e2de68c"])
-def test_an_environment_of_an_earlier_version_is_upgraded_and_gets_a_store_of_secrets(
+def test_upgrades_earlier_version_and_adds_secret_store(
     server: Server,
     namespace: str,
     nothing_changes_that_cannot: None,
@@ -143,13 +151,13 @@ def test_an_environment_of_an_earlier_version_is_upgraded_and_gets_a_store_of_se
     secrets_operator: None,
     commit: str,
 ) -> None:
-    made = earlier(commit, namespace)
-    with declared_as(made):
+    manifests = manifests_of_commit(commit, namespace)
+    with declared_as(manifests):
         up()
-    for manifest in {one["kind"]: one for one in made.values()}.values():
-        eventually(functools.partial(refuses, server, manifest))
-    broker = path_of(made["platform-eventing-broker"])
-    with pytest.raises(Refused, match="Immutable fields changed"):
+    for manifest in {one["kind"]: one for one in manifests.values()}.values():
+        eventually(functools.partial(policy_is_active, server, manifest))
+    broker = path_of(manifests["platform-eventing-broker"])
+    with pytest.raises(RequestRejected, match="Immutable fields changed"):
         server.merge(f"{broker}?dryRun=All", {"spec": {"delivery": {"retry": 4}}})
 
     assert up().keys() <= {"same", "update"}
@@ -158,14 +166,14 @@ def test_an_environment_of_an_earlier_version_is_upgraded_and_gets_a_store_of_se
         up(deadLetterUri="http://letters.test")
 
 
-def test_an_upgrade_that_a_webhook_cut_short_is_finished(
+def test_resumes_upgrade_interrupted_by_webhook(
     server: Server, namespace: str, nothing_changes_that_cannot: None, up: Callable[..., dict[str, int]]
 ) -> None:
-    """So 45d6c23 left environments that were older: half upgraded, with the refused Broker on record."""
-    made = earlier("e2de68c", namespace)
-    with declared_as(made):
+    """Commit 45d6c23 left older environments half upgraded, with the rejected Broker in state."""
+    manifests = manifests_of_commit("e2de68c", namespace)
+    with declared_as(manifests):
         up()
-    eventually(functools.partial(refuses, server, made["platform-eventing-broker"]))
+    eventually(functools.partial(policy_is_active, server, manifests["platform-eventing-broker"]))
     with (
         mock.patch.object(kubernetes_objects, "immutability", return_value=None),
         pytest.raises(UpdateFailed),
@@ -176,33 +184,33 @@ def test_an_upgrade_that_a_webhook_cut_short_is_finished(
     assert up().keys() == {"same"}
 
 
-def earlier(commit: str, namespace: str) -> dict[str, Manifest]:
+def manifests_of_commit(commit: str, namespace: str) -> dict[str, Manifest]:
     """Return the objects of the kinds in IMMUTABLE that a commit declared, by resource."""
     text = (MADE / f"{commit}.json").read_text().replace('"knative-lambda-dev"', f'"{namespace}"')
     return dict(json.loads(text.replace('"rabbitmq-dev"', f'"rabbitmq-{namespace}"')))
 
 
-def declared_as(made: dict[str, Manifest]) -> contextlib.AbstractContextManager[object]:
-    """Have the program declare these in the place of its own."""
+def declared_as(manifests: dict[str, Manifest]) -> contextlib.AbstractContextManager[object]:
+    """Make the program declare these manifests instead of its own."""
     now = kubernetes_objects.KubernetesObject
     return mock.patch.object(
         kubernetes_objects,
         "KubernetesObject",
-        lambda name, manifest, opts: now(name, made.get(name, manifest), opts),
+        lambda name, manifest, opts: now(name, manifests.get(name, manifest), opts),
     )
 
 
-def test_a_first_update_with_a_store_of_secrets_succeeds(
+def test_first_update_with_secret_store_succeeds(
     users_need_secrets: None, up: Callable[..., dict[str, int]], secrets_operator: None
 ) -> None:
     assert up(secretsStore="vault").keys() == {"create"}
     assert up(secretsStore="vault").keys() == {"same"}
 
 
-def refuses(server: Server, manifest: Manifest) -> bool:
-    """Say whether the stand-in for its kind is at work."""
+def policy_is_active(server: Server, manifest: Manifest) -> bool:
+    """Return whether the admission policy for the object's kind is active."""
     try:
         server.merge(f"{path_of(manifest)}?dryRun=All", {"metadata": {"annotations": {PROBE: "yes"}}})
-    except Refused as error:
+    except RequestRejected as error:
         return AT_WORK in str(error)
     return False

@@ -1,7 +1,7 @@
-"""Runs a piece of a Pulumi program against the SDK's mocks, returns what it registered, as plain data.
+"""Runs a Pulumi program against the SDK's mocks and returns its resources as plain data.
 
-Only the engine is replaced: a custom resource gets an id as Kubernetes would give it, and its inputs as
-outputs. Errors of the program, asserts inside `apply` among them, come out of `declare`.
+Only the engine is replaced. A custom resource gets a Kubernetes-style ID, and its inputs become
+its outputs. `declare` raises the program's errors, including assertions inside `apply`.
 """
 
 import asyncio
@@ -27,9 +27,9 @@ ROOT = Path(__file__).parents[2]
 
 
 class Declared(MockMonitor):
-    """Keeps what it was asked, and gives ids as the Kubernetes provider does, and ARNs as AWS does.
+    """Records requests, and assigns Kubernetes-style IDs and AWS-style ARNs.
 
-    The SDK's own answers would decode and encode all inputs once more, in a third of the time.
+    The SDK's own responses would decode and encode all inputs again, which takes a third of the time.
     """
 
     def __init__(self):
@@ -40,21 +40,21 @@ class Declared(MockMonitor):
         self.requests[request.name] = request
         inputs = request.object
         urn = self.make_urn(request.parent, request.type, request.name)
-        answer = RegisterResourceResponse(urn=urn, object=inputs)
+        response = RegisterResourceResponse(urn=urn, object=inputs)
         if request.type.startswith("aws:"):
-            answer.id = next((inputs[key] for key in ("name", "bucket") if key in inputs), request.name)
-            answer.object["arn"] = f"arn:aws:{request.type.split(':')[1].split('/')[0]}:::{answer.id}"
+            response.id = next((inputs[key] for key in ("name", "bucket") if key in inputs), request.name)
+            response.object["arn"] = f"arn:aws:{request.type.split(':')[1].split('/')[0]}:::{response.id}"
         elif request.custom:
             metadata = dict(inputs["metadata"].items())
-            answer.id = f"{metadata.get('namespace', '')}/{metadata['name']}"
-        return answer
+            response.id = f"{metadata.get('namespace', '')}/{metadata['name']}"
+        return response
 
     def ReadResource(self, request):
-        """Answer for a Service that another stack made."""
-        answer = ReadResourceResponse(urn=self.make_urn(request.parent, request.type, request.name))
+        """Return a Service that another stack created."""
+        response = ReadResourceResponse(urn=self.make_urn(request.parent, request.type, request.name))
         ports = [{"port": 5432, "targetPort": 15432}]
-        answer.properties["spec"] = {"selector": {"app": request.id}, "ports": ports}
-        return answer
+        response.properties["spec"] = {"selector": {"app": request.id}, "ports": ports}
+        return response
 
     def RegisterResourceOutputs(self, request):
         self.outputs[name_of(request.urn)] = json_format.MessageToDict(request.outputs)
@@ -64,7 +64,7 @@ class Declared(MockMonitor):
         return name in self.requests or f"platform-{name}" in self.requests
 
     def __getitem__(self, name):
-        """Return the inputs of a resource; those of an environment go without `platform-`."""
+        """Return a resource's inputs. The `platform-` prefix is optional."""
         return self.inputs(name if name in self.requests else f"platform-{name}")
 
     def of_kind(self, kind):
@@ -76,15 +76,15 @@ class Declared(MockMonitor):
         return self[f"{name}-deployment"]["spec"]["template"]["spec"]
 
     def is_secret(self, name):
-        """Say whether the content of a Secret travels as a secret."""
+        """Return whether a Secret's content is marked as secret."""
         return is_secret(self.raw_inputs(name)["stringData"])
 
     def inputs(self, name):
-        """Return the inputs of a resource, secrets opened, whole numbers as int."""
-        return opened(self.raw_inputs(name))
+        """Return a resource's inputs, with secrets unwrapped and whole numbers as int."""
+        return unwrap_secrets(self.raw_inputs(name))
 
     def raw_inputs(self, name):
-        """Return the inputs of a resource as they travel."""
+        """Return a resource's inputs in wire format."""
         return json_format.MessageToDict(self.requests[name].object)
 
     def depends_on(self, name):
@@ -99,19 +99,19 @@ class Declared(MockMonitor):
 
 sdk_shortcuts.install(Declared)
 HOOKS = SimpleNamespace(register_resource_hook=lambda hook: None)
-"""Nothing is changed, so no hook is called. The SDK would start a server for each."""
+"""No hook is called because nothing changes. The SDK would start a server for each hook."""
 
 
 def declare(program, config=None, secrets=()):
     """Run the program in a loop and a context of its own, and return what it declared."""
     with asyncio.Runner() as runner:
-        # Threads that compute only get into each other's way: one answers as fast as many, for less.
+        # The work is CPU-bound, so one thread is as fast as many and cheaper.
         runner.get_loop().set_default_executor(ThreadPoolExecutor(1))
         return contextvars.copy_context().run(_declare, program, config or {}, secrets)
 
 
 def configured(program, keys):
-    """Run a program with these keys in its stack; secret ones are secrets."""
+    """Run a program with these stack keys. Secret keys are passed as secrets."""
     config = {f"knative-lambda:{key}": text for key, text in keys.items()}
     return declare(program, config, [f"knative-lambda:{key}" for key in keys if KEYS[key].is_secret])
 
@@ -126,11 +126,11 @@ def _environment(keys):
     return configured(lambda: runpy.run_path(str(ROOT / "__main__.py"), run_name="__main__"), dict(keys))
 
 
-def having(*names, **keys):
-    """Return the first shared environment that has these keys: with any value, or with the given one."""
-    found = [one for one in SHARED if set(names) <= one.keys() and keys.items() <= one.items()]
-    assert found, "add these keys to one of SHARED in examples.py"
-    return environment(**found[0])
+def environment_with(*names, **keys):
+    """Return the first shared environment that sets `names` and has the values in `keys`."""
+    matches = [one for one in SHARED if set(names) <= one.keys() and keys.items() <= one.items()]
+    assert matches, "add these keys to one of SHARED in examples.py"
+    return environment(**matches[0])
 
 
 def parse(**keys):
@@ -161,16 +161,16 @@ def name_of(urn):
     return urn.rpartition("::")[2]
 
 
-def opened(value):
+def unwrap_secrets(value):
     if isinstance(value, dict):
         if is_secret(value):
-            return opened(value["value"])
-        return {key: opened(item) for key, item in value.items()}
+            return unwrap_secrets(value["value"])
+        return {key: unwrap_secrets(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [opened(item) for item in value]
+        return [unwrap_secrets(item) for item in value]
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
 def is_secret(value):
-    """Say whether a value travels as a secret."""
+    """Return whether a value is marked as secret."""
     return isinstance(value, dict) and "4dabf18193072939515e22adb298388d" in value

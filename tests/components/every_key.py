@@ -1,4 +1,4 @@
-"""Each key of the stack configuration: its default, and another value."""
+"""The default and an alternative value for each stack configuration key."""
 
 from components.manifests.flux import FluxResource
 from components.settings.scan import SCANNER_IMAGE
@@ -186,6 +186,6 @@ TABLE = {
     "tlsIssuer": ("", "company"),
     "tlsOnly": (False, "true"),
 }
-"""By key that is no secret: what it comes to in `stg`, and a text; none if it does not go with the others."""
+"""For each non-secret key: its default in `stg` and another value (empty if it would conflict)."""
 
 EVERY_KEY = {key: text for key, (_, text) in TABLE.items()}

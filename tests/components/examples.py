@@ -1,4 +1,4 @@
-"""A build, a function and some environments, as tests of several files declare them."""
+"""A build, a function and environments that several test modules share."""
 
 from components import naming
 from components.build import BuildArgs
@@ -42,7 +42,7 @@ FUNCTION = FunctionArgs(
 )
 IDS = {"third-party-id": "tp1", "parser-id": "p1"}
 IDS |= {f"build.notifi.network/{name}": value for name, value in IDS.items()}
-"""The labels that say whose build and function these are."""
+"""The labels that identify the tenant and function."""
 SCOPE = Scope(
     environment="dev",
     namespace="knative-lambda-dev",
@@ -52,9 +52,9 @@ SCOPE = Scope(
 )
 
 ELSEWHERE = {"storageEndpoint": "http://minio.storage.svc:9000", "registryAddress": "registry.test"}
-"""Nothing is in AWS."""
+"""An environment that does not use AWS."""
 UNWATCHED = {**ELSEWHERE, "observabilityEnabled": "false"}
-"""Nor are there dashboards and alerts, which take a quarter of the time to declare an environment."""
+"""Also omits dashboards and alerts, which take a quarter of the time to declare."""
 
 SHARED = [
     {
@@ -157,5 +157,4 @@ SHARED = [
         "subscriberUri": "http://127.0.0.1:1/",
     },
 ]
-"""Keys of the environments that `having` chooses from. Declaring one takes time, so each has several keys
-that have nothing to do with each other."""
+"""Stack keys of the shared environments. Declaring one is slow, so each combines unrelated keys."""

@@ -1,4 +1,4 @@
-"""Tables of what manifests hold, one line a fact."""
+"""Table-based assertions for manifests."""
 
 import json
 
@@ -6,27 +6,27 @@ import yaml
 
 
 class that:  # noqa: N801 - the beginning of a sentence
-    """A manifest, a part of one, or all that a program has declared."""
+    """Wraps a manifest, part of a manifest, or all resources of a program."""
 
     def __init__(self, subject):
         self.subject = subject
 
     def has(self, table):
-        """Assert that each value of a table in YAML is at its path, whole.
+        """Assert that each path in a YAML table has exactly the given value.
 
-        A path is keys with spaces between them. In a list a step is a number, the `name` or `id` of an item,
-        or `*` for all items. A text is read as JSON. `null` says that the last key of the path is absent.
+        A path is a space-separated list of keys. In a list, a step is an index, an item's `name` or `id`,
+        or `*` for all items. Strings are parsed as JSON. `null` means that the last key is absent.
         """
         __tracebackhide__ = True
         loader = yaml.CSafeLoader(table)
         facts = loader.construct_pairs(loader.get_single_node(), deep=True)
-        found = [(path, at(self.subject, *path.split()), value) for path, value in facts]
-        wrong = [f"{path} is {seen!r}, not {value!r}" for path, seen, value in found if seen != value]
+        results = [(path, at(self.subject, *path.split()), value) for path, value in facts]
+        wrong = [f"{path} is {seen!r}, not {value!r}" for path, seen, value in results if seen != value]
         assert not wrong, "\n".join(wrong)
 
 
 def at(value, *path):
-    """Return what is at a path; None if its last step leads to nothing."""
+    """Return the value at a path, or None if the last step is missing."""
     if not path:
         return value
     step, *rest = path
@@ -42,7 +42,7 @@ def at(value, *path):
 
 
 def variables(container, elsewhere=lambda source: source):
-    """Return a container's variables as its process sees them; `elsewhere` is asked for a `valueFrom`."""
+    """Return a container's environment variables. `elsewhere` resolves each `valueFrom`."""
     return {
         each["name"]: each["value"].replace("$$", "$") if "value" in each else elsewhere(each["valueFrom"])
         for each in container["env"]
@@ -50,7 +50,7 @@ def variables(container, elsewhere=lambda source: source):
 
 
 def secret_at(pod, file):
-    """Return the Secret's volume from which the pod's only container has a file."""
+    """Return the Secret volume that provides a file to the pod's only container."""
     (container,) = pod["containers"]
     (mount,) = (each for each in container["volumeMounts"] if each["mountPath"] == str(file.parent))
     return at(pod, "volumes", mount["name"], "secret")
@@ -65,7 +65,7 @@ RESTRICTED = {
     "runAsUser": 1000,
     "seccompProfile": {"type": "RuntimeDefault"},
 }
-"""The security context of a container with no rights."""
+"""The security context of an unprivileged container."""
 
 
 def labels(component):

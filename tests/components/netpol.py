@@ -1,8 +1,9 @@
-"""A small evaluator of NetworkPolicies: which connections a set of policies lets through.
+"""A small NetworkPolicy evaluator.
 
-As the API's reference has it: a pod that no policy selects for a direction is open in it; otherwise one rule
-of one policy has to allow the connection. Both ends have to agree. Addresses outside the cluster have no
-policies. Whether an ipBlock means pods as well is the network plugin's business; here it does not.
+It follows the API reference. A pod that no policy selects for a direction allows all traffic in
+that direction. Otherwise, one rule must allow the connection. Both ends must allow it. External
+addresses have no policies. Whether an ipBlock matches pods depends on the network plugin. Here it
+does not.
 """
 
 import functools
@@ -27,7 +28,7 @@ class Address:
 
 
 def allows(policies, source, target, port, protocol="TCP"):
-    """Say whether `source` (a Pod) may open a connection to `target` (a Pod or an Address)."""
+    """Return whether the Pod `source` can connect to `target`, a Pod or an Address."""
     leaves = _passes(policies, source, "egress", target, (port, protocol))
     is_outside = isinstance(target, Address)
     return leaves and (is_outside or _passes(policies, target, "ingress", source, (port, protocol)))

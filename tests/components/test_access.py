@@ -1,6 +1,6 @@
-"""Who may do what: accounts in Kubernetes, roles in AWS, and the policies of admission.
+"""Tests for Kubernetes service accounts, AWS roles and admission policies.
 
-What those policies refuse is tried on a real API server, in tests/cluster.
+tests/cluster checks the admission policies on a real API server.
 """
 
 import json
@@ -13,7 +13,7 @@ from components.manifests.aws_regions import Cloud
 from components.manifests.rbac import service_rules
 from components.roles import Roles, RolesArgs
 from components.settings import ENVIRONMENTS
-from tests.components.declaring import declare, environment, having
+from tests.components.declaring import declare, environment, environment_with
 from tests.components.examples import ACCOUNT, ISSUER, KEY, PROVIDER, ROLE
 from tests.components.facts import at, that
 
@@ -54,17 +54,17 @@ IN_ECR = {
 }
 
 
-def rights(actor, **places):
+def permissions(actor, **places):
     """Return every allowed action with each of its resources."""
     statements = POLICIES[actor](replace(PLACES, **places))["Statement"]
     return {(action, place) for each in statements for action in each["Action"] for place in each["Resource"]}
 
 
 @pytest.mark.parametrize("actor", POLICIES)
-def test_an_actor_has_just_its_rights_to_what_is_in_aws(actor):
-    assert rights(actor) == IN_S3[actor] | IN_ECR[actor]
-    assert rights(actor, repositories=None) == IN_S3[actor]
-    assert rights(actor, buckets=None) == IN_ECR[actor]
+def test_aws_policies_grant_least_privilege(actor):
+    assert permissions(actor) == IN_S3[actor] | IN_ECR[actor]
+    assert permissions(actor, repositories=None) == IN_S3[actor]
+    assert permissions(actor, buckets=None) == IN_ECR[actor]
     assert POLICIES[actor](iam.Places(cloud=CLOUD))["Statement"] == []
 
 
@@ -82,12 +82,12 @@ CACHING = {"repositories": replace(REPOSITORIES, upstream_prefix="base")}
         ("gitops", ENCRYPTED | CACHING, set()),
     ],
 )
-def test_further_rights_come_with_what_needs_them(actor, places, more):
-    assert rights(actor, **places) == rights(actor) | more
+def test_optional_features_add_permissions(actor, places, more):
+    assert permissions(actor, **places) == permissions(actor) | more
 
 
 @pytest.mark.parametrize("actor", ["service", "build"])
-def test_a_key_is_used_through_s3_only(actor):
+def test_kms_key_is_restricted_to_s3(actor):
     statements = POLICIES[actor](replace(PLACES, **ENCRYPTED))["Statement"]
     (condition,) = (each["Condition"] for each in statements if KEY in each["Resource"])
     assert condition == {"StringEquals": {"kms:ViaService": "s3.us-west-2.amazonaws.com"}}
@@ -106,12 +106,15 @@ def roles(**given):
         ("gitops", "knative-lambda-gitops-prd", "flux:image-reflector-controller"),
     ],
 )
-def test_a_role_has_its_own_policy_and_is_for_one_account_with_a_token_made_for_aws(actor, name, account):
-    made = roles()
-    assert (made[f"roles-{actor}-role"]["name"], made[f"roles-{actor}-policy"]["role"]) == (name, name)
-    assert made.outputs["roles"][f"{actor}_role_arn"] == f"arn:aws:iam:::{name}"
-    assert json.loads(made[f"roles-{actor}-policy"]["policy"]) == POLICIES[actor](PLACES)
-    that(made[f"roles-{actor}-role"]["assumeRolePolicy"]).has(f"""
+def test_role_trusts_one_service_account(actor, name, account):
+    declared = roles()
+    assert (declared[f"roles-{actor}-role"]["name"], declared[f"roles-{actor}-policy"]["role"]) == (
+        name,
+        name,
+    )
+    assert declared.outputs["roles"][f"{actor}_role_arn"] == f"arn:aws:iam:::{name}"
+    assert json.loads(declared[f"roles-{actor}-policy"]["policy"]) == POLICIES[actor](PLACES)
+    that(declared[f"roles-{actor}-role"]["assumeRolePolicy"]).has(f"""
         Statement * Principal: [Federated: {PROVIDER}]
         Statement 0 Action: sts:AssumeRoleWithWebIdentity
         Statement 0 Condition:
@@ -121,30 +124,30 @@ def test_a_role_has_its_own_policy_and_is_for_one_account_with_a_token_made_for_
     """)
 
 
-def test_a_role_that_was_made_elsewhere_is_not_made_again_and_no_function_has_one():
-    made = roles(build_role_arn=ROLE)
-    assert made.outputs["roles"]["build_role_arn"] == ROLE
-    assert made.of_kind("Role").keys() == {"roles-service-role", "roles-gitops-role"}
+def test_existing_role_is_not_recreated():
+    declared = roles(build_role_arn=ROLE)
+    assert declared.outputs["roles"]["build_role_arn"] == ROLE
+    assert declared.of_kind("Role").keys() == {"roles-service-role", "roles-gitops-role"}
 
 
-def test_accounts_take_on_the_roles_that_are_given_or_made():
-    role, made = "metadata annotations eks.amazonaws.com/role-arn", having("awsOidcIssuerUrl")
-    that(having(buildRoleArn=ROLE)).has(f"""
+def test_service_accounts_are_annotated_with_roles():
+    role, declared = "metadata annotations eks.amazonaws.com/role-arn", environment_with("awsOidcIssuerUrl")
+    that(environment_with(buildRoleArn=ROLE)).has(f"""
         access-build-identity {role}: {ROLE}
         access-service-identity metadata annotations: null
     """)
-    that(made).has(f"""
+    that(declared).has(f"""
         roles-oidc: {{url: https://{ISSUER}, clientIdLists: [sts.amazonaws.com]}}
         access-build-identity {role}: arn:aws:iam:::knative-lambda-kaniko-dev
         access-service-identity {role}: arn:aws:iam:::knative-lambda-builder-dev
     """)
-    assert made.exports["gitops_role_arn"] == "arn:aws:iam:::knative-lambda-gitops-dev"
+    assert declared.exports["gitops_role_arn"] == "arn:aws:iam:::knative-lambda-gitops-dev"
 
 
-def test_static_keys_are_in_a_secret_and_a_registrys_login_is_on_the_accounts():
-    made = having("storageAccessKeyId", "registryPullConfig")
-    assert made.is_secret("platform-access-storage")
-    that(made).has("""
+def test_static_keys_and_pull_secrets():
+    declared = environment_with("storageAccessKeyId", "registryPullConfig")
+    assert declared.is_secret("platform-access-storage")
+    that(declared).has("""
         access-storage metadata name: knative-lambda-storage
         access-storage stringData: {access-key-id: key, secret-access-key: very-secret}
         access-build-identity imagePullSecrets: [name: knative-lambda-registry-pull]
@@ -153,11 +156,13 @@ def test_static_keys_are_in_a_secret_and_a_registrys_login_is_on_the_accounts():
 
 
 @pytest.mark.parametrize("name", ENVIRONMENTS)
-def test_a_build_reads_pods_the_service_changes_what_functions_are_made_of_and_nobody_has_more(name):
-    made, apply = environment(name), "get, create, patch, delete, watch"
-    that([*made.of_kind("Role").values()]).has("'* metadata name': [kaniko-builder, knative-lambda-builder]")
-    assert made.of_kind("ClusterRole") == made.of_kind("ClusterRoleBinding") == {}
-    that(made).has(f"""
+def test_rbac_roles_grant_least_privilege(name):
+    declared, apply = environment(name), "get, create, patch, delete, watch"
+    that([*declared.of_kind("Role").values()]).has(
+        "'* metadata name': [kaniko-builder, knative-lambda-builder]"
+    )
+    assert declared.of_kind("ClusterRole") == declared.of_kind("ClusterRoleBinding") == {}
+    that(declared).has(f"""
         access-build-identity automountServiceAccountToken: false
         access-build-identity imagePullSecrets: null
         access-build-binding roleRef:
@@ -181,7 +186,7 @@ def test_a_build_reads_pods_the_service_changes_what_functions_are_made_of_and_n
     """)
 
 
-def test_pulumis_own_engine_may_also_list_what_it_applies():
+def test_automation_api_engine_gets_list_permission():
     rules = service_rules("automation-api")
     applied = [rule["verbs"] for rule in rules if "create" in rule["verbs"]]
     assert {" ".join(verbs) for verbs in applied} == {"get create patch delete watch list"}
@@ -197,11 +202,11 @@ def test_pulumis_own_engine_may_also_list_what_it_applies():
         ("labels", ["batch", "serving.knative.dev"], ["jobs", "services"], '-stg:knative-lambda-builder"'),
     ],
 )
-def test_a_policy_of_admission_is_in_force_for_objects_of_its_environment(key, groups, resources, condition):
-    made, name = environment("stg"), f"knative-lambda-stg-{key}"
-    spec = made[f"admission-{key}-policy"]["spec"]
+def test_admission_policy_is_bound_to_environment(key, groups, resources, condition):
+    declared, name = environment("stg"), f"knative-lambda-stg-{key}"
+    spec = declared[f"admission-{key}-policy"]["spec"]
     each = {"apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"]}
-    that(made).has(f"""
+    that(declared).has(f"""
         admission-{key}-policy metadata name: {name}
         admission-{key}-policy spec failurePolicy: Fail
         admission-{key}-binding metadata name: {name}
@@ -211,7 +216,7 @@ def test_a_policy_of_admission_is_in_force_for_objects_of_its_environment(key, g
             matchResources:
                 namespaceSelector: {{matchLabels: {{kubernetes.io/metadata.name: knative-lambda-stg}}}}
     """)
-    assert name in made.outputs["platform-admission"]["policies"]
+    assert name in declared.outputs["platform-admission"]["policies"]
     assert condition in spec["matchConditions"][0]["expression"]
     assert spec["matchConstraints"]["resourceRules"] == [
         {"apiGroups": [group], "resources": [kind], **each}
@@ -224,8 +229,8 @@ def test_a_policy_of_admission_is_in_force_for_objects_of_its_environment(key, g
         assert "; " in validation["message"], "and the remedy"
 
 
-def test_admission_allows_the_stacks_registries_whatever_their_order():
-    policy = having(allowedRegistries="ghcr.io/team")["admission-functions-policy"]
+def test_admission_allows_registries_in_any_order():
+    policy = environment_with(allowedRegistries="ghcr.io/team")["admission-functions-policy"]
     images = at(policy, "spec", "variables", "images", "expression")
     assert '["ghcr.io/team/"].exists(r, c.image.startsWith(r))' in images
     assert admission_policies.function_policy("p", "ab") == admission_policies.function_policy("p", "bab")

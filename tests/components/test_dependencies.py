@@ -1,4 +1,4 @@
-"""What an environment stands on: Knative, RabbitMQ and its queues, certificates, and Secrets from a store."""
+"""Tests for an environment's dependencies: Knative, RabbitMQ, certificates and stored Secrets."""
 
 import re
 
@@ -6,7 +6,7 @@ import pytest
 
 from components.manifests.knative import KnativeArgs, serving
 from components.manifests.rabbitmq_cluster import SIZES
-from tests.components.declaring import environment, having
+from tests.components.declaring import environment, environment_with
 from tests.components.facts import at, labels, that, variables
 
 HOST = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
@@ -20,7 +20,7 @@ def configuration(made):
     return dict(line.split(" = ") for line in text.splitlines())
 
 
-def test_outputs_have_what_clients_of_rabbitmq_need():
+def test_outputs_rabbitmq_connection_details():
     that(environment().outputs["platform-backing"]).has(f"""
         amqp_host: {HOST}.cluster.local
         amqp_port: 5671
@@ -28,14 +28,16 @@ def test_outputs_have_what_clients_of_rabbitmq_need():
         amqp_consumer_secret: ""
         tls_secret: rabbitmq-cluster-dev-tls
     """)
-    stored, plain = (having(key).outputs["platform-backing"] for key in ("secretsStore", "tlsEnabled"))
+    stored, plain = (
+        environment_with(key).outputs["platform-backing"] for key in ("secretsStore", "tlsEnabled")
+    )
     assert stored["amqp_handler_secret"] == "knative-lambda-dead-letters-rabbitmq"
     assert plain["amqp_port"] == 5672
 
 
 @pytest.mark.parametrize(("name", "replicas"), [("dev", 1), ("stg", 2), ("prd", 3)])
-def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replicas):
-    """The cluster's default class of Brokers is left alone: eventing-rabbitmq refuses its configuration."""
+def test_knative_is_cluster_local_and_scales_to_zero(name, replicas):
+    """The cluster's default Broker class stays unset, because eventing-rabbitmq rejects its configuration."""
     spec, eventing = (environment(name)[f"backing-knative-{one}"]["spec"] for one in ("serving", "eventing"))
     assert eventing == {"high-availability": {"replicas": replicas}}
     that(spec).has(f"""
@@ -51,16 +53,18 @@ def test_knative_serves_inside_the_cluster_only_and_scales_to_zero(name, replica
     assert {type(value) for table in spec["config"].values() for value in table.values()} == {str}
 
 
-def test_knative_has_the_stacks_gateway_and_registries_or_is_left_to_another_environment():
-    that(having("knativeUntaggedRegistries", knativeIngress="contour")["backing-knative-serving"]).has("""
+def test_knative_follows_stack_settings():
+    that(
+        environment_with("knativeUntaggedRegistries", knativeIngress="contour")["backing-knative-serving"]
+    ).has("""
         spec ingress contour: {enabled: true}
         spec ingress kourier: {enabled: false}
         spec config deployment registries-skipping-tag-resolving: registry.test:5000,other:5000
     """)
-    assert "backing-knative" not in having(knativeManaged="false")
+    assert "backing-knative" not in environment_with(knativeManaged="false")
 
 
-def test_with_a_domain_knative_serves_mappings_to_the_internet():
+def test_domain_exposes_knative_gateway():
     that(serving(KnativeArgs(replicas=1, issuer="letsencrypt"))["spec"]).has(r"""
         ingress kourier service-type: LoadBalancer
         config network external-domain-tls: Enabled
@@ -70,7 +74,7 @@ def test_with_a_domain_knative_serves_mappings_to_the_internet():
     """)
 
 
-def test_rabbitmq_is_one_node_in_dev_and_three_that_stay_apart_in_production():
+def test_rabbitmq_replicas_and_anti_affinity():
     nodes = {"matchLabels": labels("rabbitmq") | {"app.kubernetes.io/name": "rabbitmq-cluster-prd"}}
     that(environment()["backing-rabbitmq-cluster"]).has("{spec replicas: 1, spec affinity: null}")
     that(environment("prd")).has(f"backing-rabbitmq-budget spec: {{maxUnavailable: 1, selector: {nodes}}}")
@@ -88,35 +92,39 @@ def test_rabbitmq_is_one_node_in_dev_and_three_that_stay_apart_in_production():
     """)
 
 
-def test_rabbitmq_waits_until_a_dispatcher_has_delivered_the_hundred_events_that_it_took():
-    """One after the other, to a function of one place that takes all its time and fails."""
+def test_consumer_timeout_covers_full_prefetch():
+    """Worst case: 100 sequential deliveries to a function with concurrency 1 that always times out."""
     delivery = environment()["eventing-broker"]["spec"]["delivery"]
     seconds = (delivery["retry"] + 1) * int(delivery["timeout"].strip("PTS")) + 2 ** delivery["retry"]
     assert int(configuration(environment())["consumer_timeout"]) / 1000 > 100 * seconds
     assert configuration(environment("prd"))["heartbeat"] == "60"
 
 
-def test_rabbitmq_has_tls_and_asks_for_certificates_only_where_the_stack_says_so():
-    """Its operator turns the check on with `caSecretName`, and RabbitMQ 4 refuses who shows none."""
-    secret, plain = "rabbitmq-cluster-dev-tls", having(tlsEnabled="false")
+def test_rabbitmq_client_certificates_are_opt_in():
+    """`caSecretName` enables peer verification, and RabbitMQ 4 then rejects clients without a certificate."""
+    secret, plain = "rabbitmq-cluster-dev-tls", environment_with(tlsEnabled="false")
     that(environment()["backing-rabbitmq-cluster"]).has(f"""
         spec tls: {{secretName: {secret}, caSecretName: {secret}, disableNonTLSListeners: false}}
         metadata annotations rabbitmq.com/topology-allowed-namespaces: knative-lambda-dev
         metadata annotations rabbitmq.com/operator-connection-uri: http://{HOST}:15672
     """)
-    that(having(tlsOnly="true")["backing-rabbitmq-cluster"]).has("""
+    that(environment_with(tlsOnly="true")["backing-rabbitmq-cluster"]).has("""
         spec tls disableNonTLSListeners: true
         metadata annotations rabbitmq.com/operator-connection-uri: null
     """)
     that(configuration(environment())).has("ssl_options.versions.2: tlsv1.2")
     that(configuration(environment())).has('ssl_options.fail_if_no_peer_cert: "false"')
-    that(configuration(having(tlsClientCertificates="true"))).has('ssl_options.fail_if_no_peer_cert: "true"')
+    that(configuration(environment_with(tlsClientCertificates="true"))).has(
+        'ssl_options.fail_if_no_peer_cert: "true"'
+    )
     that(plain).has("{backing-rabbitmq-cluster spec tls: null, backing-certificates: null}")
     assert "ssl" not in str(configuration(plain))
 
 
-def test_a_rabbitmq_that_is_there_gets_only_its_content():
-    that(having(rabbitmqManaged="false", rabbitmqCluster="shared", rabbitmqNamespace="queues")).has("""
+def test_unmanaged_rabbitmq_gets_only_topology():
+    that(
+        environment_with(rabbitmqManaged="false", rabbitmqCluster="shared", rabbitmqNamespace="queues")
+    ).has("""
         backing-rabbitmq: null
         backing-rabbitmq-space: null
         backing-certificates-rabbitmq: null
@@ -133,7 +141,7 @@ def test_a_rabbitmq_that_is_there_gets_only_its_content():
         ("service", "knative-lambda-dev", "knative-lambda-builder-tls", "server auth"),
     ],
 )
-def test_certificates_are_renewed_thirty_days_before_they_end(role, namespace, secret, usages):
+def test_certificates_renew_30_days_before_expiry(role, namespace, secret, usages):
     that(environment()[f"backing-certificates-{role}"]).has(f"""
         metadata namespace: {namespace}
         spec secretName: {secret}
@@ -143,10 +151,10 @@ def test_certificates_are_renewed_thirty_days_before_they_end(role, namespace, s
         spec issuerRef: {{group: cert-manager.io, kind: ClusterIssuer, name: knative-lambda-dev}}
         spec privateKey rotationPolicy: Always
     """)
-    assert len(having("namespace")[f"backing-certificates-{role}"]["spec"]["commonName"]) <= 64
+    assert len(environment_with("namespace")[f"backing-certificates-{role}"]["spec"]["commonName"]) <= 64
 
 
-def test_an_environment_is_its_own_authority_unless_one_is_named():
+def test_creates_ca_unless_issuer_is_set():
     names = environment()["backing-certificates-rabbitmq"]["spec"]["dnsNames"]
     assert f"{HOST}.cluster.local" in names
     assert "*.rabbitmq-cluster-dev-nodes.rabbitmq-dev.svc.cluster.local" in names
@@ -156,28 +164,30 @@ def test_an_environment_is_its_own_authority_unless_one_is_named():
         backing-certificates-authority spec usages: [cert sign, crl sign]
         backing-certificates-issuer spec: {ca: {secretName: knative-lambda-dev-authority}}
     """)
-    that(having(tlsIssuer="company")).has("""
+    that(environment_with(tlsIssuer="company")).has("""
         backing-certificates-authority: null
         backing-certificates-service spec issuerRef name: company
     """)
 
 
-def test_exchanges_and_queues_outlast_a_restart():
-    """Where events go through them is tried on a RabbitMQ, in tests/rabbitmq/test_topology.py."""
-    made = environment().of_kind("Exchange") | environment().of_kind("Queue")
-    assert {each["spec"]["durable"] for each in made.values()} == {True}
+def test_exchanges_and_queues_are_durable():
+    """tests/rabbitmq/test_topology.py checks routing on a real RabbitMQ."""
+    resources = environment().of_kind("Exchange") | environment().of_kind("Queue")
+    assert {each["spec"]["durable"] for each in resources.values()} == {True}
 
 
 @pytest.mark.parametrize("name", ["dev", "prd"])
-def test_queues_fit_into_rabbitmqs_memory_and_on_its_volume_and_keep_dead_letters_for_a_week(name):
-    made, size = environment(name), SIZES[name]
+def test_queue_limits_fit_memory_and_disk(name):
+    declared, size = environment(name), SIZES[name]
     memory, volume = (int(text.removesuffix("Gi")) * 1024**3 for text in (size.limits[1], size.storage))
-    lengths = at([*made.of_kind("Policy").values()], "*", "spec", "definition", "max-length-bytes")
-    # RabbitMQ is told of 80 % of the limit and stops publishers at 60 % of that, and at 2 GB of free disk.
+    lengths = at([*declared.of_kind("Policy").values()], "*", "spec", "definition", "max-length-bytes")
+    # RabbitMQ sees 80% of the memory limit. It blocks publishers at 60% of that, or at 2 GB of free disk.
     assert 3 * size.log_bytes <= 0.8 * 0.6 * memory
     assert len(lengths) == 5
     assert sum(lengths) <= volume - 2e9
-    that(made["backing-topology-dead-letters-policy"]).has(f"spec definition message-ttl: {7 * 86_400_000}")
+    that(declared["backing-topology-dead-letters-policy"]).has(
+        f"spec definition message-ttl: {7 * 86_400_000}"
+    )
 
 
 BOTH, LETTERS = "^(knative-lambda-dlq|cloud-events)$", "^(lambda-dlq-queue-dev|lambda-dlq-queue-dev-poison)$"
@@ -192,14 +202,14 @@ BOTH, LETTERS = "^(knative-lambda-dlq|cloud-events)$", "^(lambda-dlq-queue-dev|l
         ("eventingDelivery", "knative-lambda-consumer", "^$", BOTH, "^lambda-events-dev$"),
     ],
 )
-def test_each_user_of_rabbitmq_may_do_just_its_work(key, user, configure, write, read):
-    permission = having(key)[f"backing-topology-{user}-permission"]["spec"]
+def test_rabbitmq_users_have_least_privilege(key, user, configure, write, read):
+    permission = environment_with(key)[f"backing-topology-{user}-permission"]["spec"]
     assert permission["permissions"] == {"configure": configure, "write": write, "read": read}
     assert permission["userReference"] == {"name": user}
-    assert "tags" not in having(key)[f"backing-topology-{user}-user"]["spec"]
+    assert "tags" not in environment_with(key)[f"backing-topology-{user}-user"]["spec"]
 
 
-def test_a_source_brings_others_events_to_the_broker_with_credentials_of_rabbitmqs_operator():
+def test_source_forwards_external_events_to_broker():
     that(environment()).has(f"""
         backing-topology-source spec rabbitmqResourcesConfig:
             exchangeName: cloud-events
@@ -216,8 +226,8 @@ def test_a_source_brings_others_events_to_the_broker_with_credentials_of_rabbitm
     """)
 
 
-def test_secrets_from_a_store_are_read_every_hour():
-    that(having(secretsStore="vault")["backing-secrets-knative-lambda-storage"]).has("""
+def test_stored_secrets_refresh_hourly():
+    that(environment_with(secretsStore="vault")["backing-secrets-knative-lambda-storage"]).has("""
         metadata annotations: null
         spec refreshInterval: 1h0m0s
         spec secretStoreRef: {kind: ClusterSecretStore, name: vault}
@@ -230,34 +240,34 @@ def test_secrets_from_a_store_are_read_every_hour():
     """)
 
 
-def test_the_service_takes_what_the_store_holds_and_no_secret_passes_through_the_stack():
-    made = having("secretsStore")
-    told = variables(made.pod("service")["containers"][0], lambda source: at(source, "secretKeyRef"))
-    named = [told["AWS_ACCESS_KEY_ID"]["name"], told["PULUMI_CONFIG_PASSPHRASE"]["name"]]
-    named += [told["REGISTRY_PULL_SECRET"], told["REGISTRY_PUSH_SECRET"]]
+def test_stored_secrets_bypass_stack_state():
+    declared = environment_with("secretsStore")
+    env = variables(declared.pod("service")["containers"][0], lambda source: at(source, "secretKeyRef"))
+    named = [env["AWS_ACCESS_KEY_ID"]["name"], env["PULUMI_CONFIG_PASSPHRASE"]["name"]]
+    named += [env["REGISTRY_PULL_SECRET"], env["REGISTRY_PUSH_SECRET"]]
     users = [f"{user}-rabbitmq" for user in USERS]
     uses = ("storage", "state", "registry-pull", "registry-push")
     assert named == [f"knative-lambda-{use}" for use in uses]
-    assert made.outputs["platform-backing-secrets"]["names"] == named + users
-    assert at(made.pod("dead-letters"), "volumes", "credentials", "secret", "secretName") == users[0]
-    assert made.of_kind("Secret") == {}
+    assert declared.outputs["platform-backing-secrets"]["names"] == named + users
+    assert at(declared.pod("dead-letters"), "volumes", "credentials", "secret", "secretName") == users[0]
+    assert declared.of_kind("Secret") == {}
 
 
 @pytest.mark.parametrize("user", USERS)
-def test_rabbitmqs_operator_finds_the_stored_secrets_of_users_and_may_read_them(user):
-    """Its webhook refuses a User whose Secret is not there, or lacks the label."""
-    made, secret = having("secretsStore"), f"{user}-rabbitmq"
-    that(made[f"backing-topology-{user}-user"]).has(f"spec importCredentialsSecret name: {secret}")
-    that(made[f"backing-secrets-{secret}"]).has("""
+def test_rabbitmq_operator_can_read_stored_secrets(user):
+    """The operator's webhook rejects a User whose Secret is missing or lacks the label."""
+    declared, secret = environment_with("secretsStore"), f"{user}-rabbitmq"
+    that(declared[f"backing-topology-{user}-user"]).has(f"spec importCredentialsSecret name: {secret}")
+    that(declared[f"backing-secrets-{secret}"]).has("""
         spec target template metadata labels rabbitmq.com/topology-operator: "true"
         metadata annotations pulumi.com/waitFor: condition=Ready
     """)
 
 
-def test_the_sources_stored_credentials_have_its_address_and_fail_with_a_password_that_breaks_it():
-    """As Go's net/url, by which eventing-rabbitmq reads its address, takes it or does not."""
-    made, secret = having("secretsStore"), "knative-lambda-source-rabbitmq"
-    data = made[f"backing-secrets-{secret}"]["spec"]["target"]["template"]["data"]
+def test_source_credentials_reject_url_unsafe_password():
+    """The check follows Go's net/url, which eventing-rabbitmq uses to parse the address."""
+    declared, secret = environment_with("secretsStore"), "knative-lambda-source-rabbitmq"
+    data = declared[f"backing-secrets-{secret}"]["spec"]["target"]["template"]["data"]
     check = r'\{\{ if not \(regexMatch "(.+?)" .password\) }}\{\{ fail .*\{\{ end }}\{\{ .password }}'
     safe = re.compile(re.fullmatch(check, data.pop("password"))[1])
     passwords = ["s3cret-._~", "a:b@c+d=e", "a/b", "a#b", "a?b", "a%b", "a b", "a\n", "ä"]
@@ -268,6 +278,6 @@ def test_the_sources_stored_credentials_have_its_address_and_fail_with_a_passwor
         "port": "5671",
         "caSecretName": "rabbitmq-cluster-dev-tls",
     }
-    that(made["backing-topology-source"]).has(f"""
+    that(declared["backing-topology-source"]).has(f"""
         spec rabbitmqClusterReference: {{namespace: knative-lambda-dev, connectionSecret: {{name: {secret}}}}}
     """)

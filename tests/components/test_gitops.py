@@ -1,4 +1,4 @@
-"""What Flux hears of an environment, and what it may do there."""
+"""Tests for Flux receivers, alerts and permissions."""
 
 import functools
 import hashlib
@@ -44,29 +44,32 @@ def subscribers(made):
     return {spec["filter"]["attributes"]["type"]: spec["subscriber"]["uri"] for spec in specs}
 
 
-def test_types_names_and_parents_are_a_contract():
-    """Each line is a resource: changed on purpose only, as those of whole environments."""
+def test_resource_identities_are_stable():
+    """Each line of the golden file is a resource. Change it only on purpose."""
     lines = [f"{name}  {kind}  in {parent}" for kind, name, parent in gitops(**ALERTS).identities()]
     assert lines == (ROOT / "tests/components/golden/gitops.txt").read_text().splitlines()
 
 
-def test_the_token_and_all_that_tells_it_stay_secret():
-    made, trigger = gitops(), "g-build-complete-network.notifi.lambda.build.complete-trigger"
-    paths = made.outputs["g"]["webhook_paths"]
-    assert (made.is_secret("g-token"), made["g-token"]["stringData"]) == (True, {"token": "very-secret"})
-    assert is_secret(made.raw_inputs(trigger)["spec"]["subscriber"]["uri"])
+def test_token_and_derived_paths_are_secret():
+    declared, trigger = gitops(), "g-build-complete-network.notifi.lambda.build.complete-trigger"
+    paths = declared.outputs["g"]["webhook_paths"]
+    assert (declared.is_secret("g-token"), declared["g-token"]["stringData"]) == (
+        True,
+        {"token": "very-secret"},
+    )
+    assert is_secret(declared.raw_inputs(trigger)["spec"]["subscriber"]["uri"])
     assert is_secret(paths)
     receivers = ("lambda-lifecycle", "build-complete", "security-alert")
     assert paths["value"] == {each: path_of(each) for each in receivers}
 
 
-def test_a_token_that_only_fluxs_namespace_has_tells_the_stack_no_address():
-    made = gitops(token=None, token_secret="from-the-store")
-    that(made).has("{g-token: null, g-build-complete-receiver spec secretRef name: from-the-store}")
-    assert subscribers(made) == made.outputs["g"]["webhook_paths"] == {}
+def test_external_token_secret_creates_no_triggers():
+    declared = gitops(token=None, token_secret="from-the-store")
+    that(declared).has("{g-token: null, g-build-complete-receiver spec secretRef name: from-the-store}")
+    assert subscribers(declared) == declared.outputs["g"]["webhook_paths"] == {}
 
 
-def test_environments_of_one_cluster_do_not_meet_in_fluxs_namespace():
+def test_environments_do_not_collide_in_flux_namespace():
     def names(made):
         objects = [made[name] for name, sent in made.requests.items() if sent.custom]
         of_flux = [one for one in objects if one["metadata"]["namespace"] == "flux-system"]
@@ -76,7 +79,7 @@ def test_environments_of_one_cluster_do_not_meet_in_fluxs_namespace():
     assert (len(dev), len(prd), dev & prd) == (10, 10, set())
 
 
-def test_a_ready_function_refreshes_configurations_a_build_scans_images_and_a_critical_alert_remedies():
+def test_receivers_target_expected_resources():
     that(gitops()).has(f"""
         g-lambda-lifecycle-receiver metadata name: lambda-lifecycle-dev
         g-lambda-lifecycle-receiver spec:
@@ -119,13 +122,13 @@ CDEVENTS = {
 @pytest.mark.parametrize(
     ("kind", "events"), [("generic", GENERIC), ("cdevents", CDEVENTS), ("generic-hmac", {})]
 )
-def test_the_broker_brings_receivers_the_events_that_they_take_and_none_that_must_be_signed(kind, events):
-    made, service = gitops(receiver=kind), "http://webhook-receiver.flux-system.svc.cluster.local"
-    assert subscribers(made) == {event: service + path_of(receiver) for event, receiver in events.items()}
-    assert made["g-build-complete-receiver"]["spec"]["type"] == kind
+def test_triggers_match_receiver_type(kind, events):
+    declared, service = gitops(receiver=kind), "http://webhook-receiver.flux-system.svc.cluster.local"
+    assert subscribers(declared) == {event: service + path_of(receiver) for event, receiver in events.items()}
+    assert declared["g-build-complete-receiver"]["spec"]["type"] == kind
 
 
-def test_receivers_of_cdevents_name_what_they_take():
+def test_cdevents_receivers_list_event_types():
     that(gitops(receiver="cdevents")).has("""
         g-build-complete-receiver spec events: [dev.cdevents.artifact.published.0.2.0]
         g-security-alert-receiver spec resourceFilter:
@@ -133,7 +136,7 @@ def test_receivers_of_cdevents_name_what_they_take():
     """)
 
 
-def test_errors_of_what_was_set_off_are_told_where_an_address_is_given():
+def test_alert_address_creates_provider_and_alert():
     assert gitops(**ALERTS).is_secret("g-address")
     that(gitops(**ALERTS)).has("""
         g-address stringData address: https://hooks.test/secret
@@ -146,7 +149,7 @@ def test_errors_of_what_was_set_off_are_told_where_an_address_is_given():
     """)
 
 
-def test_flux_may_apply_what_a_functions_manifests_hold_and_nothing_else():
+def test_flux_can_apply_only_function_resources():
     verbs = "verbs: [get, list, watch, create, patch, delete]"
     assert gitops().outputs["g"]["account"] == "knative-lambda-gitops-dev"
     that(gitops()).has(f"""
@@ -162,7 +165,7 @@ def test_flux_may_apply_what_a_functions_manifests_hold_and_nothing_else():
     """)
 
 
-def test_names_of_triggers_are_labels_and_their_own():
+def test_trigger_names_are_unique_and_valid():
     events = {*GENERIC, *CDEVENTS, *EVENT_TYPES, "io.homelab." + "x" * 60, "io.homelab." + "x" * 61}
     names = [flux.trigger_name(receiver, event) for receiver in flux.RECEIVERS for event in events]
     assert len(set(names)) == len(names)
@@ -178,7 +181,7 @@ def test_names_of_triggers_are_labels_and_their_own():
         (ALERT_TYPES, "providers", "type"),
     ],
 )
-def test_kinds_and_types_are_fluxs_own(ours, kinds, field):
+def test_kinds_and_types_match_flux_schemas(ours, kinds, field):
     text = (SCHEMAS / f"flux-notification-{kinds}.yaml").read_text()
     (definition,) = filter(None, yaml.load_all(text, yaml.CSafeLoader))
     path = f"spec versions 0 schema openAPIV3Schema properties spec properties {field} enum"

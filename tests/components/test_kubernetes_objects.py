@@ -1,4 +1,4 @@
-"""Objects declared by their manifest are registered as the SDK's own classes register them."""
+"""Tests that manifest-based objects register the same way as the SDK's typed classes."""
 
 import functools
 
@@ -29,7 +29,7 @@ TRIGGER = functools.partial(CustomResource, api_version="eventing.knative.dev/v1
         (TRIGGER, "eventing.knative.dev/v1", "Trigger", {"spec": {"broker": "b"}}),
     ],
 )
-def test_an_object_is_registered_as_by_its_own_class(own, version, kind, fields):
+def test_manifest_registers_like_sdk_class(own, version, kind, fields):
     manifest = {"apiVersion": version, "kind": kind, "metadata": META}
     manifest |= {camel(key): value for key, value in fields.items()}
 

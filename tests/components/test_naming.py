@@ -1,4 +1,4 @@
-"""Names: valid, stable, never shared."""
+"""Tests that generated names are valid, stable and unique."""
 
 import re
 
@@ -43,14 +43,14 @@ def test_any_ids_give_valid_names(third_party, parser):
 @example(("a", "b.c"), ("a", "b-c"))
 @example(("x" * 40, "y"), ("x" * 41, "y"))
 @example(("Demo", "hello"), ("demo", "hello-e9b02f8b"))
-def test_two_functions_or_builds_never_share_a_name(one, other):
+def test_function_and_job_names_are_unique(one, other):
     for name in (naming.function_name, naming.stack_name, naming.job_name):
         assert (name(*one) == name(*other)) == (one == other)
     assert (naming.job_name("a", "b", one[0]) == naming.job_name("a", "b", other[0])) == (one[0] == other[0])
 
 
 @pytest.mark.parametrize(("one", "other"), [(["ab"], ["a", "b"]), (["a", ""], ["a"]), ([], [""])])
-def test_a_digest_tells_the_borders_of_its_parts(one, other):
+def test_digest_distinguishes_part_boundaries(one, other):
     assert naming.digest(*one) != naming.digest(*other)
 
 
@@ -68,10 +68,10 @@ def test_a_digest_tells_the_borders_of_its_parts(one, other):
         (naming.event_trigger_name, "io.knative.lambda.invoke.async", "knative-lambda-builder-invoke-async"),
     ],
 )
-def test_names_of_secrets_places_and_triggers(named, parts, name):
+def test_secret_storage_and_trigger_names(named, parts, name):
     assert named(*parts.split()) == name
 
 
-def test_label_values_are_those_of_kubernetes():
+def test_label_values_follow_kubernetes_rules():
     valid, others = ["a", "A.b_c-9", "a" * 63], ["a" * 64, "", "-a", "a\n", "a/b"]
     assert [*filter(naming.is_label_value, valid + others)] == valid

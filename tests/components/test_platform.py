@@ -1,4 +1,4 @@
-"""An environment as a whole: its resources, outputs and order, and what importing its program costs."""
+"""Tests for a whole environment: resources, outputs, dependencies and import cost."""
 
 import importlib.util
 import inspect
@@ -10,14 +10,14 @@ import pytest
 
 from components import earlier_names
 from components.settings import ENVIRONMENTS, SettingsError
-from tests.components.declaring import ROOT, environment, having
+from tests.components.declaring import ROOT, environment, environment_with
 from tests.components.examples import ECR, ELSEWHERE
 from tests.components.facts import that
 
 
 @pytest.mark.parametrize("name", ENVIRONMENTS)
-def test_types_names_and_parents_are_a_contract(name):
-    """Each line is a resource: changed on purpose only, with aliases where a resource must survive it."""
+def test_resource_identities_are_stable(name):
+    """Each line is a resource. Change it only on purpose, and add aliases for resources that must survive."""
     lines = [f"{resource}  {kind}  in {parent}" for kind, resource, parent in environment(name).identities()]
     golden = ROOT / f"tests/components/golden/{name.replace('stg', 'prd')}.txt"
     assert lines == golden.read_text().splitlines()
@@ -25,9 +25,9 @@ def test_types_names_and_parents_are_a_contract(name):
 
 @pytest.mark.parametrize("name", ["dev", "stg", "prd"])
 def test_outputs_of_an_environment_are_exported(name):
-    made, inside = environment(name), f"knative-lambda-{name}.svc.cluster.local"
-    assert made.exports == {**made.outputs["platform"], "engine": "embedded"}
-    assert made.outputs["platform"] == {
+    declared, inside = environment(name), f"knative-lambda-{name}.svc.cluster.local"
+    assert declared.exports == {**declared.outputs["platform"], "engine": "embedded"}
+    assert declared.outputs["platform"] == {
         "namespace": f"knative-lambda-{name}",
         "broker_name": f"knative-lambda-broker-{name}",
         "broker_url": f"http://knative-lambda-broker-{name}-broker-ingress.{inside}",
@@ -49,7 +49,7 @@ def test_outputs_of_an_environment_are_exported(name):
     }
 
 
-def test_the_local_environment_has_a_broker_and_no_rabbitmq():
+def test_local_environment_has_no_rabbitmq():
     that(environment("local").exports).has("""
         broker_url: http://knative-lambda-broker-local-broker-ingress.knative-lambda-local.svc.cluster.local
         dead_letter_sink: ""
@@ -59,14 +59,14 @@ def test_the_local_environment_has_a_broker_and_no_rabbitmq():
 
 
 @pytest.mark.parametrize("key", ["awsOidcIssuerUrl", "secretsStore", "eventingDelivery"])
-def test_each_component_has_the_outputs_that_its_class_declares(key):
-    made = having(key)
+def test_component_outputs_match_annotations(key):
+    declared = environment_with(key)
     modules = [module for name, module in sys.modules.items() if name.startswith("components.")]
     classes = {name: each for module in modules for name, each in inspect.getmembers(module, inspect.isclass)}
-    for kind, name, _ in made.identities():
+    for kind, name, _ in declared.identities():
         if kind.startswith("knative-lambda:") and not kind.endswith(":Repository"):
             component = classes[kind.rpartition(":")[2].replace("Backing", "Dependencies")]
-            assert made.outputs[name].keys() == component.__annotations__.keys(), name
+            assert declared.outputs[name].keys() == component.__annotations__.keys(), name
 
 
 def test_namespaced_objects_wait_for_the_namespace():
@@ -76,7 +76,7 @@ def test_namespaced_objects_wait_for_the_namespace():
         assert "platform-space-namespace" in made.depends_on(name)
 
 
-WAITS = """
+DEPENDENCIES = """
     secretsStore quotas-quota quotas-limits
     secretsStore admission-builds-binding admission-builds-policy
     secretsStore backing-certificates-service backing-certificates-issuer
@@ -95,12 +95,14 @@ WAITS = """
 """
 
 
-@pytest.mark.parametrize(("key", "later", "earlier"), [row.split() for row in WAITS.strip().splitlines()])
-def test_a_resource_waits_for_what_it_needs(key, later, earlier):
-    assert f"platform-{earlier}" in having(key).depends_on(f"platform-{later}")
+@pytest.mark.parametrize(
+    ("key", "later", "earlier"), [row.split() for row in DEPENDENCIES.strip().splitlines()]
+)
+def test_resource_dependencies(key, later, earlier):
+    assert f"platform-{earlier}" in environment_with(key).depends_on(f"platform-{later}")
 
 
-def test_namespaces_refuse_privileged_pods_and_join_their_mesh():
+def test_namespace_pod_security_and_mesh_labels():
     that(environment()).has("""
         space-namespace metadata labels pod-security.kubernetes.io/enforce: baseline
         space-namespace metadata labels pod-security.kubernetes.io/warn: restricted
@@ -108,34 +110,41 @@ def test_namespaces_refuse_privileged_pods_and_join_their_mesh():
         backing-rabbitmq-space-namespace metadata name: rabbitmq-dev
         backing-rabbitmq-space-namespace metadata labels pod-security.kubernetes.io/enforce: baseline
     """)
-    that(having(mesh="istio")).has("space-namespace metadata labels istio.io/dataplane-mode: ambient")
-    that(having(mesh="linkerd")).has("space-namespace metadata annotations: {linkerd.io/inject: enabled}")
+    that(environment_with(mesh="istio")).has(
+        "space-namespace metadata labels istio.io/dataplane-mode: ambient"
+    )
+    that(environment_with(mesh="linkerd")).has(
+        "space-namespace metadata annotations: {linkerd.io/inject: enabled}"
+    )
 
 
-def test_an_environment_with_a_namespace_of_its_own_is_named_by_it_throughout():
-    made, own = having("namespace"), "a-namespace-with-a-name-that-is-cut"
-    that(made).has(f"""
-        backing-rabbitmq-cluster metadata annotations rabbitmq.com/topology-allowed-namespaces: {own}
-        backing-certificates-issuer metadata name: {own}
+def test_custom_namespace_is_used_throughout():
+    declared, namespace = environment_with("namespace"), "a-namespace-with-a-name-that-is-cut"
+    that(declared).has(f"""
+        backing-rabbitmq-cluster metadata annotations rabbitmq.com/topology-allowed-namespaces: {namespace}
+        backing-certificates-issuer metadata name: {namespace}
     """)
-    assert made.exports["dead_letter_sink"] == f"http://knative-lambda-dlq-handler.{own}.svc.cluster.local"
-    assert f".{own}.svc." in made.exports["broker_url"]
+    assert (
+        declared.exports["dead_letter_sink"]
+        == f"http://knative-lambda-dlq-handler.{namespace}.svc.cluster.local"
+    )
+    assert f".{namespace}.svc." in declared.exports["broker_url"]
 
 
-def test_pods_without_rights_in_aws_are_warned_of():
-    (of_both,), (of_one,) = environment().warnings, having("buildRoleArn").warnings
+def test_warns_about_missing_aws_roles():
+    (of_both,), (of_one,) = environment().warnings, environment_with("buildRoleArn").warnings
     assert "or set serviceRoleArn and buildRoleArn to existing roles" in of_both
     assert "or set serviceRoleArn to existing roles" in of_one
-    assert having("awsOidcIssuerUrl").warnings == having(**ELSEWHERE).warnings == []
+    assert environment_with("awsOidcIssuerUrl").warnings == environment_with(**ELSEWHERE).warnings == []
 
 
-def test_an_environment_in_aws_without_its_sdk_is_refused(monkeypatch):
+def test_aws_environment_requires_sdk(monkeypatch):
     monkeypatch.setattr(importlib.util, "find_spec", lambda name: None)
     with pytest.raises(SettingsError, match="pulumi-aws is not installed; run `make aws`"):
         environment(namespace="without-sdk")
 
 
-LOOK = f"""
+IMPORT_PROBE = f"""
 import json, runpy, socket, sys, time
 
 def refused(*arguments, **settings):
@@ -160,10 +169,12 @@ print(json.dumps([spent, [*sys.modules]]))
 
 
 @pytest.mark.long
-def test_importing_talks_to_nobody_and_only_an_environment_in_aws_loads_the_sdk_of_a_cloud():
-    """The SDKs of Kubernetes and AWS take half a second and a whole one: declare objects by
-    components.kubernetes_objects, and import pulumi_aws where an environment with AWS uses it."""
-    ended = subprocess.run([sys.executable, "-c", LOOK], cwd=ROOT, capture_output=True, text=True)
+def test_import_has_no_network_or_cloud_sdks():
+    """Importing the Kubernetes SDK takes 0.5 s and the AWS SDK 1 s.
+
+    Declare objects with components.kubernetes_objects, and import pulumi_aws only where it is used.
+    """
+    ended = subprocess.run([sys.executable, "-c", IMPORT_PROBE], cwd=ROOT, capture_output=True, text=True)
     assert ended.returncode == 0, ended.stderr
     spent, loaded = json.loads(ended.stdout)
     assert not {"boto3", "kubernetes", "pulumi_aws", "pulumi_kubernetes"} & set(loaded)
@@ -171,12 +182,12 @@ def test_importing_talks_to_nobody_and_only_an_environment_in_aws_loads_the_sdk_
 
 
 @pytest.mark.parametrize("name", earlier_names.MODULES)
-def test_each_earlier_module_is_found_and_says_what_it_lacks(name):
+def test_legacy_modules_import_and_report_missing_names(name):
     with pytest.raises(AttributeError, match=f"'components.{name}' has no attribute 'absent'"):
         _ = importlib.import_module(f"components.{name}").absent
 
 
-def test_earlier_names_lead_to_the_same_objects_and_to_nobody_elses():
+def test_legacy_names_alias_current_objects():
     from components.backing import Backing
     from components.capacity import EXECUTOR
     from components.drift import KINDS

@@ -1,4 +1,4 @@
-"""What programs of others call keeps the names, parameters and results of release b5a4ad7e."""
+"""Tests that the public API keeps the names, parameters and results of release b5a4ad7e."""
 
 import pulumi
 import pytest
@@ -44,11 +44,11 @@ CONFIG = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}}
         (lambda: programs.disruption_budget(PROGRAM, "ns")["spec"]["maxUnavailable"], 1),
     ],
 )
-def test_a_function_returns_what_it_did(call, result):
+def test_public_function_result_is_unchanged(call, result):
     assert call() == result
 
 
-def test_a_child_waits_for_what_its_component_does():
+def test_child_inherits_component_dependencies():
     def program():
         first = kubernetes_objects.kubernetes_object("first", CONFIG, pulumi.ResourceOptions())
         opts = pulumi.ResourceOptions(depends_on=[first])
@@ -60,6 +60,6 @@ def test_a_child_waits_for_what_its_component_does():
 
 def test_components_as_data_become_a_program():
     resources = (kubernetes_objects.kubernetes_resource("config", CONFIG),)
-    own = Component(type="own:index:Own", name="own", resources=resources)
-    made = declare(kubernetes_objects.declared_program([own], {"name": "c"}))
-    assert (made["config"], made.exports) == (CONFIG, {"name": "c"})
+    component = Component(type="own:index:Own", name="own", resources=resources)
+    declared = declare(kubernetes_objects.declared_program([component], {"name": "c"}))
+    assert (declared["config"], declared.exports) == (CONFIG, {"name": "c"})

@@ -1,4 +1,4 @@
-"""cert-manager can solve HTTP-01 challenges in an environment with public functions, and only there."""
+"""Tests that HTTP-01 challenges work only in environments with public functions."""
 
 import pytest
 
@@ -16,7 +16,7 @@ def find(kind, **keys):
     return list(environment("dev", **keys).of_kind(kind).values())
 
 
-def test_only_the_gateway_reaches_a_solver_and_a_solver_reaches_nothing():
+def test_solver_accepts_only_gateway_and_has_no_egress():
     policies = find("NetworkPolicy", **PUBLIC)
     function = Pod(
         OURS, {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": "function"}
@@ -29,7 +29,7 @@ def test_only_the_gateway_reaches_a_solver_and_a_solver_reaches_nothing():
     assert not allows(find("NetworkPolicy"), GATEWAY, SOLVER, 8089)
 
 
-def test_the_quota_adds_room_for_ten_solvers_and_their_node_ports():
+def test_quota_reserves_room_for_ten_solvers():
     (closed,), (opened,) = find("ResourceQuota"), find("ResourceQuota", **PUBLIC)
     before, after = (
         {key: int(text.rstrip("mMi")) for key, text in one["spec"]["hard"].items()}
@@ -45,7 +45,7 @@ def test_the_quota_adds_room_for_ten_solvers_and_their_node_ports():
     }
 
 
-def test_kourier_gets_its_default_certificate_before_it_is_configured_to_use_it():
+def test_kourier_waits_for_default_certificate():
     declared = environment("dev", **PUBLIC)
     (serving,) = declared.of_kind("KnativeServing").values()
     (certificate,) = (
@@ -68,7 +68,7 @@ def test_other_gateways_get_no_default_certificate(keys):
 @pytest.mark.parametrize(
     ("keys", "expected"), [({}, []), (PUBLIC, ["certificates", "certificaterequests", "challenges"])]
 )
-def test_the_service_may_list_the_objects_that_explain_a_missing_certificate(keys, expected):
+def test_control_plane_can_list_cert_manager_objects(keys, expected):
     rules = [rule for role in find("Role", **keys) for rule in role["rules"]]
     of_cert_manager = [rule for rule in rules if rule["apiGroups"][0].endswith("cert-manager.io")]
     assert [name for rule in of_cert_manager for name in rule["resources"]] == expected
@@ -80,7 +80,7 @@ def test_the_service_may_list_the_objects_that_explain_a_missing_certificate(key
     ("keys", "expected"),
     [(PUBLIC, "shorten"), (PUBLIC | {"functionLongHosts": "keep"}, "keep"), (SHARED_KNATIVE, None)],
 )
-def test_long_hosts_are_shortened_by_default_only_where_they_cannot_have_worked(keys, expected):
+def test_long_hosts_default_depends_on_managed_knative(keys, expected):
     (service,) = (
         one for one in find("Deployment", **keys) if one["metadata"]["name"] == "knative-lambda-builder"
     )

@@ -1,4 +1,4 @@
-"""How much an environment may use, and that what the platform promises finds room in it."""
+"""Tests that an environment's quota fits the platform, builds and functions."""
 
 from dataclasses import astuple, replace
 
@@ -9,7 +9,7 @@ from components.manifests.containers import Compute
 from components.manifests.scan import ScanArgs
 from components.settings import EVENT_TYPES
 from components.settings.environment_defaults import CAPACITIES
-from tests.components.declaring import environment, having
+from tests.components.declaring import environment, environment_with
 from tests.components.examples import BUILD, FUNCTION
 from tests.components.facts import at, that
 
@@ -24,12 +24,12 @@ def number(quantity):
 
 
 def hard(name="dev", **options):
-    found = quota.resource_quota("ns", CAPACITIES[name], len(EVENT_TYPES), **options)["spec"]["hard"]
-    return {key: number(quantity) for key, quantity in found.items()}
+    limits = quota.resource_quota("ns", CAPACITIES[name], len(EVENT_TYPES), **options)["spec"]["hard"]
+    return {key: number(quantity) for key, quantity in limits.items()}
 
 
-def asked(job_or_service):
-    """Return what the containers of its pod ask for together, as USES."""
+def pod_resources(job_or_service):
+    """Return the pod's total requests and limits, in the order of USES."""
     pod = job_or_service["spec"]["template"]["spec"]
     resources = [each["resources"] for each in (*pod.get("initContainers", ()), *pod["containers"])]
     return [sum(number(at(each, *use.split("."))) for each in resources) for use in USES]
@@ -50,15 +50,15 @@ def test_the_quota_of_each_environment(name, uses, counts):
 
 
 @pytest.mark.parametrize(("name", "cores", "gib"), [("dev", 4, 8), ("stg", 8, 16), ("prd", 16, 32)])
-def test_functions_have_the_contracts_share_however_busy_everything_else_is(name, cores, gib):
-    """Beside it there is what queue-proxy may use for a quick start, 300m for each pod."""
-    capacity, build = CAPACITIES[name], asked(kaniko.job(replace(BUILD, compiler="compiled-1")))
+def test_functions_keep_their_share_under_full_load(name, cores, gib):
+    """The CPU limit also includes 300m per pod for queue-proxy startup."""
+    capacity, build = CAPACITIES[name], pod_resources(kaniko.job(replace(BUILD, compiler="compiled-1")))
     platform = astuple(quota.platform_compute(capacity, len(EVENT_TYPES)))
     taken = [own + one * capacity.builds for own, one in zip(platform, build, strict=True)]
     room = [hard(name)[use] - part for use, part in zip(USES, taken, strict=True)]
     assert room == [cores * 1000, gib * 1024, 2 * cores * 1000 + 300 * capacity.pods, 2 * gib * 1024]
     # Ten is a function's default max-scale; a pod is its container and Knative's queue-proxy.
-    pod = map(sum, zip(asked(function.knative_service(FUNCTION)), (25, 64, 500, 128), strict=True))
+    pod = map(sum, zip(pod_resources(function.knative_service(FUNCTION)), (25, 64, 500, 128), strict=True))
     assert all(10 * one <= left for one, left in zip(pod, room, strict=True))
 
 
@@ -70,8 +70,8 @@ def test_functions_have_the_contracts_share_however_busy_everything_else_is(name
         ({"rescanned": True}, {"scan": TRIVY}, 1, 1),
     ],
 )
-def test_the_quota_grows_by_what_five_builds_and_a_scan_of_images_ask_for(options, of_build, times, pods):
-    bigger, usual = asked(kaniko.job(replace(BUILD, **of_build))), asked(kaniko.job(BUILD))
+def test_quota_grows_with_build_and_scan_resources(options, of_build, times, pods):
+    bigger, usual = pod_resources(kaniko.job(replace(BUILD, **of_build))), pod_resources(kaniko.job(BUILD))
     for use, more, less in zip(USES, bigger, usual, strict=True):
         assert hard(**options)[use] - hard()[use] == times * (more - less)
     assert hard(**options)["pods"] - hard()["pods"] == pods
@@ -87,19 +87,19 @@ def test_the_quota_grows_by_what_five_builds_and_a_scan_of_images_ask_for(option
         ({"eventingDelivery": "amqp", "environment": "prd"}, 100 + 20 + 11 + 3 + 3 + 1),
     ],
 )
-def test_the_quota_counts_the_pods_that_an_environment_has(keys, pods):
-    assert having(**keys)["quotas-quota"]["spec"]["hard"]["pods"] == str(pods)
+def test_quota_counts_environment_pods(keys, pods):
+    assert environment_with(**keys)["quotas-quota"]["spec"]["hard"]["pods"] == str(pods)
 
 
-def test_a_mesh_with_sidecars_has_room_for_one_in_each_pod():
+def test_quota_includes_mesh_sidecars():
     plain = environment()["quotas-quota"]["spec"]["hard"]
-    linkerd = having(mesh="linkerd")["quotas-quota"]["spec"]["hard"]
+    linkerd = environment_with(mesh="linkerd")["quotas-quota"]["spec"]["hard"]
     assert number(linkerd["limits.memory"]) == number(plain["limits.memory"]) + int(plain["pods"]) * 128
-    istio = having(mesh="istio", eventingDelivery="amqp")["quotas-quota"]["spec"]["hard"]
+    istio = environment_with(mesh="istio", eventingDelivery="amqp")["quotas-quota"]["spec"]["hard"]
     assert number(istio["limits.memory"]) == hard(consumer=True, rescanned=True)["limits.memory"]
 
 
-def test_a_container_that_names_nothing_gets_what_the_quota_counts_and_the_executor_is_never_too_big():
+def test_limit_range_defaults_and_maximum():
     assert environment().outputs["platform-quotas"] == {"quota_name": "knative-lambda-quota"}
     that(quota.limit_range("ns", BIG)).has("spec limits 0 max: {cpu: 8000m, memory: 16384Mi}")
     that(environment()["quotas-limits"]).has("""

@@ -1,4 +1,4 @@
-"""The automation service as it is declared, and what its program reads of that."""
+"""Tests the declaration of the automation service and the settings that it reads."""
 
 from operator import attrgetter
 
@@ -9,22 +9,22 @@ from components.manifests.metadata import platform_labels
 from components.manifests.service import VERSION_LABEL
 from components.version import VERSION
 from service.settings import read
-from tests.components.declaring import environment, having
+from tests.components.declaring import environment, environment_with
 from tests.components.examples import ECR
 from tests.components.facts import RESTRICTED, at, labels, secret_at, that, variables
 
 
-def given(made):
+def service_env(declared):
     """Return the service's variables; those from Secrets are `secret/key`."""
 
-    def elsewhere(source):
+    def format_reference(source):
         return "{name}/{key}".format(**source["secretKeyRef"]) if "secretKeyRef" in source else "ns"
 
-    return variables(made.pod("service")["containers"][0], elsewhere)
+    return variables(declared.pod("service")["containers"][0], format_reference)
 
 
-def test_a_pod_is_restricted_probed_and_has_but_a_folder_for_files_that_pass():
-    made = having("namespace", "gitopsEnabled")
+def test_pod_is_restricted_and_has_probes():
+    made = environment_with("namespace", "gitopsEnabled")
     that(made.pod("service")).has(f"""
         serviceAccountName: knative-lambda-builder
         securityContext:
@@ -41,12 +41,12 @@ def test_a_pod_is_restricted_probed_and_has_but_a_folder_for_files_that_pass():
         volumes tmp emptyDir: {{sizeLimit: 3Gi}}
     """)
     grace = made.pod("service")["terminationGracePeriodSeconds"]
-    assert grace > read(given(made)).http.shutdown_grace_seconds
+    assert grace > read(service_env(made)).http.shutdown_grace_seconds
     assert "service-state" not in made
     assert "secretKeyRef" not in str(made.pod("service"))
 
 
-def test_versions_are_spread_over_zones_and_nodes_and_replaced_without_a_gap():
+def test_pods_are_spread_and_roll_without_downtime():
     spec = environment("prd")["service-deployment"]["spec"]
     assert spec["strategy"]["rollingUpdate"] == {"maxSurge": 1, "maxUnavailable": 0}
     that(environment("prd").pod("service")).has("""
@@ -64,10 +64,10 @@ def test_versions_are_spread_over_zones_and_nodes_and_replaced_without_a_gap():
         ("own", "{cpu: 250m, memory: 600Mi}", "{cpu: 500m, memory: 2000Mi}", 4, 3),
     ],
 )
-def test_the_service_has_the_contracts_size_or_the_stacks(name, requests, limits, replicas, spare):
-    """With an autoscaler no number of replicas is named: each update would reset it."""
-    own = {"serviceReplicas": "4", "serviceRequestsMib": "600", "serviceLimitsMib": "2000"}
-    made = having(**own) if name == "own" else environment(name)
+def test_service_size_follows_defaults_or_config(name, requests, limits, replicas, spare):
+    """With an autoscaler, replicas is omitted because each update would reset it."""
+    overrides = {"serviceReplicas": "4", "serviceRequestsMib": "600", "serviceLimitsMib": "2000"}
+    made = environment_with(**overrides) if name == "own" else environment(name)
     that(made.pod("service")).has(f"containers 0 resources: {{requests: {requests}, limits: {limits}}}")
     assert made["service-deployment"]["spec"].get("replicas") == replicas
     assert ("service-autoscaler" in made) == (not replicas)
@@ -80,7 +80,7 @@ def test_the_service_has_the_contracts_size_or_the_stacks(name, requests, limits
 
 
 @pytest.mark.parametrize(("name", "fewest", "most", "cpu"), [("stg", 2, 5, 70), ("prd", 3, 10, 60)])
-def test_the_service_scales_by_cpu_and_by_memory_long_before_pods_are_killed(name, fewest, most, cpu):
+def test_service_scales_on_cpu_and_memory(name, fewest, most, cpu):
     that(environment(name)["service-autoscaler"]["spec"]).has(f"""
         scaleTargetRef name: {environment(name)["service-deployment"]["metadata"]["name"]}
         minReplicas: {fewest}
@@ -90,9 +90,9 @@ def test_the_service_scales_by_cpu_and_by_memory_long_before_pods_are_killed(nam
     """)
 
 
-def test_the_service_is_what_triggers_deliver_to_and_tls_adds_a_port_and_a_certificate():
-    plain, secure = having(tlsEnabled="false"), environment()
-    http = read(given(secure)).http
+def test_service_ports_with_and_without_tls():
+    plain, secure = environment_with(tlsEnabled="false"), environment()
+    http = read(service_env(secure)).http
     assert secure.outputs["platform-service"] == {"service_name": "knative-lambda-builder"}
     that(secure).has(f"""
         service-service metadata name: knative-lambda-builder
@@ -108,7 +108,7 @@ def test_the_service_is_what_triggers_deliver_to_and_tls_adds_a_port_and_a_certi
     assert secret_at(secure.pod("service"), http.tls.key)["secretName"] == "knative-lambda-builder-tls"
     assert (http.tls.certificate.name, http.tls.key.name) == ("tls.crt", "tls.key")
     that(plain).has("service-service spec ports * port: [80, 8081, 8082]")
-    assert read(given(plain)).http.tls is None
+    assert read(service_env(plain)).http.tls is None
 
 
 @pytest.mark.parametrize(
@@ -120,16 +120,18 @@ def test_the_service_is_what_triggers_deliver_to_and_tls_adds_a_port_and_a_certi
         ("loki-login", "knative-lambda-loki", "automation.loki_login_file"),
     ],
 )
-def test_a_secret_is_a_file_where_the_service_looks_for_it_that_only_its_group_reads(role, secret, setting):
-    made = having("serviceApiTokens", "serviceSignatureKeys", "serviceAttestationKey", "functionLokiLogin")
-    file, declared = attrgetter(setting)(read(given(made))), made[f"service-{role}"]
+def test_secret_is_mounted_group_readable(role, secret, setting):
+    made = environment_with(
+        "serviceApiTokens", "serviceSignatureKeys", "serviceAttestationKey", "functionLokiLogin"
+    )
+    file, declared = attrgetter(setting)(read(service_env(made))), made[f"service-{role}"]
     assert made.is_secret(f"platform-service-{role}")
     assert secret_at(made.pod("service"), file) == {"secretName": secret, "defaultMode": 0o440}
     assert (declared["metadata"]["name"], [*declared["stringData"]]) == (secret, [file.name])
 
 
-def test_the_passphrase_is_a_secret_that_only_a_secret_holds():
-    made = having(servicePassphrase="open sesame")
+def test_passphrase_is_stored_only_in_secret():
+    made = environment_with(servicePassphrase="open sesame")
     assert made["service-state"]["stringData"] == {"passphrase": "open sesame"}
     assert made.is_secret("platform-service-state")
     assert made.requests["platform-service-state"].additionalSecretOutputs == ["data", "stringData"]
@@ -137,8 +139,8 @@ def test_the_passphrase_is_a_secret_that_only_a_secret_holds():
 
 
 @pytest.mark.parametrize(("name", "builds"), [("dev", 5), ("stg", 10), ("prd", 20)])
-def test_an_environments_defaults_start_the_service(name, builds):
-    automation = read(given(environment(name))).automation
+def test_environment_defaults_are_valid_settings(name, builds):
+    automation = read(service_env(environment(name))).automation
     that(environment(name).pod("service")).has(f"containers 0 image: {automation.monitor_image}")
     that(vars(automation)).has(f"""
         namespace: ns
@@ -153,13 +155,13 @@ def test_an_environments_defaults_start_the_service(name, builds):
     assert automation.delivery.emits == ("lifecycle", "alerts", "audit")
 
 
-def test_keys_of_rollouts_images_scheduler_and_identities_reach_the_service():
-    made = having("identityIssuer", "functionImageSources", functionRolloutSteps="[10, 50]")
-    automation = read(given(made)).automation
+def test_rollout_image_scheduler_identity_keys_reach_service():
+    made = environment_with("identityIssuer", "functionImageSources", functionRolloutSteps="[10, 50]")
+    automation = read(service_env(made)).automation
     assert automation.rollout == RolloutPolicy(steps=(10, 50), pause_seconds=60, ready_within_seconds=120)
     assert automation.delivery.scheduler_uri == "http://notifi-scheduler.notifi.svc.cluster.local:5000"
     assert automation.functions.image_sources == ("ghcr.io/osscontainertools/samples",)
-    that(given(made)).has("""
+    that(service_env(made)).has("""
         IDENTITY_ISSUER: https://dex.auth.svc.cluster.local:5556
         IDENTITY_AUDIENCE: console
         IDENTITY_RIGHTS: '{"platform-team": "deploy,approve"}'
@@ -167,10 +169,10 @@ def test_keys_of_rollouts_images_scheduler_and_identities_reach_the_service():
     """)
 
 
-def test_keys_of_storage_registry_builds_and_delivery_reach_the_service():
-    made = having("storageAccessKeyId", "servicePassphrase", "sinkUri")
-    told = read(given(made))
-    automation = told.automation
+def test_storage_registry_build_delivery_keys_reach_service():
+    made = environment_with("storageAccessKeyId", "servicePassphrase", "sinkUri")
+    settings = read(service_env(made))
+    automation = settings.automation
     that(vars(automation)).has("""
         environment: dev
         engine: automation-api
@@ -188,8 +190,8 @@ def test_keys_of_storage_registry_builds_and_delivery_reach_the_service():
     assert at(made.pod("service"), "containers", "0", "env", "K_SINK", "value") == "http://sink.test/$$(A)"
     assert automation.build.executor_image == "ghcr.io/team/kaniko:1"
     assert automation.registry_options.insecure is True
-    assert (told.log_level, told.http.host) == ("debug", "")
-    assert told.http.signatures.paths == ("/", "/events")
-    # The state's client reads the keys under the names of AWS.
-    assert given(made)["AWS_ACCESS_KEY_ID"] == automation.access_key_id
-    assert given(made)["AWS_SECRET_ACCESS_KEY"] == automation.secret_access_key
+    assert (settings.log_level, settings.http.host) == ("debug", "")
+    assert settings.http.signatures.paths == ("/", "/events")
+    # The state backend's client reads the keys from the AWS variable names.
+    assert service_env(made)["AWS_ACCESS_KEY_ID"] == automation.access_key_id
+    assert service_env(made)["AWS_SECRET_ACCESS_KEY"] == automation.secret_access_key

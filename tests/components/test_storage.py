@@ -1,10 +1,10 @@
-"""An environment's buckets and repositories, and what goes away in them by itself."""
+"""Tests an environment's buckets, repositories and lifecycle rules."""
 
 import pytest
 
 from components.bucket import Bucket, BucketArgs
 from components.manifests.aws_regions import Cloud
-from tests.components.declaring import declare, environment, having
+from tests.components.declaring import declare, environment, environment_with
 from tests.components.examples import ACCOUNT, ECR, ELSEWHERE, KEY, UPSTREAM_SECRET
 from tests.components.facts import at, that
 
@@ -13,7 +13,7 @@ REPOSITORIES = ["functions", "cache", "service"]
 
 
 @pytest.mark.parametrize("use", BUCKETS)
-def test_a_bucket_is_private_encrypted_kept_in_versions_and_reached_by_current_tls_only(use):
+def test_bucket_is_private_encrypted_versioned_tls_only(use):
     arn = "arn:aws:s3:::" + environment()[f"storage-{use}-bucket"]["bucket"]
     that(environment()).has(f"""
         storage-{use}-ownership rule objectOwnership: BucketOwnerEnforced
@@ -32,7 +32,7 @@ def test_a_bucket_is_private_encrypted_kept_in_versions_and_reached_by_current_t
         Statement * Action: [s3:*, s3:*]
         Statement * Resource: [[{arn}, {arn}/*], [{arn}, {arn}/*]]
     """)
-    that(having(storageKmsKeyArn=KEY)[f"storage-{use}-encryption"]).has(f"""
+    that(environment_with(storageKmsKeyArn=KEY)[f"storage-{use}-encryption"]).has(f"""
         rules * applyServerSideEncryptionByDefault sseAlgorithm: [aws:kms]
         rules * applyServerSideEncryptionByDefault kmsMasterKeyId: [{KEY}]
         rules * bucketKeyEnabled: [true]
@@ -40,34 +40,34 @@ def test_a_bucket_is_private_encrypted_kept_in_versions_and_reached_by_current_t
 
 
 def lifecycle(made, bucket):
-    """Return a bucket's rules as (prefix, what goes when), by id."""
+    """Return a bucket's lifecycle rules as (prefix, rule), by id."""
     rules = made[f"{bucket}-lifecycle"]["rules"]
     assert {rule.pop("status") for rule in rules} == {"Enabled"}
     return {rule.pop("id"): (rule.pop("filter")["prefix"], rule) for rule in rules}
 
 
-def test_contexts_and_logs_expire_and_code_states_and_provenance_do_not():
+def test_only_contexts_and_logs_expire():
     def versions(days):
         return {"noncurrentVersionExpiration": {"noncurrentDays": days}}
 
     week = {"expiration": {"days": 7}}
-    of_code = {
+    base_rules = {
         "delete-markers": ("", {"expiration": {"expiredObjectDeleteMarker": True}}),
         "unfinished-uploads": ("", {"abortIncompleteMultipartUpload": {"daysAfterInitiation": 1}}),
         "old-versions": ("", versions(30)),
     }
     source, context, state = (lifecycle(environment(), f"storage-{use}") for use in BUCKETS)
-    assert source == of_code
-    assert state == of_code | {"old-versions-durable": ("durable/", versions(1))}
-    assert context == of_code | {
+    assert source == base_rules
+    assert state == base_rules | {"old-versions-durable": ("durable/", versions(1))}
+    assert context == base_rules | {
         "old-versions": ("", versions(1)),
         "expire": ("build-context/", week),
         **{f"expire-{part}": (f"{part}/", week) for part in ("builds", "runs", "logs")},
     }
 
 
-def test_a_bucket_in_which_everything_expires_has_no_rule_for_delete_markers():
-    """S3 refuses an expiration in days together with one of delete markers."""
+def test_expiring_bucket_has_no_delete_marker_rule():
+    """S3 rejects an expiration in days combined with one for delete markers."""
     args = BucketArgs(bucket="b", cloud=Cloud(account=ACCOUNT, region="r"), expire_days=1, noncurrent_days=1)
     rules = lifecycle(declare(lambda: Bucket("b", args)), "b")
     assert rules.keys() == {"expire", "old-versions", "unfinished-uploads"}
@@ -78,11 +78,15 @@ def test_a_bucket_in_which_everything_expires_has_no_rule_for_delete_markers():
     ("name", "emptied", "protected"),
     [("dev", BUCKETS, ()), ("stg", ["context"], ("source", "state")), ("prd", [], ("source", "state"))],
 )
-def test_production_never_deletes_objects_and_protects_code_and_states(name, emptied, protected):
-    """With their settings: a bucket that is kept would else lose its encryption and its policy."""
-    made, kept = environment(name), tuple(f"platform-storage-{use}" for use in protected)
+def test_production_protects_source_and_state(name, emptied, protected):
+    """Bucket settings are protected too. Otherwise a retained bucket would lose its encryption and policy."""
+    made, protected_prefixes = environment(name), tuple(f"platform-storage-{use}" for use in protected)
     assert [use for use in BUCKETS if made[f"storage-{use}-bucket"].get("forceDestroy")] == emptied
-    assert [each for each, sent in made.requests.items() if sent.protect != each.startswith(kept)] == []
+    assert [
+        resource
+        for resource, request in made.requests.items()
+        if request.protect != resource.startswith(protected_prefixes)
+    ] == []
     assert {made[f"registry-{use}-repository"]["forceDelete"] for use in REPOSITORIES} == {name == "dev"}
 
 
@@ -94,8 +98,8 @@ def test_production_never_deletes_objects_and_protects_code_and_states(name, emp
         ("service", "MUTABLE", [1], [1]),
     ],
 )
-def test_a_repository_is_scanned_encrypted_and_loses_images_after_their_days(use, tags, days, retained):
-    """ECR deletes by age alone, also images that functions run; and it wants the rule for any image last."""
+def test_repository_is_scanned_encrypted_and_expires_images(use, tags, days, retained):
+    """ECR deletes by age, even images in use, and requires the rule for any image to be last."""
     that(environment()).has(f"""
         registry-{use}-repository region: us-west-2
         registry-{use}-repository imageTagMutability: {tags}
@@ -103,7 +107,7 @@ def test_a_repository_is_scanned_encrypted_and_loses_images_after_their_days(use
         registry-{use}-repository encryptionConfigurations: [encryptionType: AES256]
         registry-{use}-lifecycle policy rules * selection countNumber: {days}
     """)
-    that(having(registryRetentionDays="90", registryKmsKeyArn=KEY)).has(f"""
+    that(environment_with(registryRetentionDays="90", registryKmsKeyArn=KEY)).has(f"""
         registry-{use}-repository encryptionConfigurations: [{{encryptionType: KMS, kmsKey: {KEY}}}]
         registry-{use}-lifecycle policy rules * selection countNumber: {retained}
         registry-cache-lifecycle policy rules * selection tagStatus: [untagged, any]
@@ -113,8 +117,8 @@ def test_a_repository_is_scanned_encrypted_and_loses_images_after_their_days(use
     """)
 
 
-def test_base_images_come_by_way_of_ecr():
-    made = having(registryUpstream="registry-1.docker.io")
+def test_base_images_use_pull_through_cache():
+    made = environment_with(registryUpstream="registry-1.docker.io")
     assert made.exports["base_images"] == f"{ECR}/knative-lambda-base-dev/"
     assert made["registry-upstream"] == {
         "credentialArn": UPSTREAM_SECRET,
@@ -124,18 +128,21 @@ def test_base_images_come_by_way_of_ecr():
     }
 
 
-def test_names_are_those_of_the_region_and_its_partition():
-    made = having(awsRegion="cn-north-1", storageStateBucket="states")
+def test_names_follow_region_and_partition():
+    made = environment_with(awsRegion="cn-north-1", storageStateBucket="states")
     regional = [name for kind, name, _ in made.identities() if kind.startswith(("aws:s3", "aws:ecr"))]
     assert {made[name]["region"] for name in regional} == {"cn-north-1"}
     assert '"arn:aws-cn:s3:::states/*"' in made["storage-state-policy"]["policy"]
-    rights = made["roles-service-policy"]["policy"]
-    assert '"arn:aws-cn:s3:::states/*"' in rights
-    assert f':ecr:cn-north-1:{ACCOUNT}:repository/knative-lambdas-dev"' in rights
+    policy = made["roles-service-policy"]["policy"]
+    assert '"arn:aws-cn:s3:::states/*"' in policy
+    assert f':ecr:cn-north-1:{ACCOUNT}:repository/knative-lambdas-dev"' in policy
 
 
-def test_storage_and_registries_elsewhere_are_named_and_not_made():
-    minio, r2 = having(**ELSEWHERE), having(storageRegion="auto", registryAddress="ghcr.io")
+def test_external_storage_and_registry_are_not_created():
+    minio, r2 = (
+        environment_with(**ELSEWHERE),
+        environment_with(storageRegion="auto", registryAddress="ghcr.io"),
+    )
     assert not [kind for kind, *_ in minio.identities() if kind.startswith("aws:")]
     state = "s3://knative-lambda-dev-state?region"
     that(minio.exports).has(f"""
@@ -151,8 +158,8 @@ def test_storage_and_registries_elsewhere_are_named_and_not_made():
 
 
 @pytest.mark.parametrize(("key", "use"), [("registryPullConfig", "pull"), ("registryPushConfig", "push")])
-def test_builds_have_the_login_of_pods_unless_they_have_their_own(key, use):
-    made = having(**{key: '{"auths":{}}'})
+def test_push_credentials_default_to_pull_credentials(key, use):
+    made = environment_with(**{key: '{"auths":{}}'})
     assert made.is_secret(f"platform-registry-{use}")
     that(made).has(f"""
         registry-{use} type: kubernetes.io/dockerconfigjson

@@ -1,6 +1,7 @@
-"""What exists is upgraded, and its keys are set later: what webhooks refuse is not tried.
+"""Tests that upgrades and setting changes avoid updates that webhooks reject.
 
-Objects are written to files, so no cluster is needed; tests/cluster has one that refuses by the same table.
+Objects are rendered to files, so no cluster is needed. tests/cluster has a cluster that rejects updates by
+the same table.
 """
 
 import asyncio
@@ -26,7 +27,7 @@ from components.settings.environment_defaults import CAPACITIES
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
 from tests import salts
-from tests.components.declaring import ROOT, environment, having, name_of, parse
+from tests.components.declaring import ROOT, environment, environment_with, name_of, parse
 from tests.components.every_key import EVERY_KEY
 from tests.components.examples import BUILD, ELSEWHERE, UNWATCHED
 from tests.emulator.apiserver.running import local_server
@@ -43,30 +44,32 @@ class Stack:
         self.config = {f"kubernetes:{key}": value for key, value in config.items()}
 
     def run(self, command, program):
-        """Return the names of the resources that change, by what `up` or `preview` does with them."""
-        found = {}
+        """Return the names of the resources that `up` or `preview` changes, by operation."""
+        names_by_op = {}
         for step in getattr(self.engine, command)(STACK, program, config=self.config).steps:
             if step.op != "same":
-                found.setdefault(step.op, set()).add(name_of(step.urn))
-        return found
+                names_by_op.setdefault(step.op, set()).add(name_of(step.urn))
+        return names_by_op
 
     def objects(self):
         return {name_of(record.urn): record.inputs for record in self.engine.resources(STACK)}
 
 
 def platform(**keys):
-    """Nothing that watches an environment has fields that cannot change."""
+    """Return a platform program without monitoring, which has no immutable fields."""
     settings = parse(**UNWATCHED | keys)
     return lambda: Platform("platform", settings)
 
 
-def earlier(folder, name="dev", commit="45d6c23"):
+def deploy_earlier_version(folder, name="dev", commit="45d6c23"):
     """Return an environment whose objects of the kinds in IMMUTABLE are as a commit declared them."""
     text = (ROOT / f"tests/components/golden/made/{commit}.json").read_text()
-    made = json.loads(re.sub(r"-dev\b(?!\Wknative)", f"-{name}", text))
-    now = kubernetes_objects.KubernetesObject
+    golden = json.loads(re.sub(r"-dev\b(?!\Wknative)", f"-{name}", text))
+    original = kubernetes_objects.KubernetesObject
     with mock.patch.object(
-        kubernetes_objects, "KubernetesObject", lambda name, new, opts: now(name, made.get(name, new), opts)
+        kubernetes_objects,
+        "KubernetesObject",
+        lambda name, new, opts: original(name, golden.get(name, new), opts),
     ):
         (stack := Stack(folder)).run("up", platform(environment=name))
     return stack
@@ -76,20 +79,20 @@ def earlier(folder, name="dev", commit="45d6c23"):
 def no_cluster_and_quick_keys():
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("KUBECONFIG", "/nowhere")
-        salts.be_quick(patch)
+        salts.use_fast_keys(patch)
         yield
 
 
 @pytest.fixture(scope="module")
 def made_once(tmp_path_factory):
     folder = tmp_path_factory.mktemp("dev")
-    earlier(folder)
+    deploy_earlier_version(folder)
     return folder, shutil.copytree(folder, tmp_path_factory.mktemp("kept") / "dev")
 
 
 @pytest.fixture
 def existing(made_once):
-    """`dev` as 45d6c23 made it, always in the same folder: that is part of the stack."""
+    """The `dev` stack as of 45d6c23. The folder is part of the stack, so it is always the same."""
     folder, kept = made_once
     shutil.rmtree(folder)
     return Stack(shutil.copytree(kept, folder))
@@ -97,7 +100,7 @@ def existing(made_once):
 
 @pytest.fixture
 def waits(monkeypatch):
-    """The seconds that hooks wait for, which pass at once."""
+    """Records the seconds that hooks wait, and skips the waits."""
     asked, sleep = [], asyncio.sleep
 
     def shortened(seconds):
@@ -114,36 +117,42 @@ def waits(monkeypatch):
 @pytest.mark.parametrize(
     ("name", "commit"), [("prd", "e2de68c"), ("dev", "45d6c23"), ("stg", "72505c2"), ("prd", "b5a4ad7e")]
 )
-def test_an_upgrade_changes_only_what_can_change(tmp_path, waits, request, name, commit):
-    stack = request.getfixturevalue("existing") if name == "dev" else earlier(tmp_path, name, commit)
+def test_upgrade_changes_no_immutable_field(tmp_path, waits, request, name, commit):
+    stack = (
+        request.getfixturevalue("existing")
+        if name == "dev"
+        else deploy_earlier_version(tmp_path, name, commit)
+    )
     before = stack.objects()
     assert (stack.run("up", platform(environment=name)).keys(), waits) == ({"update"}, [])
     after = stack.objects()
-    rules = {name: IMMUTABLE.get(kind_of(one)) for name, one in before.items() if "kind" in one}
+    rules = {
+        name: IMMUTABLE.get(kind_of(manifest)) for name, manifest in before.items() if "kind" in manifest
+    }
     changed = {name: [*changes(before[name], after[name], rule)] for name, rule in rules.items() if rule}
     assert len(changed) > 40
     assert {name: fields for name, fields in changed.items() if fields} == {}
 
 
-def test_fields_of_a_broker_that_no_key_sets_are_left_as_they_are():
-    kept = environment().requests["platform-eventing-broker"].ignoreChanges
+def test_ignores_changes_to_unconfigurable_broker_fields():
+    ignored = environment().requests["platform-eventing-broker"].ignoreChanges
     delivery = environment()["eventing-broker"]["spec"]["delivery"]
-    assert set(kept) == {f"spec.delivery.{key}" for key in delivery if key != "deadLetterSink"}
+    assert set(ignored) == {f"spec.delivery.{key}" for key in delivery if key != "deadLetterSink"}
 
 
 @pytest.mark.parametrize(("new", "changed"), [([1, UNKNOWN], []), ([1, 3], ["spec"]), ([1], ["spec"])])
-def test_a_list_has_changed_unless_a_preview_does_not_know_its_items(new, changed):
+def test_unknown_list_items_are_not_changes(new, changed):
     assert [*changes({"spec": [1, 2]}, {"spec": new}, IMMUTABLE["rabbitmq.com/v1beta1:Binding"])] == changed
 
 
-def test_a_preview_refuses_what_would_lose_events_and_says_what_who_and_why(existing):
-    told = re.escape(
+def test_preview_rejects_change_that_loses_events(existing):
+    message = re.escape(
         "spec.delivery.deadLetterSink.ref, spec.delivery.deadLetterSink.uri of Broker knative-lambda-dev/"
         "knative-lambda-broker-dev cannot change in place (knative-extensions/eventing-rabbitmq, "
         "pkg/apis/eventing/v1alpha1/broker_validation.go), and a replacement would have new queues and lose "
         "all queued events; revert the change"
     )
-    with pytest.raises(UpdateFailed, match=rf"{told}.* docs/operations/maintenance\.md"):
+    with pytest.raises(UpdateFailed, match=rf"{message}.* docs/operations/maintenance\.md"):
         existing.run("preview", platform(deadLetterUri="https://dead.test/letters"))
 
 
@@ -155,8 +164,8 @@ def test_a_preview_refuses_what_would_lose_events_and_says_what_who_and_why(exis
         ("rabbitmqStorageClass", "rabbitmq-cluster", "spec.persistence.storageClassName"),
     ],
 )
-def test_keys_of_rabbitmq_change_a_field_that_is_guarded_by_such_a_refusal(key, name, field):
-    old, new, name = environment(), having(key), f"platform-backing-{name}"
+def test_rabbitmq_keys_change_guarded_fields(key, name, field):
+    old, new, name = environment(), environment_with(key), f"platform-backing-{name}"
     assert field in changes(old[name], new[name], IMMUTABLE[kind_of(new[name])])
     assert new.requests[name].hooks.before_update == [f"{name} cannot change"]
 
@@ -164,7 +173,7 @@ def test_keys_of_rabbitmq_change_a_field_that_is_guarded_by_such_a_refusal(key, 
 def test_other_keys_replace_no_queue(existing):
     left_out = {"namespace", "environment", "secretsStore", *ELSEWHERE, *LOSE_EVENTS}
     others = {key: text for key, text in EVERY_KEY.items() if key not in left_out}
-    # These want something beside them: a secret, a registry that may be used.
+    # These keys need other settings: a secret or an allowed registry.
     allowed = "registry.test,registry.test:5000,registry.example,ghcr.io"
     others |= {"gitopsEnabled": "false", "storageAccessKeyId": "", "allowedRegistries": allowed}
     steps = existing.run("preview", platform(**others))
@@ -174,17 +183,21 @@ def test_other_keys_replace_no_queue(existing):
 
 
 @pytest.mark.long
-def test_a_store_of_secrets_replaces_only_the_source_and_gives_rights_once_users_are_renamed(existing, waits):
+def test_secrets_store_replaces_only_source(existing, waits):
     steps = existing.run("up", platform(secretsStore="vault"))
-    permissions = [one["metadata"] for one in existing.objects().values() if one.get("kind") == "Permission"]
+    permissions = [
+        manifest["metadata"]
+        for manifest in existing.objects().values()
+        if manifest.get("kind") == "Permission"
+    ]
     assert (steps["replace"], steps.get("delete")) == ({"platform-backing-topology-source"}, None)
-    assert all(CREDENTIALS in one["annotations"] for one in permissions)
+    assert all(CREDENTIALS in metadata["annotations"] for metadata in permissions)
     assert len(permissions) == len(waits) + 1, "the source's user is new"
     assert (existing.run("up", platform(secretsStore="vault")), len(waits)) == ({}, 2)
 
 
-def test_a_build_that_has_begun_stays_as_an_earlier_version_made_it(tmp_path):
-    """Another Job in its place would build again."""
+def test_upgrade_keeps_started_build(tmp_path):
+    """A replacement Job would build again."""
     stack, job = Stack(tmp_path), kaniko.job(BUILD)
     del job["spec"]["podFailurePolicy"]
     job["spec"]["backoffLimit"] = 0
@@ -218,7 +231,7 @@ def service(passphrase, key, tokens):
 
 
 @pytest.mark.long
-def test_pods_of_the_service_are_replaced_for_what_they_read_at_their_start_alone(on_a_cluster, waits):
+def test_pods_restart_only_for_startup_secrets(on_a_cluster, waits):
     def changed(command, *secrets):
         return set().union(*on_a_cluster.run(command, service(*secrets)).values())
 
@@ -227,7 +240,7 @@ def test_pods_of_the_service_are_replaced_for_what_they_read_at_their_start_alon
     assert changed("preview", "p2", "k1", "t1") == {"s-state", "s-deployment"}
     assert changed("up", "p2", "k1", "t1") == {"s-state", "s-deployment"}
     assert changed("up", "p2", "k2", "t1") == {"a-storage", "s-deployment"}
-    # The service reads the file of tokens again by itself, once its node has brought the new one.
+    # The service reloads the token file after the kubelet has updated it.
     pods, waited = on_a_cluster.objects()["s-deployment"]["spec"]["template"], [*waits]
     assert changed("up", "p2", "k2", "t2") == {"s-tokens", "s-deployment"}
     assert (on_a_cluster.objects()["s-deployment"]["spec"]["template"], waited, waits) == (pods, [], [90])

@@ -1,4 +1,4 @@
-"""Commands that pages show for an event."""
+"""Tests the CLI commands that the console shows for an event."""
 
 import json
 import shlex
@@ -20,17 +20,17 @@ from kn_lambda.flags import build_parser
         ("command.build.start", {"force": True}, None),
     ],
 )
-def test_commands_shown_for_an_event_are_valid_for_kn_lambda(kind, data, command):
+def test_shown_command_is_valid(kind, data, command):
     event = {"type": f"io.knative.lambda.{kind}", "subject": "acme/hello", "data": data}
-    found = format_command(event)
+    shown = format_command(event)
 
     if command:
-        assert found == command
-    words = shlex.split(found)
+        assert shown == command
+    words = shlex.split(shown)
     name = " ".join(words[:1])
-    given = vars(build_parser(name).parse_intermixed_args(words[1:]))
+    arguments = vars(build_parser(name).parse_intermixed_args(words[1:]))
     if name == "send":
-        assert (given["type"], given["subject"], json.loads(given["data"])) == (
+        assert (arguments["type"], arguments["subject"], json.loads(arguments["data"])) == (
             event["type"],
             "acme/hello",
             data,

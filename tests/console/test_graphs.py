@@ -1,4 +1,4 @@
-"""Charts are valid SVG without styles of their own, and say in words what they show."""
+"""Tests that charts are valid SVG with accessible labels and no inline styles."""
 
 import datetime
 import math
@@ -13,15 +13,15 @@ NAN = math.nan
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 
 
-def drawn(calls, errors=(), pins=()):
-    """Return a chart's words, and the parts of it by their class."""
+def render_chart(calls, errors=(), pins=()):
+    """Return a chart's label and its elements by class."""
     root = ElementTree.fromstring(InvocationChart(calls=calls, errors=errors, pins=pins).svg)
     assert root.get("role") == "img"
-    assert all("style" not in one.attrib for one in root.iter())
-    found = {}
-    for one in root:
-        found.setdefault((one.get("class") or "axis").partition(" ")[0], []).append(one)
-    return root.get("aria-label"), found
+    assert all("style" not in element.attrib for element in root.iter())
+    elements = {}
+    for element in root:
+        elements.setdefault((element.get("class") or "axis").partition(" ")[0], []).append(element)
+    return root.get("aria-label"), elements
 
 
 def heights(bars):
@@ -29,7 +29,7 @@ def heights(bars):
 
 
 def test_bars_fill_the_height_and_the_width():
-    words, parts = drawn([1, 0, 5, 2], [0, 0, 1, 0])
+    words, parts = render_chart([1, 0, 5, 2], [0, 0, 1, 0])
 
     assert words == "Invocations per minute in the last hour, peaking at 5: 8, of which 1 failed."
     assert heights(parts["calls"]) == [16, 80, 32]
@@ -38,20 +38,20 @@ def test_bars_fill_the_height_and_the_width():
 
 
 @pytest.mark.parametrize("values", [[], [NAN, NAN], [math.inf, -math.inf], [0, 0, 0]])
-def test_bars_are_drawn_for_finite_values_above_zero_only(values):
-    words, parts = drawn(values, values)
+def test_draws_only_finite_positive_values(values):
+    words, parts = render_chart(values, values)
 
     assert "peaking at 0: 0, of which 0 failed" in words
     assert not parts.keys() & {"calls", "fails"}
 
 
-def test_bars_of_failures_are_visible_among_many_calls():
-    _, parts = drawn([100_000], [1])
+def test_failure_bars_have_minimum_height():
+    _, parts = render_chart([100_000], [1])
 
     assert heights(parts["fails"]) == [10]
 
 
-def test_a_lists_chart_has_a_bar_for_each_hour_with_calls():
+def test_list_chart_has_bar_per_active_hour():
     chart = ElementTree.fromstring(hourly_sparkline((0, 100_000, 50_000), (0, 0, 1)))
 
     assert chart.get("aria-label") == "150,000 invocations, 1 failed"
@@ -62,12 +62,12 @@ def test_a_lists_chart_has_a_bar_for_each_hour_with_calls():
     assert list(ElementTree.fromstring(hourly_sparkline((0, 0), (0, 0)))) == []
 
 
-def test_a_deployment_is_pinned_where_it_was_and_labels_do_not_overlap():
+def test_deployment_pins_do_not_overlap():
     times = [(7, 70), (8, 48), (9, 20), (10, 18), (11, 1)]
     pins = pins_of(
         [(number, (NOW - datetime.timedelta(minutes=ago)).isoformat()) for number, ago in times], NOW
     )
-    words, parts = drawn([1], pins=pins)
+    words, parts = render_chart([1], pins=pins)
 
     assert [round(pin.at) for pin in pins] == [20, 67, 70, 98]
     assert [label.text for label in parts["strong"]] == ["revision 11", "2 revisions", "revision 8"]
@@ -75,7 +75,7 @@ def test_a_deployment_is_pinned_where_it_was_and_labels_do_not_overlap():
     assert "Revision 9 was deployed in this period." in words
 
 
-def test_texts_are_never_markup():
+def test_escapes_labels():
     svg = InvocationChart(calls=[1], errors=[], pins=[Pin("<b>&\"'", 5)]).svg
 
     assert "<b>" not in svg
@@ -83,7 +83,7 @@ def test_texts_are_never_markup():
 
 
 @pytest.mark.parametrize(("first", "minutes", "pin"), [(0, 60, 90), (20, 45, 87), (44, 30, 80), (59, 15, 60)])
-def test_a_chart_begins_at_the_quarter_of_an_hour_with_the_first_call(first, minutes, pin):
+def test_chart_starts_at_first_active_quarter_hour(first, minutes, pin):
     calls = [0] * first + [1] * (60 - first)
 
     chart = InvocationChart.of(calls, [0] * 60, [Pin("revision 2", 90)])

@@ -1,4 +1,4 @@
-"""What the pages of plans say: numbers of lines, and what somebody wants."""
+"""Tests the line numbers and titles on plan pages."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from automation.functions.texts import describe_intent
 from console.plan_texts import number_lines
 
 
-def test_lines_have_the_numbers_of_the_file_that_they_are_in():
+def test_diff_lines_have_file_line_numbers():
     hunks = ["@@ -1,2 +1,2 @@", " a", "-b", "+c", "@@ -9 +9,2 @@", " x", "+y"]
 
     assert [tuple(line) for line in number_lines(hunks)] == [
@@ -41,6 +41,6 @@ def test_lines_have_the_numbers_of_the_file_that_they_are_in():
         ),
     ],
 )
-def test_plans_are_named_by_the_result_that_somebody_wants(kind, plan, wish):
+def test_plan_title_states_intended_result(kind, plan, wish):
     assert describe_intent(kind, plan, "a/b") == wish
     assert f"{describe_intent(kind, plan)} " in wish

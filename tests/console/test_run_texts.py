@@ -1,4 +1,4 @@
-"""What pages say of a run."""
+"""Tests the titles of runs."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from automation.functions.texts import title_of
 from tests.automation.functions.test_status import run
 
 
-def test_a_run_without_a_subject_is_titled_by_its_time():
+def test_title_falls_back_to_time():
     assert title_of(run()) == "order.created at 11:55:00 UTC"
     call = {"type": "io.knative.lambda.invoke.sync", "subject": None}
     assert title_of(run(event=call)) == "invocation at 11:55:00 UTC"
@@ -25,5 +25,5 @@ def test_a_run_without_a_subject_is_titled_by_its_time():
         ([37], "order.created at 11:55:00 UTC"),
     ],
 )
-def test_a_run_without_a_subject_is_titled_by_its_data(data, title):
+def test_title_falls_back_to_data(data, title):
     assert title_of(run(), data) == title

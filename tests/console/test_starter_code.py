@@ -1,4 +1,7 @@
-"""Functions to start from. tests/e2e/platforms/test_first_steps.py deploys and calls each."""
+"""Tests the starter templates.
+
+tests/e2e/platforms/test_first_steps.py deploys and invokes each of them.
+"""
 
 import pytest
 
@@ -17,12 +20,12 @@ from kn_lambda.flags import FLAGS
         if language not in one.lacks
     ],
 )
-def test_a_build_finds_the_handler_or_the_application(template, language):
+def test_detects_handler_or_application(template, language):
     chosen = load_starter(template, language)
 
-    found = detect(in_memory({name: text.encode() for name, text in chosen.files.items()}))
+    detected = detect(in_memory({name: text.encode() for name, text in chosen.files.items()}))
 
-    assert (found.entry, bool(found.application)) == (chosen.language.file, template == "http")
+    assert (detected.entry, bool(detected.application)) == (chosen.language.file, template == "http")
 
 
 @pytest.mark.parametrize(("alias", "name"), [("request", "http"), ("clock", "cron"), ("steps", "workflow")])
@@ -30,7 +33,7 @@ def test_former_template_names_are_aliases(alias, name):
     assert load_starter(alias, "python") == load_starter(name, "python")
 
 
-def test_init_offers_all_of_them():
+def test_init_offers_all_templates():
     offered = {words[0]: settings.get("choices") for words, settings in FLAGS["init"]}
 
     assert (offered["--template"], offered["--language"]) == (tuple(TEMPLATES), tuple(LANGUAGES))

@@ -1,7 +1,7 @@
-"""What the contract's tests start from: an engine, a world, a stack.
+"""Fixtures of the engine contract tests: an engine, a fake cloud and a stack.
 
-Every test that asks for `engine` is run once for each engine. Pulumi's own is there where `pulumi` is on the
-PATH; elsewhere its half of the suite is skipped.
+Every test that uses `engine` runs once per engine. The Pulumi engine's tests are skipped unless `pulumi` is
+on the PATH.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from engine.protocol import StackEngine
 from tests import salts
 from tests.contract.engines import PASSPHRASE, make_engine
 from tests.contract.plugin import serving
-from tests.contract.world import World
+from tests.contract.world import FakeCloud
 from tests.on_the_path import needs
 
 needs_cli = needs("pulumi")
@@ -27,10 +27,10 @@ needs_cli = needs("pulumi")
 
 @pytest.fixture(autouse=True)
 def has_cli(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> bool:
-    """Whether Pulumi's own engine takes part: only that needs a plugin, and keys that take long to derive."""
-    found = "kind" not in request.fixturenames or request.getfixturevalue("kind") == AUTOMATION_API
-    (salts.be_same if found else salts.be_quick)(monkeypatch)
-    return found
+    """Whether the test uses the Pulumi CLI, which needs a plugin and slow key derivation."""
+    uses_cli = "kind" not in request.fixturenames or request.getfixturevalue("kind") == AUTOMATION_API
+    (salts.use_fixed_salts if uses_cli else salts.use_fast_keys)(monkeypatch)
+    return uses_cli
 
 
 @pytest.fixture(params=[EMBEDDED, pytest.param(AUTOMATION_API, marks=needs_cli)])
@@ -40,8 +40,8 @@ def kind(request: pytest.FixtureRequest) -> str:
 
 
 @pytest.fixture
-def world(tmp_path: Path) -> World:
-    return World(tmp_path / "world")
+def world(tmp_path: Path) -> FakeCloud:
+    return FakeCloud(tmp_path / "world")
 
 
 @pytest.fixture
@@ -63,13 +63,13 @@ def workers() -> Iterator[Workers | None]:
     if shutil.which("pulumi") is None:
         yield None
         return
-    made = Workers(cli.find())
-    yield made
-    made.close()
+    pool = Workers(cli.find())
+    yield pool
+    pool.close()
 
 
 @pytest.fixture
-def plugin(world: World, has_cli: bool) -> Iterator[None]:
+def plugin(world: FakeCloud, has_cli: bool) -> Iterator[None]:
     """The provider, for every CLI that the test starts."""
     with serving(world) if has_cli else contextlib.nullcontext():
         yield
@@ -77,17 +77,17 @@ def plugin(world: World, has_cli: bool) -> Iterator[None]:
 
 @pytest.fixture
 def make(
-    world: World, root: Path, plugin: None, workers: Workers | None
+    world: FakeCloud, root: Path, plugin: None, workers: Workers | None
 ) -> Iterator[Callable[..., StackEngine]]:
     """Makes an engine of a kind on the test's backend."""
-    made: list[StackEngine] = []
+    engines: list[StackEngine] = []
 
     def make_one(kind: str, passphrase: str = PASSPHRASE) -> StackEngine:
-        made.append(make_engine(kind, f"file://{root}", world, passphrase, workers))
-        return made[-1]
+        engines.append(make_engine(kind, f"file://{root}", world, passphrase, workers))
+        return engines[-1]
 
     yield make_one
-    for engine in made:
+    for engine in engines:
         close = getattr(engine, "close", lambda: None)
         close()
 

@@ -13,12 +13,12 @@ from components.engines import EMBEDDED
 from engine import StackRef
 from tests.contract.engines import make_engine
 from tests.contract.plugin import serving
-from tests.contract.world import World
+from tests.contract.world import FakeCloud
 
 Process = BaseProcess | subprocess.Popen[bytes]
 
 
-def crash(kind: str, root: Path, world: World, program: str, *, during: tuple[str, str]) -> None:
+def crash(kind: str, root: Path, world: FakeCloud, program: str, *, during: tuple[str, str]) -> None:
     """Run the update of stack proj/dev and kill all of it once the call (kind, name) has begun.
 
     `program` is `module:function`.
@@ -26,7 +26,7 @@ def crash(kind: str, root: Path, world: World, program: str, *, during: tuple[st
     world.hang(*during)
     arguments = kind, str(root), str(world.root), program
     process: Process
-    if kind == EMBEDDED:  # starts no process of its own, so that it can be forked, which is quicker
+    if kind == EMBEDDED:  # starts no subprocess, so it can be forked, which is faster
         process = multiprocessing.get_context("fork").Process(target=_main, args=arguments)
         process.start()
     else:
@@ -40,20 +40,20 @@ def crash(kind: str, root: Path, world: World, program: str, *, during: tuple[st
 
 def _kill(process: Process) -> None:
     """Kill the process and everything that it started, at once."""
-    doomed = [*psutil.Process(process.pid).children(recursive=True)]
+    children = [*psutil.Process(process.pid).children(recursive=True)]
     process.kill()
-    for child in doomed:
+    for child in children:
         child.kill()
     process.wait() if isinstance(process, subprocess.Popen) else process.join()
-    psutil.wait_procs(doomed, timeout=10)
+    psutil.wait_procs(children, timeout=10)
 
 
 def _main(kind: str, root: str, world: str, program: str) -> None:
     module, _, function = program.partition(":")
-    engine = make_engine(kind, root, World(Path(world)))
+    engine = make_engine(kind, root, FakeCloud(Path(world)))
     engine.up(StackRef("proj", "dev"), getattr(importlib.import_module(module), function))
 
 
 if __name__ == "__main__":
-    with serving(World(Path(sys.argv[3]))):  # which has to end as well
+    with serving(FakeCloud(Path(sys.argv[3]))):  # which has to end as well
         _main(*sys.argv[1:])

@@ -1,4 +1,4 @@
-"""The engines that the contract holds for, and what tests ask of their states."""
+"""The engines under the contract tests, and helpers that query their state."""
 
 import contextlib
 from collections.abc import Iterator
@@ -12,13 +12,13 @@ from components.engines import EMBEDDED
 from engine import Engine, StackRef, UpdateFailed, open_backend
 from engine.protocol import StackEngine
 from tests.contract.provider import PACKAGE, TestbedProvider
-from tests.contract.world import World
+from tests.contract.world import FakeCloud
 
 PASSPHRASE = "correct horse"
 
 
 def make_engine(
-    kind: str, backend: str, world: World, passphrase: str = PASSPHRASE, workers: Workers | None = None
+    kind: str, backend: str, world: FakeCloud, passphrase: str = PASSPHRASE, workers: Workers | None = None
 ) -> StackEngine:
     """Return an engine of a kind, on a backend given by its address, for the cloud of a test."""
     if kind == EMBEDDED:
@@ -34,17 +34,17 @@ def states(engine: StackEngine, stack: StackRef) -> list[dict[str, Any]]:
 
 def state(engine: StackEngine, stack: StackRef, name: str) -> dict[str, Any]:
     """Return the one live resource of a name."""
-    [found] = [item for item in states(engine, stack) if name_of(item) == name and not item.get("delete")]
-    return found
+    [resource] = [item for item in states(engine, stack) if name_of(item) == name and not item.get("delete")]
+    return resource
 
 
-def recorded(engine: StackEngine, stack: StackRef) -> list[str]:
+def recorded_names(engine: StackEngine, stack: StackRef) -> list[str]:
     """Return the names of the recorded resources of the package `testbed`, sorted."""
-    found = states(engine, stack)
-    return sorted(name_of(item) for item in found if item["type"].startswith(f"{PACKAGE}:"))
+    resources = states(engine, stack)
+    return sorted(name_of(item) for item in resources if item["type"].startswith(f"{PACKAGE}:"))
 
 
-def pending(engine: StackEngine, stack: StackRef) -> list[tuple[str, str]]:
+def pending_operations(engine: StackEngine, stack: StackRef) -> list[tuple[str, str]]:
     """Return the pending operations: (type, name)."""
     operations = engine.export(stack)["deployment"].get("pending_operations", [])
     return [(operation["type"], name_of(operation["resource"])) for operation in operations]
@@ -61,8 +61,8 @@ def urn(stack: StackRef, name: str, kind: str = f"{PACKAGE}:index:Thing") -> str
 
 
 @contextlib.contextmanager
-def failing(*texts: str) -> Iterator[None]:
+def expect_failure(*texts: str) -> Iterator[None]:
     """Expect an operation to fail, with a diagnostic that has all of these texts."""
     with pytest.raises(UpdateFailed) as caught:
         yield
-    assert any(all(text in told for text in texts) for told in caught.value.diagnostics)
+    assert any(all(text in diagnostic for text in texts) for diagnostic in caught.value.diagnostics)

@@ -1,7 +1,7 @@
-"""The contract's provider as the CLI knows providers: a server of ResourceProvider by gRPC.
+"""Serves the test provider to the Pulumi CLI as a gRPC ResourceProvider.
 
-It runs in the process of the test: a program of its own would start anew for each operation, which takes
-longer than the operation.
+It runs in the test process. A separate program would restart for each operation, which takes longer than the
+operation.
 """
 
 from collections import defaultdict
@@ -18,18 +18,18 @@ from pulumi.runtime.proto import plugin_pb2, provider_pb2, provider_pb2_grpc, st
 from engine.provider import CheckResult, DiffResult, PartialFailure, Properties, ProviderError
 from engine.values import wire
 from tests.contract.provider import PACKAGE, TestbedProvider
-from tests.contract.world import World
+from tests.contract.world import FakeCloud
 
 
 class Servicer(provider_pb2_grpc.ResourceProviderServicer):
-    """Takes the calls apart and puts the answers together; what is done is the provider's business."""
+    """Translates between gRPC messages and provider calls."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: FakeCloud) -> None:
         self._world = world
         self._providers = defaultdict[str, TestbedProvider](lambda: TestbedProvider(world))
         """By connection: the CLI has one for each provider that a program declares."""
 
-    def _of(self, context: Any) -> TestbedProvider:
+    def _provider_for(self, context: Any) -> TestbedProvider:
         return self._providers[context.peer()]
 
     def Attach(self, request, context):
@@ -43,19 +43,19 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     def CheckConfig(self, request, context):
         olds, news = wire.from_struct(request.olds), wire.from_struct(request.news)
-        return _checked(self._of(context).check_config(request.urn, olds, news))
+        return _check_response(self._provider_for(context).check_config(request.urn, olds, news))
 
     def DiffConfig(self, request, context):
         olds, news = wire.from_struct(request.old_inputs), wire.from_struct(request.news)
-        return _compared(self._of(context).diff_config(request.urn, olds, news))
+        return _diff_response(self._provider_for(context).diff_config(request.urn, olds, news))
 
     def Configure(self, request, context):
-        self._of(context).configure(wire.from_struct(request.args))
+        self._provider_for(context).configure(wire.from_struct(request.args))
         return provider_pb2.ConfigureResponse(acceptSecrets=True, supportsPreview=True, acceptResources=True)
 
     def Check(self, request, context):
-        return _checked(
-            self._of(context).check(
+        return _check_response(
+            self._provider_for(context).check(
                 urn=request.urn,
                 olds=wire.from_struct(request.olds),
                 news=wire.from_struct(request.news),
@@ -64,8 +64,8 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         )
 
     def Diff(self, request, context):
-        return _compared(
-            self._of(context).diff(
+        return _diff_response(
+            self._provider_for(context).diff(
                 urn=request.urn,
                 id=request.id,
                 old_inputs=wire.from_struct(request.old_inputs),
@@ -77,20 +77,20 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
 
     def Create(self, request, context):
         inputs = wire.from_struct(request.properties)
-        made = _told(
+        created = _call_provider(
             context,
-            lambda: self._of(context).create(
+            lambda: self._provider_for(context).create(
                 urn=request.urn, inputs=inputs, timeout=request.timeout or None, preview=request.preview
             ),
             inputs,
         )
-        return provider_pb2.CreateResponse(id=made.id, properties=wire.to_struct(made.outputs))
+        return provider_pb2.CreateResponse(id=created.id, properties=wire.to_struct(created.outputs))
 
     def Update(self, request, context):
         news = wire.from_struct(request.news)
-        outputs = _told(
+        outputs = _call_provider(
             context,
-            lambda: self._of(context).update(
+            lambda: self._provider_for(context).update(
                 urn=request.urn,
                 id=request.id,
                 old_inputs=wire.from_struct(request.old_inputs),
@@ -105,9 +105,9 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         return provider_pb2.UpdateResponse(properties=wire.to_struct(outputs))
 
     def Delete(self, request, context):
-        _told(
+        _call_provider(
             context,
-            lambda: self._of(context).delete(
+            lambda: self._provider_for(context).delete(
                 urn=request.urn,
                 id=request.id,
                 old_inputs=wire.from_struct(request.old_inputs),
@@ -118,9 +118,9 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
         return empty_pb2.Empty()
 
     def Read(self, request, context):
-        found = _told(
+        result = _call_provider(
             context,
-            lambda: self._of(context).read(
+            lambda: self._provider_for(context).read(
                 urn=request.urn,
                 id=request.id,
                 inputs=wire.from_struct(request.inputs),
@@ -128,33 +128,33 @@ class Servicer(provider_pb2_grpc.ResourceProviderServicer):
                 timeout=request.timeout or None,
             ),
         )
-        if found.id is None:
+        if result.id is None:
             return provider_pb2.ReadResponse()
         return provider_pb2.ReadResponse(
-            id=found.id, inputs=wire.to_struct(found.inputs), properties=wire.to_struct(found.outputs)
+            id=result.id, inputs=wire.to_struct(result.inputs), properties=wire.to_struct(result.outputs)
         )
 
     def Invoke(self, request, context):
-        answer = _told(
+        result = _call_provider(
             context,
-            lambda: self._of(context).invoke(request.tok, wire.from_struct(request.args)),
+            lambda: self._provider_for(context).invoke(request.tok, wire.from_struct(request.args)),
         )
-        return provider_pb2.InvokeResponse(**{"return": wire.to_struct(answer)})
+        return provider_pb2.InvokeResponse(**{"return": wire.to_struct(result)})
 
     def Cancel(self, request, context):
         self._world.note_cancel()
         return empty_pb2.Empty()
 
 
-def _checked(result: CheckResult) -> provider_pb2.CheckResponse:
+def _check_response(result: CheckResult) -> provider_pb2.CheckResponse:
     failures = [provider_pb2.CheckFailure(property=f.property, reason=f.reason) for f in result.failures]
     return provider_pb2.CheckResponse(inputs=wire.to_struct(result.inputs), failures=failures)
 
 
-def _compared(result: DiffResult) -> provider_pb2.DiffResponse:
-    some = {None: "DIFF_UNKNOWN", True: "DIFF_SOME", False: "DIFF_NONE"}[result.changes]
+def _diff_response(result: DiffResult) -> provider_pb2.DiffResponse:
+    changes = {None: "DIFF_UNKNOWN", True: "DIFF_SOME", False: "DIFF_NONE"}[result.changes]
     return provider_pb2.DiffResponse(
-        changes=some,
+        changes=changes,
         replaces=result.replaces,
         diffs=result.diffs,
         deleteBeforeReplace=result.delete_before_replace,
@@ -168,17 +168,17 @@ def _compared(result: DiffResult) -> provider_pb2.DiffResponse:
     )
 
 
-def _told(context: Any, call: Callable[[], Any], inputs: Properties | None = None) -> Any:
-    """Make the call; tell its error as Pulumi's providers do."""
+def _call_provider(context: Any, call: Callable[[], Any], inputs: Properties | None = None) -> Any:
+    """Make the call, and report its error as Pulumi providers do."""
     try:
         return call()
     except PartialFailure as error:
-        _abort_in_part(context, error, inputs or {})
+        _abort_with_partial_failure(context, error, inputs or {})
     except (ProviderError, TimeoutError) as error:
         context.abort(grpc.StatusCode.UNKNOWN, str(error))
 
 
-def _abort_in_part(context: Any, error: PartialFailure, inputs: Properties) -> NoReturn:
+def _abort_with_partial_failure(context: Any, error: PartialFailure, inputs: Properties) -> NoReturn:
     detail = any_pb2.Any()
     detail.Pack(
         provider_pb2.ErrorResourceInitFailed(
@@ -195,8 +195,8 @@ def _abort_in_part(context: Any, error: PartialFailure, inputs: Properties) -> N
 
 
 @contextmanager
-def serving(world: World) -> Iterator[None]:
-    """Have each CLI that starts meanwhile use this provider, and load no other."""
+def serving(world: FakeCloud) -> Iterator[None]:
+    """Make each CLI started in this context use this provider and no other."""
     server = grpc.server(futures.ThreadPoolExecutor(max_workers=32))
     provider_pb2_grpc.add_ResourceProviderServicer_to_server(Servicer(world), server)
     port = server.add_insecure_port("127.0.0.1:0")

@@ -20,7 +20,7 @@ def thing(**fields: Any) -> Callable[[], None]:
 
 
 def two() -> None:
-    """`b` needs `a`."""
+    """Declare `a`, and `b`, which depends on it."""
     Thing("b", of=Thing("a", value=1).id)
 
 
@@ -40,11 +40,11 @@ def replaced_anew() -> None:
 
 
 def nothing() -> None:
-    """Nothing at all."""
+    """Declare no resources."""
 
 
 def variety() -> None:
-    """As many things that a state can hold as one program can have."""
+    """Declare resources that use as many state features as possible."""
     token = pulumi.Config().require_secret("token")
     north = Cloud("north", region="north", token=token)
     group = Group("group", size=3, token=token)

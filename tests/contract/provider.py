@@ -1,8 +1,12 @@
-"""The contract's provider, package `testbed`: one behaviour, which `plugin` also serves to the CLI.
+"""The `testbed` provider of the contract tests. `plugin` also serves it to the CLI.
 
-Inputs are free. Outputs are the inputs and the resource's `name`. Of the inputs mean something: `forced`
-differing forces a replacement; `first` too, deleting first; `invalid` is refused; `computed` asks for an
-output `answer`; `autonamed` asks for an input `kept` that is made up once; `untold` makes the diff unknown.
+Any input is accepted. The outputs are the inputs and the resource's `name`. These inputs are special:
+- `forced`: a change forces a replacement.
+- `first`: a change forces a delete-before-replace.
+- `invalid`: is rejected.
+- `computed`: adds the output `answer`.
+- `autonamed`: adds the input `kept`, which is generated once.
+- `untold`: makes the diff unknown.
 """
 
 from typing import Any
@@ -20,17 +24,17 @@ from engine.provider import (
     ReadResult,
 )
 from engine.values.model import Secret, unwrap
-from tests.contract.world import World
+from tests.contract.world import FakeCloud
 
 PACKAGE = "testbed"
 
 
 class TestbedProvider:
-    """One configured instance. `region` in its configuration differing replaces its resources."""
+    """A configured provider instance. A change of `region` replaces its resources."""
 
     __test__ = False
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: FakeCloud) -> None:
         self._world = world
         self._config: Properties = {}
 
@@ -84,10 +88,10 @@ class TestbedProvider:
             return CreateResult(id="", outputs=inputs)
         name = _name(urn)
         fault = self._world.begin("create", name, timeout=timeout or 0, inputs=_plain(inputs))
-        _refuse(fault)
-        id_, outputs = self._world_id(name), _outputs(name, inputs)
+        _raise_if_failing(fault)
+        id_, outputs = self._next_id(name), _outputs(name, inputs)
         self._world.put(id_, _plain(outputs))
-        _fail_late(fault, id_, outputs)
+        _raise_partial_failure(fault, id_, outputs)
         return CreateResult(id=id_, outputs=outputs)
 
     def update(
@@ -107,9 +111,9 @@ class TestbedProvider:
         if preview:
             return outputs
         fault = self._world.begin("update", name, timeout=timeout or 0, inputs=_plain(news))
-        _refuse(fault)
+        _raise_if_failing(fault)
         self._world.put(id, _plain(outputs))
-        _fail_late(fault, id, outputs)
+        _raise_partial_failure(fault, id, outputs)
         return outputs
 
     def delete(
@@ -121,7 +125,7 @@ class TestbedProvider:
         old_outputs: Properties,
         timeout: float | None = None,
     ) -> None:
-        _refuse(self._world.begin("delete", _name(urn), id=id, timeout=timeout or 0))
+        _raise_if_failing(self._world.begin("delete", _name(urn), id=id, timeout=timeout or 0))
         self._world.remove(id)
 
     def read(
@@ -133,12 +137,12 @@ class TestbedProvider:
         outputs: Properties,
         timeout: float | None = None,
     ) -> ReadResult:
-        _refuse(self._world.begin("read", _name(urn), id=id, timeout=timeout or 0))
-        found = self._world.get(id)
-        if found is None:
+        _raise_if_failing(self._world.begin("read", _name(urn), id=id, timeout=timeout or 0))
+        stored = self._world.get(id)
+        if stored is None:
             return ReadResult(id=None)
-        kept = {key: value for key, value in found.items() if key not in ("name", "answer")}
-        return ReadResult(id=id, inputs=kept, outputs=found)
+        stored_inputs = {key: value for key, value in stored.items() if key not in ("name", "answer")}
+        return ReadResult(id=id, inputs=stored_inputs, outputs=stored)
 
     def invoke(self, token: str, args: Properties) -> Properties:
         self._world.begin("invoke", token)
@@ -146,10 +150,12 @@ class TestbedProvider:
             raise ProviderError("no such thing")
         return {"sum": sum(args.get("numbers", [])), "region": self._config.get("region", "")}
 
-    def _world_id(self, name: str) -> str:
-        made = sum(call["name"] == name for call in self._world.calls("create"))
-        taken = self._world.resources
-        return next(id_ for n in range(made, made + 1000) if (id_ := f"{name}-{n}") not in taken)
+    def _next_id(self, name: str) -> str:
+        create_count = sum(call["name"] == name for call in self._world.calls("create"))
+        existing = self._world.resources
+        return next(
+            id_ for n in range(create_count, create_count + 1000) if (id_ := f"{name}-{n}") not in existing
+        )
 
 
 def _name(urn: str) -> str:
@@ -181,11 +187,11 @@ def _plain_value(value: Any) -> Any:
     return value if value is None or isinstance(value, str | int | float) else type(value).__name__
 
 
-def _refuse(fault: dict[str, Any] | None) -> None:
+def _raise_if_failing(fault: dict[str, Any] | None) -> None:
     if fault is not None and fault["kind"] == "fail":
         raise ProviderError(fault["text"])
 
 
-def _fail_late(fault: dict[str, Any] | None, id_: str, outputs: Properties) -> None:
+def _raise_partial_failure(fault: dict[str, Any] | None, id_: str, outputs: Properties) -> None:
     if fault is not None:
         raise PartialFailure(id=id_, outputs=outputs, reasons=(fault["text"],))

@@ -1,17 +1,17 @@
-"""The program's own functions, called by the engine: transforms of resources and invokes, hooks."""
+"""Tests program callbacks: resource transforms, invoke transforms and hooks."""
 
 import pulumi
 import pytest
 from pulumi import ResourceHook, ResourceHookBinding, ResourceOptions, ResourceTransformResult
 
 from engine import UpdateFailed
-from tests.contract.engines import failing, state
+from tests.contract.engines import expect_failure, state
 from tests.contract.resources import Group, Thing
-from tests.contract.world import World
+from tests.contract.world import FakeCloud
 
 
-def hooked(world: World, *kinds: str, fail: str = "", **props):
-    """A program of one resource `a`, whose hooks of these kinds note that they were called."""
+def program_with_hooks(world: FakeCloud, *kinds: str, fail: str = "", **props):
+    """Return a program with one resource `a`, whose hooks record their calls."""
 
     def program():
         def hook(kind):
@@ -29,7 +29,7 @@ def hooked(world: World, *kinds: str, fail: str = "", **props):
     return program
 
 
-def test_a_resources_own_transforms_change_its_inputs_and_options(engine, stack):
+def test_transforms_change_inputs_and_options(engine, stack):
     def program():
         def tag(args: pulumi.ResourceTransformArgs):
             options = args.opts
@@ -45,7 +45,7 @@ def test_a_resources_own_transforms_change_its_inputs_and_options(engine, stack)
     assert engine.up(stack, program).changes == {"same": 2}
 
 
-def test_transforms_go_from_the_resource_upwards_to_the_stack(engine, stack):
+def test_transforms_apply_from_resource_to_stack(engine, stack):
     def program():
         def appending(text):
             def transform(args: pulumi.ResourceTransformArgs):
@@ -76,29 +76,29 @@ def test_invokes_can_be_transformed(engine, stack):
     assert engine.up(stack, program).outputs == {"sum": 42}
 
 
-def test_a_transform_that_raises_fails_the_update(engine, world, stack):
+def test_failing_transform_fails_update(engine, world, stack):
     def program():
         def refuse(_: pulumi.ResourceTransformArgs):
             raise ValueError("not with me")
 
         Thing("a", opts=ResourceOptions(transforms=[refuse]))
 
-    with failing("not with me"):
+    with expect_failure("not with me"):
         engine.up(stack, program)
     assert world.names == []
 
 
-def test_hooks_are_called_around_the_steps_that_they_are_bound_to(engine, world, stack):
+def test_hooks_run_around_steps(engine, world, stack):
     kinds = ("before_create", "after_create", "before_update", "after_update")
-    engine.up(stack, hooked(world, *kinds, value=1))
-    engine.up(stack, hooked(world, *kinds, value=1))
-    engine.up(stack, hooked(world, *kinds, value=2))
+    engine.up(stack, program_with_hooks(world, *kinds, value=1))
+    engine.up(stack, program_with_hooks(world, *kinds, value=1))
+    engine.up(stack, program_with_hooks(world, *kinds, value=2))
 
-    made = [
+    order = [
         call["name"] if call["call"] == "hook" else call["call"]
         for call in world.calls("hook", "create", "update")
     ]
-    assert made == ["before_create", "create", "after_create", "before_update", "update", "after_update"]
+    assert order == ["before_create", "create", "after_create", "before_update", "update", "after_update"]
     after_create = world.calls("hook")[1]
     assert after_create["new"] == "a"
     assert after_create["id"] == state(engine, stack, "a")["id"]
@@ -106,19 +106,19 @@ def test_hooks_are_called_around_the_steps_that_they_are_bound_to(engine, world,
     assert engine.export(stack)["features"] == ["hooks"]
 
 
-def test_a_failing_hook_before_a_step_prevents_it(engine, world, stack):
-    with failing("will not do"):
-        engine.up(stack, hooked(world, "before_create", fail="before_create"))
+def test_failing_before_hook_prevents_step(engine, world, stack):
+    with expect_failure("will not do"):
+        engine.up(stack, program_with_hooks(world, "before_create", fail="before_create"))
     assert world.names == []
 
 
-def test_hooks_do_not_run_in_previews_unless_they_ask_for_it(engine, world, stack):
-    engine.preview(stack, hooked(world, "before_create"))
+def test_preview_skips_hooks_by_default(engine, world, stack):
+    engine.preview(stack, program_with_hooks(world, "before_create"))
 
     assert world.called("hook") == []
 
 
-def test_a_hook_that_asks_for_it_fails_the_preview_of_an_update(engine, stack):
+def test_dry_run_hook_can_fail_preview(engine, stack):
     def refuse(args: pulumi.ResourceHookArgs):
         raise ValueError(f"{args.name} stays")
 
@@ -128,12 +128,12 @@ def test_a_hook_that_asks_for_it_fails_the_preview_of_an_update(engine, stack):
 
     engine.up(stack, lambda: program(1))
 
-    with failing("a stays"):
+    with expect_failure("a stays"):
         engine.preview(stack, lambda: program(2))
 
 
-def test_delete_hooks_run_where_the_program_does(engine, world, stack):
-    program = hooked(world, "before_delete", "after_delete")
+def test_delete_hooks_require_program(engine, world, stack):
+    program = program_with_hooks(world, "before_delete", "after_delete")
     engine.up(stack, program)
     with pytest.raises(UpdateFailed):
         engine.destroy(stack)
@@ -142,8 +142,8 @@ def test_delete_hooks_run_where_the_program_does(engine, world, stack):
 
     engine.destroy(stack, program=program)
 
-    made = [
+    order = [
         call["name"] if call["call"] == "hook" else call["call"] for call in world.calls("hook", "delete")
     ]
-    assert made == ["before_delete", "delete", "after_delete"]
+    assert order == ["before_delete", "delete", "after_delete"]
     assert world.names == []

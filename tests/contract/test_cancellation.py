@@ -1,4 +1,4 @@
-"""Stopping an operation from outside: gracefully, and at once."""
+"""Tests graceful cancellation and termination of an operation."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -9,11 +9,11 @@ from engine.cancellation import Cancellation
 from engine.errors import UpdateCanceled
 from engine.options import Options
 from tests.contract import programs
-from tests.contract.engines import pending, recorded
+from tests.contract.engines import pending_operations, recorded_names
 from tests.contract.programs import nothing
 
 
-def test_a_cancelled_update_finishes_what_runs_and_begins_nothing_new(kind, engine, world, stack):
+def test_cancel_finishes_running_steps_only(kind, engine, world, stack):
     cancellation = Cancellation()
     world.hang("create", "a")
     with ThreadPoolExecutor(1) as pool:
@@ -27,15 +27,15 @@ def test_a_cancelled_update_finishes_what_runs_and_begins_nothing_new(kind, engi
             update.result()
 
     assert caught.value.terminated is False
-    assert recorded(engine, stack) == world.names == ["a"]
-    assert pending(engine, stack) == []
+    assert recorded_names(engine, stack) == world.names == ["a"]
+    assert pending_operations(engine, stack) == []
     assert engine.cancel(stack) == 0
     assert engine.history(stack)[0]["result"] == "failed"
     world.heal()
     assert engine.up(stack, programs.two).changes == {"same": 2, "create": 1}
 
 
-def test_a_terminated_update_leaves_the_call_pending_and_no_lock(engine, world, stack):
+def test_terminate_leaves_pending_operation_and_no_lock(engine, world, stack):
     cancellation = Cancellation()
     world.hang("create", "a")
     with ThreadPoolExecutor(1) as pool:
@@ -46,13 +46,13 @@ def test_a_terminated_update_leaves_the_call_pending_and_no_lock(engine, world, 
             update.result()
 
     assert caught.value.terminated is True
-    assert recorded(engine, stack) == []
-    assert pending(engine, stack) == [("creating", "a")]
+    assert recorded_names(engine, stack) == []
+    assert pending_operations(engine, stack) == [("creating", "a")]
     assert engine.cancel(stack) == 0
     world.release("create", "a")
 
 
-def test_an_operation_that_is_cancelled_before_it_begins_does_nothing(engine, world, stack):
+def test_operation_cancelled_before_start_does_nothing(engine, world, stack):
     engine.up(stack, programs.two)
     world.forget_calls()
     cancellation = Cancellation()
@@ -70,10 +70,10 @@ def test_an_operation_that_is_cancelled_before_it_begins_does_nothing(engine, wo
             operation()
 
     assert world.calls() == []
-    assert recorded(engine, stack) == ["a", "b"]
+    assert recorded_names(engine, stack) == ["a", "b"]
 
 
-def test_a_cancelled_destroy_keeps_what_it_did_not_get_to(kind, engine, world, stack):
+def test_cancelled_destroy_keeps_remaining_resources(kind, engine, world, stack):
     engine.up(stack, programs.two)
     cancellation = Cancellation()
     world.hang("delete", "b")
@@ -87,4 +87,4 @@ def test_a_cancelled_destroy_keeps_what_it_did_not_get_to(kind, engine, world, s
         with pytest.raises(UpdateCanceled):
             destroy.result()
 
-    assert recorded(engine, stack) == world.names == ["a"]
+    assert recorded_names(engine, stack) == world.names == ["a"]

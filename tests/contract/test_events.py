@@ -1,4 +1,4 @@
-"""The stream of events that tells of an operation, in Pulumi's form."""
+"""Tests that an operation emits engine events in Pulumi's format."""
 
 import pytest
 
@@ -11,13 +11,13 @@ def kind_of(event: dict) -> str:
     return next(key for key in event if key not in ("sequence", "timestamp"))
 
 
-def told(events: list[dict], kind: str, name: str) -> list[str]:
-    """The ops of the events of a kind about a resource."""
+def ops_of(events: list[dict], kind: str, name: str) -> list[str]:
+    """Return the ops in the events of one kind for a resource."""
     bodies = [event[kind] for event in events if kind in event]
     return [body["metadata"]["op"] for body in bodies if body["metadata"]["urn"].endswith(f"::{name}")]
 
 
-def test_a_stream_begins_and_ends_as_pulumis(engine, stack):
+def test_stream_starts_and_ends_like_pulumi(engine, stack):
     events: list[dict] = []
 
     def program():
@@ -32,12 +32,14 @@ def test_a_stream_begins_and_ends_as_pulumis(engine, stack):
     assert events[0]["preludeEvent"]["config"]["proj:size"] == "1"
     assert [event["sequence"] for event in events] == sorted(event["sequence"] for event in events)
     for name in ("a", "g"):
-        assert told(events, "resourcePreEvent", name) == told(events, "resOutputsEvent", name) == ["create"]
+        assert (
+            ops_of(events, "resourcePreEvent", name) == ops_of(events, "resOutputsEvent", name) == ["create"]
+        )
     [summary] = [event["summaryEvent"] for event in events if "summaryEvent" in event]
     assert summary["resourceChanges"] == {"create": 3}
 
 
-def test_a_failure_is_told_with_its_resource_before_the_end(engine, world, stack):
+def test_failure_event_names_its_resource(engine, world, stack):
     events: list[dict] = []
     world.fail("create", "a", "quota exceeded")
 
@@ -51,16 +53,16 @@ def test_a_failure_is_told_with_its_resource_before_the_end(engine, world, stack
     ]
     assert diagnostic["urn"].endswith("::a")
     assert diagnostic["severity"] == "error"
-    assert told(events, "resOpFailedEvent", "a") == ["create"]
+    assert ops_of(events, "resOpFailedEvent", "a") == ["create"]
     assert kind_of(events[-1]) == "cancelEvent"
 
 
-def test_the_steps_of_a_replacement_are_told_in_order(engine, stack):
+def test_replacement_steps_are_reported_in_order(engine, stack):
     engine.up(stack, thing(forced=1))
     events: list[dict] = []
     engine.up(stack, thing(forced=2), on_event=events.append)
 
-    assert told(events, "resOutputsEvent", "a") == ["create-replacement", "replace", "delete-replaced"]
+    assert ops_of(events, "resOutputsEvent", "a") == ["create-replacement", "replace", "delete-replaced"]
     [replace] = [
         event["resourcePreEvent"]["metadata"]
         for event in events

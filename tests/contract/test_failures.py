@@ -1,4 +1,4 @@
-"""Failures: of providers, in part, of programs; what stays, what goes on, what the next update does."""
+"""Tests the state after provider and program failures, and the next update."""
 
 import pulumi
 import pytest
@@ -6,12 +6,12 @@ import pytest
 from engine import UpdateFailed
 from engine.options import Options
 from tests.automation.tables import cases
-from tests.contract.engines import failing, pending, recorded, state, urn
+from tests.contract.engines import expect_failure, pending_operations, recorded_names, state, urn
 from tests.contract.programs import thing, two
 from tests.contract.resources import Thing
 
 
-def test_a_failed_create_leaves_nothing_behind_and_says_why(engine, world, stack):
+def test_failed_create_records_nothing(engine, world, stack):
     world.fail("create", "b", "quota exceeded")
 
     def program():
@@ -23,15 +23,15 @@ def test_a_failed_create_leaves_nothing_behind_and_says_why(engine, world, stack
         engine.up(stack, program)
 
     assert any("quota exceeded" in text for text in caught.value.diagnostics)
-    assert recorded(engine, stack) == world.names == ["a"]
-    assert pending(engine, stack) == []
+    assert recorded_names(engine, stack) == world.names == ["a"]
+    assert pending_operations(engine, stack) == []
     assert engine.history(stack)[0]["result"] == "failed"
 
     world.heal()
     assert engine.up(stack, program).changes == {"same": 2, "create": 2}
 
 
-def test_a_failed_update_leaves_the_old_resource(engine, world, stack):
+def test_failed_update_keeps_old_resource(engine, world, stack):
     engine.up(stack, thing(value=1))
     world.fail("update", "a")
 
@@ -43,19 +43,19 @@ def test_a_failed_update_leaves_the_old_resource(engine, world, stack):
     assert engine.up(stack, thing(value=2)).changes == {"same": 1, "update": 1}
 
 
-def test_a_failed_delete_keeps_the_resource_on_record(engine, world, stack):
+def test_failed_delete_keeps_resource_in_state(engine, world, stack):
     engine.up(stack, two)
     world.fail("delete", "b")
     with pytest.raises(UpdateFailed):
         engine.destroy(stack)
 
-    assert recorded(engine, stack) == ["a", "b"]
+    assert recorded_names(engine, stack) == ["a", "b"]
     world.heal()
     engine.destroy(stack)
     assert world.names == []
 
 
-def test_a_create_that_does_not_get_ready_is_recorded_and_tried_again(engine, world, stack):
+def test_unready_create_is_recorded_and_retried(engine, world, stack):
     world.fail_partially("create", "a", "still starting")
     with pytest.raises(UpdateFailed, match="still starting"):
         engine.up(stack, thing(value=1))
@@ -70,20 +70,20 @@ def test_a_create_that_does_not_get_ready_is_recorded_and_tried_again(engine, wo
     assert world.names == ["a"]
 
 
-def test_an_update_that_does_not_get_ready_keeps_the_old_inputs(engine, world, stack):
+def test_unready_update_keeps_old_inputs(engine, world, stack):
     engine.up(stack, thing(value=1))
     world.fail_partially("update", "a", "still starting")
     with pytest.raises(UpdateFailed, match="still starting"):
         engine.up(stack, thing(value=2))
 
-    found = state(engine, stack, "a")
-    assert (found["inputs"]["value"], found["outputs"]["value"]) == (1, 2)
-    assert found["initErrors"] == ["still starting"]
+    resource = state(engine, stack, "a")
+    assert (resource["inputs"]["value"], resource["outputs"]["value"]) == (1, 2)
+    assert resource["initErrors"] == ["still starting"]
     world.heal()
     assert engine.up(stack, thing(value=2)).changes == {"same": 1, "update": 1}
 
 
-def test_a_program_that_raises_keeps_what_it_made_and_deletes_nothing(engine, world, stack):
+def test_failing_program_deletes_nothing(engine, world, stack):
     engine.up(stack, lambda: Thing("old") and None)
 
     def program():
@@ -91,13 +91,13 @@ def test_a_program_that_raises_keeps_what_it_made_and_deletes_nothing(engine, wo
         made.id.apply(lambda _: pulumi.log.info("made"))
         raise ValueError("no such customer")
 
-    with failing("no such customer"):
+    with expect_failure("no such customer"):
         engine.up(stack, program)
-    assert "old" in recorded(engine, stack)
+    assert "old" in recorded_names(engine, stack)
     assert not world.called("delete")
 
 
-def test_outputs_stay_as_far_as_a_failed_update_does_not_give_new_ones(engine, world, stack):
+def test_failed_update_keeps_old_outputs(engine, world, stack):
     def first():
         pulumi.export("plain", "one")
         pulumi.export("gone", "old")
@@ -116,7 +116,7 @@ def test_outputs_stay_as_far_as_a_failed_update_does_not_give_new_ones(engine, w
     assert values["gone"] == "old"
 
 
-def test_independent_resources_go_on_where_that_is_asked_for(engine, world, stack):
+def test_continue_on_error_creates_independent_resources(engine, world, stack):
     world.fail("create", "bad")
 
     def program():
@@ -127,13 +127,13 @@ def test_independent_resources_go_on_where_that_is_asked_for(engine, world, stac
     with pytest.raises(UpdateFailed, match="it broke"):
         engine.up(stack, program, options=Options(continue_on_error=True))
 
-    assert recorded(engine, stack) == world.names == ["good", "root"]
+    assert recorded_names(engine, stack) == world.names == ["good", "root"]
     world.heal()
     assert engine.up(stack, program).changes == {"same": 3, "create": 2}
 
 
-def test_continue_on_error_drops_what_only_outputs_of_the_failed_resource_bring_about(engine, world, stack):
-    """The program cannot register it, and nothing on record says that it depends on the failed one."""
+def test_continue_on_error_drops_resources_from_failed_apply(engine, world, stack):
+    """The program cannot register the resource, and the state has no dependency on the failed one."""
 
     def program(value: int):
         def run():
@@ -148,12 +148,12 @@ def test_continue_on_error_drops_what_only_outputs_of_the_failed_resource_bring_
     with pytest.raises(UpdateFailed, match="it broke"):
         engine.up(stack, program(2), options=Options(continue_on_error=True))
 
-    assert recorded(engine, stack) == world.names == ["a"]
+    assert recorded_names(engine, stack) == world.names == ["a"]
     world.heal()
     assert engine.up(stack, program(2)).changes == {"same": 1, "update": 1, "create": 1}
 
 
-def test_deletes_go_on_where_that_is_asked_for(engine, world, stack):
+def test_continue_on_error_deletes_independent_resources(engine, world, stack):
     def program():
         for name in ("a", "b"):
             Thing(f"{name}2", of=Thing(name).id)
@@ -163,30 +163,28 @@ def test_deletes_go_on_where_that_is_asked_for(engine, world, stack):
     with pytest.raises(UpdateFailed, match="it broke"):
         engine.destroy(stack, options=Options(continue_on_error=True))
 
-    assert recorded(engine, stack) == ["a", "a2"]
+    assert recorded_names(engine, stack) == ["a", "a2"]
     assert urn(stack, "a2") in {item.urn for item in engine.resources(stack)}
 
 
-def invoking():
+def program_with_failing_invoke():
     pulumi.runtime.invoke("testbed:index:sum", {"fail": True})
     Thing("a")
 
 
 @cases(
     a_refused_input=(thing(invalid=1), ["it is not allowed", "invalid"]),
-    a_failed_invoke=(invoking, ["no such thing"]),
+    a_failed_invoke=(program_with_failing_invoke, ["no such thing"]),
     an_import_of_nothing=(thing(opts={"import_": "nowhere"}), ["nowhere", "does not exist"]),
     a_read_of_nothing=(thing(opts={"id": "nowhere"}), ["nowhere"]),
 )
-def test_a_program_that_cannot_be_carried_out_makes_nothing_and_says_why(
-    program, texts, engine, world, stack
-):
-    with failing(*texts):
+def test_invalid_program_creates_nothing(program, texts, engine, world, stack):
+    with expect_failure(*texts):
         engine.up(stack, program)
 
-    assert recorded(engine, stack) == world.names == []
+    assert recorded_names(engine, stack) == world.names == []
 
 
-def test_two_resources_of_one_name_are_refused(engine, stack):
-    with failing("uplicate", "::a"):
+def test_rejects_duplicate_resource_names(engine, stack):
+    with expect_failure("uplicate", "::a"):
         engine.up(stack, lambda: Thing("a") and Thing("a") and None)

@@ -1,4 +1,4 @@
-"""Interrupted creates on an API server: a stack adopts its own objects and never touches those of others."""
+"""Tests that a stack adopts only its own objects after an interrupted create."""
 
 import contextlib
 import json
@@ -24,7 +24,7 @@ OURS, THEIRS = StackRef("proj", "ours"), StackRef("proj", "theirs")
 PATH = "/api/v1/namespaces/default/configmaps"
 
 
-class Site:
+class ConfigMapStacks:
     """Stacks that declare one ConfigMap, by default with the same name."""
 
     def __init__(self, kubeconfig, folder, providers):
@@ -59,9 +59,11 @@ class Site:
 
     def objects(self):
         """Return the metadata of this test's objects by the suffix of their names."""
-        found = (item["metadata"] for item in self.server.call(PATH)["items"])
+        all_metadata = (item["metadata"] for item in self.server.call(PATH)["items"])
         return {
-            one["name"].removeprefix(self.name): one for one in found if one["name"].startswith(self.name)
+            metadata["name"].removeprefix(self.name): metadata
+            for metadata in all_metadata
+            if metadata["name"].startswith(self.name)
         }
 
 
@@ -76,7 +78,11 @@ def local_kubeconfig(tmp_path_factory):
 @pytest.fixture(params=["local", pytest.param("real", marks=pytest.mark.cluster)])
 def site(request, tmp_path):
     with contextlib.closing(KubernetesProviders()) as providers:
-        yield (site := Site(request.getfixturevalue(f"{request.param}_kubeconfig"), tmp_path, providers))
+        yield (
+            site := ConfigMapStacks(
+                request.getfixturevalue(f"{request.param}_kubeconfig"), tmp_path, providers
+            )
+        )
     for suffix in site.objects():
         site.server.delete(f"{PATH}/{site.name}{suffix}")
 
@@ -87,7 +93,7 @@ def without_creation_ids():
 
 
 @pytest.mark.parametrize("release", [contextlib.nullcontext, without_creation_ids])
-def test_the_object_of_another_stack_is_neither_adopted_nor_deleted(site, release):
+def test_leaves_object_of_other_stack_alone(site, release):
     with release():
         site.up(THEIRS)
         site.interrupt(takes_effect=False)
@@ -101,7 +107,7 @@ def test_the_object_of_another_stack_is_neither_adopted_nor_deleted(site, releas
     assert site.objects() == before
 
 
-def test_the_stacks_own_object_is_adopted_as_previewed(site):
+def test_adopts_own_object_as_previewed(site):
     site.interrupt(takes_effect=True)
     uid = site.objects()[""]["uid"]
 
@@ -112,7 +118,7 @@ def test_the_stacks_own_object_is_adopted_as_previewed(site):
 
 
 @needs_cli
-def test_pulumis_cli_reads_and_preserves_a_creation_id(site, tmp_path):
+def test_pulumi_cli_preserves_creation_id(site, tmp_path):
     site.interrupt(takes_effect=True)
     variables = {"PULUMI_BACKEND_URL": f"file://{tmp_path}", "PULUMI_HOME": str(tmp_path / "home")}
     variables |= {"PULUMI_CONFIG_PASSPHRASE": "", "PULUMI_SKIP_UPDATE_CHECK": "true"}
@@ -124,7 +130,7 @@ def test_pulumis_cli_reads_and_preserves_a_creation_id(site, tmp_path):
     assert site.up() == {"same": 1, "update": 1}
 
 
-def test_an_object_of_an_earlier_release_is_imported_as_the_warning_advises(site):
+def test_object_of_earlier_release_can_be_imported(site):
     with without_creation_ids():
         site.interrupt(takes_effect=True)
     uid = site.objects()[""]["uid"]
@@ -138,7 +144,7 @@ def test_an_object_of_an_earlier_release_is_imported_as_the_warning_advises(site
 
 
 @pytest.mark.parametrize("change", [{"suffix": "-2"}, {"value": "2"}], ids=["create first", "delete first"])
-def test_an_interrupted_replacement_is_finished(site, change):
+def test_finishes_interrupted_replacement(site, change):
     site.up()
     site.interrupt(takes_effect=True, **change)
     suffix = change.get("suffix", "")
@@ -146,11 +152,11 @@ def test_an_interrupted_replacement_is_finished(site, change):
 
     assert site.preview(**change) == site.up(**change)
 
-    assert {name: one["uid"] for name, one in site.objects().items()} == {suffix: uid}
+    assert {name: metadata["uid"] for name, metadata in site.objects().items()} == {suffix: uid}
     assert site.preview(**change) == {"same": 2}
 
 
-def test_an_interrupted_replacement_does_not_delete_a_protected_object(site):
+def test_interrupted_replacement_keeps_protected_object(site):
     site.up(protect=True)
     site.interrupt(takes_effect=True, suffix="-2", protect=False)
     before = site.objects()
@@ -161,7 +167,7 @@ def test_an_interrupted_replacement_does_not_delete_a_protected_object(site):
     assert "state unprotect" in str(site.events)
 
 
-def test_the_creation_id_is_never_recorded_and_causes_no_change(site):
+def test_creation_id_is_not_recorded(site):
     site.up()
     assert ANNOTATION in site.objects()[""]["annotations"]
 
@@ -173,7 +179,7 @@ def test_the_creation_id_is_never_recorded_and_causes_no_change(site):
     assert set(site.engine.refresh(OURS).changes) == set(site.preview(labels={"a": "2"})) == {"same"}
 
 
-def test_the_creation_id_does_not_make_an_update_remove_annotations_without_an_owner(site):
+def test_update_keeps_unowned_annotations(site):
     site.up()
     path = f"{PATH}/{site.name}"
     # Like an annotation that an admission webhook adds, this one has no field manager.

@@ -1,4 +1,4 @@
-"""Creating, leaving alone, updating, replacing in both orders, deleting in waves."""
+"""Tests how resources are created, updated, replaced and deleted."""
 
 from concurrent.futures import ThreadPoolExecutor
 
@@ -7,12 +7,12 @@ import pytest
 
 from engine import UpdateFailed
 from tests.automation.tables import cases
-from tests.contract.engines import name_of, pending, recorded, state, states
+from tests.contract.engines import name_of, pending_operations, recorded_names, state, states
 from tests.contract.programs import nothing, thing, two
 from tests.contract.resources import Cloud, Group, Thing
 
 
-def test_a_stack_is_created_and_then_left_alone(engine, world, stack):
+def test_second_update_changes_nothing(engine, world, stack):
     def program():
         first = Thing("a", value=1, computed=True)
         Thing("b", of=first.answer)
@@ -29,7 +29,7 @@ def test_a_stack_is_created_and_then_left_alone(engine, world, stack):
     assert not world.called("create", "update", "delete", "read")
 
 
-def test_values_of_all_kinds_survive(engine, world, stack):
+def test_values_of_all_types_round_trip(engine, world, stack):
     values = {"text": "ü", "none": None, "yes": True, "number": 1.5, "whole": 3}
     values |= {"list": [1, [2]], "map": {"a": {}}}
 
@@ -60,8 +60,8 @@ def test_a_changed_input_updates_in_place(engine, world, stack):
     assert (step.diffs, step.old_inputs, step.new_inputs) == (("value",), {"value": 1}, {"value": 2})
 
 
-def test_the_diff_is_the_engines_own_where_the_provider_cannot_tell(engine, stack):
-    """Python takes 1 and True for equal, a provider does not."""
+def test_engine_diffs_when_provider_diff_is_unknown(engine, stack):
+    """Python treats 1 and True as equal, but a provider does not."""
     engine.up(stack, thing(untold=True, value=1))
 
     assert engine.up(stack, thing(untold=True, value=1)).changes == {"same": 2}
@@ -76,19 +76,19 @@ def test_the_diff_is_the_engines_own_where_the_provider_cannot_tell(engine, stac
     the_program_deletes_first=("forced", True, ["delete", "create"]),
     whatever_the_provider_says=("first", False, ["create", "delete"]),
 )
-def test_a_replacement_creates_and_deletes_in_order(key, deletes_first, order, engine, world, stack):
+def test_replacement_order(key, deletes_first, order, engine, world, stack):
     for value in (1, 2):
         world.forget_calls()
         result = engine.up(stack, thing(**{key: value}, opts={"delete_before_replace": deletes_first}))
 
-    assert (result.changes, recorded(engine, stack)) == ({"same": 1, "replace": 1}, ["a"])
+    assert (result.changes, recorded_names(engine, stack)) == ({"same": 1, "replace": 1}, ["a"])
     assert [call["call"] for call in world.calls("create", "delete")] == order
     assert [outputs[key] for outputs in world.resources.values()] == [2]
     assert {step.op for step in result.steps} == {"same", "create-replacement", "replace", "delete-replaced"}
     assert [step.keys for step in result.steps if step.op == "replace"] == [(key,)]
 
 
-def test_dependents_of_a_resource_that_is_deleted_first_are_replaced_with_it(engine, world, stack):
+def test_delete_before_replace_replaces_dependents(engine, world, stack):
     def program(value):
         def declare():
             a = Thing("a", first=value)
@@ -103,11 +103,11 @@ def test_dependents_of_a_resource_that_is_deleted_first_are_replaced_with_it(eng
     result = engine.up(stack, program(2))
 
     assert result.changes == {"same": 3, "replace": 2}
-    made = [f"{call['call']} {call['name']}" for call in world.calls("create", "delete")]
-    assert made == ["delete b", "delete a", "create a", "create b"]
+    order = [f"{call['call']} {call['name']}" for call in world.calls("create", "delete")]
+    assert order == ["delete b", "delete a", "create a", "create b"]
 
 
-def test_deletes_go_in_waves_dependents_first(engine, world, stack):
+def test_deletes_dependents_first(engine, world, stack):
     def program():
         a = Thing("a")
         b = Thing("b", of=a.id)
@@ -126,7 +126,7 @@ def test_deletes_go_in_waves_dependents_first(engine, world, stack):
     assert [item["type"] for item in states(engine, stack)] == ["pulumi:pulumi:Stack"]
 
 
-def test_deletes_of_one_wave_run_at_the_same_time(engine, world, stack):
+def test_independent_deletes_run_concurrently(engine, world, stack):
     def program():
         base = Thing("base")
         Thing("left", of=base.id)
@@ -147,24 +147,24 @@ def test_deletes_of_one_wave_run_at_the_same_time(engine, world, stack):
     assert world.names == []
 
 
-def test_an_old_half_that_could_not_be_deleted_is_deleted_by_a_later_update(engine, world, stack):
+def test_later_update_deletes_replaced_resource(engine, world, stack):
     engine.up(stack, thing(forced=1))
     world.fail("delete", "a")
     with pytest.raises(UpdateFailed, match="it broke"):
         engine.up(stack, thing(forced=2))
-    halves = [bool(item.get("delete")) for item in states(engine, stack) if name_of(item) == "a"]
-    assert halves == [False, True]
+    delete_flags = [bool(item.get("delete")) for item in states(engine, stack) if name_of(item) == "a"]
+    assert delete_flags == [False, True]
     assert world.names == ["a", "a"]
 
     world.heal()
     result = engine.up(stack, thing(forced=2))
 
     assert result.changes == {"same": 2}
-    assert recorded(engine, stack) == ["a"]
+    assert recorded_names(engine, stack) == ["a"]
     assert [outputs["forced"] for outputs in world.resources.values()] == [2]
 
 
-def test_a_replacement_that_deletes_first_and_cannot_create_is_taken_up_again(engine, world, stack):
+def test_failed_delete_before_replace_is_resumed(engine, world, stack):
     engine.up(stack, thing(first=1))
     world.fail("create", "a")
     with pytest.raises(UpdateFailed):
@@ -177,10 +177,10 @@ def test_a_replacement_that_deletes_first_and_cannot_create_is_taken_up_again(en
 
     assert "pendingReplacement" not in state(engine, stack, "a")
     assert world.names == ["a"]
-    assert pending(engine, stack) == []
+    assert pending_operations(engine, stack) == []
 
 
-def test_made_up_inputs_are_kept_for_the_resources_life(engine, world, stack):
+def test_generated_inputs_last_until_replacement(engine, world, stack):
     engine.up(stack, thing(autonamed=True))
     [first] = world.resources.values()
 
@@ -193,7 +193,7 @@ def test_made_up_inputs_are_kept_for_the_resources_life(engine, world, stack):
     assert second["kept"] != first["kept"]
 
 
-def test_components_hold_children_and_outputs(engine, stack):
+def test_components_have_children_and_outputs(engine, stack):
     def program(value):
         def declare():
             group = Group("g", size=value)
@@ -211,14 +211,14 @@ def test_components_hold_children_and_outputs(engine, stack):
     assert "::testbed:index:Group$testbed:index:Thing::" in child["urn"]
 
 
-def test_explicit_providers_are_configured_one_by_one(engine, stack):
+def test_explicit_providers_have_separate_config(engine, stack):
     def program():
         for region in ("north", "south"):
             cloud = Cloud(region, region=region)
-            answer = pulumi.runtime.invoke(
+            response = pulumi.runtime.invoke(
                 "testbed:index:sum", {"numbers": [1, 2]}, pulumi.InvokeOptions(provider=cloud)
             )
-            pulumi.export(region, [answer.value["sum"], answer.value["region"]])
+            pulumi.export(region, [response.value["sum"], response.value["region"]])
             Thing(f"in-{region}", opts=pulumi.ResourceOptions(provider=cloud))
 
     result = engine.up(stack, program)
@@ -228,7 +228,7 @@ def test_explicit_providers_are_configured_one_by_one(engine, stack):
     assert state(engine, stack, "in-north")["provider"].startswith(state(engine, stack, "north")["urn"])
 
 
-def test_a_provider_that_moves_replaces_what_it_made(engine, world, stack):
+def test_replacing_provider_replaces_its_resources(engine, world, stack):
     def program(region):
         def declare():
             Thing("a", opts=pulumi.ResourceOptions(provider=Cloud("cloud", region=region)))

@@ -1,16 +1,16 @@
-"""What a resource's options do: protection, retention, ignored changes, replacements, aliases, order."""
+"""Tests resource options, such as protect, retainOnDelete, ignoreChanges and aliases."""
 
 import pulumi
 import pytest
 from pulumi import Alias, CustomTimeouts, ResourceOptions
 
 from engine import UpdateFailed
-from tests.contract.engines import name_of, recorded, state, states, urn
+from tests.contract.engines import name_of, recorded_names, state, states, urn
 from tests.contract.programs import nothing, thing
 from tests.contract.resources import Group, Thing
 
 
-def test_a_protected_resource_is_not_deleted_replaced_or_destroyed_but_others_are(engine, world, stack):
+def test_protect_prevents_delete_and_replace(engine, world, stack):
     def program():
         Thing("a", ResourceOptions(protect=True), forced=1)
         Thing("b")
@@ -23,25 +23,23 @@ def test_a_protected_resource_is_not_deleted_replaced_or_destroyed_but_others_ar
     with pytest.raises(UpdateFailed, match="protect"):
         engine.destroy(stack)
 
-    assert recorded(engine, stack) == world.names == ["a"]
+    assert recorded_names(engine, stack) == world.names == ["a"]
     assert world.called("create", "delete") == ["b"]
     engine.up(stack, thing(forced=1, opts={"protect": False}))
     engine.destroy(stack)
     assert world.names == []
 
 
-def test_a_retained_resource_is_forgotten_but_not_deleted_when_it_is_replaced_or_left_out(
-    engine, world, stack
-):
+def test_retained_resource_is_never_deleted(engine, world, stack):
     for forced in (1, 2):
         engine.up(stack, thing(forced=forced, opts={"retain_on_delete": True}))
-    assert (recorded(engine, stack), world.names) == (["a"], ["a", "a"])
+    assert (recorded_names(engine, stack), world.names) == (["a"], ["a", "a"])
 
     assert engine.up(stack, nothing).changes == {"same": 1, "delete": 1}
-    assert (recorded(engine, stack), world.names, world.called("delete")) == ([], ["a", "a"], [])
+    assert (recorded_names(engine, stack), world.names, world.called("delete")) == ([], ["a", "a"], [])
 
 
-def test_deleted_with_spares_a_resource_its_own_delete_call(engine, world, stack):
+def test_deleted_with_skips_delete_call(engine, world, stack):
     def program():
         a = Thing("a")
         Thing("b", opts=ResourceOptions(deleted_with=a))
@@ -50,7 +48,7 @@ def test_deleted_with_spares_a_resource_its_own_delete_call(engine, world, stack
     engine.up(stack, nothing)
 
     assert world.called("delete") == ["a"]
-    assert recorded(engine, stack) == []
+    assert recorded_names(engine, stack) == []
 
 
 def test_ignored_changes_keep_the_old_value(engine, stack):
@@ -65,7 +63,7 @@ def test_ignored_changes_keep_the_old_value(engine, stack):
     assert state(engine, stack, "a")["inputs"] == {"value": 1, "map": {"inner": 1, "other": 2}}
 
 
-def test_a_change_that_is_to_replace_replaces(engine, stack):
+def test_replace_on_changes_forces_replacement(engine, stack):
     replacing = {"replace_on_changes": ["value"]}
     engine.up(stack, thing(value=1, other=1, opts=replacing))
 
@@ -80,14 +78,14 @@ def test_a_change_that_is_to_replace_replaces(engine, stack):
 @pytest.mark.parametrize(
     "alias", [Alias(name="old"), "urn:pulumi:dev::proj::testbed:index:Thing::old"], ids=["name", "URN"]
 )
-def test_an_alias_takes_a_resource_over_under_its_new_name(engine, world, stack, alias):
+def test_alias_renames_resource(engine, world, stack, alias):
     engine.up(stack, lambda: Thing("old", value=1) and None)
     world.forget_calls()
 
     result = engine.up(stack, lambda: Thing("new", ResourceOptions(aliases=[alias]), value=1) and None)
 
     assert result.changes == {"same": 2}
-    assert recorded(engine, stack) == ["new"]
+    assert recorded_names(engine, stack) == ["new"]
     assert not world.called("create", "delete", "update")
 
 
@@ -104,11 +102,11 @@ def test_children_follow_a_renamed_parent(engine, stack):
     result = engine.up(stack, program("new", Alias(name="old")))
 
     assert result.changes == {"same": 4}
-    assert recorded(engine, stack) == ["new", "new-child", "other"]
+    assert recorded_names(engine, stack) == ["new", "new-child", "other"]
     assert state(engine, stack, "new-child")["parent"] == state(engine, stack, "new")["urn"]
 
 
-def test_a_resource_may_move_under_a_parent(engine, world, stack):
+def test_resource_can_move_under_parent(engine, world, stack):
     engine.up(stack, thing())
 
     def program():
@@ -121,7 +119,7 @@ def test_a_resource_may_move_under_a_parent(engine, world, stack):
     assert world.names == ["a"]
 
 
-def test_explicit_dependencies_are_waited_for_and_recorded(engine, world, stack):
+def test_depends_on_is_awaited_and_recorded(engine, world, stack):
     def program():
         a = Thing("a")
         group = Group("g")
@@ -137,19 +135,19 @@ def test_explicit_dependencies_are_waited_for_and_recorded(engine, world, stack)
     assert order.index("a") < order.index("inner") < order.index("b")
 
 
-def test_dependencies_are_recorded_for_each_property(engine, stack):
+def test_records_property_dependencies(engine, stack):
     def program():
         first, second = Thing("first"), Thing("second")
         Thing("a", of=second.id, plain=1, opts=ResourceOptions(depends_on=[first]))
 
     engine.up(stack, program)
 
-    found = state(engine, stack, "a")
-    assert sorted(found["dependencies"]) == [urn(stack, "first"), urn(stack, "second")]
-    assert found["propertyDependencies"] == {"of": [urn(stack, "second")], "plain": []}
+    resource = state(engine, stack, "a")
+    assert sorted(resource["dependencies"]) == [urn(stack, "first"), urn(stack, "second")]
+    assert resource["propertyDependencies"] == {"of": [urn(stack, "second")], "plain": []}
 
 
-def test_timeouts_reach_the_provider_in_seconds(engine, world, stack):
+def test_timeouts_reach_provider_in_seconds(engine, world, stack):
     timeouts = {"custom_timeouts": CustomTimeouts(create="1h30m", update="30s", delete="500ms", read="2m")}
     engine.up(stack, thing(value=1, opts=timeouts))
     engine.up(stack, thing(value=2, opts=timeouts))
@@ -157,8 +155,8 @@ def test_timeouts_reach_the_provider_in_seconds(engine, world, stack):
     engine.refresh(stack)
     engine.destroy(stack)
 
-    made = world.calls("create", "update", "read", "delete")
-    assert [(call["call"], call["timeout"]) for call in made] == [
+    calls = world.calls("create", "update", "read", "delete")
+    assert [(call["call"], call["timeout"]) for call in calls] == [
         ("create", 5400),
         ("update", 30),
         ("read", 120),
@@ -167,7 +165,7 @@ def test_timeouts_reach_the_provider_in_seconds(engine, world, stack):
     assert recorded_timeouts == {"create": 5400, "update": 30, "delete": 0.5, "read": 120}
 
 
-def test_protection_and_retention_are_inherited_from_the_parent(engine, stack):
+def test_children_inherit_protect_and_retain(engine, stack):
     def program():
         group = Group("g", opts=ResourceOptions(protect=True, retain_on_delete=True))
         Thing("a", opts=ResourceOptions(parent=group))

@@ -1,16 +1,16 @@
-"""Previews: what they announce, what they do not know, what they leave behind: nothing."""
+"""Tests that previews predict updates and change nothing."""
 
 import pulumi
 import pytest
 
 from engine import StackMoved
 from engine.options import Options
-from tests.contract.engines import failing
+from tests.contract.engines import expect_failure
 from tests.contract.programs import nothing, thing
 from tests.contract.resources import Thing
 
 
-def test_a_preview_announces_what_the_update_then_does(engine, world, stack):
+def test_preview_matches_update(engine, world, stack):
     def first():
         for name in ("same", "gone"):
             Thing(name, value=1)
@@ -26,10 +26,10 @@ def test_a_preview_announces_what_the_update_then_does(engine, world, stack):
     engine.up(stack, first)
     before = engine.export(stack)
     world.forget_calls()
-    announced = engine.preview(stack, second)
+    preview = engine.preview(stack, second)
 
-    assert announced.changes == {"same": 2, "update": 2, "replace": 1, "create": 1, "delete": 1}
-    ops = {(step.op, step.urn.rsplit("::", 1)[-1]) for step in announced.steps}
+    assert preview.changes == {"same": 2, "update": 2, "replace": 1, "create": 1, "delete": 1}
+    ops = {(step.op, step.urn.rsplit("::", 1)[-1]) for step in preview.steps}
     assert {
         ("update", "changed"),
         ("update", "user"),
@@ -39,48 +39,48 @@ def test_a_preview_announces_what_the_update_then_does(engine, world, stack):
     } <= ops
     assert not world.called("create", "update", "delete")
     assert engine.export(stack) == before
-    assert engine.up(stack, second).changes == announced.changes
+    assert engine.up(stack, second).changes == preview.changes
 
 
-def test_unknown_outputs_stay_unknown_in_a_preview(engine, stack):
+def test_unknown_outputs_stay_unknown(engine, stack):
     def program():
         a = Thing("a", computed=True)
         b = Thing("b", of=a.answer, id_of=a.id)
         b.id.apply(lambda _: Thing("only-in-an-update") and None)
         pulumi.export("answer", a.answer)
 
-    announced = engine.preview(stack, program)
+    preview = engine.preview(stack, program)
 
-    assert announced.changes == {"create": 3}
+    assert preview.changes == {"create": 3}
     assert engine.up(stack, program).changes == {"create": 4}
 
 
-def test_a_preview_of_an_absent_stack_leaves_no_trace(engine, world, stack):
-    announced = engine.preview(stack, thing())
+def test_preview_does_not_create_stack(engine, world, stack):
+    preview = engine.preview(stack, thing())
 
-    assert announced.changes == {"create": 2}
+    assert preview.changes == {"create": 2}
     assert engine.stacks(stack.project) == []
     assert engine.outputs(stack).version == ""
     assert world.names == []
 
 
-def test_a_preview_that_would_fail_fails(engine, stack):
-    with failing("it is not allowed"):
+def test_preview_fails_on_invalid_input(engine, stack):
+    with expect_failure("it is not allowed"):
         engine.preview(stack, thing(invalid=1))
 
 
-def test_a_preview_can_refresh_first_and_forgets_it(engine, world, stack):
+def test_preview_refresh_is_not_saved(engine, world, stack):
     engine.up(stack, thing(value=1))
     before = engine.export(stack)
     world.forget("a")
 
-    announced = engine.preview(stack, thing(value=1), options=Options(refresh=True))
+    preview = engine.preview(stack, thing(value=1), options=Options(refresh=True))
 
-    assert announced.changes["create"] == 1
+    assert preview.changes["create"] == 1
     assert engine.export(stack) == before
 
 
-def test_a_preview_on_another_version_is_refused(engine, stack):
+def test_preview_rejects_stale_version(engine, stack):
     engine.up(stack, thing())
 
     with pytest.raises(StackMoved):

@@ -1,4 +1,4 @@
-"""Taking in what is there: import, reads, other stacks' outputs, refresh."""
+"""Tests import, read, stack references and refresh."""
 
 import pulumi
 import pytest
@@ -6,12 +6,12 @@ from pulumi import ResourceOptions
 
 from engine import StackRef, UpdateFailed
 from engine.options import Options
-from tests.contract.engines import recorded, state
+from tests.contract.engines import recorded_names, state
 from tests.contract.programs import thing, two
 from tests.contract.resources import Thing
 
 
-def test_an_existing_resource_is_imported(engine, world, stack):
+def test_imports_existing_resource(engine, world, stack):
     world.put("there", {"value": 1, "name": "there"})
 
     def program():
@@ -21,13 +21,13 @@ def test_an_existing_resource_is_imported(engine, world, stack):
 
     assert result.changes == {"create": 1, "import": 1}
     assert not world.called("create", "update")
-    found = state(engine, stack, "a")
-    assert (found["id"], found["importID"], found["inputs"]) == ("there", "there", {"value": 1})
+    resource = state(engine, stack, "a")
+    assert (resource["id"], resource["importID"], resource["inputs"]) == ("there", "there", {"value": 1})
     assert engine.up(stack, program).changes == {"same": 2}
     assert engine.up(stack, thing(value=1)).changes == {"same": 2}
 
 
-def test_an_imported_stash_begins_empty(engine, stack):
+def test_imported_stash_starts_empty(engine, stack):
     def program():
         stash = pulumi.Stash("kept", input=3, opts=ResourceOptions(import_="id"))
         pulumi.export("input", stash.input)
@@ -37,12 +37,12 @@ def test_an_imported_stash_begins_empty(engine, stack):
     assert engine.preview(stack, program).changes == expected
     assert engine.up(stack, program).changes == expected
     assert engine.up(stack, program).changes == {"same": 2}
-    found = state(engine, stack, "kept")
-    assert (found["id"], found["inputs"]) == ("id", {"input": 3})
-    assert found["outputs"] == {"input": 3, "output": None}
+    resource = state(engine, stack, "kept")
+    assert (resource["id"], resource["inputs"]) == ("id", {"input": 3})
+    assert resource["outputs"] == {"input": 3, "output": None}
 
 
-def test_a_resource_that_is_only_read_is_never_deleted(engine, world, stack):
+def test_read_resource_is_never_deleted(engine, world, stack):
     world.put("there", {"value": 7, "name": "there"})
 
     def program():
@@ -62,7 +62,7 @@ def test_a_resource_that_is_only_read_is_never_deleted(engine, world, stack):
     assert "there" in world.resources
 
 
-def test_a_preview_does_not_read_what_a_new_resource_has_yet_to_make(engine, world, stack):
+def test_preview_skips_read_with_new_dependency(engine, world, stack):
     def program():
         maker = Thing("maker")
         seen = Thing("seen", ResourceOptions(id="made", depends_on=[maker]))
@@ -79,7 +79,7 @@ def test_a_preview_does_not_read_what_a_new_resource_has_yet_to_make(engine, wor
     assert engine.preview(stack, program).changes == {"same": 3}
 
 
-def test_another_stacks_outputs_can_be_used_secrets_stay_secret(engine, stack):
+def test_stack_reference_keeps_secrets_secret(engine, stack):
     other = StackRef(stack.project, "base")
 
     def base():
@@ -98,7 +98,7 @@ def test_another_stacks_outputs_can_be_used_secrets_stay_secret(engine, stack):
     assert result.secret_names == {"password"}
 
 
-def test_refresh_records_what_changed_outside(engine, world, stack):
+def test_refresh_records_drift(engine, world, stack):
     engine.up(stack, thing(value=1))
     world.edit("a", value=5)
 
@@ -111,19 +111,19 @@ def test_refresh_records_what_changed_outside(engine, world, stack):
     assert [outputs["value"] for outputs in world.resources.values()] == [1]
 
 
-def test_refresh_forgets_what_is_gone(engine, world, stack):
+def test_refresh_removes_deleted_resources(engine, world, stack):
     engine.up(stack, two)
     world.forget("a")
     result = engine.refresh(stack)
 
     assert result.changes["delete"] == 1
-    assert recorded(engine, stack) == ["b"]
+    assert recorded_names(engine, stack) == ["b"]
     assert state(engine, stack, "b").get("dependencies", []) == []
     assert engine.up(stack, two).changes["create"] == 1
     assert world.names == ["a", "b"]
 
 
-def test_a_refresh_without_news_changes_nothing(engine, stack):
+def test_refresh_without_drift_changes_nothing(engine, stack):
     engine.up(stack, thing(value=1))
 
     result = engine.refresh(stack)
@@ -148,14 +148,14 @@ def test_a_destroy_can_refresh_first(engine, world, stack):
 
     engine.destroy(stack, options=Options(refresh=True))
 
-    assert recorded(engine, stack) == []
+    assert recorded_names(engine, stack) == []
 
 
-def test_a_failed_read_fails_the_refresh_and_keeps_the_state(engine, world, stack):
+def test_failed_refresh_keeps_state(engine, world, stack):
     engine.up(stack, thing(value=1))
     world.fail("read", "a")
 
     with pytest.raises(UpdateFailed):
         engine.refresh(stack)
 
-    assert recorded(engine, stack) == ["a"]
+    assert recorded_names(engine, stack) == ["a"]

@@ -1,4 +1,4 @@
-"""Secrets: where they come from, where they go, and that no file or event shows them."""
+"""Tests that secrets reach providers and never appear in files or events."""
 
 import json
 from pathlib import Path
@@ -9,28 +9,28 @@ from pulumi import ResourceOptions
 
 from engine import IncorrectPassphrase
 from engine.values.model import Secret
-from tests.contract.engines import failing, state
+from tests.contract.engines import expect_failure, state
 from tests.contract.resources import Thing
 
 SECRET = "s3cr3t-and-unmistakable"
 CIPHERTEXT = "ciphertext"
 
 
-def everything_in(root: Path) -> str:
+def read_all_files(root: Path) -> str:
     return "\n".join(path.read_text(errors="replace") for path in root.rglob("*") if path.is_file())
 
 
 def program():
-    given = pulumi.Config().require_secret("token")
-    a = Thing("a", token=given, nested={"deep": [given]}, plain="open")
+    token = pulumi.Config().require_secret("token")
+    a = Thing("a", token=token, nested={"deep": [token]}, plain="open")
     b = Thing("b", of=a.name, opts=ResourceOptions(additional_secret_outputs=["made"]), made="later")
-    pulumi.export("token", given)
-    pulumi.export("derived", given.apply(lambda text: text.upper()))
-    pulumi.export("nested", {"inner": given, "open": 1})
+    pulumi.export("token", token)
+    pulumi.export("derived", token.apply(lambda text: text.upper()))
+    pulumi.export("nested", {"inner": token, "open": 1})
     pulumi.export("made", b.name)
 
 
-def test_secrets_reach_providers_but_no_file_and_no_event(engine, world, stack, root):
+def test_secrets_reach_only_providers(engine, world, stack, root):
     events: list[dict] = []
     result = engine.up(stack, program, secret_config={"proj:token": SECRET}, on_event=events.append)
 
@@ -39,13 +39,13 @@ def test_secrets_reach_providers_but_no_file_and_no_event(engine, world, stack, 
     assert result.outputs["derived"] == SECRET.upper()
     assert result.outputs["nested"] == {"inner": SECRET, "open": 1}
     assert result.secret_names == {"token", "derived", "nested"}
-    assert SECRET not in everything_in(root)
-    assert SECRET.upper() not in everything_in(root)
+    assert SECRET not in read_all_files(root)
+    assert SECRET.upper() not in read_all_files(root)
     assert SECRET not in json.dumps(events)
 
 
-def test_secrets_are_encrypted_in_state_and_history_and_an_unchanged_one_changes_nothing(engine, stack):
-    """A secret input makes the output of its name secret, and outputs can be declared so."""
+def test_secrets_are_encrypted_in_state_and_history(engine, stack):
+    """A secret input makes the output with the same name secret. Outputs can also be declared secret."""
     engine.up(stack, program, config={"proj:size": "3"}, secret_config={"proj:token": SECRET}, message="why")
 
     record = next(item for item in engine.resources(stack) if item.urn.endswith("::a"))
@@ -62,35 +62,37 @@ def test_secrets_are_encrypted_in_state_and_history_and_an_unchanged_one_changes
         assert engine.up(stack, program, secret_config={"proj:token": token}).changes == changes
 
 
-def test_the_wrong_passphrase_opens_nothing_and_changes_nothing(kind, make, engine, stack):
+def test_wrong_passphrase_is_rejected(kind, make, engine, stack):
     engine.up(stack, program, secret_config={"proj:token": SECRET})
     before = engine.export(stack)
-    stranger = make(kind, passphrase="wrong")
+    wrong_engine = make(kind, passphrase="wrong")
 
     with pytest.raises(IncorrectPassphrase):
-        stranger.up(stack, program, secret_config={"proj:token": SECRET})
+        wrong_engine.up(stack, program, secret_config={"proj:token": SECRET})
     with pytest.raises(IncorrectPassphrase):
-        stranger.outputs(stack)
+        wrong_engine.outputs(stack)
 
     assert engine.export(stack) == before
 
 
 def test_configuration_reaches_program_and_default_provider(engine, stack):
-    def asking():
+    def program_with_config():
         config = pulumi.Config()
-        answer = pulumi.runtime.invoke("testbed:index:sum", {"numbers": [2, 3]})
+        response = pulumi.runtime.invoke("testbed:index:sum", {"numbers": [2, 3]})
         pulumi.export("size", config.require_int("size"))
         pulumi.export("shape", config.require_object("shape"))
-        pulumi.export("answer", answer.value)
+        pulumi.export("answer", response.value)
 
     result = engine.up(
-        stack, asking, config={"proj:size": "3", "proj:shape": '{"round": true}', "testbed:region": "north"}
+        stack,
+        program_with_config,
+        config={"proj:size": "3", "proj:shape": '{"round": true}', "testbed:region": "north"},
     )
 
     assert result.outputs == {"size": 3, "shape": {"round": True}, "answer": {"sum": 5, "region": "north"}}
 
 
-def test_missing_configuration_is_told_by_its_name(engine, world, stack):
-    with failing("proj:token"):
+def test_missing_config_error_names_key(engine, world, stack):
+    with expect_failure("proj:token"):
         engine.up(stack, program)
     assert world.names == []

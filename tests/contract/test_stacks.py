@@ -1,4 +1,4 @@
-"""Stacks as a whole: versions, history, export and import, renaming, removal, locks."""
+"""Tests stack operations: versions, history, export, import, rename, removal and locks."""
 
 import json
 import os
@@ -20,12 +20,12 @@ from engine import (
 )
 from engine.cancellation import Cancellation
 from engine.options import Options
-from tests.contract.engines import recorded, state, states
+from tests.contract.engines import recorded_names, state, states
 from tests.contract.programs import nothing, thing
 from tests.contract.resources import Thing
 
 
-def one():
+def one_resource():
     a = Thing("a", value=1)
     pulumi.export("id", a.id)
     pulumi.export("secret", pulumi.Output.secret("hidden"))
@@ -41,9 +41,9 @@ def lock(root: Path, stack: StackRef, pid: int | None = None) -> Path:
     return path
 
 
-def test_a_version_changes_with_the_state_and_only_with_it(engine, stack):
+def test_version_changes_only_with_state(engine, stack):
     absent = engine.outputs(stack)
-    created = engine.up(stack, one)
+    created = engine.up(stack, one_resource)
     read = engine.outputs(stack)
     destroyed = engine.destroy(stack)
 
@@ -54,58 +54,56 @@ def test_a_version_changes_with_the_state_and_only_with_it(engine, stack):
     assert destroyed.version == ""
 
 
-def test_an_update_decided_on_an_old_version_does_nothing_and_one_on_the_present_goes_ahead(
-    engine, world, stack
-):
-    old = engine.up(stack, one, expect="").version
-    present = engine.up(stack, thing(value=2), expect=old).version
+def test_update_requires_expected_version(engine, world, stack):
+    old = engine.up(stack, one_resource, expect="").version
+    current = engine.up(stack, thing(value=2), expect=old).version
     world.forget_calls()
     before = engine.export(stack)
 
     with pytest.raises(StackMoved) as caught:
-        engine.up(stack, one, expect=old)
+        engine.up(stack, one_resource, expect=old)
     with pytest.raises(StackMoved):
         engine.destroy(stack, expect=old)
 
-    assert (caught.value.expected, caught.value.present) == (old, present)
+    assert (caught.value.expected, caught.value.present) == (old, current)
     assert (world.calls(), engine.export(stack)) == ([], before)
-    engine.destroy(stack, expect=present)
+    engine.destroy(stack, expect=current)
     assert world.names == []
 
 
-def test_a_state_can_be_exported_and_imported_again_also_into_a_new_stack(engine, world, stack):
-    engine.up(stack, one)
-    kept = engine.export(stack)
+def test_export_and_import_round_trip(engine, world, stack):
+    engine.up(stack, one_resource)
+    exported = engine.export(stack)
     engine.up(stack, nothing)
     world.put("a-0", {"value": 1, "name": "a"})
 
-    engine.import_deployment(stack, kept)
+    engine.import_deployment(stack, exported)
 
-    assert kept["version"] == 3
-    assert recorded(engine, stack) == ["a"]
+    assert exported["version"] == 3
+    assert recorded_names(engine, stack) == ["a"]
     assert engine.outputs(stack).values["secret"] == "hidden"
-    assert engine.up(stack, one).changes == {"same": 2}
+    assert engine.up(stack, one_resource).changes == {"same": 2}
     engine.remove(stack, force=True)
-    engine.import_deployment(stack, kept)
-    assert engine.up(stack, one).changes == {"same": 2}
+    engine.import_deployment(stack, exported)
+    assert engine.up(stack, one_resource).changes == {"same": 2}
 
 
-def test_states_of_other_stacks_and_versions_are_not_imported(engine, stack):
-    engine.up(stack, one)
-    kept = engine.export(stack)
+def test_import_rejects_other_stack_or_version(engine, stack):
+    engine.up(stack, one_resource)
+    exported = engine.export(stack)
     other = StackRef(stack.project, "other")
     engine.up(other, nothing)
     before = engine.export(other)
 
-    for deployment in (kept, {"version": 99, "deployment": {}}):
+    for deployment in (exported, {"version": 99, "deployment": {}}):
         with pytest.raises(CheckpointRefused):
             engine.import_deployment(other, deployment)
 
     assert engine.export(other) == before
 
 
-def test_a_state_that_contradicts_itself_is_refused_and_kept(engine, stack, root):
-    engine.up(stack, one)
+def test_inconsistent_state_is_rejected_and_kept(engine, stack, root):
+    engine.up(stack, one_resource)
     path = root / ".pulumi" / "stacks" / stack.project / f"{stack.name}.json"
     document = json.loads(path.read_text())
     document["checkpoint"]["latest"]["resources"].reverse()
@@ -113,40 +111,40 @@ def test_a_state_that_contradicts_itself_is_refused_and_kept(engine, stack, root
     before = path.read_text()
 
     with pytest.raises(EngineError):
-        engine.up(stack, one)
+        engine.up(stack, one_resource)
 
     assert path.read_text() == before
 
 
-def test_history_tells_of_every_operation_newest_first(engine, stack):
-    engine.up(stack, one, message="first")
+def test_history_lists_operations_newest_first(engine, stack):
+    engine.up(stack, one_resource, message="first")
     engine.refresh(stack, message="second")
-    engine.preview(stack, one, message="not kept")
+    engine.preview(stack, one_resource, message="not kept")
     engine.destroy(stack, message="third")
 
-    told = [(entry["kind"], entry["message"], entry["result"]) for entry in engine.history(stack)]
-    assert told == [
+    entries = [(entry["kind"], entry["message"], entry["result"]) for entry in engine.history(stack)]
+    assert entries == [
         ("destroy", "third", "succeeded"),
         ("refresh", "second", "succeeded"),
         ("update", "first", "succeeded"),
     ]
 
 
-def test_a_stack_can_be_made_before_its_first_update(engine, stack):
+def test_init_creates_empty_stack(engine, stack):
     engine.init(stack)
 
     assert engine.stacks(stack.project) == [stack.name]
     assert states(engine, stack) == []
     with pytest.raises(EngineError, match="already exists"):
         engine.init(stack)
-    assert engine.up(stack, one, expect="").changes == {"create": 2}
+    assert engine.up(stack, one_resource, expect="").changes == {"create": 2}
 
 
-def test_a_stack_with_resources_is_removed_only_by_force(engine, world, stack):
-    engine.up(stack, one)
+def test_removing_nonempty_stack_requires_force(engine, world, stack):
+    engine.up(stack, one_resource)
     with pytest.raises(EngineError, match="resource"):
         engine.remove(stack)
-    assert recorded(engine, stack) == ["a"]
+    assert recorded_names(engine, stack) == ["a"]
 
     engine.remove(stack, force=True)
 
@@ -157,12 +155,12 @@ def test_a_stack_with_resources_is_removed_only_by_force(engine, world, stack):
         engine.remove(stack)
 
 
-def test_a_renamed_stack_goes_on_under_its_new_name_unless_that_is_taken(engine, world, stack):
-    engine.up(stack, one)
+def test_rename_moves_stack_unless_name_exists(engine, world, stack):
+    engine.up(stack, one_resource)
     engine.up(new := StackRef(stack.project, "production"), nothing)
     with pytest.raises(EngineError, match="already exists"):
         engine.rename(stack, new)
-    assert (recorded(engine, stack), recorded(engine, new)) == (["a"], [])
+    assert (recorded_names(engine, stack), recorded_names(engine, new)) == (["a"], [])
     engine.remove(new, force=True)
 
     engine.rename(stack, new)
@@ -171,12 +169,12 @@ def test_a_renamed_stack_goes_on_under_its_new_name_unless_that_is_taken(engine,
     assert state(engine, new, "a")["urn"].startswith("urn:pulumi:production::proj::")
     assert engine.outputs(new).values["secret"] == "hidden"
     assert len(engine.history(new)) >= 1
-    assert engine.up(new, one).changes == {"same": 2}
+    assert engine.up(new, one_resource).changes == {"same": 2}
     assert world.names == ["a"]
 
 
-def test_locked_stacks_are_not_changed_and_the_owner_is_named(engine, stack, root):
-    engine.up(stack, one)
+def test_lock_blocks_changes_and_names_owner(engine, stack, root):
+    engine.up(stack, one_resource)
     path = lock(root, stack)
     operations = [
         lambda: engine.up(stack, nothing),
@@ -192,47 +190,47 @@ def test_locked_stacks_are_not_changed_and_the_owner_is_named(engine, stack, roo
             operation()
 
     assert path.exists()
-    assert recorded(engine, stack) == ["a"]
-    assert engine.preview(stack, one).changes == {"same": 2}
+    assert recorded_names(engine, stack) == ["a"]
+    assert engine.preview(stack, one_resource).changes == {"same": 2}
     assert engine.cancel(stack) == 1
-    assert engine.up(stack, one).changes == {"same": 2}
+    assert engine.up(stack, one_resource).changes == {"same": 2}
 
 
-def test_an_abandoned_lock_can_be_told_from_one_in_use(engine, stack, root):
-    engine.up(stack, one)
+def test_cancels_only_abandoned_locks(engine, stack, root):
+    engine.up(stack, one_resource)
     lock(root, stack, pid=os.getppid())
     assert engine.cancel_abandoned(stack, older_than_seconds=1e9) == 0
 
     lock(root, stack, pid=2**22 + 1)
     assert engine.cancel_abandoned(stack, older_than_seconds=1e9) == 1
-    assert engine.up(stack, one).changes == {"same": 2}
+    assert engine.up(stack, one_resource).changes == {"same": 2}
 
 
-def test_a_lock_is_waited_for_as_long_as_asked(has_cli, engine, stack, root):
-    engine.up(stack, one)
+def test_waits_for_lock_until_timeout(has_cli, engine, stack, root):
+    engine.up(stack, one_resource)
     path = lock(root, stack)
     timer = threading.Timer(1.0 if has_cli else 0.1, path.unlink)
     timer.start()
-    result = engine.up(stack, one, options=Options(lock_timeout=60))
+    result = engine.up(stack, one_resource, options=Options(lock_timeout=60))
     assert (result.changes, path.exists()) == ({"same": 2}, False)
     timer.join()
 
 
-def test_waiting_for_a_lock_can_be_cancelled(has_cli, engine, stack, root):
-    engine.up(stack, one)
+def test_lock_wait_can_be_cancelled(has_cli, engine, stack, root):
+    engine.up(stack, one_resource)
     path = lock(root, stack)
     cancellation = Cancellation()
     timer = threading.Timer(1.0 if has_cli else 0.1, cancellation.cancel)
     timer.start()
 
     with pytest.raises(UpdateCanceled, match="canceled"):
-        engine.up(stack, one, options=Options(lock_timeout=600, cancellation=cancellation))
+        engine.up(stack, one_resource, options=Options(lock_timeout=600, cancellation=cancellation))
 
     timer.join()
     assert path.exists()
 
 
-def test_operations_on_an_absent_stack_say_so(engine, stack):
+def test_missing_stack_raises_not_found(engine, stack):
     for operation in (engine.refresh, engine.destroy, engine.export, engine.resources, engine.remove):
         with pytest.raises(StackNotFound, match="dev"):
             operation(stack)

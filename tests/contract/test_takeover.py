@@ -1,4 +1,4 @@
-"""Two engines, one state: what one wrote the other takes over, without a change, in both directions."""
+"""Tests that each engine uses the other engine's state without changes."""
 
 from collections.abc import Callable
 
@@ -12,7 +12,7 @@ from tests import emulated_aws, s3server
 from tests.contract import programs
 from tests.contract.conftest import needs_cli
 from tests.contract.crashing import crash
-from tests.contract.engines import make_engine, pending, recorded, states
+from tests.contract.engines import make_engine, pending_operations, recorded_names, states
 from tests.contract.resources import Thing
 
 pytestmark = needs_cli
@@ -27,37 +27,37 @@ def pair(request: pytest.FixtureRequest, make: Callable[..., StackEngine]) -> tu
     return make(first), make(second)
 
 
-def test_stacks_of_one_engine_are_unchanged_to_the_other(pair, world, stack):
+def test_other_engine_sees_no_changes(pair, world, stack):
     first, second = pair
     world.put("seen", {"name": "seen", "value": 1})
     created = first.up(stack, programs.variety, **CONFIG)
     world.forget_calls()
 
-    announced = second.preview(stack, programs.variety, **CONFIG)
+    preview = second.preview(stack, programs.variety, **CONFIG)
     taken_over = second.up(stack, programs.variety, **CONFIG)
     back = first.preview(stack, programs.variety, **CONFIG)
 
-    assert set(announced.changes) == set(taken_over.changes) == set(back.changes) == {"same"}
+    assert set(preview.changes) == set(taken_over.changes) == set(back.changes) == {"same"}
     assert not world.called("create", "update", "delete")
     assert taken_over.outputs == created.outputs == first.outputs(stack).values
     assert taken_over.secret_names == created.secret_names == {"token", "mixed"}
 
 
 def test_states_of_both_engines_are_equal(make, world):
-    kept = {}
+    states_by_engine = {}
     for kind in (EMBEDDED, AUTOMATION_API):
         world.put("seen", {"name": "seen", "value": 1})
         stack = StackRef("proj", "dev")
         engine = make(kind)
         engine.up(stack, programs.variety, **CONFIG)
-        kept[kind] = {item["urn"]: comparable(item) for item in states(engine, stack)}
+        states_by_engine[kind] = {item["urn"]: comparable(item) for item in states(engine, stack)}
         engine.destroy(stack)
         engine.remove(stack)
 
-    assert kept[EMBEDDED] == kept[AUTOMATION_API]
+    assert states_by_engine[EMBEDDED] == states_by_engine[AUTOMATION_API]
 
 
-def test_a_stack_is_changed_and_destroyed_by_turns(pair, world, stack):
+def test_engines_alternate_on_one_stack(pair, world, stack):
     first, second = pair
 
     def program(value):
@@ -71,7 +71,7 @@ def test_a_stack_is_changed_and_destroyed_by_turns(pair, world, stack):
     for value in range(6):
         engine = (first, second)[value % 2]
         engine.up(stack, program(value))
-        assert recorded(engine, stack) == world.names == ["a", "b"]
+        assert recorded_names(engine, stack) == world.names == ["a", "b"]
     first.refresh(stack)
     assert second.preview(stack, program(5)).changes == {"same": 3}
     second.destroy(stack)
@@ -81,28 +81,28 @@ def test_a_stack_is_changed_and_destroyed_by_turns(pair, world, stack):
 
 
 @pytest.mark.parametrize("pair", [(EMBEDDED, AUTOMATION_API), (AUTOMATION_API, EMBEDDED)], ids="-then-".join)
-def test_crashed_updates_of_one_engine_are_finished_by_the_other(pair, make, root, world, stack):
+def test_other_engine_finishes_crashed_update(pair, make, root, world, stack):
     crashed, other = pair
     engine = make(other)
     engine.up(stack, programs.two)
     crash(crashed, root, world, f"{programs.__name__}:two_changed", during=("update", "a"))
-    assert pending(engine, stack) == [("updating", "a")]
+    assert pending_operations(engine, stack) == [("updating", "a")]
     engine.cancel(stack)
 
     engine.up(stack, programs.two_changed)
 
-    assert pending(engine, stack) == []
+    assert pending_operations(engine, stack) == []
     assert {outputs["name"]: outputs.get("value") for outputs in world.resources.values()} == {
         "a": 2,
         "b": None,
     }
 
 
-def test_states_in_a_bucket_are_shared_too(plugin, workers, world, stack, monkeypatch):
+def test_engines_share_state_in_bucket(plugin, workers, world, stack, monkeypatch):
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"):
         monkeypatch.setenv(name, "test")
     with emulated_aws.running() as address:
-        backend = s3server.fresh(address, "some/prefix")
+        backend = s3server.create_bucket_url(address, "some/prefix")
         first, second = (make_engine(kind, backend, world, workers=workers) for kind in ENGINES)
         first.up(stack, programs.two)
         assert second.up(stack, programs.two_changed).changes == {"same": 2, "update": 1}
@@ -114,18 +114,18 @@ def test_states_in_a_bucket_are_shared_too(plugin, workers, world, stack, monkey
 
 
 def comparable(item: dict) -> dict:
-    """A recorded resource without what differs from run to run, or is free to be left out."""
-    free = {"id", "created", "modified", "sourcePosition", "stackTrace", "provider", "inputs", "outputs"}
-    kept = {key: value for key, value in item.items() if key not in free}
-    if "dependencies" in kept:
-        kept["dependencies"] = sorted(kept["dependencies"])
-    kept["provider"] = item.get("provider", "").rpartition("::")[0]
-    kept["inputs"], kept["outputs"] = shape(item.get("inputs")), shape(item.get("outputs"))
-    return kept
+    """Return a recorded resource without its optional and run-specific fields."""
+    ignored = {"id", "created", "modified", "sourcePosition", "stackTrace", "provider", "inputs", "outputs"}
+    normalized = {key: value for key, value in item.items() if key not in ignored}
+    if "dependencies" in normalized:
+        normalized["dependencies"] = sorted(normalized["dependencies"])
+    normalized["provider"] = item.get("provider", "").rpartition("::")[0]
+    normalized["inputs"], normalized["outputs"] = shape(item.get("inputs")), shape(item.get("outputs"))
+    return normalized
 
 
 def shape(value):
-    """A value with what is encrypted or made up left out."""
+    """Return a value with its encrypted and generated parts masked."""
     if isinstance(value, dict):
         return {
             key: "..." if key in ("ciphertext", "kept", "id", "of") and isinstance(item, str) else shape(item)

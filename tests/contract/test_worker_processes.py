@@ -1,4 +1,4 @@
-"""What only Pulumi's own engine has: worker processes for programs, a CLI to be stopped, an end."""
+"""Tests the Automation API engine's worker processes and shutdown."""
 
 import os
 import threading
@@ -15,7 +15,7 @@ from engine.errors import UpdateCanceled
 from engine.options import Options
 from tests.contract import programs
 from tests.contract.conftest import needs_cli
-from tests.contract.engines import recorded
+from tests.contract.engines import recorded_names
 from tests.contract.programs import nothing
 
 pytestmark = needs_cli
@@ -26,7 +26,7 @@ def engine(make: Callable[..., AutomationApiEngine]) -> AutomationApiEngine:
     return make(AUTOMATION_API)
 
 
-def test_programs_that_run_at_once_see_their_own_stack_in_every_thread(engine):
+def test_concurrent_programs_see_own_stack(engine):
     def program():
         seen: list[str] = []
         thread = threading.Thread(target=lambda: seen.append(pulumi.get_stack()))
@@ -41,8 +41,8 @@ def test_programs_that_run_at_once_see_their_own_stack_in_every_thread(engine):
     assert [result.outputs["seen"] for result in results] == [[name, name] for name in names]
 
 
-def test_a_stack_that_moves_just_before_it_is_locked_is_not_destroyed(engine, stack, world, monkeypatch):
-    """The first look, which spares a CLI, sees the expected version; the one under the lock does not."""
+def test_destroy_rechecks_version_under_lock(engine, stack, world, monkeypatch):
+    """The first check, which avoids starting the CLI, passes. The check under the lock fails."""
     old = engine.up(stack, programs.two).version
     engine.up(stack, programs.two_changed)
     monkeypatch.setattr(cli, "check_version", lambda *_: None)
@@ -50,7 +50,7 @@ def test_a_stack_that_moves_just_before_it_is_locked_is_not_destroyed(engine, st
     with pytest.raises(StackMoved):
         engine.destroy(stack, expect=old)
 
-    assert recorded(engine, stack) == world.names == ["a", "b"]
+    assert recorded_names(engine, stack) == world.names == ["a", "b"]
 
 
 def test_a_program_does_not_see_the_passphrase(engine, stack, monkeypatch):
@@ -62,7 +62,7 @@ def test_a_program_does_not_see_the_passphrase(engine, stack, monkeypatch):
     assert engine.up(stack, program).outputs == {"seen": []}
 
 
-def test_a_program_that_cannot_travel_is_refused_and_nothing_is_done(engine, stack):
+def test_rejects_unpicklable_program(engine, stack):
     generator = (number for number in range(3))
     with pytest.raises(EngineError, match="cannot send the program to the worker process"):
         engine.up(stack, lambda: pulumi.export("next", next(generator)))
@@ -70,14 +70,14 @@ def test_a_program_that_cannot_travel_is_refused_and_nothing_is_done(engine, sta
     assert engine.outputs(stack).version == ""
 
 
-def test_a_program_that_ends_its_process_fails_the_update_and_not_the_next(engine, stack):
+def test_worker_exit_fails_only_current_update(engine, stack):
     with pytest.raises(EngineError, match="exited with status 7"):
         engine.up(stack, lambda: os._exit(7))
 
     assert engine.up(stack, nothing, options=Options(lock_timeout=5)).changes == {"create": 1}
 
 
-def test_closing_ends_what_runs_gracefully_and_refuses_what_comes(engine, world, stack):
+def test_close_cancels_running_and_rejects_new_updates(engine, world, stack):
     world.hang("create", "a")
     with ThreadPoolExecutor(2) as pool:
         update = pool.submit(engine.up, stack, programs.two)
@@ -89,13 +89,13 @@ def test_closing_ends_what_runs_gracefully_and_refuses_what_comes(engine, world,
             update.result()
         closed.result()
 
-    assert recorded(engine, stack) == ["a"]
+    assert recorded_names(engine, stack) == ["a"]
     assert engine.cancel(stack) == 0
     with pytest.raises(EngineError, match="closed"):
         engine.up(stack, programs.two)
 
 
-def test_closing_does_not_wait_longer_than_its_grace(engine, world, stack):
+def test_close_respects_grace_period(engine, world, stack):
     world.hang("create", "a")
     with ThreadPoolExecutor(1) as pool:
         update = pool.submit(engine.up, stack, programs.two)
@@ -105,5 +105,5 @@ def test_closing_does_not_wait_longer_than_its_grace(engine, world, stack):
             update.result()
 
     world.release("create", "a")
-    assert recorded(engine, stack) == []
+    assert recorded_names(engine, stack) == []
     assert engine.cancel(stack) == 0

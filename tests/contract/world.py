@@ -1,7 +1,7 @@
-"""The cloud that the contract's provider manages, kept in files.
+"""A fake cloud for the test provider, stored in files.
 
-The provider runs in the test's process for the embedded engine and in one of its own for the CLI; both, and
-the test, look at the same folder. A test reads here what was done, and says what is to go wrong.
+The provider and the test share the folder, even from different processes. Tests use it to inject faults and
+to read which calls were made.
 """
 
 import json
@@ -10,61 +10,61 @@ import uuid
 from pathlib import Path
 from typing import Any
 
-PATIENCE = 30.0
-"""Seconds that a call or a test waits for the other side before it gives up."""
+TIMEOUT_SECONDS = 30.0
+"""How long a call or a test waits for the other side."""
 
 
-class World:
-    """One test's cloud: resources by id, the calls that were made, the faults that are to come."""
+class FakeCloud:
+    """One test's cloud: resources by id, recorded calls and injected faults."""
 
     def __init__(self, root: Path) -> None:
         self.root = root
         for folder in ("resources", "faults", "begun", "released"):
             (root / folder).mkdir(parents=True, exist_ok=True)
 
-    # What tests say beforehand.
+    # Fault injection.
 
     def fail(self, call: str, name: str, text: str = "it broke") -> None:
-        """Have a call for the resource of that name fail without any effect."""
-        self._fault(call, name, {"kind": "fail", "text": text})
+        """Make a call for the named resource fail without any effect."""
+        self._inject_fault(call, name, {"kind": "fail", "text": text})
 
     def fail_partially(self, call: str, name: str, text: str = "not ready") -> None:
-        """Have a create or update take effect, and report that the resource did not get ready."""
-        self._fault(call, name, {"kind": "partial", "text": text})
+        """Make a create or update take effect and report that the resource is not ready."""
+        self._inject_fault(call, name, {"kind": "partial", "text": text})
 
     def hang(self, call: str, name: str) -> None:
-        """Have a call wait, before it does anything, until it is released."""
+        """Make a call block, before it has any effect, until it is released."""
         (self.root / "released" / f"{call}.{name}").unlink(missing_ok=True)
         # The CLI cancels its plugins at the end of every operation, too.
         (self.root / "begun" / "cancel.plugin").unlink(missing_ok=True)
-        self._fault(call, name, {"kind": "hang"})
+        self._inject_fault(call, name, {"kind": "hang"})
 
     def heal(self) -> None:
-        """Forget all faults."""
+        """Remove all injected faults."""
         for path in (self.root / "faults").iterdir():
             path.unlink()
 
     def release(self, call: str, name: str) -> None:
-        """Let a call that hangs go on."""
+        """Unblock a hanging call."""
         (self.root / "released" / f"{call}.{name}").touch()
 
     def wait_for(self, call: str, name: str) -> None:
-        """Wait until a call that is to hang has begun."""
-        _await(self.root / "begun" / f"{call}.{name}", f"{call} of {name} did not begin")
+        """Wait until a hanging call has started."""
+        _wait_for_file(self.root / "begun" / f"{call}.{name}", f"{call} of {name} did not begin")
 
     def forget(self, name: str) -> None:
-        """Lose the resource, as if somebody deleted it by hand."""
+        """Delete the resource out of band."""
         for id_, outputs in self.resources.items():
             if outputs["name"] == name:
                 self.remove(id_)
 
     def edit(self, name: str, **values: Any) -> None:
-        """Change the resource, as if somebody did so by hand."""
+        """Change the resource out of band."""
         for id_, outputs in self.resources.items():
             if outputs["name"] == name:
                 self.put(id_, {**outputs, **values})
 
-    # What tests look at afterwards.
+    # Queries for tests.
 
     @property
     def resources(self) -> dict[str, dict[str, Any]]:
@@ -79,21 +79,21 @@ class World:
     def calls(self, *kinds: str) -> list[dict[str, Any]]:
         """The calls of these kinds, in the order in which they began; all kinds if none is given."""
         path = self.root / "calls.jsonl"
-        made = [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
-        return [call for call in made if not kinds or call["call"] in kinds]
+        recorded = [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
+        return [call for call in recorded if not kinds or call["call"] in kinds]
 
     def called(self, *kinds: str) -> list[str]:
         """Return the names for which calls of these kinds were made, in order."""
         return [call["name"] for call in self.calls(*kinds)]
 
     def forget_calls(self) -> None:
-        """Begin the list of calls anew."""
+        """Clear the recorded calls."""
         (self.root / "calls.jsonl").unlink(missing_ok=True)
 
-    # What the provider does.
+    # Operations for the provider.
 
     def begin(self, call: str, name: str, **details: Any) -> dict[str, Any] | None:
-        """Note a call; wait if it is to hang. Returns the fault that it is to meet, if any."""
+        """Record a call, block if it must hang, and return its injected fault, if any."""
         line = json.dumps({"call": call, "name": name, **details})
         with (self.root / "calls.jsonl").open("a") as file:
             file.write(line + "\n")  # one write: appending is atomic between processes
@@ -105,11 +105,11 @@ class World:
         if fault["kind"] != "hang":
             return fault
         (self.root / "begun" / f"{call}.{name}").touch()
-        _await(self.root / "released" / f"{call}.{name}", f"nobody released {call} of {name}")
+        _wait_for_file(self.root / "released" / f"{call}.{name}", f"nobody released {call} of {name}")
         return None
 
     def note_cancel(self) -> None:
-        """Note that the CLI told its plugins that it was cancelled."""
+        """Record that the CLI cancelled its plugins."""
         (self.root / "begun" / "cancel.plugin").touch()
 
     def get(self, id_: str) -> dict[str, Any] | None:
@@ -119,22 +119,22 @@ class World:
     def put(self, id_: str, outputs: dict[str, Any]) -> None:
         """Store a resource's outputs."""
         target = self.root / "resources" / f"{id_}.json"
-        beside = target.with_suffix(f".{uuid.uuid4().hex}")
-        beside.write_text(json.dumps(outputs))
-        beside.replace(target)
+        temporary = target.with_suffix(f".{uuid.uuid4().hex}")
+        temporary.write_text(json.dumps(outputs))
+        temporary.replace(target)
 
     def remove(self, id_: str) -> None:
-        """Remove a resource; one that is not there is a success."""
+        """Remove a resource if it exists."""
         (self.root / "resources" / f"{id_}.json").unlink(missing_ok=True)
 
-    def _fault(self, call: str, name: str, fault: dict[str, Any]) -> None:
+    def _inject_fault(self, call: str, name: str, fault: dict[str, Any]) -> None:
         (self.root / "begun" / f"{call}.{name}").unlink(missing_ok=True)
         (self.root / "faults" / f"{call}.{name}").write_text(json.dumps(fault))
 
 
-def _await(path: Path, complaint: str) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not path.exists() and path.parent.exists():  # the folder goes with its test
+def _wait_for_file(path: Path, message: str) -> None:
+    deadline = time.monotonic() + TIMEOUT_SECONDS
+    while not path.exists() and path.parent.exists():  # the folder is removed when its test ends
         if time.monotonic() > deadline:
-            raise TimeoutError(complaint)
+            raise TimeoutError(message)
         time.sleep(0.01)

@@ -1,4 +1,4 @@
-"""Reads parts of the documents: sections, tables, code and what is in code font."""
+"""Extracts sections, tables, code blocks and code spans from the documentation."""
 
 import re
 from pathlib import Path
@@ -20,15 +20,15 @@ def blocks(text, language):
 def section(text, title):
     """Return the text below a heading, up to the next one of its level or a higher one."""
     level = title.partition(" ")[0]
-    found = re.search(
+    match = re.search(
         rf"^{re.escape(title)}\n(.*?)(?=^#{{1,{len(level)}}} |\Z)", text, re.DOTALL | re.MULTILINE
     )
-    assert found, f"there is no section {title!r}"
-    return found[1]
+    assert match, f"there is no section {title!r}"
+    return match[1]
 
 
-def named(text):
-    """Return the texts in code font."""
+def code_spans(text):
+    """Return the contents of all inline code spans."""
     return set(re.findall(r"`([^`\n]+)`", text))
 
 
@@ -39,5 +39,5 @@ def rows(text):
 
 
 def first_cells(text):
-    """Return the texts in code font in the first column of all tables."""
-    return named("\n".join(row[0] for row in rows(text)))
+    """Return the code spans in the first column of all tables."""
+    return code_spans("\n".join(row[0] for row in rows(text)))

@@ -13,21 +13,23 @@ PAGE = read_page("guides/builds.md")
 
 
 def cells(header):
-    """Return the rows of the table that begins so, each as its cells."""
+    """Return the cells of each row in the table that starts with this header."""
     table = PAGE.partition(header)[2].partition("\n\n")[0]
     return [line.strip("|").split("|") for line in table.splitlines()[2:]]
 
 
-def test_the_table_of_runtimes_names_those_that_are_built():
+def test_runtime_table_lists_supported_runtimes():
     built = [re.findall(r"`(\w+[\d.]+)`", row[1]) for row in cells("| Language | `runtime`")]
 
-    assert built == [[f"{each.name}{version}" for version in each.versions] for each in LANGUAGES.values()]
+    assert built == [
+        [f"{language.name}{version}" for version in language.versions] for language in LANGUAGES.values()
+    ]
 
 
-def test_the_table_of_failures_has_every_reason():
-    said = {name for row in cells("| `reason` | Meaning") for name in re.findall(r"`(\w+)`", row[0])}
+def test_failure_table_lists_every_reason():
+    documented = {name for row in cells("| `reason` | Meaning") for name in re.findall(r"`(\w+)`", row[0])}
 
-    assert said == {
+    assert documented == {
         *Reason,
         scan_policy.VULNERABILITIES,
         scan_policy.NOT_SCANNED,
@@ -36,5 +38,5 @@ def test_the_table_of_failures_has_every_reason():
     }
 
 
-def test_the_executor_that_is_verified_is_the_one_that_runs():
+def test_documented_executor_digest_is_current():
     assert EXECUTOR_IMAGE.partition("@")[2] in read_page("operations/security.md")

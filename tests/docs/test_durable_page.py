@@ -10,9 +10,9 @@ from tests.docs.pages import read_page
 PAGE = read_page("guides/durable-functions.md")
 
 
-def test_the_limits_are_those_that_hold():
+def test_documented_limits_match_code():
     days, mebibyte = Durable.timeout_seconds // 86400, 1024 * 1024
-    said = " ".join(PAGE.partition("## Limits")[2].split())
+    limits_text = " ".join(PAGE.partition("## Limits")[2].split())
 
     for limit in (
         f"{days} days",
@@ -22,12 +22,12 @@ def test_the_limits_are_those_that_hold():
         f"{journal.MAX_OPEN_RUNS:,} unfinished runs",
         f"{Durable.retention_days} days, or for `retentionDays`",
     ):
-        assert limit in said
+        assert limit in limits_text
     assert operations.MAX_FAILURES == 5
     assert "after five such invocations in a row" in PAGE
 
 
-def test_its_handler_is_found_to_be_durable(tmp_path):
+def test_example_handler_is_detected_as_durable(tmp_path):
     (code,) = re.findall(r"^```python\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
     (tmp_path / "handler.py").write_text(code)
 

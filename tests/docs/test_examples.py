@@ -9,7 +9,7 @@ import pytest
 from kn_lambda.function_yaml import read_manifest
 from tests.docs.pages import PAGES, ROOT, blocks, read_page
 from tests.docs.specifications import parse_command
-from tests.kn_lambda.world import parsed
+from tests.kn_lambda.world import parse_command_line
 
 WRITTEN_PAGES = {path: path.read_text() for path in PAGES if "Do not edit" not in path.read_text()}
 SPECIFICATIONS = [
@@ -50,4 +50,4 @@ def test_inline_deployment_is_valid():
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_command_is_valid(command):
-    assert parsed(command)
+    assert parse_command_line(command)

@@ -5,7 +5,7 @@ import tomllib
 
 import pytest
 
-from tests.docs.pages import ROOT, blocks, first_cells, named, read_page, section
+from tests.docs.pages import ROOT, blocks, code_spans, first_cells, read_page, section
 
 README = (ROOT / "README.md").read_text()
 CONTRIBUTING = (ROOT / "CONTRIBUTING.md").read_text()
@@ -13,52 +13,52 @@ ARCHITECTURE = read_page("reference/architecture.md")
 FOLDERS = first_cells(section(CONTRIBUTING, "## Repository layout"))
 
 
-def holds_python(folder):
+def contains_python(folder):
     return folder.is_dir() and folder.name[0] != "." and any(folder.rglob("*.py"))
 
 
-def is_own_function(folder):
-    """Whether somebody has made a function here, as the README says: `kn-lambda init` brings an event."""
+def is_user_function(folder):
+    """Return whether the folder is a function from `kn-lambda init`, which writes event.json."""
     return (folder / "event.json").exists()
 
 
-def test_the_table_of_folders_names_exactly_those_with_code():
-    said = {name.rstrip("/") for name in FOLDERS}
-    packages = {path.name for path in ROOT.iterdir() if holds_python(path) and not is_own_function(path)}
+def test_layout_table_lists_code_folders():
+    documented = {name.rstrip("/") for name in FOLDERS}
+    packages = {path.name for path in ROOT.iterdir() if contains_python(path) and not is_user_function(path)}
 
-    assert {name for name in said if holds_python(ROOT / name)} == packages
-    assert {name for name in said if not (ROOT / name).exists()} == set()
+    assert {name for name in documented if contains_python(ROOT / name)} == packages
+    assert {name for name in documented if not (ROOT / name).exists()} == set()
 
 
-def test_the_table_of_folders_has_every_package_whose_imports_are_checked():
+def test_layout_table_lists_import_linted_packages():
     config = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["importlinter"]
 
     assert {f"{name}/" for name in config["root_packages"]} <= FOLDERS
 
 
-def test_every_target_that_contributors_are_told_of_is_there():
+def test_contributing_make_targets_exist():
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
-    texts = [*named(CONTRIBUTING), *blocks(CONTRIBUTING, "sh")]
-    said = {target for text in texts for target in re.findall(r"\bmake ([a-z][a-z-]*)", text)}
+    texts = [*code_spans(CONTRIBUTING), *blocks(CONTRIBUTING, "sh")]
+    documented = {target for text in texts for target in re.findall(r"\bmake ([a-z][a-z-]*)", text)}
 
-    assert said >= {"lint", "test", "lock"}
-    assert said <= targets
+    assert documented >= {"lint", "test", "lock"}
+    assert documented <= targets
 
 
 @pytest.mark.parametrize("text", [ARCHITECTURE, CONTRIBUTING], ids=["architecture", "contributing"])
-def test_every_file_of_the_code_that_is_named_is_there(text):
+def test_documented_paths_exist(text):
     packages = "|".join(name.rstrip("/") for name in FOLDERS if name.endswith("/"))
-    paths = {name for name in named(text) if re.fullmatch(rf"({packages})/[\w/.-]*", name)}
+    paths = {name for name in code_spans(text) if re.fullmatch(rf"({packages})/[\w/.-]*", name)}
 
     assert len(paths) >= 10
     assert {path for path in paths if not (ROOT / path).exists()} == set()
 
 
-def test_what_the_architecture_says_is_in_a_file_is_defined_there():
-    """Whoever follows "where to change what" comes to the right line."""
-    said = re.findall(r"((?:`\w+`(?: and )?)+) in `([\w/]+\.py)`", ARCHITECTURE)
+def test_documented_symbols_exist():
+    """Each symbol that the architecture page locates in a file is defined in that file."""
+    references = re.findall(r"((?:`\w+`(?: and )?)+) in `([\w/]+\.py)`", ARCHITECTURE)
     claims = {
-        (name, path) for names, path in said for name in re.findall(r"\w+", names.replace(" and ", " "))
+        (name, path) for names, path in references for name in re.findall(r"\w+", names.replace(" and ", " "))
     }
     missing = {
         (name, path)
@@ -70,10 +70,10 @@ def test_what_the_architecture_says_is_in_a_file_is_defined_there():
     assert missing == set()
 
 
-def test_every_make_target_that_the_readme_names_is_there():
+def test_readme_make_targets_exist():
     targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.MULTILINE))
-    texts = [*named(README), *blocks(README, "sh")]
-    said = {target for text in texts for target in re.findall(r"\bmake ([a-z][a-z-]*)", text)}
+    texts = [*code_spans(README), *blocks(README, "sh")]
+    documented = {target for text in texts for target in re.findall(r"\bmake ([a-z][a-z-]*)", text)}
 
-    assert said >= {"demo", "run", "test", "help"}
-    assert said <= targets
+    assert documented >= {"demo", "run", "test", "help"}
+    assert documented <= targets

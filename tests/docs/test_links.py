@@ -1,4 +1,4 @@
-"""Links within the documents lead somewhere."""
+"""Links in the documentation resolve."""
 
 import re
 
@@ -27,7 +27,7 @@ def slug(heading):
 
 
 @pytest.mark.parametrize("document", DOCS, ids=lambda path: str(path.relative_to(ROOT)))
-def test_every_relative_link_leads_somewhere(document):
+def test_relative_links_resolve(document):
     text = re.sub(r"^```.*?^```", "", document.read_text(), flags=re.DOTALL | re.MULTILINE)
     for link in re.findall(r"\]\(([^)\s]+)\)", text):
         if re.match(r"[a-z]+:", link):

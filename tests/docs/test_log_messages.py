@@ -9,8 +9,8 @@ LEVELS = ("debug", "info", "warning", "error", "exception", "critical", "log")
 PROGRAMS = ("service", "automation", "monitor", "runtimes/python")
 
 
-def phrases(folder):
-    """Return the texts that a package logs, as far as they are literal."""
+def logged_messages(folder):
+    """Return the literal messages that a package logs."""
     texts = [path.read_text() for path in (ROOT / folder).rglob("*.py")]
     for text in filter(re.compile(r"\blog(ger)?\s*\.|\b_log\s*\.|\bIsolated\(", re.IGNORECASE).search, texts):
         for node in ast.walk(ast.parse(text)):
@@ -29,8 +29,8 @@ def phrases(folder):
                 )
 
 
-def test_every_log_line_that_is_explained_is_written():
-    written = {text for folder in PROGRAMS for text in phrases(folder)}
+def test_documented_log_messages_exist():
+    written = {text for folder in PROGRAMS for text in logged_messages(folder)}
     explained = first_cells(section(read_page("operations/logs-and-traces.md"), "## Log messages"))
 
     assert len(explained) >= 15

@@ -14,19 +14,19 @@ from tests.docs.pages import ROOT, read_page
 TEXT = read_page("get-started/install.md")
 SCHEMAS = ROOT.parent / "shared" / "crds"
 DOCUMENTED = set(re.findall(r"`([a-z0-9.-]+\.[a-z]+/v\d\w*)`", TEXT))
-OWN = re.compile(r"(.*\.k8s\.io|core|apps|batch|policy|autoscaling)/.*")
+BUILT_IN_API = re.compile(r"(.*\.k8s\.io|core|apps|batch|policy|autoscaling)/.*")
 
 
-def test_every_api_that_an_environment_is_made_of_is_a_prerequisite():
+def test_guide_lists_every_required_api():
     lists = [path.read_text() for path in (ROOT / "tests" / "components" / "golden").glob("*.txt")]
     needed = {api for text in lists for api in re.findall(r"  kubernetes:([^: ]+):", text)}
 
-    missing = {api for api in needed if not OWN.fullmatch(api)} - DOCUMENTED
+    missing = {api for api in needed if not BUILT_IN_API.fullmatch(api)} - DOCUMENTED
     assert not missing, f"the installation guide lacks {sorted(missing)}"
 
 
 @pytest.mark.skipif(not SCHEMAS.exists(), reason="needs the operators' schemas in ../shared/crds")
-def test_the_versions_are_those_that_the_operators_serve():
+def test_operators_serve_documented_versions():
     served = set()
     for text in (path.read_text() for path in SCHEMAS.glob("*.yaml")):
         group = re.search(r"^  group: (\S+)$", text, re.MULTILINE)[1]
@@ -39,18 +39,18 @@ def test_the_versions_are_those_that_the_operators_serve():
 @pytest.mark.long
 @pytest.mark.parametrize("delivery", ["triggers", "amqp"])
 @pytest.mark.parametrize("name", ["dev", "stg", "prd"])
-def test_the_room_that_an_environment_needs_is_what_its_manifests_ask_for(name: str, delivery: str) -> None:
+def test_documented_capacity_matches_manifests(name: str, delivery: str) -> None:
     declared = environment(name, eventingDelivery=delivery)
-    inputs = [declared.inputs(each) for each in declared.requests]
-    manifests = [one for one in inputs if "apiVersion" in one]
+    inputs = [declared.inputs(resource) for resource in declared.requests]
+    manifests = [manifest for manifest in inputs if "apiVersion" in manifest]
     pods = pod_requests(manifests)
-    whole = sum(pods, ZERO)
-    row = f"| `{name}`, `eventingDelivery: {delivery}` | {len(pods)} | {whole.cores:.1f} | {whole.gib:.1f} |"
+    total = sum(pods, ZERO)
+    row = f"| `{name}`, `eventingDelivery: {delivery}` | {len(pods)} | {total.cores:.1f} | {total.gib:.1f} |"
 
     assert row in TEXT
 
 
-def test_the_room_for_a_build_and_for_a_function_is_what_they_ask_for() -> None:
+def test_documented_build_and_function_capacity() -> None:
     build = EXECUTOR + MONITOR_COMPUTE
 
     assert f"{build.cpu_requests / 1000:.1f} cores and {build.memory_requests / 1024:.1f} GiB" in TEXT

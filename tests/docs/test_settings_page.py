@@ -15,8 +15,8 @@ from tests.docs.pages import first_cells, read_page, rows, section
 SETTINGS = read_page("reference/environment-variables.md")
 
 
-class Listening(dict):
-    """Environment variables that remember which of them were asked for."""
+class RecordingEnviron(dict):
+    """An environment mapping that records which variables were read."""
 
     def __init__(self, **values):
         super().__init__(values)
@@ -36,7 +36,7 @@ class Listening(dict):
 
 
 def function_settings(environ):
-    """Read what a function's wrapper reads: its settings, and where its spans go."""
+    """Read the settings and the tracing configuration of a function's wrapper."""
     if wrapper_settings.is_tracing_enabled(environ):
         settings = wrapper_settings.Settings(function_name="f", function_namespace="n")
         tracing.create(environ, settings).close(1)
@@ -51,43 +51,43 @@ READERS = {
     "## Function": (function_settings, wrapper_settings.InvalidSettings),
     "## Build monitor": (monitor_settings.settings_from, monitor_settings.InvalidSettings),
 }
-BESIDE_THE_SERVICE = ("## Dead-letter service", "## Consumer")
+AUXILIARY_SECTIONS = ("## Dead-letter service", "## Consumer")
 
 
-def listed(title):
+def documented_variables(title):
     """Return the variables that a section of the page lists."""
     return first_cells(section(SETTINGS, title))
 
 
-def asked_for(title):
+def variables_read(title):
     """Return the variables that are read, whether they are set or not."""
     read, error = READERS[title]
-    asked = set()
-    # What is read only beside another variable shows when that one is set.
-    beside = {"KUBERNETES_SERVICE_HOST": "h", "FUNCTION_NAME": "", "DLQ_FOLDER": "/letters", **COLLECTOR}
-    for environ in (Listening(), Listening(**beside)):
+    names = set()
+    # Some variables are read only if another variable is set.
+    enabling = {"KUBERNETES_SERVICE_HOST": "h", "FUNCTION_NAME": "", "DLQ_FOLDER": "/letters", **COLLECTOR}
+    for environ in (RecordingEnviron(), RecordingEnviron(**enabling)):
         with pytest.raises(error):
             read(environ)
-        asked |= environ.asked
-    return asked
+        names |= environ.asked
+    return names
 
 
 @pytest.mark.parametrize("title", READERS)
-def test_the_table_of_settings_names_exactly_the_variables_that_are_read(title):
-    asked = asked_for(title)
-    if title in BESIDE_THE_SERVICE:
-        # They read all HTTP settings of the service, and have a use for some.
-        asked -= listed("## Control plane") - listed(title)
+def test_table_lists_variables_that_are_read(title):
+    expected = variables_read(title)
+    if title in AUXILIARY_SECTIONS:
+        # These programs read all HTTP settings of the control plane but use only some.
+        expected -= documented_variables("## Control plane") - documented_variables(title)
 
-    own = RESERVED if title == "## Function" else set()
-    assert listed(title) == asked | own
+    reserved = RESERVED if title == "## Function" else set()
+    assert documented_variables(title) == expected | reserved
 
 
-def test_the_page_tells_which_variables_of_functions_are_the_platforms_own():
+def test_page_lists_reserved_variables():
     assert first_cells(section(SETTINGS, "### Reserved variables")) == RESERVED
 
 
-def test_the_settings_that_are_said_to_be_required_are():
+def test_documented_required_settings_are_required():
     required = {
         row[0].strip("`") for row in rows(section(SETTINGS, "## Control plane")) if row[1] == "required"
     }

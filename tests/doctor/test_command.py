@@ -1,4 +1,4 @@
-"""`python -m doctor` as a whole, and what it reads beside the cluster: the stack and the buckets."""
+"""Tests `python -m doctor`, including its stack and bucket checks."""
 
 import dataclasses
 import json
@@ -18,72 +18,74 @@ from engine.cli import terminal
 from engine.cli.session import GlobalFlags, Session
 from state_storage import s3_contention
 from tests.automation.conftest import CODE, World
-from tests.automation.storage import over_s3
+from tests.automation.storage import s3_settings
 from tests.emulator.objectstore.conftest import serving
-from tests.tinyserver import Answer, TinyServer
+from tests.tinyserver import Response, TinyServer
 
 ROOT = Path(__file__).parents[2]
 
 
 @pytest.fixture
 def doctor(tmp_path, monkeypatch, capsys):
-    """Run the command for somebody who has no stack and no kubeconfig; return its status and output."""
+    """Runs the command without a stack or kubeconfig, and returns its status and output."""
 
     def run(*words, **variables):
-        own = {"HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"}
-        monkeypatch.setattr(os, "environ", own | variables)
+        defaults = {"HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"}
+        monkeypatch.setattr(os, "environ", defaults | variables)
         monkeypatch.setattr(sys, "argv", ["doctor", "--cwd", str(ROOT), *words])
-        with pytest.raises(SystemExit) as ended:
+        with pytest.raises(SystemExit) as exited:
             runpy.run_module("doctor", run_name="__main__")
-        return ended.value.code, capsys.readouterr()
+        return exited.value.code, capsys.readouterr()
 
     return run
 
 
-def test_without_a_stack_or_a_cluster_it_says_how_to_name_one(doctor):
-    status, said = doctor()
-    assert (status, "--stack" in said.err) == (6, True)
+def test_explains_missing_stack_or_cluster(doctor):
+    status, output = doctor()
+    assert (status, "--stack" in output.err) == (6, True)
 
-    status, said = doctor("--stack", "dev", "--json")
-    (told,) = json.loads(said.out)
-    assert (status, told["name"], told["state"]) == (1, "cluster", "missing")
-    assert "set kubernetes:kubeconfig" in told["found"]
+    status, output = doctor("--stack", "dev", "--json")
+    (finding,) = json.loads(output.out)
+    assert (status, finding["name"], finding["state"]) == (1, "cluster", "missing")
+    assert "set kubernetes:kubeconfig" in finding["found"]
 
 
-def test_help_has_the_name_that_was_typed(doctor):
+def test_help_shows_invoked_command_name(doctor):
     assert doctor("--help", ENGINE_COMMAND="kn-lambda env")[1].out.startswith("usage: kn-lambda env doctor")
 
 
 @pytest.mark.cluster
-def test_a_real_cluster_is_told_with_what_it_lacks(doctor, real_kubeconfig, crds, tmp_path):
+def test_reports_what_real_cluster_lacks(doctor, real_kubeconfig, crds, tmp_path):
     file = tmp_path / "Pulumi.dev.yaml"
     file.write_text('config:\n knative-lambda:environment: dev\n knative-lambda:awsAccountId: "123456789012"')
-    status, said = doctor("--stack", "dev", "--config-file", str(file), "--json", KUBECONFIG=real_kubeconfig)
+    status, output = doctor(
+        "--stack", "dev", "--config-file", str(file), "--json", KUBECONFIG=real_kubeconfig
+    )
 
-    told = {one["name"]: one for one in json.loads(said.out)}
-    remedies = [one["remedy"] for one in told.values() if one["state"] == "missing"]
-    assert (told["Kubernetes"]["state"], told["rights"]["state"]) == ("ok", "ok")
-    assert "31 pods request" in told["room"]["found"]
+    findings = {finding["name"]: finding for finding in json.loads(output.out)}
+    remedies = [finding["remedy"] for finding in findings.values() if finding["state"] == "missing"]
+    assert (findings["Kubernetes"]["state"], findings["rights"]["state"]) == ("ok", "ok")
+    assert "31 pods request" in findings["room"]["found"]
     assert (status, all(remedies)) == (bool(remedies), True)
 
 
-def test_a_stack_that_does_not_exist_yet_has_objects_and_the_cluster_of_its_file(tmp_path, monkeypatch):
+def test_new_stack_uses_its_config_file(tmp_path, monkeypatch):
     monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{tmp_path}")
     file = tmp_path / "Pulumi.local.yaml"
     file.write_text("config:\n  kubernetes:context: mine\n  knative-lambda:environment: local\n")
-    talk = terminal.connect(os.environ, color="never", non_interactive=True)
-    stack = Stack(Session(ROOT, GlobalFlags(stack="local", config_file=str(file)), os.environ, talk, {}))
+    console = terminal.connect(os.environ, color="never", non_interactive=True)
+    stack = Stack(Session(ROOT, GlobalFlags(stack="local", config_file=str(file)), os.environ, console, {}))
 
     assert stack.cluster().context == "mine"
-    assert {"Broker", "Namespace"} <= {one["kind"] for one in stack.manifests()}
+    assert {"Broker", "Namespace"} <= {manifest["kind"] for manifest in stack.manifests()}
 
 
-def test_the_services_settings_are_known_for_buckets_in_aws(tmp_path, monkeypatch):
+def test_reads_settings_for_aws_buckets(tmp_path, monkeypatch):
     monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"})
     file = tmp_path / "Pulumi.dev.yaml"
     file.write_text('config:\n knative-lambda:environment: dev\n knative-lambda:awsAccountId: "123456789012"')
-    talk = terminal.connect(os.environ, color="never", non_interactive=True)
-    stack = Stack(Session(ROOT, GlobalFlags(stack="dev", config_file=str(file)), os.environ, talk, {}))
+    console = terminal.connect(os.environ, color="never", non_interactive=True)
+    stack = Stack(Session(ROOT, GlobalFlags(stack="dev", config_file=str(file)), os.environ, console, {}))
 
     settings = lost_functions.load_settings(stack.manifests())
 
@@ -91,45 +93,50 @@ def test_the_services_settings_are_known_for_buckets_in_aws(tmp_path, monkeypatc
     assert "dev" in settings.context_bucket
 
 
-def storage(endpoint):
+def storage_findings(endpoint):
     """Return the findings for a service with this storage, whose keys are in a Secret of the stack."""
     secret = {"kind": "Secret", "metadata": {"name": "keys"}, "data": {"ACCESS_KEY_ID": "bG9jYWw="}}
     secret["data"]["SECRET_ACCESS_KEY"] = "bG9jYWwtc2VjcmV0"
     plain = {"S3_ENDPOINT": endpoint, "S3_TMP_BUCKET": "contexts", "AWS_REGION": "x"}
     env = [{"name": name, "value": value} for name, value in plain.items()]
-    places = [{"name": "keys", "key": key} for key in secret["data"]]
-    env += [{"name": f"STORAGE_{place['key']}", "valueFrom": {"secretKeyRef": place}} for place in places]
+    references = [{"name": "keys", "key": key} for key in secret["data"]]
+    env += [
+        {"name": f"STORAGE_{reference['key']}", "valueFrom": {"secretKeyRef": reference}}
+        for reference in references
+    ]
     spec = {"template": {"spec": {"containers": [{"env": env}]}}}
     service = {"kind": "Deployment", "metadata": {"name": "knative-lambda-builder"}, "spec": spec}
     return "".join(
-        f"{one.state}: {one.found}"
-        for one in object_storage.check_conditional_writes(None, [secret, service])
+        f"{finding.state}: {finding.found}"
+        for finding in object_storage.check_conditional_writes(None, [secret, service])
     )
 
 
-def test_storage_has_to_let_exactly_one_writer_win(tmp_path, monkeypatch):
-    monkeypatch.setattr(s3_contention, "KEYS", 1)  # these storages do the same each time
+def test_storage_must_enforce_conditional_writes(tmp_path, monkeypatch):
+    monkeypatch.setattr(s3_contention, "KEYS", 1)  # these stores are deterministic
     (tmp_path / "contexts").mkdir()
-    with serving(ObjectStore(tmp_path)) as store, TinyServer() as careless:
+    with serving(ObjectStore(tmp_path)) as store, TinyServer() as permissive:
         no_body = SimpleNamespace(get=lambda timeout: None)
-        careless.handler = lambda request: Answer(headers={"ETag": '"1"'}, stream=no_body)
+        permissive.handler = lambda request: Response(headers={"ETag": '"1"'}, stream=no_body)
         assert (
-            storage(store.url)
+            storage_findings(store.url)
             == f"ok: {store.url} enforces conditional writes: exactly one concurrent writer succeeds"
         )
-        assert storage(careless.url) == (
-            f"missing: {careless.url} does not enforce conditional creates: "
+        assert storage_findings(permissive.url) == (
+            f"missing: {permissive.url} does not enforce conditional creates: "
             "several concurrent writers succeed, or none"
-            f"note: {careless.url} does not enforce conditional updates: "
+            f"note: {permissive.url} does not enforce conditional updates: "
             "several concurrent writers succeed, or none"
         )
 
     assert not list((tmp_path / "contexts").iterdir())
-    assert storage(store.url).startswith("note: cannot test the storage from here: Could not connect")
-    assert storage("") == "", "AWS is not tried"
+    assert storage_findings(store.url).startswith(
+        "note: cannot test the storage from here: Could not connect"
+    )
+    assert storage_findings("") == "", "AWS is not tried"
 
 
-async def test_a_bucket_alone_says_what_comes_back_of_functions(tmp_path, monkeypatch):
+async def test_plans_function_recovery_from_bucket(tmp_path, monkeypatch):
     world, bucket = World(tmp_path / "state"), tmp_path / "buckets" / "states"
     for name in ("p1", "p2", "deleted"):
         world.function = dataclasses.replace(world.function, parser_id=name)
@@ -147,13 +154,13 @@ async def test_a_bucket_alone_says_what_comes_back_of_functions(tmp_path, monkey
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "local-secret")
 
     with serving(ObjectStore(bucket.parent)) as store:
-        place = f"s3://states?endpoint={store.url}&use_path_style=true&region=local"
-        here = over_s3(store.url, backend_url=place, context_bucket=world.settings.context_bucket)
-        away = dataclasses.replace(here, registry="registry.elsewhere")
+        url = f"s3://states?endpoint={store.url}&use_path_style=true&region=local"
+        same_registry = s3_settings(store.url, backend_url=url, context_bucket=world.settings.context_bucket)
+        other_registry = dataclasses.replace(same_registry, registry="registry.elsewhere")
         plans = [
-            {one["parser_id"]: one["action"] for one in lost_functions.plan_restores(at)}
-            for at in (here, away)
+            {plan["parser_id"]: plan["action"] for plan in lost_functions.plan_restores(at)}
+            for at in (same_registry, other_registry)
         ]
 
-    # Of p2 there is no code, so its old image is the only hope.
+    # p2 has no stored code, so only its old image can restore it.
     assert plans == [{"p1": "heal", "p2": "heal"}, {"p1": "build", "p2": "heal"}]

@@ -1,4 +1,4 @@
-"""Lists, `get` and both doctors name the public functions that need a new build."""
+"""`ls`, `get` and both doctor commands name the public functions that need a rebuild."""
 
 import os
 import shutil
@@ -12,9 +12,9 @@ from doctor import outdated_wrappers
 from emulator.objectstore import ObjectStore
 from tests.automation.test_public_access import PRIVATE, TOKEN_A, Site
 from tests.automation.worlds import NOW
-from tests.doctor.test_checks import cluster, made, told
+from tests.doctor.test_checks import cluster, format_findings, make_object
 from tests.emulator.objectstore.conftest import serving
-from tests.kn_lambda.world import Like, answer, at_home, entered, page, saying
+from tests.kn_lambda.world import Like, containing, isolate_home, json_response, page, run_command_line
 from tests.kn_lambda.world import serving as scripted_service
 from tests.public_addresses import domain_mapping
 
@@ -56,40 +56,43 @@ def check(site, tmp_path, monkeypatch):
         for prefix in ("AWS", "STORAGE"):
             variables |= {f"{prefix}_ACCESS_KEY_ID": "local", f"{prefix}_SECRET_ACCESS_KEY": secret_key}
         env = [{"name": name, "value": value} for name, value in variables.items()]
-        service = made(
+        service = make_object(
             "own/knative-lambda-builder", spec={"template": {"spec": {"containers": [{"env": env}]}}}
         )
         mappings = [domain_mapping("issued", NOW, function=("tp1", name)) for name in names]
-        mappings.append(made("own/made-by-hand.example.com"))
+        mappings.append(make_object("own/made-by-hand.example.com"))
         live = cluster(DOMAIN_MAPPING, domainmappings=mappings, **{SERVICE_PATH: service})
-        return told(outdated_wrappers.check(live, [made("own/knative-lambda-builder")]))
+        return format_findings(outdated_wrappers.check(live, [make_object("own/knative-lambda-builder")]))
 
     with serving(ObjectStore(tmp_path / "buckets")) as store:
         yield run
 
 
-async def test_the_environments_doctor_names_the_function_and_the_command(check):
+async def test_env_doctor_names_function_and_command(check):
     assert check("old", "current") == f"missing: tp1/old has an outdated runtime wrapper → {REBUILD}"
     assert check("current") == "ok: no outdated runtime wrappers"
     assert check() == ""
 
 
-async def test_a_bucket_that_cannot_be_read_is_a_note(check):
+async def test_unreadable_bucket_is_a_note(check):
     assert check("old", secret_key="wrong") == Like("note: …cannot check… → kn-lambda doctor")
 
 
-async def test_ls_get_and_doctor_name_the_function_and_the_command(site, tmp_path, monkeypatch, capsys):
+async def test_cli_names_function_and_command(site, tmp_path, monkeypatch, capsys):
     functions = [FunctionId("tp1", name) for name in ("current", "old", "private")]
     responses = {
-        "/functions": page("functions", [summary(site.automation.state(one)) for one in functions]),
-        "/functions/tp1/old": answer(**site.describe(functions[1])),
+        "/functions": page("functions", [summary(site.automation.state(function)) for function in functions]),
+        "/functions/tp1/old": json_response(**site.describe(functions[1])),
     }
-    healthy = answer(version="", name="me", rights=["read", "deploy"], status="acknowledged")
-    at_home(monkeypatch, tmp_path, tmp_path)
+    healthy = json_response(version="", name="me", rights=["read", "deploy"], status="acknowledged")
+    isolate_home(monkeypatch, tmp_path, tmp_path)
     with scripted_service() as service:
         service.handler = lambda request: responses.get(request.target.partition("?")[0], healthy)
         monkeypatch.setenv("KN_LAMBDA_SERVER", service.url)
         for command, status in (("ls", 0), ("get tp1/old", 0), ("doctor", 3)):
-            ended = entered(command, capsys)
-            assert (ended.status, ended.out + ended.err) == (status, saying(f"wrapper is outdated…{REBUILD}"))
-            assert ended.out.count("wrapper is outdated") == 1
+            result = run_command_line(command, capsys)
+            assert (result.status, result.out + result.err) == (
+                status,
+                containing(f"wrapper is outdated…{REBUILD}"),
+            )
+            assert result.out.count("wrapper is outdated") == 1

@@ -12,11 +12,11 @@ from tests.doctor.test_checks import (
     PUBLIC,
     cluster,
     configs,
-    made,
+    format_findings,
+    make_object,
     ready,
     running,
     stack,
-    told,
 )
 from tests.kn_lambda.world import Like
 from tests.public_addresses import HOST, SELF_CHECK, challenge, domain_mapping
@@ -30,11 +30,11 @@ def minutes_ago(minutes):
 
 
 def check(manifests=None, **objects):
-    """Return the findings about public addresses, without those that are in order."""
+    """Return the findings about public addresses that are not `ok`."""
     findings = public_addresses.check_public_addresses(
         cluster(*SERVED, **PUBLIC | objects), manifests or stack()
     )
-    return told(one for one in findings if one.state != "ok")
+    return format_findings(finding for finding in findings if finding.state != "ok")
 
 
 @cases(
@@ -48,12 +48,12 @@ def check(manifests=None, **objects):
     ("redirected", 3, f"note: {HOST} is waiting for its certificate: {SELF_CHECK} → …"),
     ("claimed", 3, f"note: {HOST} is not ready: The domain name is already in use → …domainmapping {HOST}"),
 )
-def test_an_address_that_is_not_ready_is_reported_with_its_reason(state, minutes, expected):
+def test_reports_unready_address_with_reason(state, minutes, expected):
     mappings = [domain_mapping(state, minutes_ago(minutes))]
     assert check(domainmappings=mappings, challenges=[challenge()]) == Like(expected)
 
 
-def test_the_oldest_of_many_addresses_come_first():
+def test_lists_oldest_addresses_first():
     mappings = [domain_mapping("downgraded", minutes_ago(age), f"f{age}.example.com") for age in range(1, 8)]
     assert check(domainmappings=mappings) == Like("note: f7.example…f3.example…note: 2 more not ready → …")
 
@@ -64,7 +64,7 @@ def acme(solver):
 
 def gateway(ingress="kourier", **kourier):
     maps = configs(FOR_DOMAINS | {"ingress-class": INGRESSES[ingress]})["configmaps"]
-    return {"configmaps": [*maps, made("/config-kourier") | {"data": kourier}]}
+    return {"configmaps": [*maps, make_object("/config-kourier") | {"data": kourier}]}
 
 
 def kourier_controller(variable):
@@ -85,15 +85,15 @@ NO_DEFAULT = "missing: …no default certificate… → openssl…create secret 
     (acme("http01") | gateway("contour"), None, RENEWAL),
     (acme("http01"), [*stack(), serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], RENEWAL),
 )
-def test_http01_behind_kourier_needs_a_default_certificate(objects, manifests, expected):
+def test_http01_with_kourier_needs_default_certificate(objects, manifests, expected):
     assert check(manifests, **objects) == Like(expected)
 
 
-def test_cert_manager_is_listed_before_the_restart_that_needs_it():
+def test_lists_cert_manager_before_restart():
     knative = [running("knative-serving/controller", "controller:1.23")]
     without_cert_manager = cluster(FUNCTION, deployments=knative, **configs({}))
     checks = (check for name, check in _CHECKS.items() if name in ("operators", "public addresses"))
-    report = told(one for check in checks for one in check(without_cert_manager, stack()))
+    report = format_findings(finding for check in checks for finding in check(without_cert_manager, stack()))
     assert report == Like("missing: not installed → …cert-manager.yaml…external-domain-tls…rollout restart…")
 
 
@@ -103,14 +103,14 @@ def test_cert_manager_is_listed_before_the_restart_that_needs_it():
     ([serving(KnativeArgs(replicas=1))], False),
     ([serving(KnativeArgs(replicas=1, issuer="letsencrypt"))], True),
 )
-def test_a_domain_or_an_issuer_needs_all_kinds_of_cert_manager(manifests, is_needed):
+def test_domain_or_issuer_requires_cert_manager(manifests, is_needed):
     assert (("acme.cert-manager.io/v1", "Challenge") in operators.required_kinds(manifests)) == is_needed
 
 
 def pod(place="knative-serving/new", labels=CONTROLLER, *, is_ready=False, restarts=3, **metadata):
     container = {"name": "main", "ready": is_ready, "restartCount": restarts, "state": {}}
     container["lastState"] = {"terminated": {"exitCode": 1}} if restarts else {}
-    return made(place, status={"containerStatuses": [container]}, labels=labels, **metadata)
+    return make_object(place, status={"containerStatuses": [container]}, labels=labels, **metadata)
 
 
 CRASHES = (
@@ -127,8 +127,8 @@ CRASHES = (
     (pod(labels={"app": "other"}), "ok: …"),
     (pod("elsewhere/new"), "ok: …"),
 )
-def test_an_operator_with_a_crashing_pod_is_not_ok_although_an_old_pod_runs(new, expected):
+def test_reports_operator_with_crashing_pod(new, expected):
     controller = running("knative-serving/controller", "controller:1.23", labels=CONTROLLER)
     controller["spec"]["selector"] = {"matchLabels": {"app": "controller"}}
-    found = cluster(FUNCTION, deployments=[controller], pods=[new])
-    assert told(operators.check_operators(found, frozenset({FUNCTION}))) == Like(expected)
+    live = cluster(FUNCTION, deployments=[controller], pods=[new])
+    assert format_findings(operators.check_operators(live, frozenset({FUNCTION}))) == Like(expected)

@@ -1,7 +1,7 @@
-"""One running platform for all tests of the whole path: every part is the real one, nothing is replaced.
+"""One running local platform for all end-to-end tests. No component is mocked.
 
-Tests use parsers of their own with ids of their own, so that they need no order. Those that only look at a
-function, or call it, share one. The platform traces and knows of a scheduler; one with neither is the demo's.
+Each test deploys functions with unique ids, so order does not matter. Tests that only read or invoke a
+function share one. This platform has tracing and a scheduler; the demo tests cover a platform without them.
 """
 
 import asyncio
@@ -23,7 +23,7 @@ from local.deploy import TENANT, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from local.settings import tracing_environment
-from tests.kn_lambda.world import at_home, entered, saying
+from tests.kn_lambda.world import containing, isolate_home, run_command_line
 from tests.service.otlp import Collector
 
 _numbers = itertools.count(1)
@@ -39,25 +39,25 @@ def handler(event, context):
 
 
 class Scheduler:
-    """Notifi's scheduler, as far as it takes callbacks; at first it is away."""
+    """A fake of Notifi's scheduler that records callbacks. It rejects the first one with 503."""
 
     def __init__(self) -> None:
-        self.told, self.away = asyncio.Queue(), 1
+        self.callbacks, self.failures_left = asyncio.Queue(), 1
         self._runner: web.AppRunner | None = None
 
     async def start(self) -> str:
         app = web.Application()
-        app.router.add_post("/fusion/execution/response", self._take)
+        app.router.add_post("/fusion/execution/response", self._handle_callback)
         self._runner = web.AppRunner(app, access_log=None)
         await self._runner.setup()
         await web.TCPSite(self._runner, "127.0.0.1", 0).start()
         return f"http://127.0.0.1:{self._runner.addresses[0][1]}"
 
-    async def _take(self, request: web.Request) -> web.Response:
-        if self.away:
-            self.away -= 1
+    async def _handle_callback(self, request: web.Request) -> web.Response:
+        if self.failures_left:
+            self.failures_left -= 1
             return web.Response(status=503)
-        self.told.put_nowait(await request.json())
+        self.callbacks.put_nowait(await request.json())
         return web.Response()
 
     async def stop(self) -> None:
@@ -108,38 +108,40 @@ async def recorder(client):
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def http():
-    # A kept connection may be closed by its server in the moment in which the next test uses it.
+    # The server may close a keep-alive connection just as the next test uses it.
     async with aiohttp.ClientSession(connector=aiohttp.TCPConnector(force_close=True)) as http:
         yield http
 
 
 class Terminal:
-    """`kn-lambda` in this process: tests/e2e/platforms types it into a shell."""
+    """Runs `kn-lambda` in this process. tests/e2e/platforms runs it in a shell."""
 
     def __init__(self, capsys):
         self._capsys = capsys
 
-    def enters(self, line, keys=b""):
-        """Return exit status, standard output and the rest. The platform's event loop has to go on."""
-        return entered(line, self._capsys, keys)
+    def run_blocking(self, line, keys=b""):
+        """Return the exit status, stdout and stderr. Call it off the platform's event loop."""
+        return run_command_line(line, self._capsys, keys)
 
     async def __call__(self, line, status=Exit.DONE, keys=b""):
-        ended = await asyncio.to_thread(self.enters, line, keys)
-        assert ended.status == status, (line, ended)
-        return ended
+        result = await asyncio.to_thread(self.run_blocking, line, keys)
+        assert result.status == status, (line, result)
+        return result
 
-    async def sees(self, text, line):
-        """Enter a line again until it says the text: events take their time."""
+    async def wait_for_output(self, text, line):
+        """Repeat a command until its output contains the text."""
         async with asyncio.timeout(60):
-            while saying(text) != "".join((ended := await asyncio.to_thread(self.enters, line))[1:]):
+            while containing(text) != "".join(
+                (result := await asyncio.to_thread(self.run_blocking, line))[1:]
+            ):
                 await asyncio.sleep(0.2)
-        return ended
+        return result
 
 
 @pytest.fixture
 def kn(session, tmp_path, monkeypatch, capsys):
-    """A terminal in an empty folder and home, from which the platform is found as that of `make run` is."""
-    at_home(monkeypatch, tmp_path, tmp_path)
+    """A terminal with an empty folder and home, which finds the platform as it does after `make run`."""
+    isolate_home(monkeypatch, tmp_path, tmp_path)
     with local_platforms.advertise(session.data.parent, state_folder(os.environ)):
         yield Terminal(capsys)
 
@@ -157,14 +159,14 @@ async def objects(client, path, parser_id):
     return (await client.api("GET", f"{path}?labelSelector={selector(TENANT, parser_id)}"))["items"]
 
 
-class Parser:
-    """A parser of one test: its folder, and its deployment followed phase by phase."""
+class FunctionFolder:
+    """A test's function: its folder and its deployments."""
 
     def __init__(self, folder: Path, client: Client, recorder: EventRecorder) -> None:
         self.folder, self.id = folder, folder.name
         self._client, self._recorder = client, recorder
 
-    def write(self, code: str, requirements: str = "") -> "Parser":
+    def write(self, code: str, requirements: str = "") -> "FunctionFolder":
         (self.folder / "parser.py").write_text(code)
         (self.folder / "requirements.txt").write_text(requirements)
         return self
@@ -173,21 +175,21 @@ class Parser:
         return Deployment(Example(self.folder, data or {}, {}), self._client, self._recorder, lambda _: None)
 
 
-def new_parser(above: Path, client: Client, recorder: EventRecorder) -> Parser:
-    folder = above / f"p{next(_numbers)}-{uuid.uuid4().hex[:6]}"
+def new_function(parent: Path, client: Client, recorder: EventRecorder) -> FunctionFolder:
+    folder = parent / f"p{next(_numbers)}-{uuid.uuid4().hex[:6]}"
     folder.mkdir()
-    return Parser(folder, client, recorder)
+    return FunctionFolder(folder, client, recorder)
 
 
 @pytest.fixture
 def parser(tmp_path, client, recorder):
-    return new_parser(tmp_path, client, recorder)
+    return new_function(tmp_path, client, recorder)
 
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def function(tmp_path_factory, client, recorder):
-    """A function that runs, for whoever leaves it as it is; `deployed` is how it came up."""
-    function = new_parser(tmp_path_factory.mktemp("function"), client, recorder).write(ECHO)
+    """A running function for tests that do not change it. `deployed` is its deployment."""
+    function = new_function(tmp_path_factory.mktemp("function"), client, recorder).write(ECHO)
     function.deployed = function.deployment()
     await function.deployed.deploy()
     return function

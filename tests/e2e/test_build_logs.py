@@ -1,4 +1,4 @@
-"""A build followed over REST: executor, node, API server and object storage are the local platform's."""
+"""Tests following a build through the REST API on the local platform."""
 
 import asyncio
 import json
@@ -18,8 +18,8 @@ NO_PACKAGE = "this is no requirement"
 OWN_BACKEND = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
 
 
-class Reader:
-    """Reads over REST with the platform's token."""
+class RestClient:
+    """Calls the REST API with the platform's token."""
 
     def __init__(self, http, session):
         token = (session.data / "api-token").read_text().strip()
@@ -37,7 +37,7 @@ class Reader:
             return response.status, await response.text()
 
 
-def read(text):
+def parse_log_stream(text):
     """Return the lines of a stream by their number, and the outcome."""
     blocks = [dict(line.split(": ", 1) for line in block.split("\n") if ": " in line)
               for block in text.split("\n\n") if block and block[0] != ":"]  # fmt: skip
@@ -47,12 +47,10 @@ def read(text):
 
 @pytest.fixture
 def reader(http, session):
-    return Reader(http, session)
+    return RestClient(http, session)
 
 
-async def test_a_build_is_started_once_and_the_log_that_is_followed_is_kept(
-    parser, client, http, session, reader
-):
+async def test_build_starts_once_and_log_is_retained(parser, client, http, session, reader):
     await client.put_code(parser.write(HELLO).folder, parser.id)
     (_, first), (status, again) = [
         await post(http, session, "build.start", parser.id, event_id=parser.id) for _ in range(2)
@@ -61,19 +59,19 @@ async def test_a_build_is_started_once_and_the_log_that_is_followed_is_kept(
     assert (again["event_id"], again["job_name"]) == (parser.id, first["job_name"])
     build_id = first["build_id"]
 
-    lines, outcome = read((await reader.log(build_id))[1])
+    lines, outcome = parse_log_stream((await reader.log(build_id))[1])
     _, build = await reader.json(f"/builds/{build_id}")
 
     assert (outcome["status"], build["status"]) == ("succeeded", "succeeded")
     assert "@sha256:" in build["image_uri"]
     assert [number for number, _ in lines] == [str(number) for number in range(1, len(lines) + 1)]
-    assert read((await reader.log(build_id))[1])[0] == lines
-    assert read((await reader.log(build_id, **{"Last-Event-ID": "3"}))[1])[0] == lines[3:]
+    assert parse_log_stream((await reader.log(build_id))[1])[0] == lines
+    assert parse_log_stream((await reader.log(build_id, **{"Last-Event-ID": "3"}))[1])[0] == lines[3:]
     text = (await reader.log(build_id, Accept="text/plain"))[1]
     assert text.splitlines() == [line for _, line in lines]
 
 
-async def test_a_failed_build_makes_no_service_and_its_log_outlives_its_pod(parser, client, reader, kn):
+async def test_failed_build_log_outlives_pod(parser, client, reader, kn):
     async def gone():
         return not await objects(client, "/api/v1/pods", parser.id)
 
@@ -82,9 +80,9 @@ async def test_a_failed_build_makes_no_service_and_its_log_outlives_its_pod(pars
     await kn.sees(f"the last build failed: …{NO_PACKAGE}", f"get {parser.id}")
     await eventually(gone)
 
-    _, found = await reader.json(f"/builds?third_party_id={TENANT}&parser_id={parser.id}&status=failed")
-    (build_id,) = (one["build_id"] for one in found["builds"])
-    lines, outcome = read((await reader.log(build_id))[1])
+    _, listing = await reader.json(f"/builds?third_party_id={TENANT}&parser_id={parser.id}&status=failed")
+    (build_id,) = (build["build_id"] for build in listing["builds"])
+    lines, outcome = parse_log_stream((await reader.log(build_id))[1])
     assert (outcome["status"], outcome["reason"]) == ("failed", "dependency_install")
     assert any(NO_PACKAGE in line for _, line in lines)
     assert NO_PACKAGE in (await reader.json(f"/builds/{build_id}"))[1]["logs_preview"]
@@ -92,9 +90,7 @@ async def test_a_failed_build_makes_no_service_and_its_log_outlives_its_pod(pars
     assert await objects(client, SERVICES, parser.id) == []
 
 
-async def test_a_first_build_takes_no_calls_and_its_end_is_that_of_its_readers(
-    parser, client, http, session, reader, kn
-):
+async def test_cancelling_first_build_ends_log_stream(parser, client, http, session, reader, kn):
     (parser.folder / "endless").mkdir()
     (parser.folder / "endless/pyproject.toml").write_text(OWN_BACKEND)
     (parser.folder / "endless/backend.py").write_text("import time\ntime.sleep(600)\n")
@@ -106,5 +102,5 @@ async def test_a_first_build_takes_no_calls_and_its_end_is_that_of_its_readers(
     status, body = await reader.json(f"/builds/{build_id}/cancel", "POST")
 
     assert (status, body["status"]) == (200, "cancelled")
-    assert read((await reading)[1])[1]["reason"] == "cancelled"
+    assert parse_log_stream((await reading)[1])[1]["reason"] == "cancelled"
     assert (await reader.json(f"/builds/{build_id}/cancel", "POST"))[0] == 409

@@ -1,4 +1,4 @@
-"""`kn-lambda` against a whole platform: commands as people type them, and as programs read them."""
+"""Tests `kn-lambda` against a whole platform, with text and JSON output."""
 
 import json
 import re
@@ -7,7 +7,7 @@ import pytest
 
 from kn_lambda.errors import Exit
 from tests.automation.tables import cases
-from tests.kn_lambda.world import saying, written
+from tests.kn_lambda.world import containing, write_files
 from tests.projects import SHOP
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
@@ -15,11 +15,11 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 GREET = """invoke first '{"name": "Ada"}'"""
 
 
-async def test_a_newcomer_makes_changes_and_takes_away_a_function(kn, tmp_path):
+async def test_create_update_roll_back_and_delete(kn, tmp_path):
     await kn("init first")
-    _, url, told = await kn("deploy first")
+    _, url, stderr = await kn("deploy first")
     assert re.fullmatch(r"http://lambda-demo-first\S+\n", url), "nothing else is on the standard output"
-    assert "is ready" in told
+    assert "is ready" in stderr
     assert json.loads((await kn(GREET)).out)["greeting"] == "Hello, Ada!"
 
     code = tmp_path / "first" / "parser.py"
@@ -29,15 +29,16 @@ async def test_a_newcomer_makes_changes_and_takes_away_a_function(kn, tmp_path):
         "code     1 file, +1 \N{MINUS SIGN}1: parser.py",
         "cost     at most $33.67 per month, unchanged",
     ]
-    told = (await kn("deploy first --env MODE=fast --canary 50 --reason 'ticket 42'")).err
+    stderr = (await kn("deploy first --env MODE=fast --canary 50 --reason 'ticket 42'")).err
     assert (
-        "revision 2 of demo/first is ready: it receives 50% of traffic and is waiting to be promoted" in told
+        "revision 2 of demo/first is ready: it receives 50% of traffic and is waiting to be promoted"
+        in stderr
     )
     assert "receives all traffic" in (await kn("promote first")).out
     await kn.sees("Howdy", GREET)
     await kn("plan first --expect-no-changes")
 
-    assert (await kn("diff first")).out == saying("Howdy…MODE")
+    assert (await kn("diff first")).out == containing("Howdy…MODE")
     plan = (await kn("rollback first --plan")).out
     assert re.search(r"^rollback +revision 1, deployed \S+ \S+ UTC by local$", plan, re.MULTILINE)
     assert "1 file, +1 \N{MINUS SIGN}1: parser.py" in plan
@@ -52,16 +53,16 @@ async def test_a_newcomer_makes_changes_and_takes_away_a_function(kn, tmp_path):
     await kn("send io.knative.lambda.command.service.delete '{}' --subject first --dry-run")
     assert "Hello" in (await kn(GREET)).out, "the dry run did not delete the function"
 
-    await kn("delete first", Exit.MISUSED)  # nobody is there to say yes
+    await kn("delete first", Exit.MISUSED)  # there is no terminal to confirm on
     await kn("delete first --yes")
     await kn("invoke first", Exit.UNKNOWN)
 
 
-async def test_a_function_that_misses_a_file_ends_its_deployment_with_the_way_out(kn):
+async def test_ignored_file_fails_deploy_with_hint(kn):
     code = "import local_settings\n\ndef handler(event): return 1\n"
-    written("broken", {"parser.py": code, ".gitignore": "local_settings.py\n"}, "local_settings.py")
-    told = saying("add the line !local_settings.py to .funcignore to include it")
-    assert (await kn("deploy broken", Exit.FAILED))[1:] == ("", told)
+    write_files("broken", {"parser.py": code, ".gitignore": "local_settings.py\n"}, "local_settings.py")
+    expected = containing("add the line !local_settings.py to .funcignore to include it")
+    assert (await kn("deploy broken", Exit.FAILED))[1:] == ("", expected)
 
 
 ORDERS = """
@@ -74,18 +75,18 @@ def handler(event):
 
 
 @pytest.mark.long
-async def test_a_function_gets_the_packages_beside_its_folder_secret_values_and_bytes(kn, session):
-    written("libs", SHOP)
-    written("apps/orders", {"requirements.txt": "-e ../../libs/shop\n", "main.py": ORDERS})
-    written(".", ".git/HEAD", {"photo": b"\xff\x01\x00"})
+async def test_function_gets_sibling_packages_secrets_and_bytes(kn, session):
+    write_files("libs", SHOP)
+    write_files("apps/orders", {"requirements.txt": "-e ../../libs/shop\n", "main.py": ORDERS})
+    write_files(".", ".git/HEAD", {"photo": b"\xff\x01\x00"})
 
     await kn("secret set orders API_KEY", keys=b"hunter2\n")
     assert "including ../../libs/shop" in (await kn("deploy apps/orders --secret API_KEY")).err
 
     assert json.loads((await kn("invoke orders @photo")).out) == ["hunter2", "bytes", 256]
     assert "is already up to date" in (await kn("deploy apps/orders")).err
-    told = (await kn("get orders -o json")).out + (await kn("history orders -o json")).out
-    assert "hunter2" not in told + (session.data / "service.log").read_text()
+    output = (await kn("get orders -o json")).out + (await kn("history orders -o json")).out
+    assert "hunter2" not in output + (session.data / "service.log").read_text()
 
 
 @cases(
@@ -101,7 +102,7 @@ async def test_a_function_gets_the_packages_beside_its_folder_secret_values_and_
     *("approve", "runs ls", "dlq ls", "doctor", "context ls", """invoke NAME '{"do": "greet"}'"""),
     *("send io.knative.lambda.command.build.cancel --subject NAME", "events NAME", "logs NAME"),
 )
-async def test_a_result_is_json_for_programs(line, kn, function):
+async def test_json_output_is_valid(line, kn, function):
     out = (await kn(f"{line.replace('NAME', function.id)} -o json")).out
     for document in out.splitlines() if line.startswith(("events", "logs")) else [out]:
         assert isinstance(json.loads(document), dict | list)
@@ -120,14 +121,16 @@ def handler(event, context):
 
 
 @pytest.mark.long
-async def test_a_function_runs_as_a_job_and_what_failed_is_found_mended_and_tried_again(kn):
-    written("report", {"parser.py": REPORT, "function.yaml": "spec: {jobs: {resources: {memory: 128Mi}}}"})
+async def test_job_runs_and_failed_runs_are_retried(kn):
+    write_files(
+        "report", {"parser.py": REPORT, "function.yaml": "spec: {jobs: {resources: {memory: 128Mi}}}"}
+    )
     await kn("deploy report")
 
     run = (await kn("""invoke report '{"month": 11}' --job -o name""")).out.strip()
     long = (await kn("""invoke report '{"month": 1, "seconds": 600}' --job -o name""")).out.strip()
-    found = json.loads((await kn.sees('"state": "succeeded"', f"runs show {run} -o json")).out)
-    assert (found["state"], found["result"], found["kind"]) == ("succeeded", 11, "job")
+    record = json.loads((await kn.sees('"state": "succeeded"', f"runs show {run} -o json")).out)
+    assert (record["state"], record["result"], record["kind"]) == ("succeeded", 11, "job")
     assert "half of it" in (await kn(f"runs logs {run}")).out
     await kn.sees("running…progress: ", f"runs show {long}")
     assert (
@@ -139,11 +142,11 @@ async def test_a_function_runs_as_a_job_and_what_failed_is_found_mended_and_trie
     await kn.sees(": cancelled", f"runs show {long}")
 
     for month in (15, 14, 13):
-        told = (await kn(f"""invoke report '{{"month": {month}}}'""", Exit.FAILED)).err
-    failed = re.search(r"ValueError: there is no month 13\n.*runs show (\w+)", told)[1]
+        output = (await kn(f"""invoke report '{{"month": {month}}}'""", Exit.FAILED)).err
+    failed = re.search(r"ValueError: there is no month 13\n.*runs show (\w+)", output)[1]
     await kn.sees("3 failed invocations", "runs retry --all report --dry-run")
-    told = (await kn.sees("parser.py, line 6", f"runs show {failed}")).out
-    assert told.startswith("ValueError: there is no month 13")
+    output = (await kn.sees("parser.py, line 6", f"runs show {failed}")).out
+    assert output.startswith("ValueError: there is no month 13")
     assert "there is no month 13" in (await kn("events report")).out
     await kn("deploy report --env MONTHS=15")
     await kn(f"runs retry {failed}")

@@ -1,4 +1,4 @@
-"""The console on the whole local platform: from typed code to an answer, without leaving the browser."""
+"""Tests the console on the local platform, from entering code to invoking it."""
 
 import pytest_asyncio
 from playwright.async_api import async_playwright
@@ -24,13 +24,13 @@ async def page(session):
         await browser.close()
 
 
-async def deployed(page, revision):
+async def wait_until_deployed(page, revision):
     """Wait until a build has ended and its revision can be called."""
     await page.get_by_text(f"deployed revision {revision}").first.wait_for()
     await page.get_by_text("A build is in progress").wait_for(state="detached")
 
 
-async def answer(page):
+async def invoke(page):
     """Call the function, and return what the page shows."""
     await page.get_by_role("link", name="Invoke", exact=True).click()
     await page.get_by_label("Payload").fill('{"name": "Ada"}')
@@ -40,12 +40,12 @@ async def answer(page):
     return shown.strip()
 
 
-async def test_a_function_is_typed_called_broken_set_back_and_deleted(page):
+async def test_create_invoke_break_roll_back_and_delete(page):
     await page.get_by_role("link", name="New function").click()
     await page.get_by_label("Name").fill(FUNCTION)
     await page.get_by_role("button", name="Deploy").click()
-    await deployed(page, 1)
-    assert "Hello, Ada!" in await answer(page)
+    await wait_until_deployed(page, 1)
+    assert "Hello, Ada!" in await invoke(page)
 
     await page.get_by_role("link", name="Code", exact=True).click()
     await page.get_by_label("parser.py").fill(BROKEN)
@@ -54,8 +54,8 @@ async def test_a_function_is_typed_called_broken_set_back_and_deleted(page):
     await page.locator("form .go").click()
     await page.get_by_text("Finished: succeeded").wait_for()
     await page.get_by_role("link", name=FUNCTION).click()
-    await deployed(page, 2)
-    assert await answer(page) == "View failure details"
+    await wait_until_deployed(page, 2)
+    assert await invoke(page) == "View failure details"
 
     # View failure details
     await page.get_by_role("link", name="View the last failure").click()
@@ -64,7 +64,7 @@ async def test_a_function_is_typed_called_broken_set_back_and_deleted(page):
     await page.get_by_label("Invocation log").get_by_text("about to fail").wait_for()
     assert '"name": "Ada"' in await page.get_by_label("Event data").inner_text()
 
-    # Back to what worked; the event that failed is answered now.
+    # Roll back. The failed event then succeeds on retry.
     await page.get_by_role("link", name=FUNCTION).first.click()
     await page.get_by_role("button", name="Roll back to revision 1").first.click()
     await page.get_by_text("No changes have been made").wait_for()

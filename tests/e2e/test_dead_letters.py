@@ -1,4 +1,4 @@
-"""An event that a function refuses for good: a dead letter, which can be sent again."""
+"""Tests that a permanently rejected event becomes a dead letter that can be replayed."""
 
 import asyncio
 import uuid
@@ -12,7 +12,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 LETTERS = "/api/dlq/letters"
 
 
-class EventLetters:
+class DeadLetterClient:
     """The dead letters of one event, read and replayed through the service's API."""
 
     def __init__(self, http, session, event):
@@ -20,14 +20,14 @@ class EventLetters:
         self._letters = session.addresses.service + LETTERS
         self._headers = {"Authorization": f"Bearer {(session.data / 'api-token').read_text().strip()}"}
 
-    async def letter(self, replays):
-        """Return the event's letter once it has come that often."""
+    async def wait_for_dead_letter(self, replays):
+        """Return the event's dead letter once it has this replay count."""
         query = {"filter": f"id={self._event}"}
         while True:
             async with self._http.get(self._letters, params=query, headers=self._headers) as response:
-                found = (await response.json()).get("letters", [])  # nobody may have started it yet
-            if found and found[0]["replays"] == replays:
-                return found[0]
+                matches = (await response.json()).get("letters", [])  # the service may not be running yet
+            if matches and matches[0]["replays"] == replays:
+                return matches[0]
             await asyncio.sleep(0.1)
 
     async def replay(self, letter):
@@ -36,7 +36,7 @@ class EventLetters:
             return await response.json()
 
 
-async def test_dead_letters_are_listed_and_replayed_to_the_function(function, http, session):
+async def test_lists_and_replays_dead_letters(function, http, session):
     event = str(uuid.uuid4())
     headers = {
         "Ce-Specversion": "1.0",
@@ -47,12 +47,12 @@ async def test_dead_letters_are_listed_and_replayed_to_the_function(function, ht
     }
     async with http.post(session.addresses.broker, json={"do": "fail"}, headers=headers) as response:
         assert response.status == 202
-    letters = EventLetters(http, session, event)
+    letters = DeadLetterClient(http, session, event)
 
     async with asyncio.timeout(60):
-        letter = await letters.letter(replays=0)
+        letter = await letters.wait_for_dead_letter(replays=0)
         report = await letters.replay(letter)
-        again = await letters.letter(replays=1)
+        again = await letters.wait_for_dead_letter(replays=1)
 
     assert (letter["error_code"], letter["cause"], letter["category"]) == (
         "422",

@@ -1,4 +1,4 @@
-"""Functions called by events: waited for, when their turn comes, and by a schedule."""
+"""Tests synchronous, asynchronous and scheduled invocations by event."""
 
 import asyncio
 import json
@@ -16,8 +16,8 @@ INVOKE = "io.knative.lambda.invoke."
 PINGS = f"/apis/sources.knative.dev/v1/namespaces/{NAMESPACE}/pingsources"
 
 
-def invocation(kind, parser_id, payload, **said):
-    data = {"functionName": parser_id, "namespace": TENANT, "payload": payload, **said}
+def invocation(kind, parser_id, payload, **fields):
+    data = {"functionName": parser_id, "namespace": TENANT, "payload": payload, **fields}
     envelope = {"specversion": "1.0", "id": str(uuid.uuid4()), "source": "tests", "type": INVOKE + kind}
     envelope["datacontenttype"] = "application/json"  # a broker that delivers in binary mode needs it
     return {**envelope, "data": data}
@@ -30,15 +30,15 @@ async def post(http, url, event, **headers):
         return response.status, response.headers.get("ce-type"), json.loads(text) if text else None
 
 
-async def answer(recorder, matches):
+async def wait_for_response(recorder, matches):
     """Return the first response event that matches."""
-    found = recorder.first(
+    pending = recorder.first(
         lambda seen: seen.type.startswith("io.knative.lambda.response.") and matches(seen.data)
     )
-    return (await asyncio.wait_for(found, 60)).data
+    return (await asyncio.wait_for(pending, 60)).data
 
 
-async def test_a_sender_who_waits_gets_the_functions_answer(function, http, session):
+async def test_sync_invocation_returns_response(function, http, session):
     good = await post(http, session.addresses.service, invocation("sync", function.id, {"do": "greet"}))
     bad = await post(http, session.addresses.service, invocation("sync", function.id, {"do": "fail"}))
 
@@ -48,26 +48,26 @@ async def test_a_sender_who_waits_gets_the_functions_answer(function, http, sess
     assert bad[2]["error"]["message"] == "ValueError: on purpose"
 
 
-async def test_a_function_that_there_is_not_is_a_clear_error(http, session):
+async def test_unknown_function_returns_404(http, session):
     status, _, body = await post(http, session.addresses.service, invocation("sync", "nobody", {}))
     assert (status, body["error_type"]) == (404, "not_found")
 
 
 @pytest.mark.parametrize("kind", ["async", "scheduled", "retry"])
 @pytest.mark.parametrize("door", ["service", "broker"])
-async def test_a_function_runs_by_an_event_that_nobody_waits_for(
-    function, http, session, recorder, kind, door
-):
+async def test_async_invocation_emits_response(function, http, session, recorder, kind, door):
     event = invocation(kind, function.id, {"do": door}, invocationId=str(uuid.uuid4()))
 
     status, _, _ = await post(http, getattr(session.addresses, door), event)
 
     assert status == 202
-    found = await answer(recorder, lambda data: data["invocationId"] == event["data"]["invocationId"])
-    assert found["result"]["body"] == {"type": INVOKE + kind, "said": door, "schedule": None}
+    response = await wait_for_response(
+        recorder, lambda data: data["invocationId"] == event["data"]["invocationId"]
+    )
+    assert response["result"]["body"] == {"type": INVOKE + kind, "said": door, "schedule": None}
 
 
-async def test_a_schedule_runs_a_function_until_it_is_taken_away(function, client, http, session, recorder):
+async def test_schedule_invokes_until_removed(function, client, http, session, recorder):
     async def schedule(*schedules):
         change = invocation("x", function.id, {})
         change |= {
@@ -84,8 +84,12 @@ async def test_a_schedule_runs_a_function_until_it_is_taken_away(function, clien
         {"name": "often", "schedule": "* * * * * *", "timeZone": "UTC", "payload": {"do": function.id}}
     )
     assert (source["schedule"], source["timezone"]) == ("* * * * * *", "UTC")
-    # Other functions of this platform answer, too.
-    found = await answer(recorder, lambda data: function.id in json.dumps(data.get("result")))
-    assert found["result"]["body"] == {"type": INVOKE + "scheduled", "said": function.id, "schedule": "often"}
+    # Other functions on this platform emit responses too.
+    response = await wait_for_response(recorder, lambda data: function.id in json.dumps(data.get("result")))
+    assert response["result"]["body"] == {
+        "type": INVOKE + "scheduled",
+        "said": function.id,
+        "schedule": "often",
+    }
 
     assert await schedule() == []

@@ -1,4 +1,4 @@
-"""From code in a bucket to a running function and back to nothing, on the local platform."""
+"""Tests building, running and deleting a function on the local platform."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ from emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.client import JOBS, SERVICES, selector
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 from local.progress import Phase
-from tests.e2e.conftest import eventually, new_parser, objects
+from tests.e2e.conftest import eventually, new_function, objects
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -39,9 +39,7 @@ async def post(http, session, suffix: str, parser_id: str, *, event_id: str | No
         return response.status, await response.json()
 
 
-async def test_code_becomes_a_function_the_newest_edit_a_revision_and_a_delete_leaves_nothing(
-    parser, client, http, session
-):
+async def test_deploy_update_and_delete(parser, client, http, session):
     first = parser.write(HELLO).deployment({"name": "Ada"})
     await first.deploy()
     await first.call()
@@ -63,13 +61,13 @@ async def test_code_becomes_a_function_the_newest_edit_a_revision_and_a_delete_l
     for path in ("/api/v1/pods", "/apis/serving.knative.dev/v1/revisions", JOBS):
         assert await objects(client, path, parser.id) == []
     contexts = Path(session.data, "buckets", CONTEXT_BUCKET)
-    kept = [path for path in contexts.rglob("*") if parser.id in str(path) and path.is_file()]
-    staying = {"builds", "provenance", "logs", "runs", "code"}  # histories, and code that can run again
-    assert [path for path in kept if staying.isdisjoint(path.relative_to(contexts).parts)] == []
+    remaining = [path for path in contexts.rglob("*") if parser.id in str(path) and path.is_file()]
+    retained_folders = {"builds", "provenance", "logs", "runs", "code"}  # histories, and code for rollbacks
+    assert [path for path in remaining if retained_folders.isdisjoint(path.relative_to(contexts).parts)] == []
 
 
-async def test_a_builds_end_can_be_told_from_outside_should_its_monitor_not_have_told(function, session):
-    """With the service's own rights, a day later, as reconciliation looks at it."""
+async def test_detects_build_result_without_monitor(function, session):
+    """Uses the control plane's permissions a day later, as reconciliation does."""
     digest = function.deployed.timeline.notes[Phase.BUILD]
     settings = AutomationSettings(
         environment="local",
@@ -82,11 +80,13 @@ async def test_a_builds_end_can_be_told_from_outside_should_its_monitor_not_have
         builds = await asyncio.to_thread(observer.builds)
         tomorrow = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=1)
         findings = [overdue_result(build, tomorrow) for build in builds]
-        found = next(one for one in findings if one and one.function.parser_id == function.id)
-        log = await asyncio.to_thread(observer.log, found.pod)
+        outcome = next(
+            candidate for candidate in findings if candidate and candidate.function.parser_id == function.id
+        )
+        log = await asyncio.to_thread(observer.log, outcome.pod)
 
-    assert found.verdict.diagnosis is None
-    assert found.verdict.image_digest == digest
+    assert outcome.verdict.diagnosis is None
+    assert outcome.verdict.image_digest == digest
     assert log.strip()
 
 
@@ -99,11 +99,9 @@ async def test_equal_content_is_not_built_twice(function, client):
 
 
 @pytest.mark.long
-async def test_a_service_that_dies_between_two_events_and_in_an_update_goes_on(
-    tmp_path, client, recorder, session
-):
-    """Builds go on, and the broker redelivers. A lock or an unrecorded object is in nobody's way."""
-    between, within = (new_parser(tmp_path, client, recorder).write(HELLO) for _ in range(2))
+async def test_recovers_from_kill_between_and_during_updates(tmp_path, client, recorder, session):
+    """Builds continue and the Broker redelivers. Stale locks and unrecorded objects block nothing."""
+    between, within = (new_function(tmp_path, client, recorder).write(HELLO) for _ in range(2))
     state = Path(session.data, "state", ".pulumi")
 
     async def start(parser):
@@ -131,7 +129,7 @@ async def test_a_service_that_dies_between_two_events_and_in_an_update_goes_on(
     assert await eventually(ready)
 
 
-async def test_code_that_is_not_there_is_a_clear_error(http, session):
+async def test_missing_code_returns_not_found(http, session):
     status, body = await post(http, session, "build.start", "nothing-here")
     assert (status, body["error_type"]) == (422, "not_found")
     assert f"{SOURCE_BUCKET}" in json.dumps(body)
@@ -153,7 +151,7 @@ async def test_kubectl_sees_the_function(function, session):
     assert "job.batch/kaniko-build-" in shown.stdout
 
 
-async def test_the_broker_hears_what_became_of_a_function(function, recorder):
+async def test_broker_receives_lifecycle_events(function, recorder):
     for end in ("build.started", "function.created", "build.completed", "service.created"):
         seen = await asyncio.wait_for(
             recorder.first(

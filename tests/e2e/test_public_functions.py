@@ -1,4 +1,4 @@
-"""On the local platform a server of one's own is made public, gets a token, and is public no more."""
+"""Tests public functions and their tokens on the local platform."""
 
 import json
 from urllib.parse import urlsplit
@@ -13,19 +13,19 @@ TOKEN = "a-token-of-the-tests"
 
 
 @pytest.mark.long
-async def test_a_function_is_public_as_its_file_says(kn, session, http, tmp_path):
+async def test_public_access_follows_function_yaml(kn, session, http, tmp_path):
     folder = tmp_path / "site"
     folder.mkdir()
     (folder / "requirements.txt").touch()
     (folder / "Procfile").write_text("web: python -m http.server --bind $HOST $PORT\n")
 
-    async def deploy(said, flags="", status=Exit.DONE):
-        (folder / "function.yaml").write_text(f"spec:\n  http: {said}\n")
+    async def deploy(http_spec, flags="", status=Exit.DONE):
+        (folder / "function.yaml").write_text(f"spec:\n  http: {http_spec}\n")
         return await kn(f"deploy site {flags}", status)
 
     async def status(path="/", **headers):
-        async with http.get(session.addresses.gateway + path, headers={"Host": host, **headers}) as answer:
-            return answer.status
+        async with http.get(session.addresses.gateway + path, headers={"Host": host, **headers}) as response:
+            return response.status
 
     url = (await deploy("{public: true}"))[1].strip()
     host = urlsplit(url).netloc
@@ -34,8 +34,8 @@ async def test_a_function_is_public_as_its_file_says(kn, session, http, tmp_path
     assert [await status(), await status("/_knative-lambda/metrics")] == [200, 403]
     assert await status(**{"Ce-Type": "t", "Connection": "X-Forwarded-For, Host"}) == 403
 
-    told = (await deploy("{public: true, tokenFrom: TOKEN}", "--env TOKEN=short", Exit.FAILED)).err
-    assert "TOKEN is not a valid secret for the public URL" in told
+    stderr = (await deploy("{public: true, tokenFrom: TOKEN}", "--env TOKEN=short", Exit.FAILED)).err
+    assert "TOKEN is not a valid secret for the public URL" in stderr
     await deploy("{public: true, tokenFrom: TOKEN}", f"--env TOKEN={TOKEN} --canary 30")
     assert {await status() for _ in range(20)} == {401}
     assert await status(**{"K-Kubelet-Probe": "x"}) == 401
@@ -65,7 +65,7 @@ DOCKERFILE = 'FROM python:3.11-slim\nWORKDIR /app\nCOPY server.py .\nUSER 1000\n
 
 
 @pytest.mark.long
-async def test_only_an_image_with_a_wrapper_gets_public_traffic(kn, session, http, tmp_path):
+async def test_only_wrapped_image_gets_public_traffic(kn, session, http, tmp_path):
     async def image_of(name, files):
         (folder := tmp_path / name).mkdir()
         for path, text in files.items():

@@ -1,4 +1,4 @@
-"""The runbook's commands of `kn-lambda`; tests/node has those of kubectl."""
+"""Tests the runbook's `kn-lambda` commands. tests/node tests its kubectl commands."""
 
 import pytest
 
@@ -9,5 +9,5 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 
 @cases(*(one for one in runbook.commands() if one.startswith("kn-lambda")))
-async def test_a_command_works(command, kn, function):
+async def test_runbook_command_succeeds(command, kn, function):
     await kn(command.removeprefix("kn-lambda ").partition(" | ")[0].replace("NAME", f"demo/{function.id}"))

@@ -1,4 +1,4 @@
-"""A function's run from its scheduler's event to the callback."""
+"""Tests a run from the scheduler's event to its callback."""
 
 import asyncio
 
@@ -14,13 +14,13 @@ pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 @pytest_asyncio.fixture(loop_scope="session")
 async def answers(client, session):
-    """What brings functions' answers to the service, as an environment has it where `schedulerUri` is set."""
+    """Triggers that deliver function responses to the control plane, as with `schedulerUri`."""
     triggers = [trigger(end, session.addresses.service) for end in ("success", "error", "timeout")]
-    for each in triggers:
-        await client.api("POST", TRIGGERS, each)
+    for manifest in triggers:
+        await client.api("POST", TRIGGERS, manifest)
     yield
-    for each in triggers:
-        await client.api("DELETE", f"{TRIGGERS}/{each['metadata']['name']}")
+    for manifest in triggers:
+        await client.api("DELETE", f"{TRIGGERS}/{manifest['metadata']['name']}")
 
 
 def trigger(end, url):
@@ -35,18 +35,16 @@ def trigger(end, url):
 
 
 @pytest.mark.long
-async def test_the_scheduler_hears_how_each_run_ended_also_when_it_was_away(
-    function, client, scheduler, answers
-):
+async def test_scheduler_gets_callbacks_despite_outage(function, client, scheduler, answers):
     good, bad = {"do": "parse", "block": 7}, {"do": "fail"}
     for data in ({"contextId": "good", **good}, {"contextId": "bad", **bad}, good):
         await client.send(
             LEGACY_TYPE_PREFIX + "parser.start", third_party_id=TENANT, parser_id=function.id, data=data
         )
     async with asyncio.timeout(60):
-        told = [await scheduler.told.get() for _ in range(2)]
+        callbacks = [await scheduler.told.get() for _ in range(2)]
 
-    assert sorted(told, key=lambda run: run["contextId"]) == [
+    assert sorted(callbacks, key=lambda run: run["contextId"]) == [
         {
             "contextId": "bad",
             "succeeded": False,

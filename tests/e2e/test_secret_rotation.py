@@ -14,19 +14,19 @@ HANDLER = "import os\n\ndef handler(event):\n    return os.environ['TOKEN']\n"
 
 
 @pytest.mark.long
-async def test_a_rotated_token_replaces_the_old_one_without_a_build(kn, session, http, tmp_path):
+async def test_rotated_token_applies_without_build(kn, session, http, tmp_path):
     for name, spec in (("guarded", "http: {public: true, tokenFrom: TOKEN}"), ("consumer", "")):
         (tmp_path / name).mkdir()
         (tmp_path / name / "handler.py").write_text(HANDLER)
         (tmp_path / name / "function.yaml").write_text(f"spec:\n  scaling: {{minReplicas: 1}}\n  {spec}\n")
 
     async def statuses():
-        found = []
+        codes = []
         for token in (OLD, NEW):
             headers = {"Host": host, "Authorization": f"Bearer {token}"}
             async with http.get(session.addresses.gateway, headers=headers) as response:
-                found.append(response.status)
-        return found
+                codes.append(response.status)
+        return codes
 
     assert "secret set demo/guarded TOKEN" in (await kn("deploy guarded --secret TOKEN", Exit.FAILED)).err
     await kn("get guarded", Exit.UNKNOWN)

@@ -1,4 +1,4 @@
-"""The trace of a function's life on the local platform, span by span, from its sender to the function."""
+"""Tests the spans of a function's build, deployment and invocation on the local platform."""
 
 import asyncio
 import contextlib
@@ -43,14 +43,14 @@ async def send(http, session, suffix, parser, traceparent):
 STATE = "vendor=opaque"
 
 
-async def called(client, http, session, parser, traceparent):
-    """Call the function as soon as it is ready; return its answer's data."""
+async def invoke_when_ready(client, http, session, parser, traceparent):
+    """Invoke the function once it is ready, and return the response data."""
 
     async def urls():
         return [
-            one["status"]["url"]
-            for one in await objects(client, SERVICES, parser)
-            if one["status"].get("url")
+            service["status"]["url"]
+            for service in await objects(client, SERVICES, parser)
+            if service["status"].get("url")
         ]
 
     headers = {
@@ -71,15 +71,15 @@ async def called(client, http, session, parser, traceparent):
             await asyncio.sleep(0.05)
 
 
-async def arrived(collector, sender, names):
-    """Wait until spans of these names have come below the sender's."""
+async def wait_for_spans(collector, sender, names):
+    """Wait until spans with these names exist under the sender's span."""
     async with asyncio.timeout(120):
         while not names <= {name for name, _ in flat(collector.tree(sender))}:
             await asyncio.sleep(0.05)
 
 
-async def grown(collector, parent, wanted):
-    """Return the spans below one as soon as they are those that are wanted, or what there is in the end."""
+async def wait_for_tree(collector, parent, wanted):
+    """Return the span tree under a parent once it is as expected, or after a timeout."""
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(20):
             while collector.tree(parent) != wanted:
@@ -87,56 +87,60 @@ async def grown(collector, parent, wanted):
     return collector.tree(parent)
 
 
-def named(collector, trace, name):
+def span_named(collector, trace, name):
     """Return the one span of this name in a trace."""
     (span,) = (span for span in collector.spans.values() if (span.trace_id.hex(), span.name) == (trace, name))
     return span
 
 
 def flat(tree):
-    return [each for name, below in tree for each in [(name, below), *flat(below)]]
+    return [node for name, children in tree for node in [(name, children), *flat(children)]]
 
 
 def leaves(*names):
     return [(name, []) for name in names]
 
 
-async def test_a_functions_life_is_one_trace_through_every_part(session, client, collector, http, parser):
+async def test_lifecycle_is_one_trace(session, client, collector, http, parser):
     trace, sender, caller = secrets.token_hex(16), secrets.token_hex(8), secrets.token_hex(8)
     start, complete = (
         f"CloudEvents Process {LEGACY_TYPE_PREFIX}build.{end}" for end in ("start", "complete")
     )
-    told = "CloudEvents Process io.knative.lambda.lifecycle.build.completed"
+    lifecycle = "CloudEvents Process io.knative.lambda.lifecycle.build.completed"
 
     await client.put_code(parser.write(CODE).folder, parser.id)
     await send(http, session, "build.start", parser.id, f"00-{trace}-{sender}-01")
-    await arrived(collector, sender, {complete, told, "update stack"})
+    await wait_for_spans(collector, sender, {complete, lifecycle, "update stack"})
     (job,) = await objects(client, JOBS, parser.id)
-    answer = await called(client, http, session, parser.id, f"00-{trace}-{caller}-01")
-    await arrived(collector, caller, {"receive_cloudevent"})
+    response = await invoke_when_ready(client, http, session, parser.id, f"00-{trace}-{caller}-01")
+    await wait_for_spans(collector, caller, {"receive_cloudevent"})
 
     rollout = [("wait in queue", []), ("process event", leaves("read stack", "update stack"))]
     building = [("wait in queue", []), ("process event", leaves(*BUILDING))]
-    # What the service tells of the build's end comes back to it from the broker.
-    life = [*building, ("build", leaves(*STEPS)), (complete, [*rollout, (told, [])])]
-    assert await grown(collector, sender, [(start, life)]) == [(start, life)]
-    began = named(collector, trace, start)
+    # The Broker delivers the control plane's build.completed event back to it.
+    life = [*building, ("build", leaves(*STEPS)), (complete, [*rollout, (lifecycle, [])])]
+    assert await wait_for_tree(collector, sender, [(start, life)]) == [(start, life)]
+    began = span_named(collector, trace, start)
     assert f"00-{trace}-{began.span_id.hex()}-01" in json.dumps(job["spec"]["template"])
     assert STATE in json.dumps(job["spec"]["template"])
-    ended = named(collector, trace, complete)
+    ended = span_named(collector, trace, complete)
     assert ended.parent_span_id == began.span_id
     assert values(began.attributes)["build.job_name"] == job["metadata"]["name"]
     call = [("receive_cloudevent", leaves(*CALL))]
-    assert await grown(collector, caller, call) == call
-    handler = named(collector, trace, "handler_execution")
-    assert answer["result"]["body"] == {"traceparent": f"00-{trace}-{handler.span_id.hex()}-01"}
-    assert {span.trace_id.hex() for _, span in below_of(collector, sender)} == {trace}
-    lengths = [named(collector, trace, name) for name in ("build", "run kaniko")]
+    assert await wait_for_tree(collector, caller, call) == call
+    handler = span_named(collector, trace, "handler_execution")
+    assert response["result"]["body"] == {"traceparent": f"00-{trace}-{handler.span_id.hex()}-01"}
+    assert {span.trace_id.hex() for _, span in descendants_of(collector, sender)} == {trace}
+    lengths = [span_named(collector, trace, name) for name in ("build", "run kaniko")]
     build, kaniko = (span.end_time_unix_nano - span.start_time_unix_nano for span in lengths)
     assert 0 <= kaniko <= build  # by Kubernetes' clock, which counts whole seconds
 
 
-def below_of(collector, parent):
+def descendants_of(collector, parent):
     """Return (name, span) of all spans below a span id."""
-    found = [span for span in collector.spans.values() if span.parent_span_id.hex() == parent]
-    return [each for span in found for each in [(span.name, span), *below_of(collector, span.span_id.hex())]]
+    children = [span for span in collector.spans.values() if span.parent_span_id.hex() == parent]
+    return [
+        pair
+        for span in children
+        for pair in [(span.name, span), *descendants_of(collector, span.span_id.hex())]
+    ]

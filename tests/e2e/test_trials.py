@@ -1,4 +1,4 @@
-"""`deploy --try` on the local platform, as somebody types it."""
+"""Tests `deploy --try` on the local platform."""
 
 import asyncio
 import json
@@ -15,7 +15,7 @@ from emulator.node import confinement
 from kn_lambda.errors import Exit
 from tests.cluster.server import eventually
 from tests.trials import shop
-from tests.trials.effects import try_effects
+from tests.trials.effects import replay_code_with_side_effects
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="session"),
@@ -31,10 +31,10 @@ PAGES = (
 )
 
 
-def at_the_terminal(terminal, addresses, folder):
+def run_scenario(terminal, addresses, folder):
     def kn(*words, token=""):
         with mock.patch.dict(os.environ, KN_LAMBDA_TOKEN=token):
-            status, out, err = terminal.enters(shlex.join(words))
+            status, out, err = terminal.run_blocking(shlex.join(words))
         return status, out or err
 
     file, reader = folder / "mine.txt", "reader-of-trials-0123456789"
@@ -43,7 +43,7 @@ def at_the_terminal(terminal, addresses, folder):
         tokens.write(f"{reader} rights=read\n")
 
     with shop.bank() as bank:
-        try_effects(kn, folder / "tried", bank.server_address, str(file), eventually)
+        replay_code_with_side_effects(kn, folder / "tried", bank.server_address, str(file), eventually)
         assert (bank.asked, file.read_text()) == ([], "mine")
 
     (call,) = kn("trial", "tried", "-o", "name")[1].split()
@@ -54,16 +54,16 @@ def at_the_terminal(terminal, addresses, folder):
         ("runs", "ls", "tried", "--all"),
         ("logs", "tried"),
     ):
-        status, said = eventually(
+        status, output = eventually(
             lambda words=words: (one := kn(*words, "-o", "json", token=reader))[0] != 3 and one
         )
-        assert (status, re.findall(r'price|instead|"calls":"', said)) == (Exit.DONE, [])
+        assert (status, re.findall(r'price|instead|"calls":"', output)) == (Exit.DONE, [])
 
     for token, sees_data in ((reader, False), (Path(addresses.data, "api-token").read_text().strip(), True)):
         for page in PAGES:
             address = f"{addresses.service}/console{page.format(call=call)}"
-            with urlopen(Request(address, headers={"Authorization": f"Bearer {token}"})) as answer:
-                assert bool(re.search(b"price|instead", answer.read())) == sees_data, page
+            with urlopen(Request(address, headers={"Authorization": f"Bearer {token}"})) as response:
+                assert bool(re.search(b"price|instead", response.read())) == sees_data, page
 
     trial = json.loads(kn("trial", "tried", "-o", "json")[1])["id"]
     assert kn("promote", "tried", "--trial", trial)[0] == Exit.DONE
@@ -71,5 +71,5 @@ def at_the_terminal(terminal, addresses, folder):
 
 
 @pytest.mark.long
-async def test_new_code_is_tried_without_effects_and_waits_for_a_word(kn, session, tmp_path):
-    await asyncio.to_thread(at_the_terminal, kn, session.addresses, tmp_path)
+async def test_replay_has_no_effects_and_awaits_promotion(kn, session, tmp_path):
+    await asyncio.to_thread(run_scenario, kn, session.addresses, tmp_path)

@@ -1,4 +1,4 @@
-"""Vera and Ben at work on one function, each in a terminal, and Ben in a browser as well."""
+"""Tests two users, Vera and Ben, who work on one function in the CLI and the console."""
 
 import asyncio
 import json
@@ -23,10 +23,10 @@ GATES = [{"name": "no-deleting", "when": {"steps": ["delete"], "kinds": ["Servic
 
 
 class Person:
-    """Somebody with a token, and a copy of the function's folder."""
+    """A user with a token and a copy of the function's folder."""
 
-    def __init__(self, name, addresses, above):
-        self.token, self.folder = f"{name}-0123456789abcdef", above / name
+    def __init__(self, name, addresses, parent):
+        self.token, self.folder = f"{name}-0123456789abcdef", parent / name
         shutil.copytree("examples/refund", self.folder)
         with (self.folder / "parser.py").open("a") as code:
             code.write(f"# by {name}\n")
@@ -40,7 +40,7 @@ class Person:
             "KN_LAMBDA_TOKEN": self.token,
         }
 
-    async def begins(self, *words):
+    async def start_command(self, *words):
         return await asyncio.create_subprocess_exec(
             *(sys.executable, "-m", "kn_lambda", *words),
             env=self._variables,
@@ -50,26 +50,26 @@ class Person:
             stderr=asyncio.subprocess.STDOUT,
         )
 
-    async def types(self, *words):
-        return await ended(await self.begins(*words))
+    async def run_command(self, *words):
+        return await wait_for_exit(await self.start_command(*words))
 
-    async def deploys(self, *words):
-        return await self.types("deploy", "--name", NAME, *words)
+    async def deploy(self, *words):
+        return await self.run_command("deploy", "--name", NAME, *words)
 
 
-async def ended(process):
-    """Return a command's exit status, and what it has said."""
-    said, _ = await process.communicate()
-    return process.returncode, said.decode()
+async def wait_for_exit(process):
+    """Return a command's exit status and output."""
+    output, _ = await process.communicate()
+    return process.returncode, output.decode()
 
 
 @pytest_asyncio.fixture(loop_scope="session")
 async def gated(session):
-    """The addresses of a replica that has a gate, which other tests must not meet."""
+    """The addresses of a replica with an approval gate that must not affect other tests."""
     addresses = await session.start_replica("gated", {"GATE_RULES": json.dumps(GATES)})
     yield addresses
     await session.stop_replica("gated")
-    write_token_list(addresses)  # without those of Vera and Ben
+    write_token_list(addresses)  # removes the tokens of Vera and Ben
 
 
 @pytest_asyncio.fixture(loop_scope="session")
@@ -80,33 +80,33 @@ async def page():
         await browser.close()
 
 
-async def test_nobody_takes_the_others_work_for_their_own_or_loses_it_unawares(gated, page, tmp_path):
+async def test_concurrent_changes_are_attributed_and_reported(gated, page, tmp_path):
     vera, ben = Person("Vera", gated, tmp_path), Person("Ben", gated, tmp_path)
     console = f"{gated.service}/console"
     await page.goto(console)
     await page.get_by_label("Token").fill(ben.token)
     await page.get_by_role("button", name="Sign in").click()
 
-    # Ben overtakes Vera. Her terminal stands still meanwhile: it does not matter whose build is quicker.
-    hers = await vera.begins("deploy", "--name", NAME)
-    async for line in hers.stdout:
+    # Ben supersedes Vera's deployment. Her process is stopped meanwhile, so build speed does not matter.
+    vera_deploy = await vera.start_command("deploy", "--name", NAME)
+    async for line in vera_deploy.stdout:
         if b"has started" in line:
             break
-    hers.send_signal(signal.SIGSTOP)
+    vera_deploy.send_signal(signal.SIGSTOP)
     try:
-        status, said = await ben.deploys()
+        status, output = await ben.deploy()
     finally:
-        hers.send_signal(signal.SIGCONT)
-    assert status == Exit.DONE, said
-    status, said = await ended(hers)
-    assert (status, "superseded by a change by Ben" in said) == (Exit.FAILED, True), said
+        vera_deploy.send_signal(signal.SIGCONT)
+    assert status == Exit.DONE, output
+    status, output = await wait_for_exit(vera_deploy)
+    assert (status, "superseded by a change by Ben" in output) == (Exit.FAILED, True), output
     await page.goto(f"{console}/functions/{NAME}")
     assert "You deployed revision" in await page.locator(".lead").inner_text()
 
     # Vera pulls; both set a variable at one time.
     shutil.copy(ben.folder / "parser.py", vera.folder)
     await asyncio.gather(
-        vera.deploys("--env", "OF_VERA=1", "--no-wait"), ben.deploys("--env", "OF_BEN=2", "--no-wait")
+        vera.deploy("--env", "OF_VERA=1", "--no-wait"), ben.deploy("--env", "OF_BEN=2", "--no-wait")
     )
     await page.reload()
     assert re.search(
@@ -114,27 +114,27 @@ async def test_nobody_takes_the_others_work_for_their_own_or_loses_it_unawares(g
     )
 
     # Vera's deletion waits, and Ben has its page open when he deploys.
-    status, said = await vera.types("delete", NAME, "--yes")
-    plan = re.search(r"approve (plan-\w+)", said)[1]
+    status, output = await vera.run_command("delete", NAME, "--yes")
+    plan = re.search(r"approve (plan-\w+)", output)[1]
     await page.goto(f"{console}/plans/{plan}")
     assert (status, await page.locator("h1").inner_text()) == (Exit.WAITS, f"Vera wants to delete {NAME}")
-    status, said = await ben.deploys("--env", "OF_BEN=3")
-    assert (status, f"a change by Vera that was pending approval ({plan})" in said) == (
+    status, output = await ben.deploy("--env", "OF_BEN=3")
+    assert (status, f"a change by Vera that was pending approval ({plan})" in output) == (
         Exit.DONE,
         True,
-    ), said
+    ), output
     await page.get_by_role("button", name="Approve").click()
     await page.get_by_text("was superseded by a later one").wait_for()
-    status, said = await vera.types("reject", plan)
-    assert (status, "was superseded" in said) == (Exit.UNKNOWN, True), said
+    status, output = await vera.run_command("reject", plan)
+    assert (status, "was superseded" in output) == (Exit.UNKNOWN, True), output
 
-    # A run asks. Vera answers while Ben looks at the question, and he answers too late.
-    await vera.types("invoke", NAME, "--async", '{"order": "18"}')
+    # A run waits for a callback. Vera responds while Ben has the page open, so his response is too late.
+    await vera.run_command("invoke", NAME, "--async", '{"order": "18"}')
     await page.goto(console)
     await page.get_by_role("link", name="A run is waiting for a callback").click()
     await page.get_by_role("button", name="Respond yes").wait_for()
-    await page.route(page.url, lambda asked: asked.abort())  # his page learns nothing new
+    await page.route(page.url, lambda asked: asked.abort())  # stop his page from updating
     run = page.url.rpartition("/")[2]
-    assert (await vera.types("runs", "callback", run, "false"))[0] == Exit.DONE
+    assert (await vera.run_command("runs", "callback", run, "false"))[0] == Exit.DONE
     await page.get_by_role("button", name="Respond yes").click()
     assert "Vera responded no" in await page.get_by_role("alert").inner_text()

@@ -1,4 +1,4 @@
-"""The store of images: what an image's name and digest mean, and when it goes."""
+"""Tests the image store: references, digests and garbage collection."""
 
 import os
 import tempfile
@@ -19,7 +19,7 @@ def store(tmp_path):
 
 
 def add(store, change=lambda file: None, config=CONFIG, tag="functions:acme"):
-    """Add an image with the file `app/f`, after a change of that; tag it and return its digest."""
+    """Add an image with the file `app/f`, modified by `change`. Tag it and return its digest."""
     rootfs = Path(tempfile.mkdtemp(dir=store.root.parent))
     (rootfs / "app").mkdir()
     (rootfs / "app/f").write_text("1")
@@ -30,14 +30,14 @@ def add(store, change=lambda file: None, config=CONFIG, tag="functions:acme"):
 
 
 @pytest.mark.parametrize("form", ["host:5000/a", "host:5000/a:latest", "other@{}", "functions:acme@{}", "{}"])
-def test_every_form_of_reference_finds_the_image_and_a_digest_decides_over_a_moved_tag(store, form):
+def test_resolves_references_and_prefers_digest(store, form):
     digest, _, newer = add(store), add(store, tag="host:5000/a"), add(store, Path.unlink)
     image = store.resolve(form.format(digest))
     assert (image.digest, image.config, (image.rootfs / "app/f").read_text()) == (digest, CONFIG, "1")
     assert store.resolve("functions:acme").digest == newer
 
 
-def test_all_but_the_times_of_files_makes_the_digest(store):
+def test_digest_ignores_only_file_times(store):
     changes = [
         lambda file: file.write_text("2"),
         lambda file: file.chmod(0o700),
@@ -46,17 +46,21 @@ def test_all_but_the_times_of_files_makes_the_digest(store):
         lambda file: file.with_name("link").symlink_to("f"),
     ]
     assert add(store) == add(store, lambda file: os.utime(file, (1, 1)))
-    digests = {add(store), add(store, config=CONFIG._replace(env={})), *(add(store, one) for one in changes)}
+    digests = {
+        add(store),
+        add(store, config=CONFIG._replace(env={})),
+        *(add(store, change) for change in changes),
+    }
     assert len(digests) == len(store.list()) == 7
 
 
-def test_builders_that_add_equal_images_at_once_agree(store):
+def test_concurrent_adds_of_same_image_agree(store):
     with ThreadPoolExecutor(6) as pool:
         (digest,) = set(pool.map(add, [ImageStore(store.root) for _ in range(12)]))
-    assert ([one.digest for one in store.list()], os.listdir(store.root / "tmp")) == ([digest], [])
+    assert ([image.digest for image in store.list()], os.listdir(store.root / "tmp")) == ([digest], [])
 
 
-def test_what_cannot_be_an_image_or_is_none_is_named(store, tmp_path):
+def test_rejects_invalid_rootfs_and_references(store, tmp_path):
     with pytest.raises(InvalidRootfs, match="'app/pipe' is a device"):
         add(store, lambda file: os.mkfifo(file.with_name("pipe")))
     assert (len(list(tmp_path.glob("*/app/f"))), store.list()) == (1, ())
@@ -71,23 +75,23 @@ def test_what_cannot_be_an_image_or_is_none_is_named(store, tmp_path):
             store.resolve(text)
 
 
-def test_a_builtin_image_is_its_configuration(store):
+def test_builtin_image_has_only_configuration(store):
     assert store.register_builtin("python:3", CONFIG) == store.register_builtin("python:3", CONFIG)
     assert (store.resolve("python:3").config, os.listdir(store.resolve("python:3").rootfs)) == (CONFIG, [])
 
 
-def test_an_image_outlives_a_tag_and_takes_the_others_along(store):
+def test_removing_by_digest_removes_all_tags(store):
     digest = add(store, tag="functions:other")
     store.tag("functions:acme", digest)
     store.remove("functions:other")
-    assert [(one.digest, one.references) for one in store.list()] == [(digest, ("functions:acme",))]
+    assert [(image.digest, image.references) for image in store.list()] == [(digest, ("functions:acme",))]
     store.remove(f"functions@{digest}")
     assert store.list() == ()
     with pytest.raises(ImageNotFound, match=r"no image 'functions:acme' in the local store$"):
         store.resolve("functions:acme")
 
 
-def test_garbage_is_what_is_old_and_not_in_use(store):
+def test_collects_only_old_unused_images(store):
     digest, leftover = add(store), store.root / "tmp/add-killed"
     leftover.mkdir()
     os.utime(leftover, (1, 1))

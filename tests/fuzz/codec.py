@@ -1,6 +1,6 @@
-"""Coverage-guided search for messages that the codec or the parser did not foresee: `make fuzz`.
+"""Coverage-guided fuzzer for the CloudEvents codec and the event parser: `make fuzz`.
 
-What it finds is printed, and written to a file `crash-...`; it becomes a test by moving into `corpus/`.
+A failing input is printed and written to a file `crash-...`. Move it into `corpus/` to make it a test.
 """
 
 import sys
@@ -10,17 +10,17 @@ from pathlib import Path
 import atheris
 
 with atheris.instrument_imports(include=["automation", "service", "cloudevents"]):
-    from tests.fuzz.messages import CORPUS, survive
+    from tests.fuzz.messages import CORPUS, parse_and_verify
 
 
 def main():
     """Search until the time is over (-max_total_time) or something is found."""
-    with tempfile.TemporaryDirectory() as found:
-        keys = Path(found) / "keys"
+    with tempfile.TemporaryDirectory() as folder:
+        keys = Path(folder) / "keys"
         keys.write_text("whsec_" + "A" * 32)
-        inputs = Path(found) / "inputs"
+        inputs = Path(folder) / "inputs"
         inputs.mkdir()
-        atheris.Setup([*sys.argv, str(inputs), str(CORPUS)], lambda message: survive(message, keys))
+        atheris.Setup([*sys.argv, str(inputs), str(CORPUS)], lambda message: parse_and_verify(message, keys))
         atheris.Fuzz()
 
 

@@ -1,4 +1,4 @@
-"""Messages as fuzzers write them (header lines, an empty line, a body), and what every reader promises."""
+"""Fuzz targets for raw messages: header lines, an empty line and a body."""
 
 import contextlib
 from pathlib import Path
@@ -20,18 +20,18 @@ def split(message):
 
 
 def read(message):
-    """Read a message as the service does; return its events. Raises InvalidEvent, or what nobody foresaw."""
+    """Parse a message as the control plane does. Any error but InvalidEvent is a defect."""
     headers, body = split(message)
     received = decode_batch(headers, body) if is_batch(dict(headers)) else [decode(headers, body)]
     return [
-        parse(each.attributes, each.data, correlation_id="c", traceparent=None)
-        for each in received
-        if not isinstance(each, InvalidEvent)
+        parse(event.attributes, event.data, correlation_id="c", traceparent=None)
+        for event in received
+        if not isinstance(event, InvalidEvent)
     ]
 
 
-def survive(message, keys):
-    """Read a message, and check its signature: refusals that are documented are all that may happen."""
+def parse_and_verify(message, keys):
+    """Parse a message and verify its signature. Only the documented rejections may occur."""
     headers, body = split(message)
     with contextlib.suppress(InvalidEvent):
         read(message)

@@ -1,4 +1,4 @@
-"""A person at a terminal: their home, their folder, their service and their command line."""
+"""Fixtures for CLI tests: a home, a working folder, a scripted control plane and a runner."""
 
 import socket
 from pathlib import Path
@@ -8,15 +8,15 @@ import pytest
 from kn_lambda import client, file_changes, responses, restoration, rollout
 from kn_lambda.commands import build, env_restore
 from kn_lambda.settings import Settings
-from tests.kn_lambda.world import Clock, at_home, entered, serving, written
+from tests.kn_lambda.world import Clock, isolate_home, run_command_line, serving, write_files
 
 
 @pytest.fixture
 def home(tmp_path, monkeypatch):
-    """A home without settings. Its person is in the empty folder `project/hello`."""
+    """A home without settings. The working folder is the empty `project/hello`."""
     home = tmp_path / "home"
     (home / "project" / "hello").mkdir(parents=True)
-    at_home(monkeypatch, home, home / "project" / "hello")
+    isolate_home(monkeypatch, home, home / "project" / "hello")
     return home
 
 
@@ -41,7 +41,7 @@ def listening():
 
 @pytest.fixture
 def server(listening, home, clock, monkeypatch):
-    """The service that the variables name, with the third party `shop`. Waiting for it takes no time."""
+    """The control plane that the environment names, with tenant `shop`. Waits take no time."""
     listening.seen, listening.answers, listening.handler = [], [], lambda request: None
     monkeypatch.setenv("KN_LAMBDA_SERVER", listening.url)
     monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", "shop")
@@ -51,36 +51,36 @@ def server(listening, home, clock, monkeypatch):
 @pytest.fixture
 def service(server):
     """A client of the server. `said` has its messages."""
-    said = []
-    service = client.Service(Settings(server=server.url, token="secret"), said.append)
-    service.said = said
+    messages = []
+    service = client.Service(Settings(server=server.url, token="secret"), messages.append)
+    service.said = messages
     return service
 
 
 @pytest.fixture
 def nobody():
-    """An address at which nobody listens."""
-    with socket.socket() as kept:
-        kept.bind(("127.0.0.1", 0))
-        yield f"http://127.0.0.1:{kept.getsockname()[1]}"
+    """An address that refuses connections."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{reserved.getsockname()[1]}"
 
 
 @pytest.fixture
 def cli(server, capsys):
-    """Run a command line, which has to take all these answers. With `typed` a person is at a terminal."""
+    """Runs a command, which must consume all scripted responses. `typed` simulates a terminal."""
 
-    def run(line, *answers, piped=b"", typed=None):
-        server.answers = list(answers)
+    def run(line, *responses, piped=b"", typed=None):
+        server.answers = list(responses)
         keys = piped if typed is None else f"{typed}\n".encode()
-        ended = entered(line, capsys, keys, is_terminal=typed is not None)
-        assert not server.answers, ended
-        return ended
+        result = run_command_line(line, capsys, keys, is_terminal=typed is not None)
+        assert not server.answers, result
+        return result
 
     return run
 
 
 @pytest.fixture
 def kubectl(tmp_path, monkeypatch):
-    """Put a program with this text in the place of kubectl."""
+    """Installs a script with the given text as kubectl."""
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
-    return lambda text: (written(tmp_path, {"kubectl": text}) / "kubectl").chmod(0o755)
+    return lambda text: (write_files(tmp_path, {"kubectl": text}) / "kubectl").chmod(0o755)

@@ -1,4 +1,4 @@
-"""The way to a service that is strict, slow, full or away, behind a proxy or in a cluster."""
+"""Tests the CLI's HTTP client: errors, retries, proxies and port forwarding."""
 
 import contextlib
 import socket
@@ -16,35 +16,44 @@ from kn_lambda.settings import Settings
 from service import VERSION
 from service.errors import NotFound, raise_routing_error
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, answer, handlers, refused, saying, serving, stream, written
+from tests.kn_lambda.world import (
+    CALL,
+    containing,
+    handlers,
+    json_response,
+    raises_command_error,
+    serving,
+    stream,
+    write_files,
+)
 
-DONE, END = answer(status="done"), stream(end={})
-AT_ONCE, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
-REFUSAL = {"error": "no", "details": ["because", "no"], "correlation_id": "c-1"}
-WAYS = {
+DONE, END = json_response(status="done"), stream(end={})
+RETRY_NOW, HTML = {"retry-after": "0"}, {"content-type": "text/html"}
+REJECTION = {"error": "no", "details": ["because", "no"], "correlation_id": "c-1"}
+REQUEST_KINDS = {
     "get": (lambda service: service.get("/functions") == {"status": "done"}, DONE),
     "event": (lambda service: service.send(build_event("t", {})).json() == {"status": "done"}, DONE),
     "stream": (lambda service: [name for name, *_ in service.lines("/logs")] == ["end"], END),
 }
-"""Whether a kind of request comes to its end, and the answer for that."""
+"""For each kind of request: a check that it completes, and its successful response."""
 
 
 @cases(
-    *((answer(status, error="no"), Exit.UNREACHED, "error: no") for status in (401, 403, 429, 503)),
-    (answer(412, **REFUSAL), Exit.WAITS, "error: no\n  because\n  (correlation ID c-1)\n"),
-    (answer(404, **REFUSAL), Exit.UNKNOWN, "error: no\n  because\n  see: kn-lambda ls\n"),
-    (answer(422, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
+    *((json_response(status, error="no"), Exit.UNREACHED, "error: no") for status in (401, 403, 429, 503)),
+    (json_response(412, **REJECTION), Exit.WAITS, "error: no\n  because\n  (correlation ID c-1)\n"),
+    (json_response(404, **REJECTION), Exit.UNKNOWN, "error: no\n  because\n  see: kn-lambda ls\n"),
+    (json_response(422, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
     ((302, {"location": "https://sign.in/"}, b""), Exit.UNREACHED, "redirects to https://sign.in/"),
     ((200, HTML, b"<form>"), Exit.UNREACHED, "returned an HTML page"),
     ((401, {}, b""), Exit.UNREACHED, "does not recognize this token"),
     ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too large"),
-    (answer(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
+    (json_response(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
 )
-def test_refusals_and_strange_answers_are_explained_after_one_request(found, status, said, cli, server):
-    assert (cli("ls", found), len(server.seen)) == ((status, "", saying(said)), 1)
+def test_explains_error_responses_without_retry(found, status, said, cli, server):
+    assert (cli("ls", found), len(server.seen)) == ((status, "", containing(said)), 1)
 
 
-ASKING = (
+REMOTE_COMMANDS = (
     "ls, get f, history f, events f, why f, diff f, trial f, logs f, logs --correlation c, invoke f, "
     "invoke f --job, send a.b, deploy, plan, deploy --image f:1, approve, approve p, reject p, promote f, "
     "rollback f, delete f --yes, build ls, build logs build-1, build cancel f, runs ls, runs show r, "
@@ -58,21 +67,21 @@ ASKING = (
     list=("application/json", "[1]", "[1]"),
     text=("text/plain", "OK" * 500, "OK" * 150 + "…"),
 )
-def test_the_answer_of_another_server_is_shown_with_the_remedy(kind, body, came, cli, server):
+def test_explains_response_from_wrong_server(kind, body, came, cli, server):
     server.handler = lambda request: (200, {"content-type": kind}, body.encode())
-    written(".", handlers("parser.py"))
-    said = saying(f"{server.url}/… returned 200 without …\n…address with --server")
-    for line in ASKING.split(", "):
-        assert cli(line) == (Exit.UNREACHED, "", said), line
+    write_files(".", handlers("parser.py"))
+    expected = containing(f"{server.url}/… returned 200 without …\n…address with --server")
+    for line in REMOTE_COMMANDS.split(", "):
+        assert cli(line) == (Exit.UNREACHED, "", expected), line
     assert f": {came}\n" in cli("ls").err
     assert cli("doctor")[:2] == (
         Exit.UNREACHED,
-        saying("fail  control plane…not a Knative Lambda control plane"),
+        containing("fail  control plane…not a Knative Lambda control plane"),
     )
 
 
-def no_path():
-    """What the service says where it serves nothing."""
+def unknown_route_message():
+    """Return the control plane's error message for an unknown route."""
     with pytest.raises(NotFound) as error:
         raise_routing_error(None, Exception())
     return error.value.message
@@ -80,66 +89,69 @@ def no_path():
 
 @cases(
     (400, "unknown field jobs", "0.1.0", True),
-    (404, no_path(), "0.1.0", True),
+    (404, unknown_route_message(), "0.1.0", True),
     (405, "not here", f"9{VERSION}", True),
     (400, "unknown field jbos", VERSION, False),
     (400, "unknown field jbos", f"{VERSION.rpartition('.')[0]}.99", False),
     (400, "unknown field jbos", "", False),
 )
-def test_what_another_release_does_not_understand_has_both_versions(code, why, version, told, cli, server):
-    status, _, err = cli("ls", answer(code, error=why), answer(version=version))
+def test_version_mismatch_error_shows_both_versions(code, why, version, told, cli, server):
+    status, _, err = cli("ls", json_response(code, error=why), json_response(version=version))
     assert status == {400: Exit.MISUSED, 404: Exit.UNKNOWN, 405: Exit.FAILED}[code]
     assert (f"the control plane is version {version} and kn-lambda is version {VERSION}" in err) is told
-    assert [one.target for one in server.seen[1:]] == ["/health"]
+    assert [request.target for request in server.seen[1:]] == ["/health"]
 
 
-def test_a_service_may_be_behind_a_path(server):
-    server.answers = [answer(503, {"retry-after": "10"}), DONE, END]
+def test_server_url_may_have_path(server):
+    server.answers = [json_response(503, {"retry-after": "10"}), DONE, END]
     service = Service(Settings(server=f"{server.url}/lambda/"))
     service.get("/functions", limit=1)
     list(service.stream_events("/builds/b/logs"))
-    assert [one.target for one in server.seen[1:]] == ["/lambda/functions?limit=1", "/lambda/builds/b/logs"]
+    assert [request.target for request in server.seen[1:]] == [
+        "/lambda/functions?limit=1",
+        "/lambda/builds/b/logs",
+    ]
 
 
 @cases(None, socket.gaierror(socket.EAI_NONAME, "Name or service not known"), ConnectionResetError())
-def test_an_unreached_service_is_named_at_once_but_for_a_reset(error, cli, nobody, clock, monkeypatch):
+def test_unreachable_server_fails_fast_except_reset(error, cli, nobody, clock, monkeypatch):
     if error:
         monkeypatch.setattr(socket, "create_connection", Mock(side_effect=error))
-    told = (Exit.UNREACHED, "", saying(f"{nobody} is not responding…see: kn-lambda doctor"))
-    assert cli(f"ls --server {nobody}") == cli(f"logs f --server {nobody}") == told
+    expected = (Exit.UNREACHED, "", containing(f"{nobody} is not responding…see: kn-lambda doctor"))
+    assert cli(f"ls --server {nobody}") == cli(f"logs f --server {nobody}") == expected
     assert (clock.now > 0) == isinstance(error, ConnectionResetError)
 
 
-def test_the_refusal_of_an_upload_is_read_though_the_connection_breaks(here):
-    def refuse():
+def test_reads_upload_rejection_on_broken_connection(here):
+    def reject_upload():
         with proxy.accept()[0] as connection:
             connection.recv(1000)
             connection.sendall(b"HTTP/1.1 413 Too Large\r\ncontent-length: 0\r\nconnection: close\r\n\r\n")
 
-    written(here, {"code": bytes(20_000_000)})
+    write_files(here, {"code": bytes(20_000_000)})
     with socket.create_server(("127.0.0.1", 0)) as proxy:
-        (thread := threading.Thread(target=refuse)).start()
+        (thread := threading.Thread(target=reject_upload)).start()
         service = Service(Settings(server=f"http://127.0.0.1:{proxy.getsockname()[1]}"))
-        with refused("too large"):
+        with raises_command_error("too large"):
             service.request("PUT", "/code", here / "code")
         thread.join()
 
 
-def test_a_stream_is_taken_up_where_it_broke_off(server, service):
+def test_stream_resumes_from_last_event(server, service):
     server.answers = [(200, {}, b"id: 1\ndata: one\n\nid: 2\ndata: two\n\n"), stream(message="three", end={})]
     assert [data for _, data, _ in service.lines("/logs")] == ["one", "two", "three", "{}"]
     assert server.seen[1].headers["Last-Event-ID"] == "2"
 
 
-@pytest.mark.parametrize(("ends", "last"), WAYS.values(), ids=WAYS)
+@pytest.mark.parametrize(("ends", "last"), REQUEST_KINDS.values(), ids=REQUEST_KINDS)
 @cases(
     (None, "{} is not responding"),
     ((502, HTML, b"<h1>Bad Gateway</h1>"), "{} is not responding"),
-    (answer(409, AT_ONCE, error="it is locked"), "it is locked"),
-    (answer(429, AT_ONCE, error="16 logs are being read"), "16 logs are being read"),
-    (answer(503, AT_ONCE, error="busy"), "busy"),
+    (json_response(409, RETRY_NOW, error="it is locked"), "it is locked"),
+    (json_response(429, RETRY_NOW, error="16 logs are being read"), "16 logs are being read"),
+    (json_response(503, RETRY_NOW, error="busy"), "busy"),
 )
-def test_a_request_is_sent_again_and_why_is_said(first, why, ends, last, server, service, monkeypatch):
+def test_retries_request_and_reports_reason(first, why, ends, last, server, service, monkeypatch):
     monkeypatch.setattr(responses, "RETRY_NOTICE_SECONDS", -1)
     server.answers = [first, first, last]
     assert ends(service)
@@ -151,25 +163,25 @@ def test_a_request_is_sent_again_and_why_is_said(first, why, ends, last, server,
 @pytest.mark.parametrize("line", ["invoke a/f", f"send {CALL}"])
 @cases(
     (None, Exit.UNREACHED, 1),
-    (answer(503, AT_ONCE, error="it is away"), Exit.UNREACHED, 1),
-    (answer(429, AT_ONCE, error="32 calls wait"), Exit.DONE, 2),
+    (json_response(503, RETRY_NOW, error="it is away"), Exit.UNREACHED, 1),
+    (json_response(429, RETRY_NOW, error="32 calls wait"), Exit.DONE, 2),
 )
-def test_a_call_that_the_function_may_have_taken_is_not_repeated(first, status, tries, line, cli, server):
-    server.handler = lambda request: answer(functionName="f", result={"statusCode": 200, "body": "hi"})
+def test_does_not_retry_possibly_delivered_invocation(first, status, tries, line, cli, server):
+    server.handler = lambda request: json_response(functionName="f", result={"statusCode": 200, "body": "hi"})
     assert (cli(line, first).status, len(server.seen)) == (status, tries)
 
 
 @pytest.mark.parametrize("away", [20, 61])
-@cases(**WAYS)
-def test_a_service_that_answered_before_may_be_away_for_a_minute(ends, last, away, clock):
+@cases(**REQUEST_KINDS)
+def test_tolerates_one_minute_outage(ends, last, away, clock):
     with serving() as before:
-        before.answers, said = [DONE], []
-        (service := Service(Settings(server=before.url), said.append)).get("/whoami")
-    with contextlib.ExitStack() as later, refused("is not responding" if away > 60 else ""):
+        before.answers, messages = [DONE], []
+        (service := Service(Settings(server=before.url), messages.append)).get("/whoami")
+    with contextlib.ExitStack() as later, raises_command_error("is not responding" if away > 60 else ""):
         clock.events[away] = lambda: later.enter_context(serving(before.server_port)).answers.append(last)
         assert ends(service)
     assert min(away, 55) < clock.now <= 60
-    assert said == [f"{before.url} is not responding; retrying for 60 s"]
+    assert messages == [f"{before.url} is not responding; retrying for 60 s"]
 
 
 @pytest.fixture
@@ -181,11 +193,11 @@ def proxy(server, monkeypatch):
     return server
 
 
-def test_a_proxy_of_the_environment_is_used_and_opens_a_tunnel_for_https(proxy, monkeypatch):
+def test_uses_proxy_from_environment(proxy, monkeypatch):
     monkeypatch.setenv("https_proxy", proxy.url)
     proxy.answers = [DONE, (403, {}, b"")]
     assert Service(Settings(server="http://lambda.example/a/")).get("/functions") == {"status": "done"}
-    with refused("through the proxy 127.0.0.1…403"):
+    with raises_command_error("through the proxy 127.0.0.1…403"):
         Service(Settings(server="https://lambda.example")).get("/functions")
     assert [*map(str, proxy.seen)] == ["GET http://lambda.example/a/functions", "CONNECT lambda.example:443"]
     headers = proxy.seen[0].headers
@@ -226,22 +238,22 @@ server = http.server.HTTPServer(("127.0.0.1", int(sys.argv[-1].partition(":")[0]
 print(f"a warning\\nForwarding from 127.0.0.1:{{server.server_port}} -> 8080", flush=True)
 server.serve_forever()
 """
-"""Forwards a port as the real one does; the first time the pod is being replaced."""
+"""A fake `kubectl port-forward`. Its first call fails because the pod is being replaced."""
 
 
-def test_a_tunnel_waits_for_its_pod_lasts_longer_than_it_and_ends_with_the_command(kubectl, here):
+def test_tunnel_retries_reconnects_and_closes(kubectl, here):
     kubectl(KUBECTL)
-    with Service(IN_A_CLUSTER, (said := []).append) as service:
+    with Service(IN_A_CLUSTER, (messages := []).append) as service:
         assert all(service.get(path) for path in [*["/x"] * 40, "/end", "/x"])
     call, port = "--context=kind port-forward service/knative-lambda-builder", service.url.rpartition(":")[2]
     assert (here / "calls").read_text() == f"{call} :80\n" * 2 + f"{call} {port}:80\n"
-    assert said[0] == "the control plane is starting; retrying for 60 s"
-    assert said[1].endswith("is restarting: a warning error: lost connection to pod")
+    assert messages[0] == "the control plane is starting; retrying for 60 s"
+    assert messages[1].endswith("is restarting: a warning error: lost connection to pod")
     assert service._tunnel._process.poll() is not None
 
 
-def test_a_tunnel_that_never_opens_says_why(kubectl):
+def test_failed_tunnel_reports_reason(kubectl):
     kubectl("#!/bin/sh\necho 'error: services \"knative-lambda-builder\" not found' >&2\nexit 1\n")
-    with refused("not found") as error:
+    with raises_command_error("not found") as error:
         Service(IN_A_CLUSTER)
     assert error.value.status == Exit.UNREACHED

@@ -1,4 +1,4 @@
-"""What all commands share: how they are found, their help, flags, names, data, questions and texts."""
+"""Tests what all commands share: lookup, help, flags, names, payloads and output."""
 
 import re
 import subprocess
@@ -12,7 +12,15 @@ from kn_lambda.function_names import fill_default_name, name_from_folder
 from kn_lambda.output import format_pairs, sanitize, sanitize_lines, table
 from service import VERSION
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, answer, handlers, parsed, refused, saying, written
+from tests.kn_lambda.world import (
+    ROOT,
+    containing,
+    handlers,
+    json_response,
+    parse_command_line,
+    raises_command_error,
+    write_files,
+)
 
 PAGE = (ROOT / "docs" / "guides" / "using-the-cli.md").read_text()
 REFERENCE = (ROOT / "docs" / "reference" / "cli.md").read_text()
@@ -24,17 +32,17 @@ SHOWN_BY_HELP = [re.split(" [<>]", line)[0] for lines in EXAMPLES.values() for l
 
 
 @cases(*sorted(name for name, (_, does) in COMMANDS.items() if does and name != "env"))
-def test_every_command_has_help_the_common_flags_and_somebody_who_carries_it_out(command, cli):
-    about, does = COMMANDS[command]
-    module, _, function = does.partition(":")
+def test_command_has_help_flags_and_implementation(command, cli):
+    summary, target = COMMANDS[command]
+    module, _, function = target.partition(":")
     assert callable(getattr(import_module(f"kn_lambda.commands.{module}"), function))
     status, out, _ = cli(f"{command} --help")
-    assert (status, out.replace("\n", " ")) == (0, saying(about[1:]))
+    assert (status, out.replace("\n", " ")) == (0, containing(summary[1:]))
     common = {"--output", "--context", "--server", "--quiet", "--verbose", "--no-input", "--color"}
     assert common <= build_parser(command)._option_string_actions.keys()
 
 
-def test_texts_and_the_documentation_have_the_commands_and_exit_statuses_that_there_are():
+def test_docs_list_all_commands_and_statuses():
     assert {*FLAGS, *EXAMPLES, *ALIASES.values()} <= {*COMMANDS}
     assert {*re.findall(r"(?m)^#+ kn-lambda (.+)$", REFERENCE)} >= {*COMMANDS}
     listed = {int(number) for number in re.findall(r"(?m)^\| (\d) \|", PAGE)}
@@ -42,11 +50,11 @@ def test_texts_and_the_documentation_have_the_commands_and_exit_statuses_that_th
 
 
 @cases(*DOCUMENTED, *SHOWN_BY_HELP)
-def test_examples_are_understood(line):
-    assert parsed(line)
+def test_examples_parse(line):
+    assert parse_command_line(line)
 
 
-def test_help_imports_nothing_that_takes_time():
+def test_help_avoids_slow_imports():
     code = "from kn_lambda.main import main; import sys; main(['--help']); print(*sorted(sys.modules))"
     imported = subprocess.check_output([sys.executable, "-c", code], text=True).splitlines()[-1].split()
     assert not {"argparse", "json", "ssl", "yaml", "rich", "typing", "dataclasses"} & {*imported}
@@ -98,12 +106,12 @@ NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '
     ("invoke a/f Ada --text --bytes", "either --text or --bytes"),
     ("init f --template steps --language go", "template workflow is not available in go"),
 )
-def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server, monkeypatch):
+def test_usage_error_sends_no_request(line, said, cli, server, monkeypatch):
     monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
-    written(".", NO_JSON)
-    ended = cli(line, piped=b"\n")
-    assert (ended, server.seen) == ((Exit.MISUSED, "", saying(said)), [])
-    assert "hunter2" not in ended.err, "a secret value is not repeated"
+    write_files(".", NO_JSON)
+    result = cli(line, piped=b"\n")
+    assert (result, server.seen) == ((Exit.MISUSED, "", containing(said)), [])
+    assert "hunter2" not in result.err, "a secret value is not repeated"
 
 
 @cases(
@@ -129,10 +137,10 @@ def test_a_mistake_is_named_before_the_service_is_asked(line, said, cli, server,
     ("diff other 3 4", {"name": "other", "revisions": [3, 4]}),
     *((f"build {command}", {"build": "hello"}) for command in ("logs", "cancel", "retry")),
 )
-def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
-    written(here, handlers("parser.py"))
-    fill_default_name(given := parsed(line))
-    assert {name: vars(given)[name] for name in expected} == expected
+def test_name_defaults_to_current_folder(line, expected, here):
+    write_files(here, handlers("parser.py"))
+    fill_default_name(arguments := parse_command_line(line))
+    assert {name: vars(arguments)[name] for name in expected} == expected
 
 
 @cases(
@@ -144,8 +152,8 @@ def test_in_a_functions_folder_that_function_is_meant(line, expected, here):
     ("_private", "private"),
     *((folder, "") for folder in ("x" * 80, "заказы 2", "---")),
 )
-def test_a_folder_gives_its_function_a_name_unless_letters_would_be_lost(folder, name, here):
-    with refused("" if name else "invalid name …; allowed: 1 to 63") as error:
+def test_derives_function_name_from_folder(folder, name, here):
+    with raises_command_error("" if name else "invalid name …; allowed: 1 to 63") as error:
         assert name_from_folder(here / folder) == name
     assert name or "--name NAME" in error.value.hint
 
@@ -164,22 +172,22 @@ def test_a_folder_gives_its_function_a_name_unless_letters_would_be_lost(folder,
     ("@data", b"\x89PNG\r\n\x1a\n", "iVBORw0KGgo=", True),
     ("--bytes @data", b'{"a": 1}\n', "eyJhIjogMX0K", True),
 )
-def test_data_is_json_a_text_or_bytes(words, content, payload, is_bytes, cli, server):
-    written(".", {"data": content})
-    result = answer(functionName="f", result={"statusCode": 200, "body": "hi"})
+def test_payload_is_json_string_or_bytes(words, content, payload, is_bytes, cli, server):
+    write_files(".", {"data": content})
+    result = json_response(functionName="f", result={"statusCode": 200, "body": "hi"})
     assert cli(f"invoke a/f {words}", result, piped=content)[:2] == (0, "hi\n")
     sent = server.seen[0].json()["data"]
     assert (sent["payload"], sent.get("isBase64Encoded", False)) == (payload, is_bytes)
 
 
 @cases(
-    ("", [answer(version="0.1.0")], "control plane 0.1.0 at URL\n"),
-    ("", [answer(version="\x1b[31m")], "control plane \\x1b[31m at URL\n"),
+    ("", [json_response(version="0.1.0")], "control plane 0.1.0 at URL\n"),
+    ("", [json_response(version="\x1b[31m")], "control plane \\x1b[31m at URL\n"),
     ("", [(200, {}, b"<html>")], ""),
     ("", [None], ""),
     (None, [], ""),
 )
-def test_only_a_terminal_is_told_the_services_version_too(typed, answers, more, cli, server):
+def test_server_version_is_shown_only_on_terminal(typed, answers, more, cli, server):
     assert cli("--version", *answers, typed=typed)[:2] == (0, f"{VERSION}\n{more.replace('URL', server.url)}")
     assert len(server.seen) == len(answers)
 
@@ -196,11 +204,11 @@ def test_only_a_terminal_is_told_the_services_version_too(typed, answers, more, 
     spaces=("Ça va\N{NO-BREAK SPACE}? 東京\N{IDEOGRAPHIC SPACE}都", None),
     tab=("a\tb", None),
 )
-def test_control_characters_are_escaped_and_all_scripts_stay(text, escaped):
+def test_escapes_only_control_characters(text, escaped):
     assert sanitize(text) == (escaped or text)
 
 
-def test_lines_stay_lines_and_keep_to_their_column():
+def test_multiline_values_stay_aligned():
     assert sanitize_lines("# hello\n./a.go:12:8: error\x1b[0m") == "# hello\n./a.go:12:8: error\\x1b[0m"
     assert (
         format_pairs({"name": "a", "why": "one\nname  b", "url": ""}) == "name  a\nwhy   one\n      name  b"
@@ -212,7 +220,7 @@ def test_lines_stay_lines_and_keep_to_their_column():
     ("a", True, ["a  " + "word " * 6 + "word", "   word word word"]),
     ("a" * 20, True, ["a" * 20, "  " + "word " * 6 + "word", "  word word word"]),
 )
-def test_the_last_column_goes_on_below_itself_on_a_terminal(name, is_terminal, lines, monkeypatch):
+def test_last_column_wraps_on_terminal(name, is_terminal, lines, monkeypatch):
     monkeypatch.setenv("COLUMNS", "40")
     monkeypatch.setattr("sys.stdout.isatty", lambda: is_terminal)
     assert table(("N", "WHY"), [(name, " ".join(["word"] * 10))]).splitlines()[1:] == lines

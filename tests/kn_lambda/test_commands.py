@@ -1,4 +1,4 @@
-"""Commands about functions, builds, plans and logs: what they send, print and say, and how they end."""
+"""Tests the requests, output and exit status of function, build, plan and log commands."""
 
 import json
 
@@ -7,14 +7,20 @@ from components.manifests.function import WEB
 from kn_lambda.errors import Exit
 from tests.automation import worlds
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, Like, answer, archive, ctrl_c, page, saying, stream
+from tests.kn_lambda.world import CALL, Like, archive, containing, ctrl_c, json_response, page, stream
 
 AT, LATER = "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"
 COMMAND = "io.knative.lambda.command."
 HELLO = {"third_party_id": "shop", "parser_id": "hello"}
-DONE, NONE = answer(status="done", message="it is done", run_id="f00"), answer(404, error="there is none")
-LATEST, CANARY = answer(build={"build_id": "build-7"}), answer(rollout={"percent": 10, "steps": [50, 80]})
-GROWN = describe(worlds.grown())
+DONE, NONE = (
+    json_response(status="done", message="it is done", run_id="f00"),
+    json_response(404, error="there is none"),
+)
+LATEST, CANARY = (
+    json_response(build={"build_id": "build-7"}),
+    json_response(rollout={"percent": 10, "steps": [50, 80]}),
+)
+GROWN = describe(worlds.with_three_revisions())
 PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
 
 
@@ -24,8 +30,18 @@ PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
     ("build cancel hello", [LATEST], "/builds/build-7/cancel", {}),
     ("build retry hello", [LATEST], "/builds/build-7/retry", {}),
     ("promote hello", [CANARY], "/events", PROMOTION | {"data": {"percent": 50}}),
-    ("promote hello", [answer(rollout={"percent": 10, "steps": []})], "/events", {"data": {"percent": 100}}),
-    ("promote 50", [answer(rollout=None)], "/events", {"subject": "shop/50", "data": {"percent": 100}}),
+    (
+        "promote hello",
+        [json_response(rollout={"percent": 10, "steps": []})],
+        "/events",
+        {"data": {"percent": 100}},
+    ),
+    (
+        "promote 50",
+        [json_response(rollout=None)],
+        "/events",
+        {"subject": "shop/50", "data": {"percent": 100}},
+    ),
     ("promote hello --all", [CANARY], "/events", {"data": {"percent": 100}}),
     ("promote hello 30", [CANARY], "/events", {"data": {"percent": 30}}),
     ("promote hello 5 --reason slow", [CANARY], "/events", {"data": {"percent": 5, "reason": "slow"}}),
@@ -34,69 +50,82 @@ PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
     ("send order.paid {}", [], "/events", {"thirdpartyid": "shop"}),
     ("invoke hello --job", [], "/events", {"data": HELLO | {"payload": {}, "job": {}}}),
     ("invoke hello [1] --job", [], "/events", {"data": HELLO | {"payload": [1], "job": {}}}),
-    ("rollback hello", [answer()], "/events", {"data": {}}),
-    ("rollback hello 3", [answer()], "/events", {"data": {"revision": "3"}}),
-    ("rollback hello --event e-1", [answer()], "/events", {"data": {"revision": "e-1"}}),
+    ("rollback hello", [json_response()], "/events", {"data": {}}),
+    ("rollback hello 3", [json_response()], "/events", {"data": {"revision": "3"}}),
+    ("rollback hello --event e-1", [json_response()], "/events", {"data": {"revision": "e-1"}}),
 )
-def test_a_change_is_one_request(line, before, path, fields, cli, server):
+def test_change_sends_one_request(line, before, path, fields, cli, server):
     assert cli(line, *before, DONE)[:2] == (0, "it is done\n")
     (sent,) = server.asked("POST")
     assert (sent.target, {name: sent.json()[name] for name in fields}) == (path, fields)
 
 
 PENDING = HELLO | {"plan_id": "plan-1", "gates": ["cost"], "type": "t", "parked_by": "Ben", "parked_at": AT}
-PLANS = answer(plans=[PENDING | {"summary": ["2 more instances"]}])
+PLANS = json_response(plans=[PENDING | {"summary": ["2 more instances"]}])
 BUILD = HELLO | {"build_id": "build-1", "status": "failed", "duration": 12.4, "requested_at": AT}
-BUILDS = answer(builds=[BUILD | {"message": "no module tea"}])
+BUILDS = json_response(builds=[BUILD | {"message": "no module tea"}])
 EVENT = {"source": "ci", "id": "e-1", "type": f"{COMMAND}service.update", "status": "done", "reason": ""}
 RUN = {"id": "f00", "event": {"source": "shop", "id": "e-2", "type": "order.paid"}, "state": "failed"}
-EVENTS = [answer(events=[EVENT | {"handled_at": LATER}])]
-EVENTS += [answer(runs=[RUN | {"error": {"message": "KeyError: 'vat'\nmore"}, "ended_at": AT}])]
-PROVENANCE = answer(event={"id": "e-1", "source": "ci"}, build=None)
-ORIGIN = [answer(revisions=[{"revision": 4, "by": "Ada"}]), PROVENANCE]
+EVENTS = [json_response(events=[EVENT | {"handled_at": LATER}])]
+EVENTS += [json_response(runs=[RUN | {"error": {"message": "KeyError: 'vat'\nmore"}, "ended_at": AT}])]
+PROVENANCE = json_response(event={"id": "e-1", "source": "ci"}, build=None)
+ORIGIN = [json_response(revisions=[{"revision": 4, "by": "Ada"}]), PROVENANCE]
 CHANGED = {"change": "changed", "kind": "Service", "name": "hello"}
 DRIFT = {"resources": [CHANGED | {"properties": [{"path": "spec.replicas", "recorded": 1, "found": 5}]}]}
-OF_HELLO, FAILED = "third_party_id=shop&parser_id=hello", f"failed  12s       {AT}  no module tea"
-ORIGIN_TOLD = "by            Ada\nevent.id      e-1\nevent.source  ci\n"
+HELLO_QUERY, FAILED = "third_party_id=shop&parser_id=hello", f"failed  12s       {AT}  no module tea"
+ORIGIN_OUTPUT = "by            Ada\nevent.id      e-1\nevent.source  ci\n"
 REVISIONS = [{"revision": n, "image_uri": "i", "handler": "h", "configuration": {"N": n}} for n in (2, 1)]
-COMPARED = [answer(revisions=REVISIONS), *(archive({"a.py": f"same\n{word}\n"}) for word in ("old", "new"))]
+COMPARED = [
+    json_response(revisions=REVISIONS),
+    *(archive({"a.py": f"same\n{word}\n"}) for word in ("old", "new")),
+]
 DIFFERENCE = '--- a.py (revision 1)\n…\n same\n-old\n+new\n…\n-  "N": 1\n+  "N": 2\n…'
 
 
 @cases(
     ("approve", [PLANS], "/plans", f"…\nplan-1  shop/hello  cost   Ben  {AT}  2 more instances\n"),
-    ("build ls hello", [BUILDS], f"/builds?{OF_HELLO}&limit=20", f"…\nbuild-1  shop/hello  {FAILED}\n"),
-    ("events hello", EVENTS, f"/runs?{OF_HELLO}", f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
+    ("build ls hello", [BUILDS], f"/builds?{HELLO_QUERY}&limit=20", f"…\nbuild-1  shop/hello  {FAILED}\n"),
+    ("events hello", EVENTS, f"/runs?{HELLO_QUERY}", f"{AT}  failed…e-2  (KeyError: 'vat')\n{LATER}…e-1\n"),
     ("runs ls -A --grep vat", [page("runs", [])], "/runs?…text=vat…", ""),
-    ("why hello@4", ORIGIN, "/functions/shop/hello/revisions/4/provenance", ORIGIN_TOLD),
+    ("why hello@4", ORIGIN, "/functions/shop/hello/revisions/4/provenance", ORIGIN_OUTPUT),
     ("diff hello", COMPARED, "…/2/code", DIFFERENCE),
-    ("history hello", [answer(**GROWN)], "…", f"REVISION … STATE\n…{GROWN['revisions'][0]['build_id']}…"),
-    ("diff hello --drift", [answer(drift=DRIFT)], "…", "changed Service hello\n    spec.replicas: 1 → 5\n"),
+    (
+        "history hello",
+        [json_response(**GROWN)],
+        "…",
+        f"REVISION … STATE\n…{GROWN['revisions'][0]['build_id']}…",
+    ),
+    (
+        "diff hello --drift",
+        [json_response(drift=DRIFT)],
+        "…",
+        "changed Service hello\n    spec.replicas: 1 → 5\n",
+    ),
     ("console hello", [(401, {}, b"<!doctype html>")], "…", "http://…/console/functions/shop/hello\n"),
 )
-def test_what_was_named_is_asked_for_and_printed(line, answers, target, printed, cli, server, monkeypatch):
+def test_read_command_requests_and_prints(line, answers, target, printed, cli, server, monkeypatch):
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "secret")
     status, out, err = cli(line, *answers)
     assert (status, server.seen[-1].target, out) == (0, Like(target), Like(printed))
     assert "ticket" not in out + err, "a script's log gets no link that signs in"
 
 
-def test_a_terminal_gets_a_link_that_signs_in_and_a_browser_with_it(cli, monkeypatch):
+def test_console_opens_sign_in_link_on_terminal(cli, monkeypatch):
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "secret")
     monkeypatch.setattr("webbrowser.open", (opened := []).append)
     err = cli("console", (401, {}, b"<!doctype html>"), typed="").err
-    assert (opened, err) == ([saying("ticket")], saying(f"single-use sign-in link…: {opened[0]}"))
+    assert (opened, err) == ([containing("ticket")], containing(f"single-use sign-in link…: {opened[0]}"))
 
 
 @cases(("get hello --watch", "function ", 2), ("events hello --follow", "e-1", 1))
-def test_a_function_is_followed_from_the_version_that_was_seen(line, text, count, cli, server, clock):
-    found = GROWN | {"events": [EVENT | {"handled_at": LATER}]}
-    first, second = (answer(200, {"etag": tag}, **found) for tag in "12")
+def test_watch_sends_last_seen_etag(line, text, count, cli, server, clock):
+    function = GROWN | {"events": [EVENT | {"handled_at": LATER}]}
+    first, second = (json_response(200, {"etag": tag}, **function) for tag in "12")
     versions = [first, (304, {}, b""), second, None]
-    server.handler = lambda request: answer(runs=[]) if "/runs" in request.target else versions.pop(0)
+    server.handler = lambda request: json_response(runs=[]) if "/runs" in request.target else versions.pop(0)
     clock.events[0] = ctrl_c
     assert cli(line).out.count(text) == count
-    assert [one.headers.get("If-None-Match") for one in server.seen[-3:]] == ["1", "1", "2"]
+    assert [sent.headers.get("If-None-Match") for sent in server.seen[-3:]] == ["1", "1", "2"]
 
 
 @cases(
@@ -108,12 +137,12 @@ def test_a_function_is_followed_from_the_version_that_was_seen(line, text, count
     ({"build_id": "build-older"}, "succeeded", "build … build-older succeeded"),
     ({}, "running", "build … build-7 running"),
 )
-def test_a_function_is_told_with_its_kind_and_the_build_that_counts(newest, status, told, cli):
-    found = describe(worlds.grown())
-    found["revisions"][0] |= {"handler": "parser.handler", "configuration": {}} | newest
-    found["build"] |= {"build_id": "build-7", "status": status}
-    assert cli("get hello", answer(**found)).out == saying(f"\n{told}")
-    assert "build_id: build-7" in cli("get hello -o yaml", answer(**found)).out
+def test_describe_shows_kind_and_relevant_build(newest, status, told, cli):
+    function = describe(worlds.with_three_revisions())
+    function["revisions"][0] |= {"handler": "parser.handler", "configuration": {}} | newest
+    function["build"] |= {"build_id": "build-7", "status": status}
+    assert cli("get hello", json_response(**function)).out == containing(f"\n{told}")
+    assert "build_id: build-7" in cli("get hello -o yaml", json_response(**function)).out
 
 
 KNOWN = HELLO | {"revision": 3, "build_status": "succeeded", "desired_at": ""}
@@ -122,22 +151,24 @@ PAGES = [page("functions", FUNCTIONS, "2"), page("functions", FUNCTIONS)]
 LINES = [("code", "2 lines differ", False), ("cost", "$3 more a month", True), ("cost", "of 5 pods", False)]
 SUMMARY = [{"about": about, "text": text, "attention": attention} for about, text, attention in LINES]
 PLAN = {"plan_id": "plan-1", "message": "m", "summary": SUMMARY, "status": "planned", "changes": ["f"]}
-PLAN_TOLD = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
-UPGRADE = answer(**PLAN, upgrade_only=True)
-NO_CHANGES = answer(**PLAN | {"summary": [], "changes": []})
-PARKED = answer(**PLAN | {"status": "parked", "gates": ["cost"]})
+PLAN_OUTPUT = "code  2 lines differ\ncost  $3 more a month\n      of 5 pods\n"
+UPGRADE = json_response(**PLAN, upgrade_only=True)
+NO_CHANGES = json_response(**PLAN | {"summary": [], "changes": []})
+PARKED = json_response(**PLAN | {"status": "parked", "gates": ["cost"]})
 FULL = {"functionName": "f", "error": {"code": "SYSTEM_ERROR", "message": "full"}}
-OF_THE_FUNCTION = answer(429, {"ce-type": "io.knative.lambda.response.error", "retry-after": "0"}, **FULL)
-UNKNOWN = answer(404, error="there is no function a/f", error_type="not_found")
+FUNCTION_ERROR = json_response(
+    429, {"ce-type": "io.knative.lambda.response.error", "retry-after": "0"}, **FULL
+)
+UNKNOWN = json_response(404, error="there is no function a/f", error_type="not_found")
 
 
-def built(status):
+def build_log(status):
     return stream(message="COPY code", end={"status": status, "message": "", "reason": "no space"})
 
 
 def missing(name):
-    unknown = answer(404, error=f"there is no function shop/{name}; GET /functions lists all")
-    return [unknown, answer(functions=[HELLO])]
+    unknown = json_response(404, error=f"there is no function shop/{name}; GET /functions lists all")
+    return [unknown, json_response(functions=[HELLO])]
 
 
 @cases(
@@ -145,31 +176,57 @@ def missing(name):
     ("ls -o name --limit 1", PAGES, Exit.DONE, "shop/ready\n", "truncated at 1;"),
     ("help up", [], Exit.DONE, "usage: kn-lambda deploy…", ""),
     ("send a.b --show-curl {}", [], Exit.DONE, 'curl…"data": {}…', "…"),
-    ("build logs build-1", [built("succeeded")], Exit.DONE, "COPY code\n", ""),
-    ("build logs build-1", [built("failed")], Exit.FAILED, "COPY code\n", "failed: no space\n"),
-    ("plan --image f:1", [answer(**PLAN)], Exit.DONE, PLAN_TOLD, "exactly this plan: --plan-id plan-1"),
-    ("plan --image f:1 --expect-no-changes", [answer(**PLAN)], Exit.CHANGES, PLAN_TOLD, "--plan-id plan-1"),
-    ("plan --image f:1 --expect-no-changes", [UPGRADE], Exit.DONE, PLAN_TOLD, "come from the platform"),
+    ("build logs build-1", [build_log("succeeded")], Exit.DONE, "COPY code\n", ""),
+    ("build logs build-1", [build_log("failed")], Exit.FAILED, "COPY code\n", "failed: no space\n"),
+    (
+        "plan --image f:1",
+        [json_response(**PLAN)],
+        Exit.DONE,
+        PLAN_OUTPUT,
+        "exactly this plan: --plan-id plan-1",
+    ),
+    (
+        "plan --image f:1 --expect-no-changes",
+        [json_response(**PLAN)],
+        Exit.CHANGES,
+        PLAN_OUTPUT,
+        "--plan-id plan-1",
+    ),
+    ("plan --image f:1 --expect-no-changes", [UPGRADE], Exit.DONE, PLAN_OUTPUT, "come from the platform"),
     ("plan --image f:1 --expect-no-changes", [NO_CHANGES], Exit.DONE, "nothing would change: m\n", ""),
-    ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_TOLD, "different user: kn-lambda approve plan-1\n"),
-    ("delete a b --yes", [*[answer(runs=[])] * 4, DONE, DONE], Exit.DONE, "it is done\n" * 2, "…"),
-    ("send a.b {}", [answer(status="acknowledged", message="2 take it")], Exit.DONE, "2 take it\n", "…"),
-    ("send a.b {}", [answer(status="parked", message="it waits")], Exit.WAITS, "it waits\n", "…"),
-    ("invoke a/f", [OF_THE_FUNCTION], Exit.FAILED, "", "SYSTEM_ERROR"),
-    ("invoke a/f -o json", [OF_THE_FUNCTION], Exit.FAILED, '{…"error": {…"code": "SYSTEM_ERROR"…}\n', "…"),
+    ("deploy --image f:1", [PARKED], Exit.WAITS, PLAN_OUTPUT, "different user: kn-lambda approve plan-1\n"),
+    ("delete a b --yes", [*[json_response(runs=[])] * 4, DONE, DONE], Exit.DONE, "it is done\n" * 2, "…"),
+    (
+        "send a.b {}",
+        [json_response(status="acknowledged", message="2 take it")],
+        Exit.DONE,
+        "2 take it\n",
+        "…",
+    ),
+    ("send a.b {}", [json_response(status="parked", message="it waits")], Exit.WAITS, "it waits\n", "…"),
+    ("invoke a/f", [FUNCTION_ERROR], Exit.FAILED, "", "SYSTEM_ERROR"),
+    ("invoke a/f -o json", [FUNCTION_ERROR], Exit.FAILED, '{…"error": {…"code": "SYSTEM_ERROR"…}\n', "…"),
     ("invoke a/f -o json", [UNKNOWN], Exit.UNKNOWN, '{…"error": {…"code": "not_found"…}\n', "…"),
-    (f"send {CALL}", [OF_THE_FUNCTION], Exit.FAILED, "…SYSTEM_ERROR…", ""),
-    (f"send {CALL}", [answer(200, {"ce-type": "of.an.image"}, total=7)], Exit.DONE, '{"total": 7}\n', ""),
+    (f"send {CALL}", [FUNCTION_ERROR], Exit.FAILED, "…SYSTEM_ERROR…", ""),
+    (
+        f"send {CALL}",
+        [json_response(200, {"ce-type": "of.an.image"}, total=7)],
+        Exit.DONE,
+        '{"total": 7}\n',
+        "",
+    ),
     *((f"{one} no", [NONE], Exit.UNKNOWN, "", "kn-lambda ls") for one in ("promote", "rollback", "delete")),
     ("get helo", missing("helo"), Exit.UNKNOWN, "", "no function shop/helo (did you mean shop/hello?)\n"),
     ("get x", missing("x"), Exit.UNKNOWN, "", "there is no function shop/x\n  see: kn-lambda ls"),
-    ("logs --correlation c", [answer(lines=[], complete=False)], 0, "", "ID c…--since 12h…incomplete"),
-    ("why hello", [answer(revision=None)], Exit.UNKNOWN, "", "has no revisions yet"),
+    ("logs --correlation c", [json_response(lines=[], complete=False)], 0, "", "ID c…--since 12h…incomplete"),
+    ("why hello", [json_response(revision=None)], Exit.UNKNOWN, "", "has no revisions yet"),
     ("console hello", [(404, {}, b"<!doctype html>")], Exit.UNKNOWN, "", "disabled…CONSOLE"),
 )
-def test_output_and_exit_status_are_those_of_the_result(line, answers, status, printed, said, cli, server):
-    assert cli(line, *answers) == (status, Like(printed), saying(said))
-    assert all(one.json().get("dryrun", False) == line.startswith("plan") for one in server.asked("POST"))
+def test_output_and_exit_status_match_result(line, answers, status, printed, said, cli, server):
+    assert cli(line, *answers) == (status, Like(printed), containing(said))
+    assert all(
+        request.json().get("dryrun", False) == line.startswith("plan") for request in server.asked("POST")
+    )
 
 
 QUESTION = "delete shop/a (2 runs will be stopped, 1 run will be left to finish)"
@@ -181,10 +238,13 @@ QUESTION = "delete shop/a (2 runs will be stopped, 1 run will be left to finish)
     *(("", typed, Exit.DONE, f"{QUESTION}? [y/N]") for typed in ("y", "YES")),
     *(("", typed, Exit.MISUSED, "nothing was changed") for typed in ("", "no")),
 )
-def test_a_function_is_deleted_after_a_question_that_names_its_runs(flag, typed, status, said, cli, server):
+def test_delete_prompt_names_active_runs(flag, typed, status, said, cli, server):
     runs = [{"kind": kind, "state": "running"} for kind in ("durable", "job", "durable")]
     server.handler = lambda request: DONE
-    assert cli(f"delete a {flag}", answer(), answer(runs=runs), typed=typed)[::2] == (status, saying(said))
+    assert cli(f"delete a {flag}", json_response(), json_response(runs=runs), typed=typed)[::2] == (
+        status,
+        containing(said),
+    )
     assert len(server.asked("POST")) == (status == Exit.DONE)
 
 
@@ -207,7 +267,7 @@ def entry(**fields):
     ("--grep order=17", entry(order=17), "error: it failed order=17"),
     ("--grep order=17", entry(order=18), ""),
 )
-def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(flags, text, printed, cli):
+def test_formats_log_lines(flags, text, printed, cli):
     lines = stream(unread={"message": "no route"}, message=logged(text), end={})
     assert cli(f"logs orders {flags}", lines) == (
         0,
@@ -217,7 +277,7 @@ def test_a_log_line_says_what_a_person_reads_beside_what_cannot_be_read(flags, t
 
 
 @cases(("never", "", False), ("always", None, True))
-def test_a_flag_decides_on_colours_whatever_the_output_is(flag, typed, has_colours, cli):
+def test_color_flag_overrides_terminal_detection(flag, typed, has_colours, cli):
     out = cli(f"logs orders --color {flag}", stream(message=logged(entry()), end={}), typed=typed).out
     assert ("\x1b[" in out) == has_colours
 
@@ -227,39 +287,43 @@ def test_a_flag_decides_on_colours_whatever_the_output_is(flag, typed, has_colou
     ("orders", 2, ""),
     ("orders --grep 17", 1, ""),
 )
-def test_an_events_way_is_printed_with_its_functions(words, count, query, cli, server):
+def test_correlated_logs_name_their_functions(words, count, query, cli, server):
     lines = [logged("order 17"), logged(entry(), 2), logged("no vat", 3, "prices")]
     printed = ["01 shop/orders  order 17", "02 shop/orders  error: it failed", "03 shop/prices  no vat"]
-    ended = cli(f"logs --correlation c-1 {words}", answer(lines=lines, complete=True))
-    assert ended == (0, "".join(f"10:00:{line}\n" for line in printed[:count]), "")
-    assert [one.target for one in server.seen] == [f"/logs?correlation_id=c-1{query}"]
+    result = cli(f"logs --correlation c-1 {words}", json_response(lines=lines, complete=True))
+    assert result == (0, "".join(f"10:00:{line}\n" for line in printed[:count]), "")
+    assert [request.target for request in server.seen] == [f"/logs?correlation_id=c-1{query}"]
 
 
-TAKEN, KEPT, LOST = answer(why=None), answer(functions=[]), answer(functions=[HELLO])
+BROKER_OK, NONE_ORPHANED, ORPHANED = (
+    json_response(why=None),
+    json_response(functions=[]),
+    json_response(functions=[HELLO]),
+)
 
 
 @cases(
-    (TAKEN, KEPT, Exit.DONE, "ok    events         the Broker accepts events"),
-    (answer(why="500"), KEPT, Exit.UNREACHED, "the Broker is not accepting events: 500"),
+    (BROKER_OK, NONE_ORPHANED, Exit.DONE, "ok    events         the Broker accepts events"),
+    (json_response(why="500"), NONE_ORPHANED, Exit.UNREACHED, "the Broker is not accepting events: 500"),
     (
-        TAKEN,
-        LOST,
+        BROKER_OK,
+        ORPHANED,
         Exit.UNREACHED,
         "shop/hello is running but is missing from the state…kubectl -n ns delete ksvc,",
     ),
-    an_older_service=(answer(404), answer(404), Exit.DONE, "ok    events"),
+    an_older_service=(json_response(404), json_response(404), Exit.DONE, "ok    events"),
 )
-def test_the_doctor_tells_what_the_service_finds(broker, unknown, status, said, cli, server, monkeypatch):
+def test_doctor_reports_control_plane_findings(broker, unknown, status, said, cli, server, monkeypatch):
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "0123456789abcdef")
-    health = answer(ready=True, version="", dependencies={})
-    caller = answer(name="ann", rights=["read", "deploy"], namespace="ns")
-    server.handler = lambda request: answer(functions=[], conditions=[], **{"continue": None})
-    assert cli("doctor", health, caller, broker, unknown)[:2] == (status, saying(said))
+    health = json_response(ready=True, version="", dependencies={})
+    caller = json_response(name="ann", rights=["read", "deploy"], namespace="ns")
+    server.handler = lambda request: json_response(functions=[], conditions=[], **{"continue": None})
+    assert cli("doctor", health, caller, broker, unknown)[:2] == (status, containing(said))
 
 
 @cases(("", "event.json parser.py requirements.txt"), ("--language go", "event.json go.mod parser.go"))
-def test_a_new_folder_has_the_files_of_its_language_and_says_how_to_deploy_it(flags, files, cli, here):
-    assert cli(f"init 'My Function' {flags}")[::2] == (0, saying("kn-lambda deploy 'My Function'"))
+def test_init_writes_files_and_deploy_hint(flags, files, cli, here):
+    assert cli(f"init 'My Function' {flags}")[::2] == (0, containing("kn-lambda deploy 'My Function'"))
     assert sorted(path.name for path in here.glob("My Function/*")) == files.split()
 
 
@@ -272,12 +336,15 @@ WIDENING = "this rollback widens access: the public address no longer requires a
     ("", "n", Exit.MISUSED, f"{WIDENING}\nroll back shop/a? [y/N]…nothing was changed"),
     ("--yes", "n", Exit.DONE, WIDENING),
 )
-def test_a_rollback_that_widens_access_warns_first_and_asks_on_a_terminal(
-    flags, typed, status, said, cli, server
-):
-    function = answer(revisions=[{"configuration": {"public": {}}}])
-    plan = answer(status="planned", widens_access=WIDENING.partition(": ")[2])
-    done = [answer(status="rolled_back", message="done", notes=[WIDENING])] if status == Exit.DONE else []
-    ended = cli(f"rollback a --no-wait {flags}", function, plan, *done, typed=typed)
-    assert (ended[0], ended[2], ended[2].count(WIDENING)) == (status, saying(said), 1)
-    assert [one.json().get("dryrun", False) for one in server.asked("POST")] == [True, *([False] * len(done))]
+def test_rollback_warns_before_widening_access(flags, typed, status, said, cli, server):
+    function = json_response(revisions=[{"configuration": {"public": {}}}])
+    plan = json_response(status="planned", widens_access=WIDENING.partition(": ")[2])
+    done = (
+        [json_response(status="rolled_back", message="done", notes=[WIDENING])] if status == Exit.DONE else []
+    )
+    result = cli(f"rollback a --no-wait {flags}", function, plan, *done, typed=typed)
+    assert (result[0], result[2], result[2].count(WIDENING)) == (status, containing(said), 1)
+    assert [request.json().get("dryrun", False) for request in server.asked("POST")] == [
+        True,
+        *([False] * len(done)),
+    ]

@@ -1,4 +1,4 @@
-"""Completion in real shells, at their prompts, and what they are offered."""
+"""Tests completion in real shells, and the candidates that it offers."""
 
 import os
 import pty
@@ -8,14 +8,14 @@ import sys
 import pytest
 
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, answer, written
+from tests.kn_lambda.world import ROOT, json_response, write_files
 from tests.on_the_path import needs
 
 PROGRAM = f"""#!/bin/sh
 [ "$1" = __complete ] || {{ echo "<$*>"; exit; }}
 PYTHONPATH={ROOT} exec {sys.executable} -m kn_lambda "$@"
 """
-"""Completes as the real one does, and repeats all else."""
+"""A stub that completes like the real CLI and echoes any other command."""
 BY_NAME = "fpath=($PWD/functions $fpath); autoload -U compinit; compinit -u"
 TYPED = {
     "dep": "deploy",
@@ -29,10 +29,10 @@ TYPED = {
 
 @pytest.fixture
 def scripts(cli, here, monkeypatch):
-    """Write the completions into the current folder, in which shells find the program too."""
-    found = {f"script.{shell}": cli(f"completion {shell}").out for shell in ("bash", "zsh", "fish")}
-    written(here, found, {"functions/_kn-lambda": found["script.zsh"], "kn-lambda": PROGRAM})
-    written(here, "event.json place/file")
+    """Writes the completion scripts and the stub to the current folder, and puts it on the PATH."""
+    completions = {f"script.{shell}": cli(f"completion {shell}").out for shell in ("bash", "zsh", "fish")}
+    write_files(here, completions, {"functions/_kn-lambda": completions["script.zsh"], "kn-lambda": PROGRAM})
+    write_files(here, "event.json place/file")
     (here / "kn-lambda").chmod(0o755)
     monkeypatch.setenv("PATH", str(here), prepend=":")
     monkeypatch.setenv("TERM", "dumb")
@@ -46,32 +46,32 @@ def scripts(cli, here, monkeypatch):
         pytest.param("zsh -f -i", BY_NAME, marks=needs("zsh")),
     ],
 )
-def test_a_shell_completes_what_is_typed(shell, start, scripts):
+def test_shell_completes_input(shell, start, scripts):
     def seen_after(keys, until):
-        os.write(ours, keys.encode())
+        os.write(controller, keys.encode())
         seen = ""
         while until not in seen:
-            seen += os.read(ours, 4096).decode(errors="replace")
+            seen += os.read(controller, 4096).decode(errors="replace")
         return seen
 
-    ours, terminal = pty.openpty()
+    controller, terminal = pty.openpty()
     with subprocess.Popen(shell.split(), stdin=terminal, stdout=terminal, stderr=terminal) as process:
         os.close(terminal)
         try:
             seen_after(f"{start}; echo rea''dy\n", "ready")
-            for begun, whole in TYPED.items():
-                assert f"<{whole}" in seen_after(f"kn-lambda {begun}\t\n", ">")
+            for prefix, completed in TYPED.items():
+                assert f"<{completed}" in seen_after(f"kn-lambda {prefix}\t\n", ">")
         finally:
             process.kill()
-            os.close(ours)
+            os.close(controller)
 
 
 @needs("fish")
 @cases(("dep", "deploy"), ("context use ", "local"), ("invoke f @ev", "@event.json"), ("deploy pl", "place/"))
-def test_fish_offers_the_same(begun, offered, scripts):
+def test_fish_completes_input(begun, offered, scripts):
     command = f"source script.fish; complete -C 'kn-lambda {begun}'"
-    told = subprocess.check_output(["fish", "-c", command], text=True)
-    assert [line.partition("\t")[0] for line in told.splitlines()] == [offered]
+    output = subprocess.check_output(["fish", "-c", command], text=True)
+    assert [line.partition("\t")[0] for line in output.splitlines()] == [offered]
 
 
 @cases(
@@ -92,12 +92,14 @@ def test_fish_offers_the_same(begun, offered, scripts):
     ("env pre", "preview"),
     ("nothing ''", ""),
 )
-def test_names_are_offered_where_they_are_wanted(words, offered, cli, server):
+def test_completes_resource_names(words, offered, cli, server):
     names = [("shop", "hello"), ("shop", "other"), ("acme", "hello")]
     asks, done = ({"name": name, "state": name} for name in ("asks", "done"))
-    run = answer(waits_for=[asks], steps=[done, asks, {"name": None}])
-    lists = answer(
-        functions=[{"third_party_id": one, "parser_id": two, "phase": "ready"} for one, two in names],
+    run = json_response(waits_for=[asks], steps=[done, asks, {"name": None}])
+    lists = json_response(
+        functions=[
+            {"third_party_id": tenant, "parser_id": function, "phase": "ready"} for tenant, function in names
+        ],
         letters=[{"id": "abc123", "subject": "hello", "cause": "timeout"}],
         runs=[{"id": "f00", "error": {"message": "two\nlines"}}],
         **{"continue": ""},

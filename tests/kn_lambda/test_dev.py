@@ -1,4 +1,4 @@
-"""`dev`: a folder's function on this machine, as its deployment would run it, again after each change."""
+"""Tests `dev`, which runs a function locally and reloads it after each change."""
 
 import fcntl
 import functools
@@ -20,7 +20,7 @@ from kn_lambda.errors import Exit
 from kn_lambda.file_changes import FolderWatcher
 from kn_lambda.project_files import list_files
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, PYTHON, Like, ctrl_c, handlers, saying, written
+from tests.kn_lambda.world import CALL, PYTHON, Like, containing, ctrl_c, handlers, write_files
 from tests.on_the_path import needs
 from tests.registries import serving
 from tests.runtimes.versions import Missing, packages
@@ -30,18 +30,18 @@ REAL_HOME = str(Path.home())
 
 @pytest.fixture(autouse=True)
 def own_python(monkeypatch):
-    """The `python3` of version managers is a script, which takes longer than a function's start."""
+    """Uses this Python directly. A version manager's `python3` shim is slower than a function's start."""
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=":")
 
 
 @pytest.fixture
 def dev(cli, clock, monkeypatch):
-    """Run the current folder with these files, and call it; then again after each change, until Ctrl-C."""
+    """Runs `dev` on these files, invokes the function after each change, then sends Ctrl-C."""
     monkeypatch.setattr(child_processes, "exit_on_signals", lambda: None)
 
     def run(files, *changes):
-        written(".", files)
-        steps = [*(functools.partial(written, ".", change) for change in changes), ctrl_c]
+        write_files(".", files)
+        steps = [*(functools.partial(write_files, ".", change) for change in changes), ctrl_c]
         clock.events = {clock.now + second: step for second, step in enumerate(steps)}
         _, out, err = cli(f"dev --event {{}} --port {free_port(0)}")
         return [json.loads(line) for line in out.splitlines()], err
@@ -64,7 +64,7 @@ OTHER |= {"lib/tea.py": "PRICE = 3"}
     (OTHER, "runtime: {handler: parser.other}, env: {PYTHONPATH: lib, MODE: , DURABLE: 'true'}", [3, ""]),
     ({"parser.py": "def handler(event):\n    return event.type"}, "", CALL),
 )
-def test_a_function_runs_as_a_new_deployment_of_it_would(files, spec, expected, dev):
+def test_runs_function_as_deployed(files, spec, expected, dev):
     assert dev(files | {"function.yaml": spec and f"spec: {{{spec}}}"})[0] == [expected]
 
 
@@ -84,17 +84,17 @@ def test_requests_through_a_tunnel_are_served(dev):
     assert dev({"parser.py": TUNNEL})[0] == ["tunnel.example"]
 
 
-def test_the_saved_code_runs_each_time_with_the_paths_of_the_project_and_a_mistake_ends_nothing(dev, here):
-    mistake, mended = {"function.yaml": "["}, {"function.yaml": ""} | returning(2)
-    said = saying(f"{here}/parser.py\n…function.yaml is not valid YAML")
-    assert dev(returning(0, "print(__file__)"), returning(1), mistake, mended) == ([0, 1, 2], said)
+def test_reloads_on_save_and_survives_errors(dev, here):
+    mistake, fixed = {"function.yaml": "["}, {"function.yaml": ""} | returning(2)
+    expected = containing(f"{here}/parser.py\n…function.yaml is not valid YAML")
+    assert dev(returning(0, "print(__file__)"), returning(1), mistake, fixed) == ([0, 1, 2], expected)
 
 
 @needs("go")
-def test_go_says_what_is_wrong_line_by_line(dev):
+def test_shows_go_compile_errors(dev):
     code = 'package hello\n\nimport "example.com/none"\n\nfunc Handler(event any) any { return none.X }\n'
-    said = "compiling hello\nerror: parser.go:3:8: …to add it:\n\tgo get example.com/none\n…"
-    assert dev({"go.mod": "module example.com/hello\n\ngo 1.24\n", "parser.go": code}) == ([], Like(said))
+    expected = "compiling hello\nerror: parser.go:3:8: …to add it:\n\tgo get example.com/none\n…"
+    assert dev({"go.mod": "module example.com/hello\n\ngo 1.24\n", "parser.go": code}) == ([], Like(expected))
 
 
 @cases(
@@ -110,9 +110,9 @@ def test_go_says_what_is_wrong_line_by_line(dev):
     ),
     (handlers("parser.py"), True, "port … is not available"),
 )
-def test_it_does_not_begin_with_a_durable_function_or_a_port_of_others(files, is_taken, said, cli, server):
+def test_rejects_durable_function_or_used_port(files, is_taken, said, cli, server):
     port = server.server_port if is_taken else 0
-    assert cli(f"dev {written('.', files)} --port {port}") == (Exit.MISUSED, "", saying(said))
+    assert cli(f"dev {write_files('.', files)} --port {port}") == (Exit.MISUSED, "", containing(said))
 
 
 AS_A_SHELL = """
@@ -121,17 +121,17 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGHUP, signal.SIG_DFL)
 runpy.run_module("kn_lambda", run_name="__main__")
 """
-"""Who started the tests may ignore these signals, and programs inherit that."""
+"""Restores the signals, which the test runner may ignore and children would inherit."""
 
 
 @pytest.mark.long
 @cases((signal.SIGINT, 130), (signal.SIGTERM, 143), (signal.SIGHUP, 129), (signal.SIGKILL, -9))
-def test_no_process_outlives_it(by, status, tmp_path):
+def test_no_process_outlives_dev(by, status, tmp_path):
     if by == signal.SIGKILL and sys.platform != "linux":
         pytest.skip("only Linux tells a process that its parent was killed")
     code = f"import fcntl, subprocess\nfcntl.flock(lock := open('{tmp_path}/lock', 'w'), fcntl.LOCK_EX)\n"
     child = "" if by == signal.SIGKILL else "subprocess.Popen(['sleep', '600'], pass_fds=[lock.fileno()])"
-    folder, port = written(tmp_path / "hello", returning(1, code + child)), free_port(0)
+    folder, port = write_files(tmp_path / "hello", returning(1, code + child)), free_port(0)
     command = [sys.executable, "-c", AS_A_SHELL, "dev", folder, "-o", "json", "--event={}", f"--port={port}"]
     with subprocess.Popen(command, env=os.environ | {"TMPDIR": tmp_path}, stdout=subprocess.PIPE) as running:
         try:
@@ -144,8 +144,8 @@ def test_no_process_outlives_it(by, status, tmp_path):
     socket.create_server(("127.0.0.1", port)).close()
 
 
-def test_a_child_process_imports_nothing_from_the_current_folder(here):
-    written(here, {"ctypes.py": "print('theirs')"})
+def test_child_ignores_modules_in_current_folder(here):
+    write_files(here, {"ctypes.py": "print('theirs')"})
     assert (
         subprocess.check_output(child_processes.with_parent_death_signal(["echo", "ours"], signal.SIGTERM))
         == b"ours\n"
@@ -171,47 +171,47 @@ def registries(tmp_path, monkeypatch):
     npm=COMMONJS | {"package.json": json.dumps(GREETING)},
     module=MODULE | {"package.json": json.dumps(GREETING | {"type": "module"})},
 )
-def test_packages_are_installed_once_and_outside_of_the_project(files, dev, registries):
-    assert dev(files) == (["greeting"], saying("installing the packages of hello\n"))
+def test_installs_packages_once_outside_project(files, dev, registries):
+    assert dev(files) == (["greeting"], containing("installing the packages of hello\n"))
     assert registries.asked
     registries.asked.clear()
-    answers, said = dev({})
-    assert (answers, registries.asked, "installing" in said) == (["greeting"], [], False)
+    responses, stderr = dev({})
+    assert (responses, registries.asked, "installing" in stderr) == (["greeting"], [], False)
     assert {*os.listdir()} == files.keys()
 
 
 @pytest.mark.long
-def test_output_of_an_installation_is_shown_unchanged(dev, registries):
+def test_shows_installer_output_unchanged(dev, registries):
     wrong, right = ({"requirements.txt": f"greeting=={version}"} for version in ("2.0.0", "1.0.0"))
-    assert dev(returning(1) | wrong, right) == ([1], saying("\nERROR: No matching distribution found"))
+    assert dev(returning(1) | wrong, right) == ([1], containing("\nERROR: No matching distribution found"))
 
 
-def test_packages_beside_the_folder_are_those_that_their_own_tool_installed(dev, here, monkeypatch):
-    written(here, ".git/file", {"libs/prices/prices.py": "TEA = 3"})
-    monkeypatch.chdir(written("apps/orders", {"requirements.txt": "-e ../../libs/prices"}))
-    said = saying("orders depends on ../../libs/prices; first install its packages")
-    assert dev(returning("prices.TEA", "import prices")) == ([], said)
+def test_sibling_packages_come_from_project_venv(dev, here, monkeypatch):
+    write_files(here, ".git/file", {"libs/prices/prices.py": "TEA = 3"})
+    monkeypatch.chdir(write_files("apps/orders", {"requirements.txt": "-e ../../libs/prices"}))
+    expected = containing("orders depends on ../../libs/prices; first install its packages")
+    assert dev(returning("prices.TEA", "import prices")) == ([], expected)
     venv.create(here / ".venv", symlinks=True)
-    written(*here.glob(".venv/lib/python*/site-packages"), {"prices.pth": f"{here}/libs/prices\n"})
+    write_files(*here.glob(".venv/lib/python*/site-packages"), {"prices.pth": f"{here}/libs/prices\n"})
     assert dev({})[0] == [3]
 
 
 @pytest.mark.long
-def test_a_project_is_built_beside_its_folder_after_each_change(dev, registries):
+def test_rebuilds_outside_project_on_change(dev, registries):
     package = {"main": "dist/index.js", "scripts": {"build": "node build.js"}}
     package |= {"devDependencies": {"greeting": "1.0.0"}}
     build = """require('greeting'); const fs = require('fs'); fs.mkdirSync('dist');
     fs.writeFileSync('dist/index.js', `exports.handler = () => ${fs.readFileSync('number')}`)"""
     files = {"package.json": json.dumps(package), "build.js": build}
-    answers, said = dev(files, {"number": "1"}, {"number": "2"})
-    assert (answers, said.count("installing")) == ([1, 2], 1)
-    assert "no such file or directory, open 'number'" in said
+    responses, stderr = dev(files, {"number": "1"}, {"number": "2"})
+    assert (responses, stderr.count("installing")) == ([1, 2], 1)
+    assert "no such file or directory, open 'number'" in stderr
     assert {*os.listdir()} == {"package.json", "build.js", "number"}
 
 
 @pytest.mark.long
 def test_typescript_is_compiled(dev, home, monkeypatch):
-    monkeypatch.setenv("HOME", REAL_HOME)  # where npm's registry is may be set there
+    monkeypatch.setenv("HOME", REAL_HOME)  # npm's registry may be configured there
     try:
         packages(COMPILER)
     except Missing as error:
@@ -219,8 +219,8 @@ def test_typescript_is_compiled(dev, home, monkeypatch):
     monkeypatch.setenv("XDG_CACHE_HOME", str(home / "cache"))
     index = "import { tea } from './tea';\nexport const handler = () => tea("
     tea = "enum Tea { Green = 3 }\nexport const tea = () => Tea.Green;"
-    said = saying("index.ts:2:34: error: Unexpected")
-    assert dev({"index.ts": f"{index};", "tea.ts": tea}, {"index.ts": f"{index});"}) == ([3], said)
+    expected = containing("index.ts:2:34: error: Unexpected")
+    assert dev({"index.ts": f"{index};", "tea.ts": tea}, {"index.ts": f"{index});"}) == ([3], expected)
     assert {*os.listdir()} == {"index.ts", "tea.ts"}
 
 
@@ -250,8 +250,8 @@ BY_RENAMING = "cp -p parser.py new; mv parser.py parser.py~; mv new parser.py"
     {INSTALL: True, "touch node_modules/one/index.js; mkdir .venv/bin": False},
     {INSTALL: True, "mkdir node_modules/two": True, f"mkdir {SITE}/two": True},
 )
-def test_what_happens_to_code_and_new_packages_are_changes_and_nothing_else_is(steps, here, clock):
-    written(here, handlers("parser.py"), {"lib/words.py": "WORDS = 1\n", ".gitignore": "*.log\n"})
+def test_watcher_detects_only_relevant_changes(steps, here, clock):
+    write_files(here, handlers("parser.py"), {"lib/words.py": "WORDS = 1\n", ".gitignore": "*.log\n"})
     watched = FolderWatcher(here, lambda: list_files(here).values())
     for commands, is_change in steps.items():
         subprocess.run(commands, shell=True, check=True)

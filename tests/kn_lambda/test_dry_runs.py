@@ -7,7 +7,7 @@ from kn_lambda.command_list import COMMANDS
 from kn_lambda.errors import Exit
 from kn_lambda.flags import build_parser
 from tests.automation.tables import cases
-from tests.kn_lambda.world import answer, page, parsed, saying
+from tests.kn_lambda.world import containing, json_response, page, parse_command_line
 
 READ_ONLY = {
     *("plan", "trial", "logs", "ls", "describe", "history", "events", "why", "console", "doctor"),
@@ -23,19 +23,19 @@ PLAN_ID = "plan-abcdef0123"
 
 
 def identity(*permissions, name="ada"):
-    return answer(name=name, rights=["read", *permissions])
+    return json_response(name=name, rights=["read", *permissions])
 
 
 def build(status):
-    return answer(build_id="build-1", status=status, **FUNCTION)
+    return json_response(build_id="build-1", status=status, **FUNCTION)
 
 
 def latest_build(build_id):
-    return answer(build={"build_id": build_id})
+    return json_response(build={"build_id": build_id})
 
 
 def run(state, kind="durable", **fields):
-    return answer(id=RUN_ID, state=state, kind=kind, **FUNCTION, **fields)
+    return json_response(id=RUN_ID, state=state, kind=kind, **FUNCTION, **fields)
 
 
 def awaiting(*names):
@@ -49,7 +49,7 @@ SUCCESSFUL_INVOCATION = run("succeeded", "call", history=[{"what": "succeeded"}]
 
 
 @cases(*sorted(name for name, (_, function) in COMMANDS.items() if function))
-def test_every_command_is_read_only_or_has_the_flag(command):
+def test_mutating_commands_have_dry_run(command):
     flags = build_parser(command)._option_string_actions
     if command in READ_ONLY | LOCAL_PROCESSES | ENGINE_COMMANDS:
         assert "--dry-run" not in flags
@@ -70,7 +70,7 @@ def test_every_command_is_read_only_or_has_the_flag(command):
     ("init --template steps", "init --template workflow"),
 )
 def test_former_names_are_aliases(former, documented):
-    assert parsed(former) == parsed(documented)
+    assert parse_command_line(former) == parse_command_line(documented)
 
 
 @cases(
@@ -86,15 +86,19 @@ def test_former_names_are_aliases(former, documented):
     ("approve abcdef", [APPROVER, PLANS], f"{PLAN_ID} for shop/hello would be approved"),
     (f"reject {PLAN_ID}", [identity("approve", name="bob"), PLANS], "would be rejected"),
 )
-def test_dry_run_prints_the_action_and_sends_only_get_requests(line, responses, expected, cli, server):
-    assert cli(f"{line} --dry-run", *responses) == (0, saying(expected), saying("nothing was changed"))
+def test_prints_action_and_sends_only_gets(line, responses, expected, cli, server):
+    assert cli(f"{line} --dry-run", *responses) == (
+        0,
+        containing(expected),
+        containing("nothing was changed"),
+    )
     assert json.loads(cli(f"{line} --plan -o json", *responses).out)["status"] == "planned"
     assert {request.method for request in server.seen} == {"GET"}
 
 
 @cases(
     ("build cancel build-1", [identity()], Exit.UNREACHED, "lacks the operate permission"),
-    ("build cancel build-1", [OPERATOR, answer(404, error="not found")], Exit.UNKNOWN, "not found"),
+    ("build cancel build-1", [OPERATOR, json_response(404, error="not found")], Exit.UNKNOWN, "not found"),
     ("build cancel build-1", [OPERATOR, build("succeeded")], Exit.FAILED, "has already succeeded"),
     ("build retry build-1", [OPERATOR, build("running")], Exit.FAILED, "it is running"),
     ("build retry build-1", [OPERATOR, build("failed"), latest_build("build-2")], Exit.FAILED, "the latest"),
@@ -111,27 +115,31 @@ def test_dry_run_prints_the_action_and_sends_only_get_requests(line, responses, 
     ("approve abc", [APPROVER, PLANS], Exit.UNKNOWN, "no pending plan"),
     ("reject 999999", [APPROVER, PLANS], Exit.UNKNOWN, "no pending plan"),
 )
-def test_dry_run_reports_the_error_of_the_real_command(line, responses, status, expected, cli, server):
-    assert cli(f"{line} --dry-run", *responses) == (status, "", saying(expected))
+def test_reports_error_of_real_command(line, responses, status, expected, cli, server):
+    assert cli(f"{line} --dry-run", *responses) == (status, "", containing(expected))
     assert {request.method for request in server.seen} == {"GET"}
 
 
 @cases("send order.paid {}", "invoke hello {}", "invoke hello --async", "invoke hello --job")
 def test_events_carry_the_dryrun_extension(line, cli, server):
-    ended = cli(f"{line} --dry-run", answer(status="planned", message="it would run"))
-    assert ended == (0, "it would run\n", saying("nothing was changed"))
+    result = cli(f"{line} --dry-run", json_response(status="planned", message="it would run"))
+    assert result == (0, "it would run\n", containing("nothing was changed"))
     assert [request.json()["dryrun"] for request in server.seen] == [True]
 
 
-def test_send_prints_the_plan_of_an_event_that_changes_a_function(cli):
+def test_send_prints_plan(cli):
     summary = [{"about": "code", "text": "1 file", "attention": False}]
-    plan = answer(status="planned", plan_id=PLAN_ID, summary=summary, gates=["cost"])
-    ended = cli("send io.knative.lambda.command.build.start --subject hello --dry-run", plan)
-    assert ended == (0, "code  1 file\n", saying("requires approval (cost)"))
+    plan = json_response(status="planned", plan_id=PLAN_ID, summary=summary, gates=["cost"])
+    result = cli("send io.knative.lambda.command.build.start --subject hello --dry-run", plan)
+    assert result == (0, "code  1 file\n", containing("requires approval (cost)"))
 
 
-def test_drift_is_read_without_a_new_check(cli, server):
-    assert cli("diff hello --drift --dry-run", answer(drift=None)) == (0, "", saying("the last drift check"))
+def test_drift_is_read_without_new_check(cli, server):
+    assert cli("diff hello --drift --dry-run", json_response(drift=None)) == (
+        0,
+        "",
+        containing("the last drift check"),
+    )
     assert list(map(str, server.seen)) == ["GET /functions/shop/hello"]
 
 
@@ -149,7 +157,7 @@ def test_dry_run_writes_no_files(line, expected, cli, home):
 
     cli("context set dev --server https://dev.example")
     before = snapshot()
-    ended = cli(f"{line} --dry-run", piped=b"hunter2")
-    assert ended[:2] == (0, saying(expected))
-    assert "hunter2" not in ended.out + ended.err
+    result = cli(f"{line} --dry-run", piped=b"hunter2")
+    assert result[:2] == (0, containing(expected))
+    assert "hunter2" not in result.out + result.err
     assert snapshot() == before

@@ -1,4 +1,4 @@
-"""An environment: its program, the way back after a loss, and the secret values in its cluster."""
+"""Tests `env`, `env restore` and `secret`."""
 
 # ruff: noqa: F811
 
@@ -14,14 +14,23 @@ from kn_lambda.commands import env
 from kn_lambda.errors import Exit
 from tests.automation.tables import cases
 from tests.emulator.apiserver.conftest import kubeconfig, local_api, pool, running  # noqa: F401
-from tests.kn_lambda.world import ROOT, Like, answer, ctrl_c, left_by_a_platform, page, saying, written
+from tests.kn_lambda.world import (
+    ROOT,
+    Like,
+    containing,
+    ctrl_c,
+    json_response,
+    page,
+    write_files,
+    write_platform_files,
+)
 from tests.on_the_path import needs
 
 SECRET = "function-shop-hello"
 
 
-def printed(line):
-    """Run `env` in a process that it can take over."""
+def run_env(line):
+    """Run `env` in a subprocess, because it replaces its process."""
     variables = {"PYTHONPATH": str(ROOT), "PULUMI_BACKEND_URL": f"file://{os.getcwd()}"}
     variables |= {"PULUMI_CONFIG_PASSPHRASE": "x", "PULUMI_HOME": f"{os.getcwd()}/home"}
     command = [sys.executable, "-m", "kn_lambda", "env", *line.split()]
@@ -29,40 +38,44 @@ def printed(line):
 
 
 @pytest.mark.long
-def test_a_new_folder_has_the_program_of_an_environment(home):
-    assert printed("new mine") == "mine\n"
-    printed("-C mine stack init dev")
-    printed("-C mine config set registryAddress r.example.com")
-    assert "to create" in printed("-C mine preview")
+def test_env_new_creates_working_project(home):
+    assert run_env("new mine") == "mine\n"
+    run_env("-C mine stack init dev")
+    run_env("-C mine config set registryAddress r.example.com")
+    assert "to create" in run_env("-C mine preview")
 
 
-def test_help_has_the_name_that_was_typed_and_no_module_of_the_folder_runs(here):
-    written(here, {"engine.py": "print('theirs')"})
-    assert "usage: kn-lambda env" in printed("--help")
+def test_help_ignores_modules_in_current_folder(here):
+    write_files(here, {"engine.py": "print('theirs')"})
+    assert "usage: kn-lambda env" in run_env("--help")
 
 
-def test_the_doctor_takes_the_process_over_as_the_engine_does(cli, monkeypatch):
+def test_env_doctor_execs_doctor_module(cli, monkeypatch):
     monkeypatch.setattr(os, "execve", lambda program, words, variables: sys.exit(words[1:]))
     assert cli("env doctor --help").status == ["-P", "-m", "doctor", "--help"]
 
 
 @cases("run", "demo")
-def test_without_the_platform_it_says_how_to_install_it(line, cli, monkeypatch):
+def test_missing_platform_shows_install_command(line, cli, monkeypatch):
     monkeypatch.setattr(env, "find_spec", lambda package: None)
-    assert cli(line) == (Exit.MISUSED, "", saying(f"install it: … -m pip install -e '{ROOT}[platform]'\n"))
+    assert cli(line) == (
+        Exit.MISUSED,
+        "",
+        containing(f"install it: … -m pip install -e '{ROOT}[platform]'\n"),
+    )
 
 
 class Environment:
-    """A service whose functions need one thing after the other until they run, and its engine."""
+    """A fake control plane and engine. Each function needs a series of restore actions."""
 
     def __init__(self):
         self.needs = {"slow": ["build", "wait"], "runs": [], "quick": ["heal", "wait"], "short": ["build"]}
         self.needs |= {"lost": ["impossible"], "late": ["heal"]}
         self.more = {"slow": {"build_seconds": 150.0}, "short": {"build_seconds": 30.0}}
         self.refusals = {}
-        """Statuses with which requests for a function are refused first."""
+        """Error statuses to return first for each function."""
         self.broker = []
-        """Why the Broker takes no events, for one request after the other."""
+        """The Broker's errors, one per request."""
         self.asked, self.ran, self.is_away = [], [], False
 
     def plan(self, name):
@@ -82,47 +95,50 @@ class Environment:
         if self.is_away:
             return None
         if request.target == "/broker":
-            return answer(why=self.broker.pop(0) if self.broker else None)
+            return json_response(why=self.broker.pop(0) if self.broker else None)
         if request.target.startswith("/functions?"):
             phases = dict.fromkeys(self.needs, "ready") | {"gone": "deleted"}
-            listed = [{"third_party_id": "acme", "parser_id": one, "phase": phases[one]} for one in phases]
+            listed = [
+                {"third_party_id": "acme", "parser_id": listed_name, "phase": phases[listed_name]}
+                for listed_name in phases
+            ]
             is_first = "continue" not in request.target
             return page("functions", listed[:1], "more") if is_first else page("functions", listed[1:])
         name = request.target.split("/")[3]
         if request.method == "POST":
             self.asked.append(name)
             if self.refusals.get(name):
-                return answer(self.refusals[name].pop(0), error=f"{name} has no room")
+                return json_response(self.refusals[name].pop(0), error=f"{name} has no room")
             self.needs[name].pop(0)
-            return answer()
-        return answer(**self.plan(name))
+            return json_response()
+        return json_response(**self.plan(name))
 
 
 @pytest.fixture
 def lost(server, monkeypatch):
-    made = Environment()
-    server.handler = made.handle
-    monkeypatch.setattr(env, "run_engine", made.engine)
-    return made
+    environment = Environment()
+    server.handler = environment.handle
+    monkeypatch.setattr(env, "run_engine", environment.engine)
+    return environment
 
 
 @cases(
     ("there is no function acme/lost", Exit.DONE, "5 functions"),
     ("no route exists at this path", Exit.UNKNOWN, ""),
 )
-def test_restore_skips_a_function_that_was_never_deployed(error, status, summary, lost, server, cli):
+def test_restore_skips_undeployed_function(error, status, summary, lost, server, cli):
     server.handler = lambda request: (
-        answer(404, error=error)
+        json_response(404, error=error)
         if request.target.endswith(("/lost/restore", "/health"))
         else lost.handle(request)
     )
-    assert cli("env restore --dry-run")[:2] == (status, saying(summary))
+    assert cli("env restore --dry-run")[:2] == (status, containing(summary))
 
 
 @cases(("", "…\nacme/lost     impossible it is\n"), ("-o name", "acme/lost\n"))
-def test_quick_functions_come_first_and_failures_are_listed(flags, listed, lost, cli):
-    said = saying("1 of 4  acme/late is running…4 of 4  acme/slow is running")
-    assert cli(f"env restore {flags}") == (Exit.FAILED, Like(listed), said)
+def test_restores_quick_functions_first(flags, listed, lost, cli):
+    progress = containing("1 of 4  acme/late is running…4 of 4  acme/slow is running")
+    assert cli(f"env restore {flags}") == (Exit.FAILED, Like(listed), progress)
     assert sorted(lost.asked) == ["late", "quick", "short", "slow"]
 
 
@@ -132,17 +148,21 @@ def test_quick_functions_come_first_and_failures_are_listed(flags, listed, lost,
     a_full_queue_is_waited_for=(["build"], [429] * 30, 31, ""),
     other_errors_only_for_a_while=(["heal"], [500] * 99, 10, "it has no room"),
 )
-def test_a_function_is_asked_for_as_long_as_that_may_help(actions, refusals, times, why, lost, cli):
+def test_restore_retries_only_when_useful(actions, refusals, times, why, lost, cli):
     lost.needs, lost.refusals = {"a": [], "it": list(actions)}, {"it": list(refusals)}
     status, out, err = cli("env restore -o json")
     assert (status, lost.asked) == (Exit.FAILED if why else Exit.DONE, ["it"] * times)
-    assert [one["why"] for one in json.loads(out)] == ([why] if why else [])
+    assert [failure["why"] for failure in json.loads(out)] == ([why] if why else [])
     assert ("all functions are running" in err) == (not why)
 
 
-def test_ctrl_c_says_how_to_go_on(lost, cli, clock):
+def test_interrupt_shows_how_to_resume(lost, cli, clock):
     clock.events[0] = ctrl_c
-    assert cli("env restore") == (Exit.INTERRUPTED, "", saying("to restore the rest: kn-lambda env restore"))
+    assert cli("env restore") == (
+        Exit.INTERRUPTED,
+        "",
+        containing("to restore the rest: kn-lambda env restore"),
+    )
 
 
 NO_EVENTS = "the Broker is not accepting events: 500"
@@ -156,27 +176,35 @@ NO_EVENTS = "the Broker is not accepting events: 500"
     ("broker", "Pulumi.yaml", "--plan", 0, NO_EVENTS, [], []),
     ("broker", "", "", 0, NO_EVENTS, [], ["quick"]),
 )
-def test_the_environment_comes_first_where_its_program_is(
+def test_restores_environment_before_functions(
     gone, file, flag, status, said, ran, asked, lost, cli, monkeypatch
 ):
     lost.needs, lost.is_away = {"a": [], "quick": ["heal"]}, gone == "service"
     lost.broker = ["500"] * 2 if gone == "broker" else []
     stored = [lost.plan("quick") | {"secrets": [{"secret": "own", "key": "KEY"}]}]
     monkeypatch.setattr(env, "load_offline_restore_plans", lambda: stored)
-    written(".", file)
-    ended = cli(f"env restore {flag}")
-    assert (ended.status, ended.out + ended.err, lost.ran, lost.asked) == (status, saying(said), ran, asked)
+    write_files(".", file)
+    result = cli(f"env restore {flag}")
+    assert (result.status, result.out + result.err, lost.ran, lost.asked) == (
+        status,
+        containing(said),
+        ran,
+        asked,
+    )
     assert not (ran and lost.broker), "functions come back once events are taken"
 
 
-def test_a_platform_on_this_machine_is_no_reason_to_update_a_stack(lost, cli, home, nobody, monkeypatch):
-    left_by_a_platform(home / "checkout/.local/run", nobody, nobody)
-    written(".", "Pulumi.yaml")
+def test_local_platform_never_triggers_stack_update(lost, cli, home, nobody, monkeypatch):
+    write_platform_files(home / "checkout/.local/run", nobody, nobody)
+    write_files(".", "Pulumi.yaml")
     monkeypatch.delenv("KN_LAMBDA_SERVER")
-    assert (cli("env restore --yes"), lost.ran) == ((Exit.UNREACHED, "", saying("see: kn-lambda run")), [])
+    assert (cli("env restore --yes"), lost.ran) == (
+        (Exit.UNREACHED, "", containing("see: kn-lambda run")),
+        [],
+    )
 
 
-def test_a_plan_changes_nothing_and_says_what_comes_back_and_which_secrets_do_not(lost, cli, kubectl):
+def test_restore_plan_lists_actions_and_missing_secrets(lost, cli, kubectl):
     secrets = [{"secret": "function-acme-quick", "key": "KEY"}, {"secret": "all", "key": "TOKEN"}]
     lost.more["quick"] = lost.more["runs"] = {"secrets": secrets}
     kubectl("""#!/bin/sh
@@ -188,24 +216,26 @@ def test_a_plan_changes_nothing_and_says_what_comes_back_and_which_secrets_do_no
     )
     assert (status, lost.asked) == (0, [])
     assert [line.strip() for line in out.splitlines() if "Secret" in line] == [named]
-    assert out == saying(
+    assert out == containing(
         "6 functions\n… 1  already running\n… 2  can be restored immediately\n"
         "… 2  to be rebuilt…(last build time: 3 min)\n"
     )
-    assert out == saying("acme/short: build…acme/slow: build… 1  cannot be restored…acme/lost: impossible")
+    assert out == containing(
+        "acme/short: build…acme/slow: build… 1  cannot be restored…acme/lost: impossible"
+    )
 
 
 @pytest.fixture
 def secret(kubeconfig, local_api, home, cli, server, monkeypatch):
     """Run `secret` with the API server of a local platform. The function uses the key USED."""
-    data = left_by_a_platform(home / "checkout/.local/run", server.url, local_api.url)
+    data = write_platform_files(home / "checkout/.local/run", server.url, local_api.url)
     context = json.loads(kubeconfig.read_text())["current-context"]
     monkeypatch.setenv("KUBECONFIG", str(kubeconfig.rename(data / "kubeconfig")))
     monkeypatch.delenv("KN_LAMBDA_SERVER")
     used = {"secrets": [{"name": "USED", "secret": SECRET, "key": "USED"}]}
     function = {"phase": "ready", "revision": 1, "revisions": [{"revision": 1, "configuration": used}]}
     listed = {"functions": [], "continue": None}
-    server.handler = lambda request: answer(
+    server.handler = lambda request: json_response(
         namespace=local_api.namespace, configuration=used, **function, **listed
     )
     return lambda line, value=b"x": cli(f"secret {line.replace('CONTEXT', context)}", piped=value)
@@ -216,32 +246,32 @@ def stored(local_api):
     return {key: base64.b64decode(value) for key, value in data.items()}
 
 
-def test_values_are_stored_listed_and_deleted_but_for_one_that_the_function_needs(secret, local_api):
+def test_secret_set_ls_and_rm(secret, local_api):
     for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed\r\n")):
-        assert secret(f"set hello {key}", value)[::2] == (0, saying(f"next: … --secret {key}"))
-    assert secret("set hello ONE", b" \n") == (Exit.MISUSED, "", saying("was provided"))
-    assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", saying("nowhere"))
+        assert secret(f"set hello {key}", value)[::2] == (0, containing(f"next: … --secret {key}"))
+    assert secret("set hello ONE", b" \n") == (Exit.MISUSED, "", containing("was provided"))
+    assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", containing("nowhere"))
     assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
     assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
     assert local_api.get(f"secrets/{SECRET}").status == 404
-    assert secret("set hello USED --no-restart")[::2] == (0, saying("next: kn-lambda restart shop/hello"))
-    assert secret("rm hello USED") == (Exit.MISUSED, "", saying("--unset USED"))
+    assert secret("set hello USED --no-restart")[::2] == (0, containing("next: kn-lambda restart shop/hello"))
+    assert secret("rm hello USED") == (Exit.MISUSED, "", containing("--unset USED"))
     assert stored(local_api) == {"USED": b"x"}
 
 
 @pytest.mark.parametrize("cluster", ["", pytest.param("--kube-context CONTEXT", marks=needs("kubectl"))])
-def test_secret_dry_run_changes_nothing_and_never_prints_the_value(cluster, secret, local_api):
+def test_secret_dry_run_changes_and_leaks_nothing(cluster, secret, local_api):
     created = secret(f"set hello ONE --dry-run -o json {cluster}", b"hunter2")
-    assert json.loads(created.out)["message"] == saying(f"ONE would be stored in the Secret …{SECRET}")
+    assert json.loads(created.out)["message"] == containing(f"ONE would be stored in the Secret …{SECRET}")
     assert local_api.get(f"secrets/{SECRET}").status == 404
 
     secret("set hello ONE", b"first")
     updated = secret(f"set hello USED --dry-run {cluster}", b"hunter2")
-    assert updated == (0, saying("USED would be stored"), saying("shop/hello would be restarted"))
-    assert secret(f"rm hello ONE --dry-run {cluster}")[:2] == (0, saying("ONE would be deleted"))
+    assert updated == (0, containing("USED would be stored"), containing("shop/hello would be restarted"))
+    assert secret(f"rm hello ONE --dry-run {cluster}")[:2] == (0, containing("ONE would be deleted"))
     assert secret(f"rm hello TWO --dry-run {cluster}").status == Exit.UNKNOWN
-    assert secret(f"set hello ONE --dry-run --namespace nowhere {cluster}") == (3, "", saying("nowhere"))
+    assert secret(f"set hello ONE --dry-run --namespace nowhere {cluster}") == (3, "", containing("nowhere"))
     assert stored(local_api) == {"ONE": b"first"}
     printed = "".join([*created[1:], *updated[1:]])
     assert "hunter2" not in printed
@@ -254,28 +284,28 @@ def test_secret_dry_run_only_plans_the_restart(secret, server):
 
 
 @needs("kubectl")
-def test_another_cluster_is_asked_by_kubectl(secret, local_api, monkeypatch):
+def test_remote_cluster_uses_kubectl(secret, local_api, monkeypatch):
     for value in (b"first", b"changed"):
         assert secret("set hello ONE --kube-context CONTEXT", value).status == 0
     assert stored(local_api) == {"ONE": b"changed"}
-    assert secret("set hello A --kube-context CONTEXT --namespace nowhere") == (3, "", saying("nowhere"))
+    assert secret("set hello A --kube-context CONTEXT --namespace nowhere") == (3, "", containing("nowhere"))
     assert secret("rm hello ONE --kube-context CONTEXT").status == 0
     assert local_api.get(f"secrets/{SECRET}").status == 404
     monkeypatch.setenv("PATH", "")
-    assert secret("ls hello --kube-context CONTEXT") == (3, "", saying("kubectl is not installed"))
+    assert secret("ls hello --kube-context CONTEXT") == (3, "", containing("kubectl is not installed"))
 
 
-def test_a_local_cluster_gets_the_users_token_and_keeps_what_others_store(cli, server, home, monkeypatch):
-    left_by_a_platform(home / "checkout/.local/run", server.url, server.url)
+def test_local_secret_write_retries_on_conflict(cli, server, home, monkeypatch):
+    write_platform_files(home / "checkout/.local/run", server.url, server.url)
     monkeypatch.delenv("KN_LAMBDA_SERVER")
-    first = answer(404, reason="NotFound"), answer(409, reason="AlreadyExists")
-    second = answer(data={"B": "Yg=="}), answer(409, reason="Conflict")
-    third = answer(data={"C": "Yw=="}), answer()
-    unused = answer(404), answer(functions=[], **{"continue": None})
+    first = json_response(404, reason="NotFound"), json_response(409, reason="AlreadyExists")
+    second = json_response(data={"B": "Yg=="}), json_response(409, reason="Conflict")
+    third = json_response(data={"C": "Yw=="}), json_response()
+    unused = json_response(404), json_response(functions=[], **{"continue": None})
     assert cli("secret set f A --namespace ns", *first, *second, *third, *unused, piped=b"a").status == 0
     assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}
-    assert {one.headers["Authorization"] for one in server.seen[:6]} == {"Bearer own"}
-    refusal = answer(403, reason="Forbidden", message="not yours")
-    assert cli("secret ls f --namespace ns", refusal).err == saying(
+    assert {request.headers["Authorization"] for request in server.seen[:6]} == {"Bearer own"}
+    forbidden = json_response(403, reason="Forbidden", message="not yours")
+    assert cli("secret ls f --namespace ns", forbidden).err == containing(
         "the cluster rejected the request: not yours"
     )

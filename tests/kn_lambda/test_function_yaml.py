@@ -1,4 +1,4 @@
-"""`function.yaml`, by whatever editor it was saved, and with the mistakes that people make in it."""
+"""Tests parsing `function.yaml`: encodings, scalars and common mistakes."""
 
 import json
 
@@ -6,16 +6,16 @@ import pytest
 
 from kn_lambda.function_yaml import read_manifest
 from tests.automation.tables import cases
-from tests.kn_lambda.world import refused, written
+from tests.kn_lambda.world import raises_command_error, write_files
 
 
 @pytest.fixture
 def read(tmp_path):
-    return lambda text, name="function.yaml": read_manifest(written(tmp_path, {name: text}))
+    return lambda text, name="function.yaml": read_manifest(write_files(tmp_path, {name: text}))
 
 
 @cases("utf-8-sig", "utf-16")
-def test_it_may_be_saved_by_any_editor(encoding, read):
+def test_accepts_bom_and_utf16(encoding, read):
     assert read("metadata:\r\n  name: hello\r\n".encode(encoding)) == {"metadata": {"name": "hello"}}
 
 
@@ -47,13 +47,13 @@ PAYLOAD = "spec: {schedules: [{payload: %s}]}"
     ("env: {A: b}", "env is not allowed at the top level; move it under spec"),
     ("name: hello", "name is not allowed at the top level; move it under metadata"),
 )
-def test_what_is_malformed_or_ambiguous_is_refused_with_the_place_and_the_remedy(text, told, read):
-    with refused(f"function.yaml…{told}"):
+def test_errors_name_location_and_remedy(text, told, read):
+    with raises_command_error(f"function.yaml…{told}"):
         read(text)
 
 
 @cases("5", "0123", "1.10", "3.10", "0.5", "12:30", "2026-01-01", "yes", "true", "1_000", "134217728", '"no"')
-def test_names_versions_variables_and_quantities_stay_as_they_were_written(text, read):
+def test_string_fields_are_kept_verbatim(text, read):
     manifest = """{"metadata": {"name": X}, "spec": {"runtime": {"version": X}, "env": {"A": X},
         "resources": {"limits": {"cpu": X, "memory": X}}, "schedules": [{"name": X}]}}"""
     assert read(manifest.replace("X", text)) == json.loads(manifest.replace("X", json.dumps(text.strip('"'))))
@@ -63,7 +63,7 @@ def test_names_versions_variables_and_quantities_stay_as_they_were_written(text,
     *((text, text) for text in ("12:30", "01234", "2026-01-01", "1_000", "0x1F", "+49", "1e3", "0 3 * * *")),
     *(("-5", -5), (".5", 0.5), ("2.5", 2.5), ("6.02e+23", 6.02e23), ("true", True), ("~", None)),
 )
-def test_a_payload_has_the_values_of_json_and_texts(text, value, read):
+def test_payload_uses_json_scalars(text, value, read):
     assert read(PAYLOAD % f"{{yes: {text}}}") == {"spec": {"schedules": [{"payload": {"yes": value}}]}}
 
 
@@ -81,5 +81,5 @@ def test_a_payload_has_the_values_of_json_and_texts(text, value, read):
     ('timeoutSeconds: "5"', {"timeoutSeconds": "5"}),
     long=(f"timeoutSeconds: {'9' * 5000}", {"timeoutSeconds": "9" * 5000}),
 )
-def test_settings_may_have_any_notation_of_yaml_and_what_is_no_number_stays_a_text(text, spec, read):
+def test_settings_accept_yaml_notations(text, spec, read):
     assert read(f"x-shared: &shared {{A: x, B: x}}\nspec:\n  {text}", "function.yml")["spec"] == spec

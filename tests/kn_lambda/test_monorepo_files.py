@@ -1,4 +1,4 @@
-"""What a function needs of the monorepo around its folder is found, in every language, and sent with it."""
+"""Tests finding and uploading a function's dependencies in a monorepo, for every language."""
 
 import json
 
@@ -7,19 +7,19 @@ import pytest
 from kn_lambda.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.project_files import collect_contents
 from tests.automation.tables import cases
-from tests.kn_lambda.world import PYTHON, Like, git, tree, written
+from tests.kn_lambda.world import PYTHON, Like, git, tree, write_files
 
 
 @pytest.fixture
 def shop(here):
     """A repository with the function `apps/orders`, and the packages `libs/prices` and `libs/tools`."""
     (here / ".git").mkdir()
-    return written(here, "apps/orders/notes libs/prices/notes libs/tools/notes")
+    return write_files(here, "apps/orders/notes libs/prices/notes libs/tools/notes")
 
 
 def needed(shop, own, above):
-    """Return the packages, with a slash, and the single files that a function with these files needs."""
-    folder = written(written(shop, above) / "apps/orders", own)
+    """Return the packages (with a trailing slash) and files that the function needs."""
+    folder = write_files(write_files(shop, above) / "apps/orders", own)
     around = find_dependencies(folder, collect_contents(folder).files.values())
     packages = {f"{path.relative_to(shop)}/" for path in around.packages}
     return packages | {str(path.relative_to(shop)) for path in around.files}
@@ -69,7 +69,7 @@ FURTHER = {"libs/prices/requirements.txt": "-e ../tools\n-e ../../apps/orders\n"
     go=({"go.mod": f"module a\nreplace b => {PRICES}\n"}, {}, ""),
     go_work=({"go.mod": "module a\n"}, GO_WORK, "go.work"),
 )
-def test_a_package_beside_the_folder_is_found_with_what_its_tool_reads(own, above, more, shop):
+def test_finds_sibling_package_and_its_manifests(own, above, more, shop):
     assert needed(shop, own, above) == {"libs/prices/", *more.split()}
 
 
@@ -116,37 +116,37 @@ COMMON |= {"pyproject.toml": '[project]\nname = "shop"\ndependencies = ["six"]'}
     pip_its_own=({"main.py": "import six"} | SIX, "requirements.txt", ""),
     python=(IMPORTS, COMMON, "common/ apps/tax.py pyproject.toml"),
 )
-def test_what_the_sources_and_their_workspace_need_from_above_is_found(own, above, expected, shop):
+def test_finds_dependencies_in_parent_folders(own, above, expected, shop):
     assert needed(shop, own, above) == {*expected.split()}
 
 
 @cases("no-repository", "apps/.git")
-def test_nothing_is_sent_from_outside_of_the_functions_repository(moved_to, shop):
+def test_sends_nothing_outside_repository(moved_to, shop):
     (shop / ".git").rename(shop / moved_to)
     assert needed(shop, {"requirements.txt": f"-e {PRICES}"}, {}) == set()
 
 
 @cases(("home", "apps/keys.js"), ("ignored", "package.json"), ("elsewhere", "package.json"))
-def test_nothing_is_sent_from_the_users_home_or_what_is_not_shared(place, sent, shop, monkeypatch):
+def test_sends_no_home_ignored_or_external_files(place, sent, shop, monkeypatch):
     private = {".npmrc": "//npm.example.com/:_authToken=abc", "apps/keys.js": ""}
-    written(shop.parent if place == "elsewhere" else shop, private)
+    write_files(shop.parent if place == "elsewhere" else shop, private)
     if place == "home":
         monkeypatch.setenv("HOME", str(shop))
     elif place == "elsewhere":
         for name in private:
             (shop / name).symlink_to(shop.parent / name)
     else:
-        git(written(shop, {".gitignore": ".npmrc\nkeys.js\n"}), "init")
+        git(write_files(shop, {".gitignore": ".npmrc\nkeys.js\n"}), "init")
     assert needed(shop, {"index.js": "require('ms'); require('../keys')"}, MS) == {sent}
 
 
-def test_monorepos_keep_their_folders(shop, home):
+def test_keeps_monorepo_layout(shop, home):
     files = {"apps/orders/requirements.txt": f"-e {PRICES}", "libs/prices/web/main.py": PYTHON}
-    folder = written(shop, files, *(f"libs/prices/.env.{number}" for number in range(9))) / "apps/orders"
-    whole = merge_contents(folder, collect_contents(folder), find_dependencies(folder), home)
+    folder = write_files(shop, files, *(f"libs/prices/.env.{number}" for number in range(9))) / "apps/orders"
+    combined = merge_contents(folder, collect_contents(folder), find_dependencies(folder), home)
     expected = tree(files, {".funcfolder": "apps/orders\n"}, "apps/orders/notes libs/prices/notes")
-    assert {name: path.read_text() for name, path in whole.files.items()} == expected
-    assert whole.linked == [PRICES]
-    assert whole.told_beside == [
+    assert {name: path.read_text() for name, path in combined.files.items()} == expected
+    assert combined.linked == [PRICES]
+    assert combined.told_beside == [
         Like(f"{PRICES}: excluded: .env.0, ….env.5 and 3 more (to include a file, add the line !NAME to …")
     ]

@@ -1,4 +1,4 @@
-"""The package as people install it: a wheel, or a Git URL, in an environment and a home of its own."""
+"""Tests installing the package from a wheel or a Git URL into a clean environment."""
 
 import contextlib
 import json
@@ -17,7 +17,7 @@ import pytest
 from kn_lambda import platform_code
 from kn_lambda.commands import env
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, Ended, written
+from tests.kn_lambda.world import ROOT, CliResult, write_files
 
 UV = Path(sys.executable).with_name("uv")
 
@@ -32,10 +32,10 @@ def wheel(tmp_path_factory):
 
 
 class Installed:
-    """An environment with the package, and a person's home and folder."""
+    """A virtual environment with the package, plus a home and a working folder."""
 
     def __init__(self, folder, requirement):
-        python = written(folder, "home/.keep elsewhere/.keep") / "env/bin/python"
+        python = write_files(folder, "home/.keep elsewhere/.keep") / "env/bin/python"
         subprocess.run([UV, "venv", "--quiet", "--python", sys.executable, folder / "env"], check=True)
         subprocess.run([UV, "pip", "install", "--quiet", "--python", python, requirement], check=True)
         (self.packages,) = folder.glob("env/lib/python*/site-packages")
@@ -45,11 +45,11 @@ class Installed:
 
     def run(self, *words):
         done = subprocess.run(["kn-lambda", *words], capture_output=True, check=False, **self.place)
-        return Ended(done.returncode, done.stdout, done.stderr)
+        return CliResult(done.returncode, done.stdout, done.stderr)
 
 
 @pytest.mark.long
-def test_a_plain_install_is_small_and_takes_no_name_of_others(wheel, tmp_path):
+def test_plain_install_is_small_and_namespaced(wheel, tmp_path):
     installed = Installed(tmp_path, str(wheel))
 
     names = {path.name for path in installed.packages.iterdir() if "info" not in path.name and path.is_dir()}
@@ -60,21 +60,21 @@ def test_a_plain_install_is_small_and_takes_no_name_of_others(wheel, tmp_path):
     assert installed.run("--help").status == 0
     assert installed.run("init", "hello")[:2] == (0, "hello\n")
     assert installed.run("ls").status == 2, "no platform is known, and it says so"
-    status, _, told = installed.run("run")
+    status, _, stderr = installed.run("run")
     assert status == 2, "neither is there one to be started"
-    command = shlex.split(told.partition("install it: ")[2])
+    command = shlex.split(stderr.partition("install it: ")[2])
     assert command[0] == "uv"
     subprocess.run([UV, *command[1:], "--dry-run", "--no-deps"], check=True)
 
 
 @pytest.mark.long
-def test_a_platform_that_was_installed_runs_the_main_job_from_any_folder(wheel, tmp_path):
+def test_installed_platform_deploys_and_invokes(wheel, tmp_path):
     installed = Installed(tmp_path, str(wheel))
-    # What the extra `platform` brings, as it is pinned here.
+    # Provide the dependencies of the `platform` extra, as pinned in this environment.
     (installed.packages / "platform.pth").write_text(sysconfig.get_path("purelib") + "\n")
     with (tmp_path / "log").open("w") as log:
-        own = {"stdout": log, "stderr": log, "start_new_session": True}
-        platform = subprocess.Popen(["kn-lambda", "run"], **own, **installed.place)
+        options = {"stdout": log, "stderr": log, "start_new_session": True}
+        platform = subprocess.Popen(["kn-lambda", "run"], **options, **installed.place)
     try:
         deadline = time.monotonic() + 60
         while installed.run("ls").status:
@@ -84,17 +84,17 @@ def test_a_platform_that_was_installed_runs_the_main_job_from_any_folder(wheel, 
 
         assert installed.run("init", "mine").status == 0
         assert installed.run("deploy", "mine").status == 0
-        status, answer, _ = installed.run("invoke", "mine", '{"name": "Ada"}')
+        status, response, _ = installed.run("invoke", "mine", '{"name": "Ada"}')
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(platform.pid, signal.SIGTERM)
         platform.wait(60)
 
-    assert (status, json.loads(answer)["greeting"]) == (0, "Hello, Ada!")
+    assert (status, json.loads(response)["greeting"]) == (0, "Hello, Ada!")
 
 
 @pytest.mark.long
-def test_a_git_url_gives_the_same(tmp_path):
+def test_installs_from_git_url(tmp_path):
     if not (ROOT / ".git").exists():
         pytest.skip("this is no Git checkout")
     installed = Installed(tmp_path, f"knative-lambda @ git+file://{ROOT}")
@@ -115,9 +115,11 @@ COMMIT = {"url": URL, "vcs_info": {"vcs": "git", "requested_revision": "main", "
     ("pip", "", COMMIT, PIP, f" @ git+{URL}@{'a' * 40}"),
     ("pip", "", None, PIP, ""),
 )
-def test_the_platform_is_added_as_the_client_was(tool, file, origin, command, source, tmp_path, monkeypatch):
+def test_platform_install_command_matches_installer(
+    tool, file, origin, command, source, tmp_path, monkeypatch
+):
     monkeypatch.setattr(platform_code, "IS_CHECKOUT", False)
     monkeypatch.setattr(env, "distribution", lambda name: PathDistribution(tmp_path))
     recorded = {"direct_url.json": json.dumps(origin)} if origin else {}
-    written(tmp_path, {"INSTALLER": f"{tool}\n"}, file, recorded)
+    write_files(tmp_path, {"INSTALLER": f"{tool}\n"}, file, recorded)
     assert env.platform_install_command(tmp_path) == f"{command} 'knative-lambda[platform]{source}'"

@@ -1,4 +1,4 @@
-"""What of a folder is sent, and what stays on this machine: with Git, without it, and outside of it."""
+"""Tests which files of a folder are uploaded, with and without Git."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ import pytest
 from kn_lambda.git import commit_of
 from kn_lambda.project_files import collect_contents, list_files, pack
 from tests.automation.tables import cases
-from tests.kn_lambda.world import NODEJS, PYTHON, git, handlers, refused, tree, written
+from tests.kn_lambda.world import NODEJS, PYTHON, git, handlers, raises_command_error, tree, write_files
 
 PARSER = handlers("parser.py")
 
@@ -37,26 +37,30 @@ def ignoring(*patterns):
 
 
 NESTED = ignoring("*.csv") | {"lib/.gitignore": "!good.csv\n/own"}
-OWN = ignoring("conf/") | {".funcignore": "tests/\n!conf/key.pem\n!.env\n"}
-OF_WINDOWS = {".gitignore": "*.pem\r\nGrüße.txt\r\ndata/*\r\n!data/ok\r\n"}
-OF_TOOLS = tree(ignoring("node_modules/", ".venv", "__pycache__"), ".venv/pyvenv.cfg __pycache__/parser.pyc")
+FUNCIGNORE = ignoring("conf/") | {".funcignore": "tests/\n!conf/key.pem\n!.env\n"}
+CRLF_IGNORE = {".gitignore": "*.pem\r\nGrüße.txt\r\ndata/*\r\n!data/ok\r\n"}
+TOOL_FILES = tree(
+    ignoring("node_modules/", ".venv", "__pycache__"), ".venv/pyvenv.cfg __pycache__/parser.pyc"
+)
 
 
 @cases(
-    any_editor=(OF_WINDOWS, "data/ok b.txt", "Grüße.txt a.pem data/x"),
+    any_editor=(CRLF_IGNORE, "data/ok b.txt", "Grüße.txt a.pem data/x"),
     nested=(NESTED, "lib/good.csv own", "bad.csv lib/own"),
     settings=(tree("sub/.env"), ".env.example", ".env .env.local .envrc sub/"),
-    another_language=(tree(OF_TOOLS, "node_modules/ms/index.js"), "", "node_modules/"),
-    the_own_file_decides=(tree(OWN, "tests/test_it.py"), "conf/key.pem .env", "conf/other.pem tests/"),
+    another_language=(tree(TOOL_FILES, "node_modules/ms/index.js"), "", "node_modules/"),
+    the_own_file_decides=(tree(FUNCIGNORE, "tests/test_it.py"), "conf/key.pem .env", "conf/other.pem tests/"),
     invalid_lines=(ignoring("!", "\\", "[z-a]", "[[:x:]]", "*.pem"), "", "a.pem"),
 )
-def test_ignored_files_are_left_out_and_named(files, sent, left_out, project):
+def test_excludes_and_lists_ignored_files(files, sent, left_out, project):
     names = left_out.split()
-    found = collect_contents(written(project, PARSER, files, sent, *(one for one in names if one[-1] != "/")))
-    assert {path for path in found.files if not path.endswith("ignore")} == {"parser.py", *sent.split()}
-    assert found.left_out == names
+    contents = collect_contents(
+        write_files(project, PARSER, files, sent, *(name for name in names if name[-1] != "/"))
+    )
+    assert {path for path in contents.files if not path.endswith("ignore")} == {"parser.py", *sent.split()}
+    assert contents.left_out == names
     assert (
-        found.notices
+        contents.notices
         == f"excluded: {', '.join(names)} (to include a file, add the line !NAME to .funcignore)"
     )
 
@@ -81,23 +85,23 @@ VERSIONS = PARSER | {".python-version": "3.13", "app/.nvmrc": "24", "out/.nvmrc"
     versions=(VERSIONS, "app/a.py", ".python-version .nvmrc .venv out", "", "out/"),
     not_installed=(handlers("parser.js"), "node_modules/ms/index.js", "node_modules", "", ""),
 )
-def test_needed_files_are_sent_although_git_ignores_them(files, empty, ignored, handler, left_out, project):
-    written(project, files, empty, ignoring(*ignored.split()))
+def test_includes_required_files_despite_gitignore(files, empty, ignored, handler, left_out, project):
+    write_files(project, files, empty, ignoring(*ignored.split()))
     assert collect_contents(project, handler).left_out == left_out.split()
 
 
-def test_a_folder_that_is_ignored_is_sent_if_it_is_asked_for(project):
-    written(project, ignoring("build/*", "*.pem"))
-    folder = written(project / "build", PARSER, "a.pem keys/a", ignoring("keys/"))
+def test_includes_ignored_folder_when_requested(project):
+    write_files(project, ignoring("build/*", "*.pem"))
+    folder = write_files(project / "build", PARSER, "a.pem keys/a", ignoring("keys/"))
     assert list_files(folder).keys() - {"a.pem"} == {".gitignore", "parser.py"}
     assert list_files(folder / "parser.py").keys() == {"parser.py"}
 
 
-def test_a_repository_and_one_inside_of_it_say_what_counts_in_their_folders(repository):
-    written(repository, {".git/info/exclude": "notes\n"}, ignoring("*.pem", "/fn/local.json"))
-    folder = written(repository / "fn", PARSER, "a.pem b.pem notes local.json sub/local.json")
+def test_honors_nested_repository_ignores(repository):
+    write_files(repository, {".git/info/exclude": "notes\n"}, ignoring("*.pem", "/fn/local.json"))
+    folder = write_files(repository / "fn", PARSER, "a.pem b.pem notes local.json sub/local.json")
     git(repository, "add", "--force", "fn/b.pem")
-    git(written(folder / "lib", ignoring("key"), "key x"), "init")
+    git(write_files(folder / "lib", ignoring("key"), "key x"), "init")
     assert collect_contents(folder).left_out == ["a.pem", "lib/key", "local.json", "notes"]
 
 
@@ -106,16 +110,16 @@ def test_a_repository_and_one_inside_of_it_say_what_counts_in_their_folders(repo
     no_git_inside=("PATH", "", "fn", "."),
     hook=("GIT_DIR", "{}/.git", ".", "fn"),
 )
-def test_the_patterns_above_a_folder_count_anyway(variable, value, place, folder, repository, monkeypatch):
-    written(repository, ignoring("*.pem"), handlers("fn/parser.py"), "fn/a.pem")
+def test_parent_ignore_patterns_always_apply(variable, value, place, folder, repository, monkeypatch):
+    write_files(repository, ignoring("*.pem"), handlers("fn/parser.py"), "fn/a.pem")
     monkeypatch.setenv(variable, value.format(repository))
     monkeypatch.chdir(place)
     assert collect_contents(Path(folder)).left_out == ["a.pem"]
 
 
-def test_a_folder_that_looks_like_a_repository_has_git_run_nothing(repository):
+def test_embedded_git_config_is_not_executed(repository):
     folder, ran = repository / "fn", repository / "ran"
-    git(repository, "init", "--bare", written(folder, PARSER))
+    git(repository, "init", "--bare", write_files(folder, PARSER))
     for name, value in {"bare": "false", "worktree": folder, "fsmonitor": f"touch '{ran}'; false"}.items():
         git(repository, "config", "-f", folder / "config", f"core.{name}", value)
     assert "parser.py" in collect_contents(folder).files
@@ -138,11 +142,11 @@ PACKAGES = PARSER | {"node_modules/x.js": ""}
     (PACKAGES, {"gone": "nowhere"}, "gone is a broken symbolic link"),
     (PACKAGES, {"package.json": "nowhere"}, "package.json is a broken symbolic link"),
 )
-def test_a_folder_that_cannot_be_sent_says_why(files, links, said, here):
-    written(here, files)
+def test_undeployable_folder_reports_reason(files, links, said, here):
+    write_files(here, files)
     for name, target in links.items():
         (here / name).symlink_to(target)
-    with refused(said):
+    with raises_command_error(said):
         list_files(here)
 
 
@@ -156,9 +160,9 @@ def test_a_folder_that_cannot_be_sent_says_why(files, links, said, here):
     (handlers("a/main.py b/main.py") | {"requirements.txt": "idna\n"}, "a, b"),
     (handlers("a/index.js") | {"package.json": '{"private": true}'}, "a"),
 )
-def test_a_folder_of_functions_is_none_itself(files, named, here):
-    with refused(f"function folders: {named}; specify one") as error:
-        list_files(written(here, files))
+def test_rejects_folder_of_functions(files, named, here):
+    with raises_command_error(f"function folders: {named}; specify one") as error:
+        list_files(write_files(here, files))
     assert error.value.hint == f"deploy {here}/{named.partition(',')[0]}"
 
 
@@ -177,12 +181,12 @@ IMPORT = dict.fromkeys(("tests/test_it.py", "tools/main.py"), "from orders impor
     handlers_that_it_calls=(CALLS | handlers("bills/main.py orders/main.py"), ""),
     tests_and_tools=(IMPORT | handlers("orders.py e2e/run.py"), ""),
 )
-def test_one_function_with_folders_is_sent_as_a_whole(files, handler, here):
-    assert list_files(written(here, files), handler).keys() == files.keys()
+def test_function_with_subfolders_is_sent_whole(files, handler, here):
+    assert list_files(write_files(here, files), handler).keys() == files.keys()
 
 
-def test_an_archive_has_no_files_of_tools_and_the_same_bytes_whenever_they_were_written(here, home):
-    written(here, "parser.py data/ä.csv run.sh .git/config __pycache__/parser.pyc .venv/pyvenv.cfg")
+def test_archive_is_reproducible_without_tool_files(here, home):
+    write_files(here, "parser.py data/ä.csv run.sh .git/config __pycache__/parser.pyc .venv/pyvenv.cfg")
     (here / ".venv" / "python").symlink_to("nowhere")
     (here / "run.sh").chmod(0o755)
     first = pack(list_files(here), home / "a")
@@ -193,27 +197,29 @@ def test_an_archive_has_no_files_of_tools_and_the_same_bytes_whenever_they_were_
     assert modes == [("data/ä.csv", 0o644), ("parser.py", 0o644), ("run.sh", 0o755)]
 
 
-def test_a_file_that_was_there_for_a_moment_is_left_out(here, monkeypatch):
+def test_skips_vanished_file(here, monkeypatch):
     monkeypatch.setattr(type(here), "rglob", lambda self, pattern: [here / "parser.py", here / "4913"])
-    assert [*list_files(written(here, PARSER))] == ["parser.py"]
+    assert [*list_files(write_files(here, PARSER))] == ["parser.py"]
 
 
 @pytest.fixture
 def orders(repository):
-    """A function in a repository, which links to a folder beside it."""
-    written(repository, handlers("orders/main.py libs/tea/prices.py"), "libs/tea/data/a.pem libs/tea/.env")
-    written(repository / "libs", ignoring("*.pem"))
+    """A function in a repository with a symlink to a sibling folder."""
+    write_files(
+        repository, handlers("orders/main.py libs/tea/prices.py"), "libs/tea/data/a.pem libs/tea/.env"
+    )
+    write_files(repository / "libs", ignoring("*.pem"))
     (repository / "orders" / "tea").symlink_to("../libs/tea")
     return repository / "orders"
 
 
 @cases(git=os.environ["PATH"], no_git="")
-def test_a_link_to_a_folder_of_the_repository_is_followed_by_the_same_rules(path, orders, monkeypatch):
+def test_follows_symlink_within_repository(path, orders, monkeypatch):
     monkeypatch.setenv("PATH", path)
-    found = collect_contents(orders)
-    assert [*found.files] == ["main.py", "tea/prices.py"]
-    assert (found.linked, found.left_out) == (["tea"], ["tea/.env", "tea/data/"])
-    written(orders.parent, ignoring("orders/tea"))
+    contents = collect_contents(orders)
+    assert [*contents.files] == ["main.py", "tea/prices.py"]
+    assert (contents.linked, contents.left_out) == (["tea"], ["tea/.env", "tea/data/"])
+    write_files(orders.parent, ignoring("orders/tea"))
     assert [*list_files(orders)] == ["main.py"]
 
 
@@ -226,17 +232,19 @@ def test_a_link_to_a_folder_of_the_repository_is_followed_by_the_same_rules(path
     *((folder, True, "there") for folder in ("..", "../..", "../../elsewhere")),
     ("../back", True, "there/orders"),
 )
-def test_a_link_that_leaves_the_project_or_leads_around_itself_is_only_named(target, in_git, foreign, orders):
-    top = written(orders.parent, "../key ../elsewhere/key back/.env")
-    for link, place in {"up": "..", "back/orders": "../orders", "orders/there": target}.items():
-        (top / link).symlink_to(place)
+def test_excludes_external_or_cyclic_symlink(target, in_git, foreign, orders):
+    top = write_files(orders.parent, "../key ../elsewhere/key back/.env")
+    for link, destination in {"up": "..", "back/orders": "../orders", "orders/there": target}.items():
+        (top / link).symlink_to(destination)
     if not in_git:
         shutil.rmtree(top / ".git")
         (orders / "tea").unlink()
-    found = collect_contents(orders)
-    assert found.files.keys() - {"main.py", "tea/prices.py"} == (set() if foreign else {"there"})
-    assert found.foreign == foreign.split()
-    assert not foreign or f"excluded: {foreign} (links are followed only within the same Git" in found.notices
+    contents = collect_contents(orders)
+    assert contents.files.keys() - {"main.py", "tea/prices.py"} == (set() if foreign else {"there"})
+    assert contents.foreign == foreign.split()
+    assert (
+        not foreign or f"excluded: {foreign} (links are followed only within the same Git" in contents.notices
+    )
 
 
 BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies": {"typescript": "5"}}'
@@ -249,15 +257,15 @@ BUILT = '{"main": "dist/index.js", "scripts": {"build": "tsc"}, "devDependencies
     ("src/index.ts", '{"main": "dist/index.js"}', False),
     ("src/index.ts", BUILT.replace("dist/index.js", "src/index.ts"), False),
 )
-def test_a_build_that_is_older_than_its_sources_is_told(changed, package, is_told, here):
+def test_warns_of_stale_build_output(changed, package, is_told, here):
     files = tree("dist/index.js dist/prices.js src/index.ts src/index.test.ts", {"package.json": package})
-    written(here, files)
+    write_files(here, files)
     for name in files:
         os.utime(name, (2000, 2000) if name == changed else (1000, 1000))
     assert (
         "dist/ is older than src/index.ts: run `npm run build`" in collect_contents(here).notices
     ) is is_told
-    assert "older" not in collect_contents(written(here, {".funcignore": "dist/\n"})).notices
+    assert "older" not in collect_contents(write_files(here, {".funcignore": "dist/\n"})).notices
 
 
 DURABLE = "from aws_durable_execution_sdk_python import durable_execution as d\n@d\ndef handler(e, c): ...\n"
@@ -276,5 +284,5 @@ MODULE = "import { withDurableExecution } from '@aws/durable-execution-sdk-js';\
     ({"main.py": f"from aws_durable_execution_sdk_python_testing import run\n{PYTHON}"}, "", ""),
     ({"main.js": NODEJS}, "", ""),
 )
-def test_the_handlers_file_tells_whether_a_function_is_durable(files, handler, found, here):
-    assert collect_contents(written(here, files), handler).durable == found
+def test_detects_durable_handler(files, handler, found, here):
+    assert collect_contents(write_files(here, files), handler).durable == found

@@ -18,17 +18,29 @@ from kn_lambda.errors import Exit
 from tests.automation import worlds
 from tests.automation.functions.rollouts import run
 from tests.automation.tables import cases
-from tests.kn_lambda.world import answer, handlers, left_by_a_platform, page, refused, saying, written
+from tests.kn_lambda.world import (
+    containing,
+    handlers,
+    json_response,
+    page,
+    raises_command_error,
+    write_files,
+    write_platform_files,
+)
 
 SECRET = "function-shop-hello"
 SECRETS = "/api/v1/namespaces/ns/secrets"
 USES_KEY = Configuration(secrets=(SecretVariable(name="TOKEN", secret=SECRET, key="KEY"),))
 RUNNING = run(worlds.absent(), "v1", 0)
-RESTARTED = answer(status="service_created", message="revision 1 is rolled out", revision=1)
-PARKED = answer(status="parked", message="it waits", plan_id="plan-1", gates=["production"], summary=[])
-OLD_SERVICE = answer(400, error="the event has 2 problems", details=["spec: missing", "spec.source: missing"])
+RESTARTED = json_response(status="service_created", message="revision 1 is rolled out", revision=1)
+PARKED = json_response(
+    status="parked", message="it waits", plan_id="plan-1", gates=["production"], summary=[]
+)
+OLD_SERVICE = json_response(
+    400, error="the event has 2 problems", details=["spec: missing", "spec.source: missing"]
+)
 PENDING = {"waits_for_certificate": True, "message": "no such host", "since": None, "overdue": False}
-FORBIDDEN = answer(403, error="the token lacks the permission deploy")
+FORBIDDEN = json_response(403, error="the token lacks the permission deploy")
 
 
 def running(name, configuration=USES_KEY):
@@ -39,7 +51,7 @@ def running(name, configuration=USES_KEY):
 
 
 class Platform:
-    """A local platform's service and API server, both behind the scripted server."""
+    """A fake local control plane and API server behind the scripted server."""
 
     def __init__(self, server):
         self.states = [running("hello"), running("other"), running("unrelated", Configuration())]
@@ -58,15 +70,21 @@ class Platform:
             return page("functions", list(map(summary, self.states)))
         for state in self.states:
             if path == f"/functions/{state.function}":
-                return answer(**describe(state) | self.overrides.get(str(state.function), {}))
+                return json_response(**describe(state) | self.overrides.get(str(state.function), {}))
         if request.method == "HEAD":
-            return answer(422, error="the upload has started")
-        return answer(namespace="ns") if path == "/whoami" else answer(404, error="there is no such function")
+            return json_response(422, error="the upload has started")
+        return (
+            json_response(namespace="ns")
+            if path == "/whoami"
+            else json_response(404, error="there is no such function")
+        )
 
     def handle_secret(self, request, path):
         if request.method == "PUT":
             self.data = request.json()["data"]
-        return answer(data=self.data) if path.endswith(SECRET) else answer(404, reason="NotFound")
+        return (
+            json_response(data=self.data) if path.endswith(SECRET) else json_response(404, reason="NotFound")
+        )
 
     @property
     def value(self):
@@ -75,7 +93,7 @@ class Platform:
 
 @pytest.fixture
 def platform(server, home, monkeypatch):
-    left_by_a_platform(home / "checkout/.local/run", server.url, server.url)
+    write_platform_files(home / "checkout/.local/run", server.url, server.url)
     monkeypatch.delenv("KN_LAMBDA_SERVER")
     return Platform(server)
 
@@ -88,16 +106,16 @@ def rollout(**fields):
     }
 
 
-def test_restart_sends_no_source_and_waits_for_the_revision(platform, cli, server):
+def test_restart_sends_no_source_and_waits(platform, cli, server):
     status, _, err = cli("restart hello --reason leak")
-    (event,) = (one.json() for one in server.asked("POST"))
+    (event,) = (request.json() for request in server.asked("POST"))
     assert event["type"] == "io.knative.lambda.command.function.deploy"
     assert event["data"] == {
         "metadata": {"namespace": "shop", "name": "hello"},
         "restart": True,
         "reason": "leak",
     }
-    assert (status, err) == (0, saying("revision 1 of shop/hello is ready"))
+    assert (status, err) == (0, containing("revision 1 of shop/hello is ready"))
 
 
 @cases(
@@ -109,9 +127,9 @@ def test_restart_sends_no_source_and_waits_for_the_revision(platform, cli, serve
     ("nobody", None, {}, Exit.UNKNOWN, "there is no such function"),
     ("hello --timeout soon", None, {}, Exit.MISUSED, "invalid duration"),
 )
-def test_restart_has_the_exit_statuses_of_a_change(arguments, reply, state, status, message, platform, cli):
+def test_restart_exit_statuses(arguments, reply, state, status, message, platform, cli):
     platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state
-    assert cli(f"restart {arguments}")[::2] == (status, saying(message))
+    assert cli(f"restart {arguments}")[::2] == (status, containing(message))
     assert platform.restarted == (["shop/hello"] if reply else [])
 
 
@@ -119,17 +137,17 @@ def set_secret(cli, flags=""):
     status, out, err = cli(f"secret set hello KEY -o json {flags}", piped=b"new")
     printed = json.loads(out)
     assert (status, printed["secret"], printed["key"]) == (0, SECRET, "KEY")
-    return {one["name"]: one["result"] for one in printed["restarts"]}, err
+    return {restart["name"]: restart["result"] for restart in printed["restarts"]}, err
 
 
 @cases(("", "ready", 2), ("--no-wait", "started", 2), ("--no-restart", "skipped", 0))
-def test_secret_set_restarts_every_function_that_references_the_key(flags, result, events, platform, cli):
+def test_secret_set_restarts_referencing_functions(flags, result, events, platform, cli):
     assert set_secret(cli, flags)[0] == {"shop/hello": result, "shop/other": result}
     assert (platform.value, len(platform.restarted)) == (b"new", events)
 
 
-def test_a_key_that_no_function_references_restarts_nothing(platform, cli):
-    assert cli("secret set hello OTHER", piped=b"x")[::2] == (0, saying("--secret OTHER"))
+def test_unreferenced_key_restarts_nothing(platform, cli):
+    assert cli("secret set hello OTHER", piped=b"x")[::2] == (0, containing("--secret OTHER"))
     assert platform.restarted == []
 
 
@@ -140,14 +158,12 @@ def test_a_key_that_no_function_references_restarts_nothing(platform, cli):
     (RESTARTED, rollout(failure="it crashes"), "failed", "it crashes…kn-lambda logs shop/hello"),
     (RESTARTED, rollout(), "not_ready", "not ready yet…kn-lambda describe shop/hello --watch"),
 )
-def test_a_restart_that_does_not_succeed_is_a_warning_and_affects_no_other(
-    reply, state, result, advice, platform, cli
-):
-    written(".", handlers("parser.py"))
+def test_failed_restart_only_warns(reply, state, result, advice, platform, cli):
+    write_files(".", handlers("parser.py"))
     platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state
     results, err = set_secret(cli, "--quiet --timeout 5s")
     assert results == {"shop/hello": result, "shop/other": "ready"}
-    assert err == saying(f"warning: shop/hello may still use the old value of KEY: …{advice}")
+    assert err == containing(f"warning: shop/hello may still use the old value of KEY: …{advice}")
     assert platform.value == b"new"
 
 
@@ -173,37 +189,35 @@ def reference(variable, secret, key):
     ("deploy --plan --secret NEW", "", "warning: …secret set shop/hello NEW\n", True),
     ("plan --secret NEW", "", "warning: …secret set shop/hello NEW\n", True),
 )
-def test_a_missing_secret_is_reported_before_the_upload(
-    line, file, message, continues, platform, cli, server
-):
-    written(".", handlers("parser.py"), {"function.yaml": file})
+def test_missing_secret_is_reported_before_upload(line, file, message, continues, platform, cli, server):
+    write_files(".", handlers("parser.py"), {"function.yaml": file})
     err = cli(line).err
     assert bool(server.asked("HEAD")) == continues
-    assert err == saying(message) if message else "Secret" not in err
+    assert err == containing(message) if message else "Secret" not in err
 
 
-def test_deploy_continues_if_secrets_may_not_be_read(platform, cli, server):
-    written(".", handlers("parser.py"))
-    platform.secrets_error = answer(403, reason="Forbidden", message="no")
+def test_deploy_continues_if_secrets_are_forbidden(platform, cli, server):
+    write_files(".", handlers("parser.py"))
+    platform.secrets_error = json_response(403, reason="Forbidden", message="no")
     cli("deploy --secret NEW")
     assert server.asked("HEAD")
 
 
-def test_a_cluster_that_hangs_ends_the_check(service, kubectl, monkeypatch):
+def test_secret_check_times_out(service, kubectl, monkeypatch):
     kubectl("#!/bin/sh\nexec sleep 30")
     monkeypatch.setattr(missing_secrets, "_TIMEOUT_SECONDS", 0.05)
-    with refused("did not respond within"):
+    with raises_command_error("did not respond within"):
         missing_secrets.find_missing(Namespace(kube_context="c", namespace="ns"), service, [(SECRET, "KEY")])
 
 
 @cases(f'secret "{SECRET}" not found', f"couldn't find key KEY in Secret ns/{SECRET}")
-def test_a_rollout_that_lacks_a_secret_names_the_command(kubelet_message, platform, cli):
+def test_missing_secret_in_rollout_suggests_command(kubelet_message, platform, cli):
     failure = f"the container cannot be started: {kubelet_message}"
-    given_up = {"given_up": {"revision": 1, "restored": 1, "failure": failure}}
-    for state in (rollout(failure=failure), rollout(waits=failure), given_up):
+    aborted = {"given_up": {"revision": 1, "restored": 1, "failure": failure}}
+    for state in (rollout(failure=failure), rollout(waits=failure), aborted):
         platform.overrides["shop/hello"] = state
-        assert cli("get hello").err == saying("next: kn-lambda secret set shop/hello KEY\n")
-        assert cli("restart hello --timeout 5s").err == saying(": kn-lambda secret set shop/hello KEY\n")
+        assert cli("get hello").err == containing("next: kn-lambda secret set shop/hello KEY\n")
+        assert cli("restart hello --timeout 5s").err == containing(": kn-lambda secret set shop/hello KEY\n")
 
 
 @cases(
@@ -212,7 +226,7 @@ def test_a_rollout_that_lacks_a_secret_names_the_command(kubelet_message, platfo
     ("shop/hello", "function-bank-db", "KEY", ""),
     ("shop/hello", SECRET, "tls.key", ""),
 )
-def test_the_command_is_named_only_if_it_writes_that_key(name, secret, key, expected):
+def test_suggests_command_only_if_it_applies(name, secret, key, expected):
     assert secret_set_command(name, secret or function_secret_name(name), key) == expected
 
 
@@ -224,7 +238,7 @@ def test_the_command_is_named_only_if_it_writes_that_key(name, secret, key, expe
         "is waiting for its certificate: no such host\n  next: kn-lambda describe shop/hello --watch",
     ),
 )
-def test_a_rollout_succeeds_and_reports_a_missing_certificate(fields, expected, platform, cli):
+def test_rollout_reports_missing_certificate(fields, expected, platform, cli):
     platform.states = [running("hello", Configuration(http=True, public=Public()))]
     platform.overrides["shop/hello"] = {"public_url": "https://shop-hello.fn.example.com", **fields}
-    assert cli("restart hello")[::2] == (0, saying(expected))
+    assert cli("restart hello")[::2] == (0, containing(expected))

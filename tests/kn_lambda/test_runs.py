@@ -1,4 +1,4 @@
-"""Runs and dead letters: which are listed, sent again, moved and deleted, and what is asked before."""
+"""Tests listing, retrying and deleting runs and dead letters."""
 
 import datetime
 import json
@@ -10,40 +10,40 @@ from kn_lambda.errors import Exit
 from kn_lambda.output import Output
 from kn_lambda.run_texts import format_run
 from tests.automation.tables import cases
-from tests.kn_lambda.world import Like, answer, handlers, page, saying, written
+from tests.kn_lambda.world import Like, containing, handlers, json_response, page, write_files
 
 PRICES = {"third_party_id": "shop", "parser_id": "prices"}
 AT = "2026-01-01T00:00:0{}+00:00"
 
 
 def run(number, **more):
-    known = PRICES | {"id": str(number) * 16, "state": "failed", "kind": "call", "revision": 2, "more": 0}
-    known |= {"attempts": 1, "ended_at": AT.format(number), "error": {"message": "no vat", "frames": []}}
-    return known | {"event": {"subject": f"order {number}" if number > 1 else None}} | more
+    fields = PRICES | {"id": str(number) * 16, "state": "failed", "kind": "call", "revision": 2, "more": 0}
+    fields |= {"attempts": 1, "ended_at": AT.format(number), "error": {"message": "no vat", "frames": []}}
+    return fields | {"event": {"subject": f"order {number}" if number > 1 else None}} | more
 
 
 @pytest.fixture
 def repeated(server):
-    """Serve three failed calls, newest first, on two pages; return what tells those that were sent again."""
+    """Serves three failed invocations on two pages. Returns a function that lists the retried ones."""
     first = page("runs", [run(5), run(4, state="succeeded"), run(3, kind="job")], "2")
     failed = {"error": {"code": "RUNTIME_ERROR", "message": "no vat"}}
     results = {
-        "1": answer(run_id="1" * 16, status="succeeded", result={}),
-        "2": answer(409, {"retry-after": "0"}, error="its event is not kept"),
-        "5": answer(run_id="5" * 16, status="failed", result=failed),
+        "1": json_response(run_id="1" * 16, status="succeeded", result={}),
+        "2": json_response(409, {"retry-after": "0"}, error="its event is not kept"),
+        "5": json_response(run_id="5" * 16, status="failed", result=failed),
     }
 
     def handle(request):
         if request.method == "POST":
             return results[request.target.split("/")[2][0]]
-        assert request.target == saying("/runs?…third_party_id=shop&parser_id=prices")
+        assert request.target == containing("/runs?…third_party_id=shop&parser_id=prices")
         return page("runs", [run(2), run(1)]) if "continue=2" in request.target else first
 
     server.handler = handle
-    return lambda: "".join(one.target.split("/")[2][0] for one in server.asked("POST"))
+    return lambda: "".join(request.target.split("/")[2][0] for request in server.asked("POST"))
 
 
-def test_runs_are_listed_with_their_last_time_calls_state_error_and_next_try(cli):
+def test_runs_ls_columns(cli):
     soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(minutes=5, seconds=30)
     listed = page("runs", [run(5), run(4, next_try_at=soon.isoformat()), run(3)])
     status, out, _ = cli("runs ls --limit 2", listed)
@@ -51,15 +51,15 @@ def test_runs_are_listed_with_their_last_time_calls_state_error_and_next_try(cli
     assert [" ".join(line.split()) for line in out.splitlines()] == [
         "RUN FUNCTION KIND REVISION UPDATED ATTEMPTS STATE LOCATION MESSAGE",
         f"55555555 shop/prices call 2 {AT.format(5)} 1 failed - no vat",
-        saying("44444444 … next attempt in 5 min: no vat"),
+        containing("44444444 … next attempt in 5 min: no vat"),
     ]
     assert "next attempt in 5 min: no vat" in cli("runs ls --all", listed).out
 
 
 @cases(("", "acme mine"), ("other", "shop other"), ("-A", ""), ("--all", "acme mine"))
-def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
-    written(".", {"function.yaml": "metadata: {namespace: acme, name: mine}"})
-    assert cli(f"runs ls {words}", page("runs", [])) == (0, "", saying("kn-lambda dlq ls"))
+def test_runs_ls_defaults_to_current_folder(words, asked, cli, server):
+    write_files(".", {"function.yaml": "metadata: {namespace: acme, name: mine}"})
+    assert cli(f"runs ls {words}", page("runs", [])) == (0, "", containing("kn-lambda dlq ls"))
     assert re.findall(r"_id=(\w+)", server.seen[0].target) == asked.split()
 
 
@@ -70,7 +70,7 @@ def test_in_a_functions_folder_its_runs_are_listed(words, asked, cli, server):
     ),
     ({"state": "running", "obstacle": "no node is free"}, "running, started once…\nno node is free\n…"),
 )
-def test_a_job_without_a_pod_says_why(fields, told):
+def test_job_without_pod_shows_reason(fields, told):
     job = run(1, kind="job", event={"type": "job.start", "id": "e-1", "source": "shop"}, lines=[], **fields)
     job["error"]["message"] = ""
     assert "\n".join(format_run(job, Output())) == Like(f"shop/prices, revision 2: {told}")
@@ -103,18 +103,18 @@ OUTCOMES = """11111111  invocation at 00:00:01: succeeded
     ("prices", "n", Exit.MISUSED, "retry 3 failed invocations of shop/prices? [y/N]", ""),
     ("prices", "y", Exit.FAILED, "retry 3 failed invocations of shop/prices? [y/N]", "125"),
 )
-def test_calls_are_repeated_with_consent_once_and_the_oldest_first(
+def test_retry_all_confirms_and_starts_with_oldest(
     words, typed, status, said, sent, repeated, cli, monkeypatch
 ):
-    monkeypatch.chdir(written("other" if "prices" in words else "prices", handlers("parser.py")))
-    ended = cli(f"runs retry --all {words}", typed=typed)
-    assert (ended.status, ended.out + ended.err, repeated()) == (status, saying(said), sent)
+    monkeypatch.chdir(write_files("other" if "prices" in words else "prices", handlers("parser.py")))
+    result = cli(f"runs retry --all {words}", typed=typed)
+    assert (result.status, result.out + result.err, repeated()) == (status, containing(said), sent)
 
 
-KEPT = AT.format(0)
-LETTER = {"id": "abc1", "type": "network.notifi.lambda.parser.start", "subject": "prices", "replays": 0}
-LETTER |= {"cause": "runtime_error", "kept_at": KEPT, "data": '{"order": 17}'}
-LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
+STORED_AT = AT.format(0)
+DEAD_LETTER = {"id": "abc1", "type": "network.notifi.lambda.parser.start", "subject": "prices", "replays": 0}
+DEAD_LETTER |= {"cause": "runtime_error", "kept_at": STORED_AT, "data": '{"order": 17}'}
+DEAD_LETTER |= {"error_data": '{"error": {"message": "no vat"}}'}
 QUESTION = "replay 2 dead letters with cause timeout? [y/N]"
 
 
@@ -131,26 +131,37 @@ QUESTION = "replay 2 dead letters with cause timeout? [y/N]"
     ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", {"filter": "cause=timeout", "count": 2}),
     *(("replay --cause timeout", no, Exit.MISUSED, QUESTION, "", {}) for no in ("", "n")),
 )
-def test_letters_are_taken_only_if_meant_and_agreed(words, typed, status, said, path, fields, cli, server):
-    listed = answer(letters=[LETTER | {"id": id, "kept_at": None} for id in ("abc1", "abc2")], total=2)
-    done = answer(purged=1, replayed=2, failures=[], stopped=None)
-    server.handler = lambda asked: done if asked.body else listed if "?" in asked.target else answer(404)
-    assert cli(f"dead {words}", typed=typed)[::2] == (status, saying(said))
-    sent = [(one.target, {name: one.json()[name] for name in fields}) for one in server.asked("POST")]
+def test_dlq_purge_and_replay_require_confirmation(words, typed, status, said, path, fields, cli, server):
+    listed = json_response(
+        letters=[DEAD_LETTER | {"id": id, "kept_at": None} for id in ("abc1", "abc2")], total=2
+    )
+    done = json_response(purged=1, replayed=2, failures=[], stopped=None)
+    server.handler = lambda request: (
+        done if request.body else listed if "?" in request.target else json_response(404)
+    )
+    assert cli(f"dead {words}", typed=typed)[::2] == (status, containing(said))
+    sent = [
+        (posted.target, {name: posted.json()[name] for name in fields}) for posted in server.asked("POST")
+    ]
     assert sent == ([(f"/api/dlq/{path}", fields)] if path else [])
 
 
 @cases(
-    ("ls", answer(runs=[run(1)]), f"shop/prices order 17 11111111 {KEPT} 0 runtime_error no vat", True),
-    ("ls", answer(runs=[]), "0 runtime_error the function's code failed", False),
-    ("show abc", answer(**run(1)), 'response no vat data {"order": 17} run 11111111', True),
-    ("show abc", answer(404), "function shop/prices event order.paid, order 17 dead-lettered", False),
+    (
+        "ls",
+        json_response(runs=[run(1)]),
+        f"shop/prices order 17 11111111 {STORED_AT} 0 runtime_error no vat",
+        True,
+    ),
+    ("ls", json_response(runs=[]), "0 runtime_error the function's code failed", False),
+    ("show abc", json_response(**run(1)), 'response no vat data {"order": 17} run 11111111', True),
+    ("show abc", json_response(404), "function shop/prices event order.paid, order 17 dead-lettered", False),
 )
-def test_people_get_words_and_the_run_and_programs_the_letter(words, last, told, is_led, cli):
+def test_dlq_text_and_json_output(words, last, told, is_led, cli):
     call = {"function": "shop/prices", "type": "order.paid", "subject": "order 17", "run_id": "1" * 16}
-    whole = [] if words == "ls" else [answer(**LETTER, call=call)]
-    answers = answer(letters=[LETTER | {"call": call}], total=1), *whole, last
-    status, out, err = cli(f"dead {words}", *answers)
-    assert (status, " ".join(out.split()), "runs show 11111111" in err) == (0, saying(told), is_led)
-    status, out, _ = cli(f"dead {words} -o json", *answers)
-    assert (status, json.loads(out)) == (0, LETTER if whole else [LETTER])
+    detail = [] if words == "ls" else [json_response(**DEAD_LETTER, call=call)]
+    responses = json_response(letters=[DEAD_LETTER | {"call": call}], total=1), *detail, last
+    status, out, err = cli(f"dead {words}", *responses)
+    assert (status, " ".join(out.split()), "runs show 11111111" in err) == (0, containing(told), is_led)
+    status, out, _ = cli(f"dead {words} -o json", *responses)
+    assert (status, json.loads(out)) == (0, DEAD_LETTER if detail else [DEAD_LETTER])

@@ -1,4 +1,4 @@
-"""A client of a small API server, and a server that does not answer."""
+"""Fixtures for a small API server and its client, and a helper that makes it hang."""
 
 import threading
 from collections.abc import Iterator
@@ -9,7 +9,7 @@ import pytest
 from kubernetes_client.kubeconfig import Connection
 from kubernetes_client.rest import Client
 from tests.certificates import Certificate
-from tests.tinyserver import Answer, TinyServer
+from tests.tinyserver import Response, TinyServer
 
 
 @pytest.fixture
@@ -20,7 +20,7 @@ def server() -> Iterator[TinyServer]:
 
 @pytest.fixture
 def localhost(tmp_path: Path) -> Certificate:
-    """A certificate for 127.0.0.1 that is its own authority."""
+    """A self-signed certificate for 127.0.0.1."""
     return Certificate(tmp_path, "localhost")
 
 
@@ -31,18 +31,18 @@ def client(server):
     client.close()
 
 
-def hanging(server, monkeypatch, seconds=0.4, doubtful=0.1):
-    """Let the server answer nothing until the returned event is set."""
+def make_hang(server, monkeypatch, seconds=0.4, doubtful=0.1):
+    """Make the server block until the returned event is set."""
     monkeypatch.setattr("kubernetes_client.transport.READ_TIMEOUT_SECONDS", seconds)
     monkeypatch.setattr("kubernetes_client.transport.REDUCED_TIMEOUT_SECONDS", doubtful)
-    going = threading.Event()
+    released = threading.Event()
 
-    def answer(request):
-        going.wait(10)
-        return Answer(200, {"ok": True})
+    def respond(request):
+        released.wait(10)
+        return Response(200, {"ok": True})
 
-    server.handler = answer
-    return going
+    server.handler = respond
+    return released
 
 
 CONFIG = {

@@ -1,4 +1,4 @@
-"""Finding the cluster: kubeconfig by path and by text, contexts, in-cluster accounts, plugins."""
+"""Tests kubeconfig loading: paths, inline text, contexts, in-cluster accounts and plugins."""
 
 import base64
 import json
@@ -14,7 +14,7 @@ import pytest
 from kubernetes_client.kubeconfig import ConfigError, Source, active_cluster, connect, is_content
 from kubernetes_client.rest import Client
 from tests.kubernetes_client.conftest import CONFIG
-from tests.tinyserver import Answer, TinyServer
+from tests.tinyserver import Response, TinyServer
 
 TEXT = json.dumps(CONFIG)
 
@@ -27,26 +27,26 @@ def no_surroundings(monkeypatch, tmp_path):
         monkeypatch.delenv(name, raising=False)
 
 
-def test_a_kubeconfig_as_text_is_understood():
+def test_loads_inline_kubeconfig():
     connection = connect(Source(kubeconfig=TEXT))
 
     assert (connection.url, connection.namespace, connection.tls) == ("http://127.0.0.1:1001", "space", None)
     assert connection.authorization() == "Bearer t-admin"
 
 
-def test_a_kubeconfig_by_path_is_read(tmp_path):
+def test_loads_kubeconfig_from_path(tmp_path):
     (tmp_path / "config").write_text(TEXT)
 
     assert connect(Source(kubeconfig=str(tmp_path / "config"))).url == "http://127.0.0.1:1001"
 
 
-def test_a_tilde_in_the_path_is_the_home(tmp_path):
+def test_expands_tilde_in_path(tmp_path):
     (tmp_path / "config").write_text(TEXT)
 
     assert connect(Source(kubeconfig="~/config")).url == "http://127.0.0.1:1001"
 
 
-def test_the_environments_list_of_files_is_merged(monkeypatch, tmp_path):
+def test_merges_files_in_kubeconfig_variable(monkeypatch, tmp_path):
     users = {key: CONFIG[key] for key in ("apiVersion", "kind", "users")}
     rest = {key: value for key, value in CONFIG.items() if key != "users"}
     (tmp_path / "a").write_text(json.dumps(rest))
@@ -57,7 +57,7 @@ def test_the_environments_list_of_files_is_merged(monkeypatch, tmp_path):
     assert active_cluster(Source()) == {"server": "http://127.0.0.1:1001"}
 
 
-def test_another_context_brings_its_cluster_user_and_namespace():
+def test_context_selects_cluster_user_and_namespace():
     connection = connect(Source(kubeconfig=TEXT, context="two"))
 
     assert (connection.url, connection.namespace) == ("https://127.0.0.1:1002", "default")
@@ -66,35 +66,35 @@ def test_another_context_brings_its_cluster_user_and_namespace():
     assert connection.tls.verify_mode == ssl.CERT_NONE
 
 
-def test_another_cluster_can_be_taken_with_the_contexts_user():
+def test_cluster_override_keeps_context_user():
     connection = connect(Source(kubeconfig=TEXT, cluster="two"))
 
     assert (connection.url, connection.authorization()) == ("https://127.0.0.1:1002", "Bearer t-admin")
     assert active_cluster(Source(kubeconfig=TEXT, cluster="two"))["server"] == "https://127.0.0.1:1002"
 
 
-def test_a_context_that_does_not_exist_is_named():
+def test_error_names_unknown_context():
     with pytest.raises(ConfigError, match="three"):
         connect(Source(kubeconfig=TEXT, context="three"))
 
 
-def test_a_path_that_does_not_exist_is_named():
+def test_error_names_missing_path():
     with pytest.raises(ConfigError, match="/nowhere/config"):
         connect(Source(kubeconfig="/nowhere/config"))
 
 
-def test_text_that_is_neither_yaml_nor_json_is_refused():
+def test_rejects_unparsable_kubeconfig():
     with pytest.raises(ConfigError, match="neither YAML nor JSON"):
         connect(Source(kubeconfig="apiVersion: v1\n\t- broken"))
 
 
-def test_errors_for_a_missing_configuration_say_where_it_was_looked_for():
+def test_missing_config_error_lists_locations():
     with pytest.raises(ConfigError, match=r"KUBECONFIG.*kubernetes:kubeconfig"):
         connect(Source())
 
 
 def exec_client(server, tmp_path, **status):
-    """Return a client whose credentials a plugin prints: the status with the number of its run in texts."""
+    """Return a client whose exec plugin prints this status, with RUN replaced by the run number."""
     plugin, runs = tmp_path / "plugin", tmp_path / "runs"
     credential = {"apiVersion": "client.authentication.k8s.io/v1", "kind": "ExecCredential", "status": status}
     plugin.write_text(
@@ -114,20 +114,20 @@ def exec_client(server, tmp_path, **status):
     return Client(lambda: connect(Source(kubeconfig=json.dumps(config))))
 
 
-def test_an_exec_plugin_gives_the_token(server, tmp_path):
+def test_exec_plugin_provides_token(server, tmp_path):
     client = exec_client(server, tmp_path, token="from-plugin")
-    server.answers = [Answer(200, {})]
+    server.answers = [Response(200, {})]
     client.get("/version")
     client.close()
 
     assert server.requests[0].headers["Authorization"] == "Bearer from-plugin"
 
 
-def test_an_exec_plugin_runs_again_when_its_token_is_refused(server, tmp_path):
+def test_exec_plugin_reruns_after_401(server, tmp_path):
     client = exec_client(server, tmp_path, token="token-RUN")
     good = {"Bearer token-1"}
     server.handler = lambda request: (
-        Answer(200, {}) if request.headers["Authorization"] in good else Answer(401, {})
+        Response(200, {}) if request.headers["Authorization"] in good else Response(401, {})
     )
     client.get("/version")
     good.add("Bearer token-2")
@@ -139,8 +139,8 @@ def test_an_exec_plugin_runs_again_when_its_token_is_refused(server, tmp_path):
     assert [request.headers["Authorization"][-1] for request in server.requests] == ["1", "1", "2", "2"]
 
 
-def unsigned(claims):
-    """Return a token as an identity provider makes it; nobody here checks the signature."""
+def unsigned_token(claims):
+    """Return a JWT without a valid signature, which these tests do not check."""
 
     def part(value):
         return base64.urlsafe_b64encode(json.dumps(value).encode()).decode().rstrip("=")
@@ -163,22 +163,22 @@ def oidc_client(server, token, **settings):
     return Client(lambda: connect(Source(kubeconfig=json.dumps(config))))
 
 
-def test_a_token_of_an_identity_provider_is_shown(server):
-    token = unsigned({"exp": time.time() + 3600})
+def test_sends_oidc_token(server):
+    token = unsigned_token({"exp": time.time() + 3600})
     client = oidc_client(server, token)
-    server.answers = [Answer(200, {})]
+    server.answers = [Response(200, {})]
     client.get("/version")
     client.close()
 
     assert server.requests[0].headers["Authorization"] == f"Bearer {token}"
 
 
-def test_an_expired_token_of_an_identity_provider_is_renewed(localhost):
-    fresh = unsigned({"exp": time.time() + 3600})
+def test_refreshes_expired_oidc_token(localhost):
+    fresh = unsigned_token({"exp": time.time() + 3600})
 
-    def answer(request):
+    def respond(request):
         if request.path == "/.well-known/openid-configuration":
-            return Answer(200, {"token_endpoint": f"{server.url}/token"})
+            return Response(200, {"token_endpoint": f"{server.url}/token"})
         if request.path == "/token":
             tokens = {
                 "id_token": fresh,
@@ -186,13 +186,15 @@ def test_an_expired_token_of_an_identity_provider_is_renewed(localhost):
                 "refresh_token": "again",
                 "token_type": "bearer",
             }
-            return Answer(200, tokens, {"Content-Type": "application/json"})
-        return Answer(200, {})
+            return Response(200, tokens, {"Content-Type": "application/json"})
+        return Response(200, {})
 
     with TinyServer(localhost.server()) as server:
-        server.handler = answer
+        server.handler = respond
         authority = base64.b64encode(localhost.pem).decode()
-        client = oidc_client(server, unsigned({"exp": 1}), **{"idp-certificate-authority-data": authority})
+        client = oidc_client(
+            server, unsigned_token({"exp": 1}), **{"idp-certificate-authority-data": authority}
+        )
         client.get("/version")
         client.close()
 
@@ -210,10 +212,10 @@ def impersonated(request):
     return {name: value for name, value in request.headers.items() if name.startswith("Impersonate-")}
 
 
-def test_impersonation_is_part_of_every_request(server):
-    who = {"as": "viewer", "as-uid": "7", "as-groups": ["one", "two"], "as-user-extra": {"a/b": ["c"]}}
-    client = Client(lambda: connect(Source(kubeconfig=with_user(server.kubeconfig(), **who))))
-    server.handler = lambda request: Answer(200, {})
+def test_every_request_has_impersonation_headers(server):
+    identity = {"as": "viewer", "as-uid": "7", "as-groups": ["one", "two"], "as-user-extra": {"a/b": ["c"]}}
+    client = Client(lambda: connect(Source(kubeconfig=with_user(server.kubeconfig(), **identity))))
+    server.handler = lambda request: Response(200, {})
     client.get("/version")
     client.stream("/log", 5).close()
     client.close()
@@ -235,7 +237,7 @@ def test_impersonation_is_part_of_every_request(server):
         ({"auth-provider": {"name": "azure"}}, "'azure' is not supported; use the exec plugin"),
     ],
 )
-def test_unsupported_fields_of_a_user_are_refused_by_name(fields, problem):
+def test_rejects_unsupported_user_fields(fields, problem):
     with pytest.raises(ConfigError, match=problem):
         connect(Source(kubeconfig=with_user(TEXT, **fields)))
 
@@ -253,7 +255,7 @@ def test_a_pod_uses_its_service_account(monkeypatch, tmp_path):
     assert connection.authorization() == "Bearer pod-token"
 
 
-def test_a_pod_without_a_service_account_is_told_so(monkeypatch, tmp_path):
+def test_missing_service_account_is_reported(monkeypatch, tmp_path):
     monkeypatch.setattr("kubernetes_client.kubeconfig.SERVICE_ACCOUNT", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
 
@@ -269,7 +271,7 @@ def test_a_pod_without_a_service_account_is_told_so(monkeypatch, tmp_path):
         pytest.param("apiVersion: v1", True, id="yaml"),
     ],
 )
-def test_paths_and_texts_are_told_apart(value, expected):
+def test_distinguishes_path_from_content(value, expected):
     assert is_content(value) is expected
 
 

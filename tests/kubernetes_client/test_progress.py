@@ -1,7 +1,7 @@
-"""What a provider's call waits for reaches whoever watches the operation."""
+"""Tests progress reports from provider calls."""
 
 from kubernetes_client import progress
 
 
-def test_telling_without_a_listener_does_nothing() -> None:
+def test_report_without_listener_does_nothing() -> None:
     progress.report("nobody hears this")

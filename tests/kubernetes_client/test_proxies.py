@@ -1,4 +1,4 @@
-"""The way to the API server through a proxy."""
+"""Tests proxy selection for the API server."""
 
 import json
 
@@ -28,24 +28,24 @@ def with_cluster(text, **fields):
         ("https://kube.test", {"ALL_PROXY": "socks5://proxy.test:1"}, None),
     ],
 )
-def test_the_environments_proxy_is_taken_where_kubectl_takes_it(monkeypatch, server, variables, proxy):
+def test_proxy_variables_match_kubectl(monkeypatch, server, variables, proxy):
     for name, value in variables.items():
         monkeypatch.setenv(name, value)
 
     assert connect(Source(kubeconfig=with_cluster(TEXT, server=server))).proxy == proxy
 
 
-def test_a_kubeconfigs_own_proxy_holds_whatever_the_environment_says(monkeypatch):
+def test_kubeconfig_proxy_overrides_environment(monkeypatch):
     monkeypatch.setenv("NO_PROXY", "*")
     text = with_cluster(TEXT, **{"proxy-url": "http://own.test:1"})
 
     assert connect(Source(kubeconfig=text)).proxy == "http://own.test:1"
 
 
-def test_a_proxy_that_is_not_served_is_named_without_its_password():
+def test_unsupported_proxy_error_hides_password():
     text = with_cluster(TEXT, **{"proxy-url": "socks5://me:secret@own.test:1"})
 
-    with pytest.raises(ConfigError, match=r"proxy socks5://own\.test:1 is not supported") as refused:
+    with pytest.raises(ConfigError, match=r"proxy socks5://own\.test:1 is not supported") as raised:
         connect(Source(kubeconfig=text))
 
-    assert "secret" not in str(refused.value)
+    assert "secret" not in str(raised.value)

@@ -1,4 +1,4 @@
-"""A platform's folder: whose it is, its tokens and states, and what a start removes."""
+"""Tests the local platform's data folder: lock, tokens, states and cleanup."""
 
 import fcntl
 import hashlib
@@ -28,24 +28,24 @@ def write(path, text="", age=None):
     return path
 
 
-async def test_a_second_platform_leaves_the_folder_of_a_running_one_alone(here):
-    kept, second = write(Path(here.data, "platform.log")), Session(Path(here.data), Path(here.data))
+async def test_second_platform_cannot_use_locked_folder(here):
+    log, second = write(Path(here.data, "platform.log")), Session(Path(here.data), Path(here.data))
     with write(Path(f"{here.data}.lock"), str(os.getpid())).open() as first:
         fcntl.flock(first, fcntl.LOCK_EX)
         with pytest.raises(StartFailed, match=r"another local platform is using .*/run; stop it first"):
             await second.start(fresh=True)
     await second.stop()
-    assert kept.exists()
+    assert log.exists()
 
 
-def test_tokens_stay_the_same_and_are_kept_from_others(here):
-    own, second = (tokens_file(here, person).read_text().strip() for person in ("local", "reviewer"))
-    named = [f"{own} name=local rights=deploy,approve", f"{second} name=reviewer rights=deploy,approve"]
+def test_tokens_are_stable_and_private(here):
+    first, second = (tokens_file(here, person).read_text().strip() for person in ("local", "reviewer"))
+    named = [f"{first} name=local rights=deploy,approve", f"{second} name=reviewer rights=deploy,approve"]
     assert write_token_list(here).read_text().splitlines() == named
     assert {file.stat().st_mode & 0o777 for file in Path(here.data).iterdir()} == {0o600}
 
 
-def test_its_user_finds_the_platform_without_a_configuration(here, tmp_path, monkeypatch):
+def test_cli_finds_platform_without_config(here, tmp_path, monkeypatch):
     monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path / "state")})
     tokens_file(here)
     commands._register_platform(here)
@@ -56,7 +56,7 @@ def test_its_user_finds_the_platform_without_a_configuration(here, tmp_path, mon
     )
 
 
-def test_the_service_gets_nothing_of_the_users_own_environment_but_what_programs_need(here, monkeypatch):
+def test_service_inherits_only_required_variables(here, monkeypatch):
     monkeypatch.setenv("AWS_PROFILE", "production")
     variables = service_environment(here, 80)
     assert ("AWS_PROFILE" in variables, "PATH" in variables, variables["PORT"]) == (False, True, "80")
@@ -72,7 +72,7 @@ def test_the_service_gets_nothing_of_the_users_own_environment_but_what_programs
         ('{"apiVersion": "v1"}', '{"apiVersion": "v1"}'),
     ],
 )
-def test_states_name_the_kubeconfigs_of_the_folder_that_they_are_in(tmp_path, recorded, settled):
+def test_state_kubeconfig_paths_follow_folder(tmp_path, recorded, settled):
     inputs = {"kubeconfig": recorded, "namespace": "/a/b"}
     state = write(tmp_path / "state/.pulumi/stacks/a/fn.json", json.dumps(inputs))
     stack.rewrite_kubeconfig_paths(tmp_path)
@@ -80,18 +80,20 @@ def test_states_name_the_kubeconfigs_of_the_folder_that_they_are_in(tmp_path, re
     assert os.listdir(state.parent) == ["fn.json"]
 
 
-def test_images_and_builds_stay_while_a_stack_names_them_or_they_are_young(tmp_path):
+def test_keeps_referenced_or_recent_images_and_builds(tmp_path):
     unused_images.remove(tmp_path)  # the first start finds nothing
     store, contexts = ImageStore(tmp_path / "images"), tmp_path / "buckets" / CONTEXT_BUCKET
     used, young, old = (store.register_builtin(f"fn:{user}", ImageConfig(user=user)) for user in "abc")
     for digest in (used, old):
         os.utime(store.root / "images" / digest.removeprefix("sha256:") / "config.json", (OLD, OLD))
-    staying = {f"build-context/a/code/{USED}": OLD, f"build-context/a/{YOUNG}/x": None, "provenance/a": OLD}
-    for key, age in (staying | {f"build-context/a/code/{SUPERSEDED}": OLD, "builds/logs/a": OLD}).items():
+    retained = {f"build-context/a/code/{USED}": OLD, f"build-context/a/{YOUNG}/x": None, "provenance/a": OLD}
+    for key, age in (retained | {f"build-context/a/code/{SUPERSEDED}": OLD, "builds/logs/a": OLD}).items():
         write(contexts / key, age=age)
     write(tmp_path / "state/.pulumi/stacks/fn.json", json.dumps({"image": f"fn@{used}", "code": USED}))
 
     unused_images.remove(tmp_path)
 
-    assert {str(one.relative_to(contexts)) for one in contexts.rglob("*") if one.is_file()} == staying.keys()
-    assert {one.digest: one.references for one in store.list()} == {used: ("fn:a",), young: ("fn:b",)}
+    assert {
+        str(entry.relative_to(contexts)) for entry in contexts.rglob("*") if entry.is_file()
+    } == retained.keys()
+    assert {entry.digest: entry.references for entry in store.list()} == {used: ("fn:a",), young: ("fn:b",)}

@@ -1,4 +1,4 @@
-"""What `make run` and `make demo` print, as texts that do nothing on a terminal."""
+"""Tests the output of `make run` and `make demo`, including escaping of control characters."""
 
 import io
 import re
@@ -26,26 +26,26 @@ def screen(is_terminal=True):
     return Console(file=io.StringIO(), force_terminal=is_terminal, color_system="standard", width=10_000)
 
 
-def seen(console):
+def screen_text(console):
     """Return the text on the terminal, decoded by rich."""
     return Text.from_ansi(console.file.getvalue()).plain
 
 
 def lines(console):
-    return [" ".join(line.split()) for line in seen(console).splitlines()]
+    return [" ".join(line.split()) for line in screen_text(console).splitlines()]
 
 
 def timeline(name, *seconds, failure=None):
-    """Return a timeline whose first phases took so long; the next one runs if it has failed."""
-    made, now = Timeline(name, lambda: now, failure=failure), 1
+    """Return a timeline whose first phases took these seconds. On failure, the next one has begun."""
+    result, now = Timeline(name, lambda: now, failure=failure), 1
     for phase, took in zip(Phase, seconds, strict=False):
-        made.begin(phase)
+        result.begin(phase)
         now += took
-        assert made.elapsed == pytest.approx(took)
-        made.end("2 files" if phase is Phase.UPLOAD else "")
+        assert result.elapsed == pytest.approx(took)
+        result.end("2 files" if phase is Phase.UPLOAD else "")
     if failure:
-        made.begin(list(Phase)[len(seconds)])
-    return made
+        result.begin(list(Phase)[len(seconds)])
+    return result
 
 
 @pytest.mark.parametrize(
@@ -55,14 +55,14 @@ def timeline(name, *seconds, failure=None):
         (True, ["function upload start", "a 250 ms 1.00 s ok", "b failed [oom] no"]),
     ],
 )
-def test_a_pipe_gets_each_phase_and_failure_once_and_a_terminal_the_last_state(is_terminal, expected):
+def test_progress_output_for_pipe_and_terminal(is_terminal, expected):
     with renderer(console := screen(is_terminal)) as show:
-        for one in [timeline("a", 0.25, 1), timeline("b", failure="[oom] no\nroom")] * 2:
-            show(one)
+        for update in [timeline("a", 0.25, 1), timeline("b", failure="[oom] no\nroom")] * 2:
+            show(update)
     assert lines(console)[-len(expected) if is_terminal else 0 :] == expected
 
 
-def test_the_table_has_a_column_for_each_phase_that_somebody_reached():
+def test_table_has_column_per_reached_phase():
     (console := screen(False)).print(phase_table([timeline("a", 0.0004, 75.5), timeline("b", 1)]))
     rows = ["function upload start", "a 0 ms 75.50 s", "b 1.00 s -"]
     assert lines(console)[1:] == [
@@ -74,22 +74,22 @@ def test_the_table_has_a_column_for_each_phase_that_somebody_reached():
 
 @given(st.text(st.characters(exclude_characters="\t\n\\")))
 @example("\x1b[2J\x9b31m")
-def test_every_text_can_be_read_back_from_the_terminal(text):
+def test_escaped_text_round_trips(text):
     (console := screen()).print(literal_text(text), soft_wrap=True, end="")
     escapes = re.compile(r"\\(x..|u....|U.{8}|r)")
-    assert escapes.sub(lambda code: code[0].encode().decode("unicode_escape"), seen(console)) == text
+    assert escapes.sub(lambda code: code[0].encode().decode("unicode_escape"), screen_text(console)) == text
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])
-def test_hostile_texts_are_shown_during_a_deployment_and_in_the_report(is_terminal):
+def test_escapes_hostile_text_in_progress_and_report(is_terminal):
     both = [timeline(HOSTILE, failure=HOSTILE), timeline(HOSTILE)]
     during, report = screen(is_terminal), screen()
     with renderer(during) as show:
         show(both[0])
     named = SimpleNamespace(parser_id=HOSTILE)
-    commands._report([SimpleNamespace(example=named, timeline=one, answer=HOSTILE) for one in both], report)
-    assert seen(during).count(SHOWN) >= 2, "the name and the error"
-    assert seen(report).count(SHOWN) == 5, "two rows, a failure with its error, and who answered"
+    commands._report([SimpleNamespace(example=named, timeline=item, answer=HOSTILE) for item in both], report)
+    assert screen_text(during).count(SHOWN) >= 2, "the name and the error"
+    assert screen_text(report).count(SHOWN) == 5, "two rows, a failure with its error, and who answered"
 
 
 @pytest.mark.parametrize(
@@ -100,12 +100,12 @@ def test_hostile_texts_are_shown_during_a_deployment_and_in_the_report(is_termin
         ({"a": 1, "b": 2}, {"a": 2}, ["answer.a is 2, expected 1", "answer.b is None, expected 2"]),
     ],
 )
-def test_all_that_an_answer_lacks_is_named(expected, answer, texts):
+def test_reports_every_response_mismatch(expected, answer, texts):
     assert find_mismatches(expected, answer) == texts
 
 
 @pytest.mark.parametrize("is_made", [False, True])
-def test_all_addresses_are_shown_and_every_command_to_copy_is_one_that_there_is(here, monkeypatch, is_made):
+def test_shows_addresses_and_valid_commands(here, monkeypatch, is_made):
     monkeypatch.chdir(here.data)
     Path("mine" if is_made else "other").mkdir()
     (_, link), *steps = next_steps(here)

@@ -1,4 +1,4 @@
-"""What `make run` does beside starting processes: it deploys the examples, and starts again what ends."""
+"""Tests how `make run` deploys the examples and restarts processes that exit."""
 
 import asyncio
 import base64
@@ -38,8 +38,8 @@ GO, PYTHON = {"hello-go", "block-size-go"}, {"hello", "block-summary"}
         "deploy building LEAVE deploy LEAVE change DEPLOY",
     ],
 )
-async def test_an_example_is_deployed_when_it_is_new_or_changed_but_not_over_what_people_did(here, story):
-    """In capitals is the step of a new start; the other words are what happens between starts."""
+async def test_example_redeploy_respects_user_changes(here, story):
+    """Uppercase words are the expected step at a start. The others happen between starts."""
     folder, bucket = Path(here.data, "hello"), here.buckets / SOURCE_BUCKET / "global/parser/hello"
     folder.mkdir()
     (folder / "parser.py").write_text("as it was")
@@ -60,17 +60,17 @@ async def test_an_example_is_deployed_when_it_is_new_or_changed_but_not_over_wha
             await known.record_deployed("hello")
 
 
-def test_a_folder_that_is_not_there_is_named_with_a_remedy(tmp_path):
+def test_missing_folder_error_has_remedy(tmp_path):
     with pytest.raises(DeployFailed, match=r"nowhere is not a folder.*function folder"):
         Example.load(tmp_path / "nowhere")
 
 
-async def test_compiled_examples_are_deployed_one_at_a_time_beside_the_others(monkeypatch):
+async def test_compiled_examples_deploy_one_at_a_time(monkeypatch):
     running, seen = set(), []
 
     async def deploy(self):
         running.add(self.example.parser_id)
-        await asyncio.sleep(0)  # each other one has the chance to begin
+        await asyncio.sleep(0)  # let the other deployments start
         seen.append(set(running))
         running.remove(self.example.parser_id)
 
@@ -78,10 +78,10 @@ async def test_compiled_examples_are_deployed_one_at_a_time_beside_the_others(mo
     monkeypatch.setattr(commands.Deployment, "call", mock.AsyncMock())
     examples = [Example.load(commands.EXAMPLES / name) for name in sorted(GO | PYTHON)]
     await commands._deploy_all(None, None, examples, Console(quiet=True))
-    assert (len(seen), max(len(GO & one) for one in seen), seen[0] > PYTHON) == (4, 1, True)
+    assert (len(seen), max(len(GO & snapshot) for snapshot in seen), seen[0] > PYTHON) == (4, 1, True)
 
 
-async def test_an_example_is_decided_on_when_nobody_else_builds_since_its_user_may_deploy_it(monkeypatch):
+async def test_example_waits_for_other_builds(monkeypatch):
     monkeypatch.setattr(commands, "_POLL_SECONDS", 0)
     example, platform = Example.load(commands.EXAMPLES / "hello"), mock.AsyncMock()
     platform.is_building.side_effect = [True, False]
@@ -95,12 +95,12 @@ async def client(world, here):  # noqa: F811
     world.broker(BROKER)
     await (api := ApiServer(world.store, Tokens())).start()
     addresses = replace(here, api=api.url, eventing=world.eventing.url)
-    async with Client(addresses, api.tokens.admin_token) as made:
-        yield made
+    async with Client(addresses, api.tokens.admin_token) as platform_client:
+        yield platform_client
     await api.stop()
 
 
-async def test_events_are_found_before_and_after_they_arrive_and_the_trigger_is_deleted(world, client):  # noqa: F811
+async def test_recorder_finds_events_and_deletes_trigger(world, client):  # noqa: F811
     async with EventRecorder(client) as recorder:
         sent = await client.send("early", third_party_id="demo", parser_id="hello", data={"a": 1})
         late = asyncio.create_task(recorder.wait_for(lambda seen: seen.type == "late"))
@@ -110,26 +110,32 @@ async def test_events_are_found_before_and_after_they_arrive_and_the_trigger_is_
     assert (early.data, early.attributes["id"], world.store.list(TRIGGER)) == ({"a": 1}, sent, [])
 
 
-async def test_a_dead_letter_has_the_message_of_its_receivers_answer(world, client):  # noqa: F811
+async def test_dead_letter_includes_response_message(world, client):  # noqa: F811
     reasons = {'{"error": "a\\nb", "more": 1}': "a\nb", '{"message": "cut': '{"message": "cut', "": ""}
-    for subject, answer in [("other", ""), *(("hello", answer) for answer in reasons)]:
-        why = {"knativeerrorcode": "422", "knativeerrordata": base64.b64encode(answer.encode()).decode()}
-        await world.send("/dead-letters", binary(subject=subject, **why))
-    assert await client.dead_letters("hello") == [f"test failed with 422: {one}" for one in reasons.values()]
+    for subject, response in [("other", ""), *(("hello", response) for response in reasons)]:
+        error_attributes = {
+            "knativeerrorcode": "422",
+            "knativeerrordata": base64.b64encode(response.encode()).decode(),
+        }
+        await world.send("/dead-letters", binary(subject=subject, **error_attributes))
+    assert await client.dead_letters("hello") == [
+        f"test failed with 422: {reason}" for reason in reasons.values()
+    ]
     assert await client.dead_letters("hello", "another event") == []
 
 
 @pytest.mark.parametrize(
     ("name", "label", "starts"), [("service", "control plane", 2), ("platform", "local platform", 0)]
 )
-async def test_a_part_that_ends_is_told_of_and_but_for_the_platform_started_again_ever_later(
-    name, label, starts
-):
-    session, told = mock.AsyncMock(log=lambda name: "/a.log", log_tail=lambda name, lines: "last words"), []
+async def test_exited_process_is_reported_and_restarted(name, label, starts):
+    session, messages = (
+        mock.AsyncMock(log=lambda name: "/a.log", log_tail=lambda name, lines: "last words"),
+        [],
+    )
     session.ended.side_effect = [-signal.SIGKILL, 3, EOFError]
     with pytest.raises(EOFError if starts else PlatformEnded):
-        await supervise(session, name, told.append, Backoff(0.001))
-    assert told[0] == f"the {label} exited (signal SIGKILL); the last lines of /a.log:\nlast words"
+        await supervise(session, name, messages.append, Backoff(0.001))
+    assert messages[0] == f"the {label} exited (signal SIGKILL); the last lines of /a.log:\nlast words"
     assert session.start_again.mock_calls == [mock.call(name)] * starts
-    assert told[1::3] == [f"restarting the {label} in {wait} s" for wait in (0.001, 0.002)][:starts]
-    assert not starts or "(exit status 3)" in told[3]
+    assert messages[1::3] == [f"restarting the {label} in {wait} s" for wait in (0.001, 0.002)][:starts]
+    assert not starts or "(exit status 3)" in messages[3]

@@ -1,4 +1,4 @@
-"""The world around a monitor: an API server that knows one pod, a broker, and the monitor's process."""
+"""Test doubles for the build monitor: a one-pod API server, a Broker and the monitor process."""
 
 import queue
 import re
@@ -9,7 +9,7 @@ import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from tests.tinyserver import Answer, TinyServer
+from tests.tinyserver import Response, TinyServer
 from tests.waiting import wait_for
 
 DIGEST = "sha256:" + "ab" * 32
@@ -18,7 +18,7 @@ RUNNING = {"startedAt": "2026-01-02T03:04:05Z"}
 
 
 def pod(*, age=10, deleted=False, status=None, beside=(), **state):
-    """Return a build's pod, so many seconds old, whose container `kaniko` is in this state."""
+    """Return a build pod of the given age, whose `kaniko` container is in this state."""
     now = datetime.now(UTC)
     metadata = {"uid": "uid-1", "creationTimestamp": (now - timedelta(seconds=age)).isoformat()}
     metadata |= {"deletionTimestamp": now.isoformat()} if deleted else {}
@@ -26,7 +26,7 @@ def pod(*, age=10, deleted=False, status=None, beside=(), **state):
     return {"metadata": metadata, "status": {"containerStatuses": [*containers, *beside], **(status or {})}}
 
 
-def ended(code, *, reason="Error", message=""):
+def terminated_state(code, *, reason="Error", message=""):
     times = RUNNING | {"finishedAt": "2026-01-02T03:04:47Z"}
     return {"exitCode": code, "reason": reason, "message": message, **times}
 
@@ -39,45 +39,45 @@ class ApiServer(TinyServer):
     def __init__(self, tls=None):
         super().__init__(tls)
         self.pod, self.log, self.token, self.steps = pod(running=RUNNING), b"", "secret-1", []
-        self.handler = self._answer
+        self.handler = self._respond
         self.__enter__()
 
-    def _answer(self, request):
+    def _respond(self, request):
         if request.headers.get("Authorization") != f"Bearer {self.token}":
-            return Answer(401)
+            return Response(401)
         if request.path == f"{POD_PATH}/log" and self.log is not None:
-            pieces = queue.Queue()
-            pieces.queue.extend([self.log, None] if self.log else [None])
-            return Answer(stream=pieces)
+            chunks = queue.Queue()
+            chunks.queue.extend([self.log, None] if self.log else [None])
+            return Response(stream=chunks)
         match self.steps.pop(0) if self.steps and request.path == POD_PATH else None:
             case signal.SIGTERM:
                 signal.raise_signal(signal.SIGTERM)
             case int(status):
-                return Answer(status)
+                return Response(status)
             case dict(found):
                 self.pod = found
             case step if step:
                 step()
-        return Answer(body=self.pod) if request.path == POD_PATH else Answer(404)
+        return Response(body=self.pod) if request.path == POD_PATH else Response(404)
 
     def wait_for_reads(self, count):
         wait_for(lambda: len(self.requests) >= count)
 
 
 class Broker(TinyServer):
-    """Takes events when its `failures` are used up; `tries` has the time of each request."""
+    """Accepts events once `failures` is empty. `tries` has the time of each request."""
 
     close = TinyServer.stop
 
     def __init__(self):
         super().__init__()
         self.failures, self.tries = [], []
-        self.handler = self._answer
+        self.handler = self._respond
         self.__enter__()
 
-    def _answer(self, request):
+    def _respond(self, request):
         self.tries.append(time.monotonic())
-        return self.failures.pop(0) if self.failures else Answer(202)
+        return self.failures.pop(0) if self.failures else Response(202)
 
     def wait_for_tries(self, count):
         wait_for(lambda: len(self.tries) >= count)

@@ -1,8 +1,8 @@
-"""What is told of a failed build's log: the reason in the tool's words, and an end without secrets.
+"""Tests the diagnosis of a failed build's log, and the redaction of its tail.
 
-`outputs/` holds a file for each tool and version. Each was run, with the options of our Dockerfiles, on small
-projects with one fault; a section has the fault's name, what is to be told of it, and what the tool printed
-with places and times made equal.
+`outputs/` has a file per tool and version. Each tool was run with the options of our Dockerfiles on small
+projects with one fault. A section has the fault's name, the expected diagnosis and the tool's output, with
+paths and times normalized.
 """
 
 import re
@@ -23,20 +23,24 @@ KEY, SECRET = "AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"
 USAGE = "Usage:\n  executor [flags]\n\n    --skip-push-permission-check   Skip check of the push permission\n"
 
 
-def told(output, command="install what is needed"):
-    """Return what is told of a command that failed with this output, after one that only complained."""
+def diagnose(output, command="install what is needed"):
+    """Return the diagnosis of a command that failed with this output, after one that only warned."""
     before = "INFO[0002] Running: [/bin/sh -c pip install six]\nERROR: pip's resolver is not sure"
     after = "error building image: error building stage: failed to execute command: exit status 1"
-    found = classify(f"{before}\nINFO[0003] Running: [/bin/sh -c {command}]\n{output}\n{after}\n", Exit(1))
-    return f"{found.reason}: {found.message.removeprefix('the build failed with exit code 1: ')}"
+    diagnosis = classify(
+        f"{before}\nINFO[0003] Running: [/bin/sh -c {command}]\n{output}\n{after}\n", Exit(1)
+    )
+    return f"{diagnosis.reason}: {diagnosis.message.removeprefix('the build failed with exit code 1: ')}"
 
 
 @cases("go", "npm", "pip", "pnpm", "uv", "yarn")
-def test_the_message_is_the_tools_own_reason(tool):
+def test_message_quotes_tool_error(tool):
     versions = [SECTION.findall(file.read_text()) for file in OUTPUTS.glob(f"{tool}-*.txt")]
     assert min(map(len, versions)) >= 8
     for sections in versions:
-        assert [(fault, told(output)) for fault, _, output in sections] == [one[:2] for one in sections]
+        assert [(fault, diagnose(output)) for fault, _, output in sections] == [
+            section[:2] for section in sections
+        ]
 
 
 @cases(
@@ -50,8 +54,8 @@ def test_the_message_is_the_tools_own_reason(tool):
     ("npm run b", "error: the script build wrote none", "error: error: the script build wrote none"),
     ("go build", "# code\ncode/a.go:10:9: undefined: b", "error: code/a.go:10:9: undefined: b"),
 )
-def test_mistakes_in_code_are_not_those_of_packages_and_others_have_last_words(command, output, expected):
-    assert told(output, command) == expected
+def test_distinguishes_code_and_dependency_errors(command, output, expected):
+    assert diagnose(output, command) == expected
 
 
 @cases(
@@ -76,7 +80,7 @@ def test_mistakes_in_code_are_not_those_of_packages_and_others_have_last_words(c
     ("error", "INFO[0001] something else\npanic: oh no"),
     ("error", ""),
 )
-def test_the_last_telling_line_of_the_log_or_of_the_termination_message_gives_the_reason(reason, log):
+def test_last_matching_line_gives_reason(reason, log):
     assert classify(log, Exit(1)).reason == classify("", Exit(1, message=log)).reason == reason
 
 
@@ -97,26 +101,30 @@ def test_the_last_telling_line_of_the_log_or_of_the_termination_message_gives_th
     (f"Error: no context\n{USAGE}", "Error: no context\n"),
     ("python:3.11 step 3: ERROR: tokenise failed", "python:3.11 step 3: ERROR: tokenise failed"),
 )
-def test_secrets_control_characters_and_kanikos_usage_go(text, cleaned):
+def test_cleans_secrets_control_characters_and_usage(text, cleaned):
     assert clean(text) == cleaned
 
 
-def test_the_end_of_a_log_has_100_lines_and_begins_with_a_whole_one():
+def test_tail_has_100_whole_lines():
     assert tail("".join(f"{n}\n" for n in range(500))).split("\n") == [str(n) for n in range(400, 500)]
     assert search_window(b"one\ntwo\n") == b"one\ntwo\n"
     assert search_window(b"token=" + b"x" * 65536 + b"\nthe cause\n") == b"the cause\n"
 
 
 @given(st.text(max_size=300), st.integers(1, 60), st.builds(Exit, st.integers(1, 255), st.text(), st.text()))
-def test_any_log_has_a_message_of_one_short_line_and_a_short_printable_end_without_keys(text, times, exit):
-    message, kept = classify(text, exit).message, tail(f"{text} {KEY} {text}" * times)
+def test_message_and_tail_are_bounded_and_redacted(text, times, exit):
+    message, log_tail = classify(text, exit).message, tail(f"{text} {KEY} {text}" * times)
     assert (0 < len(message) <= 500, "\n" in message) == (True, False)
-    assert (len(kept.encode()) <= 8192, kept.count("\n") < 100, KEY in kept) == (True, True, False)
-    assert all(char in "\n\t" or char.isprintable() or ord(char) > 0x9F for char in kept)
+    assert (len(log_tail.encode()) <= 8192, log_tail.count("\n") < 100, KEY in log_tail) == (
+        True,
+        True,
+        False,
+    )
+    assert all(char in "\n\t" or char.isprintable() or ord(char) > 0x9F for char in log_tail)
 
 
 @pytest.mark.long
-def test_a_log_that_is_made_to_be_slow_is_not():
+def test_adversarial_log_is_classified_quickly():
     words = ["secret", "x", "token=", "eyJ", "://", "\x1b]", "/v2/", "a:b@", "s3 ", "go: "]
     words += ["-----BEGIN PRIVATE KEY-----"]
     lines = ["npm error Found: x", "npm error Missing: x", "cause: x", "x" * 60, "a.go:1:1: ", "Error: "]

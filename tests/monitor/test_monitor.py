@@ -1,4 +1,4 @@
-"""The monitor from outside: a pod, its log and signals go in; an event, a log and an exit status come out."""
+"""Black-box tests of the build monitor: its event, log and exit status."""
 
 import itertools
 import json
@@ -19,19 +19,24 @@ from components.manifests.scan import SCRIPT
 from monitor import caller
 from tests.automation.tables import cases
 from tests.certificates import Certificate
-from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, ended, pod
-from tests.monitor.trivy_report import SBOM, report, stand_in, vulnerability
-from tests.tinyserver import Answer, TinyServer
+from tests.monitor.build_pod import DIGEST, RUNNING, ApiServer, Broker, Monitor, pod, terminated_state
+from tests.monitor.trivy_report import SBOM, install_fake_trivy, report, vulnerability
+from tests.tinyserver import Response, TinyServer
 
 IMAGE = "registry.example/knative-lambdas:acme-p1-12345678"
-BUILT, FAILED = pod(terminated=ended(0, message=DIGEST + "\n")), pod(terminated=ended(2))
+BUILT, FAILED = (
+    pod(terminated=terminated_state(0, message=DIGEST + "\n")),
+    pod(terminated=terminated_state(2)),
+)
 PUSHED = json.dumps({"name": IMAGE, "digest": DIGEST})
 SOON, UNPULLED = "0.000001", pod(waiting={"reason": "ErrImagePull"})
-KILLED_SCANNER = pod(beside=[{"name": "scanner", "state": {"terminated": ended(137, reason="OOM")}}])
+KILLED_SCANNER = pod(
+    beside=[{"name": "scanner", "state": {"terminated": terminated_state(137, reason="OOM")}}]
+)
 
 
-class World:
-    """Runs the monitor in this process, where its pauses only set a clock forward."""
+class MonitorHarness:
+    """Runs the monitor in this process, with a fake clock instead of sleeps."""
 
     def __init__(self, folder, monkeypatch, capsys):
         self.api, self.broker, self.now, self.meanwhile = ApiServer(), Broker(), 0.0, lambda: None
@@ -60,7 +65,7 @@ class World:
         self.meanwhile()
 
     def run(self, *steps, **variables):
-        """Return the exit status of a monitor to which the API server answers by these steps."""
+        """Run the monitor against these API server steps, and return its exit status."""
         self.api.steps = list(steps)
         with self.monkeypatch.context() as patch, pytest.raises(SystemExit) as end:  # noqa: PT012
             patch.setattr(os, "environ", self.variables | variables)
@@ -71,8 +76,8 @@ class World:
         self.log = [json.loads(line) for line in self.capsys.readouterr().out.splitlines()]
         return end.value.code
 
-    def told(self, *steps, **variables):
-        """Return the data of the event of a monitor that ends well."""
+    def reported_data(self, *steps, **variables):
+        """Run the monitor, which must exit with 0, and return its event's data."""
         assert self.run(*steps, **variables) == 0
         return self.broker.requests[-1].body
 
@@ -82,16 +87,16 @@ def world(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(logging.root, "handlers", [])
     handlers = {number: signal.getsignal(number) for number in (SIGTERM, signal.SIGINT)}
     level = logging.root.level
-    yield (made := World(tmp_path, monkeypatch, capsys))
-    made.api.close()
-    made.broker.close()
+    yield (harness := MonitorHarness(tmp_path, monkeypatch, capsys))
+    harness.api.close()
+    harness.broker.close()
     logging.root.setLevel(level)
     signal.set_wakeup_fd(-1)
     for number, handler in handlers.items():
         signal.signal(number, handler)
 
 
-def test_a_success_is_told_with_all_that_is_known_and_again_with_the_same_id(world):
+def test_success_event_is_complete_with_stable_id(world):
     trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
     world.api.log = b"INFO[0003] Using caching version of cmd: RUN a\n" * 2 + b"No cached layer found for cmd"
     assert world.told(BUILT) == world.told(TRACEPARENT=trace, TRACESTATE="a=1")
@@ -126,13 +131,13 @@ def test_a_success_is_told_with_all_that_is_known_and_again_with_the_same_id(wor
         "cache_hits": 2,
         "correlation_id": "corr-1",
     }
-    ids = {(one["level"], one["third_party_id"], one["correlation_id"]) for one in world.log}
+    ids = {(record["level"], record["third_party_id"], record["correlation_id"]) for record in world.log}
     assert ids == {("info", "acme", "corr-1")}
 
 
 @cases("", "sha256:short", f"pushed {DIGEST}", DIGEST.upper())
-def test_a_success_without_a_whole_digest_is_told_without_one(message, world):
-    data = world.told(pod(terminated=ended(0, message=message)))
+def test_success_omits_invalid_digest(message, world):
+    data = world.told(pod(terminated=terminated_state(0, message=message)))
     assert (data["status"], "image_digest" in data) == ("success", False)
 
 
@@ -140,7 +145,7 @@ def test_a_success_without_a_whole_digest_is_told_without_one(message, world):
     ("ERROR: No matching distribution found for nope==1", "dependency_install", True),
     ("dockerfile parse error line 1: unknown instruction: X", "dockerfile", False),
 )
-def test_a_failure_is_told_with_reason_message_and_log(line, reason, retryable, world):
+def test_failure_event_has_reason_message_and_log(line, reason, retryable, world):
     world.api.log = f"\x1b[36mINFO\x1b[0m[0001] RUN a\n{line}\n".encode()
     data, message = world.told(FAILED), f"the build failed with exit code 2: {line}"
 
@@ -149,7 +154,10 @@ def test_a_failure_is_told_with_reason_message_and_log(line, reason, retryable, 
     assert (data["pod_name"], data["log_tail"]) == ("kaniko-build-acme-p1-x", f"INFO[0001] RUN a\n{line}")
     error = {"type": reason, "message": message, "code": "BUILD_FAILED", "retryable": retryable}
     assert data["error"] == error
-    assert [one.query for one in world.api.requests] == [{}, {"container": "kaniko", "tailLines": "1000"}]
+    assert [request.query for request in world.api.requests] == [
+        {},
+        {"container": "kaniko", "tailLines": "1000"},
+    ]
 
 
 @cases(
@@ -158,25 +166,25 @@ def test_a_failure_is_told_with_reason_message_and_log(line, reason, retryable, 
     ([pod(waiting={})], {"START_GRACE_SECONDS": SOON}, ("never_scheduled", "BUILD_FAILED", None)),
     ([pod(running=RUNNING, age=1799), SIGTERM], {}, ("deadline", "BUILD_TIMEOUT", None)),
 )
-def test_failures_are_told_also_without_a_log(steps, variables, told, world):
+def test_reports_failure_without_log(steps, variables, told, world):
     world.api.log = None
     data = world.told(*steps, **variables)
     assert (data["reason"], data["error"]["code"], data["exit_code"], data["log_tail"]) == (*told, "")
 
 
 @cases(
-    ([SIGTERM, pod(deleted=True, terminated=ended(143))], 0, "nothing to report"),
+    ([SIGTERM, pod(deleted=True, terminated=terminated_state(143))], 0, "nothing to report"),
     ([None, 404], 0, "nothing to report"),
     ([SIGTERM], 1, "stopped while the build was running"),
     ([503, SIGTERM, *[503] * 100], 1, "stopped while the build was running"),
 )
-def test_a_build_that_was_called_off_or_has_not_ended_has_no_event(steps, status, last_words, world):
+def test_cancelled_or_running_build_has_no_event(steps, status, last_words, world):
     assert (world.run(*steps), world.broker.requests) == (status, [])
     assert world.log[-1]["msg"].startswith(last_words)
     assert world.now < 3
 
 
-def test_the_pod_is_read_twice_a_second_through_failures_and_with_a_renewed_token(world):
+def test_polls_through_errors_and_token_rotation(world):
     def renew():
         world.api.token = "secret-2"
         (world.folder / "token").write_text("secret-2")
@@ -186,11 +194,11 @@ def test_the_pod_is_read_twice_a_second_through_failures_and_with_a_renewed_toke
     assert max(later - earlier for earlier, later in itertools.pairwise(times)) < 0.5
 
 
-def test_an_api_server_is_trusted_by_the_mounted_certificate_alone(world):
-    own, other = Certificate(world.folder, "localhost"), Certificate(world.folder, "other")
+def test_trusts_only_mounted_ca(world):
+    trusted, other = Certificate(world.folder, "localhost"), Certificate(world.folder, "other")
     world.api.close()
-    world.api = ApiServer(own.server())
-    assert world.told(BUILT, KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(own.file))
+    world.api = ApiServer(trusted.server())
+    assert world.told(BUILT, KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(trusted.file))
 
     world.meanwhile = lambda: signal.raise_signal(SIGTERM)
     assert world.run(KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(other.file)) == 1
@@ -199,7 +207,7 @@ def test_an_api_server_is_trusted_by_the_mounted_certificate_alone(world):
     assert world.log[1]["error"].startswith("ConnectionRefusedError")
 
 
-def test_a_pushed_image_is_told_before_the_pod_shows_it_unless_the_build_fails(world):
+def test_reports_push_before_pod_status(world):
     file = world.folder / "images"
     file.write_text(PUSHED.replace(IMAGE, "registry.example/cache:1"))
     data = world.told(None, None, lambda: file.write_text(PUSHED), 500, 500, PUSHED_IMAGES_FILE=str(file))
@@ -210,22 +218,24 @@ def test_a_pushed_image_is_told_before_the_pod_shows_it_unless_the_build_fails(w
     assert world.told(None, FAILED, PUSHED_IMAGES_FILE=str(file))["status"] == "failed"
 
 
-def test_an_event_is_sent_until_the_broker_takes_it(world):
-    slower = Answer(429, headers={"Retry-After": "9"})
-    world.broker.failures = [Answer(503), slower, Answer(404), Answer(400, "no")]
+def test_retries_event_until_accepted(world):
+    slower = Response(429, headers={"Retry-After": "9"})
+    world.broker.failures = [Response(503), slower, Response(404), Response(400, "no")]
     assert world.told(BUILT)
 
     pauses = [round(later - earlier, 6) for earlier, later in itertools.pairwise(world.broker.tries)]
     assert (pauses[0] <= 0.25, pauses[1], pauses[2] <= 1, pauses[3] >= 15) == (True, 9, True, True)
-    assert [(one["status"], one["error"]) for one in world.log if one["level"] == "error"] == [(400, '"no"')]
+    assert [(record["status"], record["error"]) for record in world.log if record["level"] == "error"] == [
+        (400, '"no"')
+    ]
     assert world.log[-1]["tries"] == 5
 
 
 @pytest.mark.long
 @cases((1, 0), (2, 1))
-def test_the_process_stays_within_40_mib_and_sigterm_ends_its_pause_for_one_last_try(failures, status, world):
+def test_memory_limit_and_last_attempt_on_sigterm(failures, status, world):
     world.api.pod, world.api.log = FAILED, b"x" * (50 << 20) * status
-    world.broker.failures = [Answer(503, headers={"Retry-After": "30"})] * failures
+    world.broker.failures = [Response(503, headers={"Retry-After": "30"})] * failures
     with Monitor(world.variables) as monitor:
         world.broker.wait_for_tries(1)
         memory = monitor.peak_memory_mib()
@@ -234,43 +244,45 @@ def test_the_process_stays_within_40_mib_and_sigterm_ends_its_pause_for_one_last
 
 
 @cases("0", "-1", "nan", "86401", "soon")
-def test_all_wrong_settings_are_named_at_once(seconds, world):
+def test_reports_all_invalid_settings(seconds, world):
     wrong = {"THIRD_PARTY_ID": "", "POD_NAME": "", "BROKER_URL": "nope", "KUBERNETES_API_URL": ""}
     wrong |= {"BUILD_DEADLINE_SECONDS": seconds, "SCAN_TIMEOUT_SECONDS": seconds}
     assert world.run(**wrong) == 1
     assert all(name in world.log[-1]["msg"] for name in wrong)
 
 
-def scanned(world, build, code=0):
-    """Run the monitor beside the scanner's own script; return the event's data and the script's log."""
-    stand_in(world.folder, report(vulnerability("CVE-1")), code)
-    env, said = {"PATH": f"{world.folder}:{os.environ['PATH']}", "SCAN_FOLDER": str(world.folder)}, []
-    world.meanwhile = lambda: said.append(subprocess.check_output(["sh", "-c", SCRIPT], env=env, text=True))
+def run_with_scanner(world, build, code=0):
+    """Run the monitor with the scanner's script, and return the event data and the script's log."""
+    install_fake_trivy(world.folder, report(vulnerability("CVE-1")), code)
+    env, outputs = {"PATH": f"{world.folder}:{os.environ['PATH']}", "SCAN_FOLDER": str(world.folder)}, []
+    world.meanwhile = lambda: outputs.append(
+        subprocess.check_output(["sh", "-c", SCRIPT], env=env, text=True)
+    )
     data = world.told(build, SCAN_FOLDER=str(world.folder))
-    if not said:
+    if not outputs:
         world.meanwhile()
-    return data, said[0]
+    return data, outputs[0]
 
 
-def test_an_image_is_scanned_by_its_digest_and_the_scanners_log_is_the_sbom(world):
-    data, log = scanned(world, BUILT)
+def test_scans_by_digest_and_logs_sbom(world):
+    data, log = run_with_scanner(world, BUILT)
     assert (data["status"], data["scan"]["status"], json.loads(log)) == ("success", "complete", SBOM)
-    assert [one["id"] for one in data["scan"]["findings"]] == ["CVE-1"]
+    assert [finding["id"] for finding in data["scan"]["findings"]] == ["CVE-1"]
     assert (world.folder / "calls").read_text().splitlines() == [
         f"image --format json --output report.json registry.example/knative-lambdas@{DIGEST}",
         f"image --format cyclonedx --output sbom.json registry.example/knative-lambdas@{DIGEST}",
     ]
 
 
-def test_a_scanner_that_fails_fails_no_build(world):
-    data, log = scanned(world, BUILT, 1)
+def test_scanner_failure_does_not_fail_build(world):
+    data, log = run_with_scanner(world, BUILT, 1)
     assert (data["status"], data["scan"]["status"]) == ("success", "failed")
     assert log == "FATAL unable to find the image\n"
     assert data["scan"]["message"] == "the scanner exited with code 1: FATAL unable to find the image"
 
 
-def test_a_failed_build_ends_its_scanner_without_a_scan(world):
-    data, _ = scanned(world, FAILED)
+def test_failed_build_skips_scan(world):
+    data, _ = run_with_scanner(world, FAILED)
     assert ("scan" in data, (world.folder / "calls").exists()) == (False, False)
 
 
@@ -279,16 +291,16 @@ def test_a_failed_build_ends_its_scanner_without_a_scan(world):
     (SIGTERM, "the build's deadline passed before the scan finished"),
     (503, "no result within 61 s"),
 )
-def test_a_scan_without_a_result_is_told_with_the_reason(step, message, world):
+def test_scan_without_result_reports_reason(step, message, world):
     data = world.told(BUILT, step, SCAN_FOLDER=str(world.folder), SCAN_TIMEOUT_SECONDS="1")
     assert (data["status"], data["scan"]["message"].endswith(message)) == ("success", True)
 
 
 @cases((200, 0), (400, 1), (500, 1))
-def test_the_caller_of_a_run_gives_its_answer_to_the_broker_and_to_the_log(status, code, world, capsys):
+def test_caller_publishes_and_logs_response(status, code, world, capsys):
     event = {"specversion": "1.0", "id": "e1", "source": "shop", "type": "t", "data": "ü"}
     with TinyServer() as function:
-        function.handler = lambda _: Answer(status, [1], {"ce-type": "answer", "ce-id": str(uuid.uuid4())})
+        function.handler = lambda _: Response(status, [1], {"ce-type": "answer", "ce-id": str(uuid.uuid4())})
         call = {"CALL": json.dumps(event), "TIMEOUT_SECONDS": "5", "PORT": str(function.port)}
         variables = world.variables | call
         assert [caller.main(variables), caller.main(variables)] == [code, code]
@@ -297,5 +309,8 @@ def test_the_caller_of_a_run_gives_its_answer_to_the_broker_and_to_the_log(statu
     log = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert (function.requests[0].body, first.body, first.headers["ce-type"]) == (event, [1], "answer")
     assert first.headers["ce-id"] == second.headers["ce-id"]
-    assert [one["status"] for one in log if one["msg"] == "the function answered"] == [status, status]
+    assert [record["status"] for record in log if record["msg"] == "the function answered"] == [
+        status,
+        status,
+    ]
     assert caller.main(variables) == 2, "the function is gone"

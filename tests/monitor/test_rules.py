@@ -1,4 +1,4 @@
-"""What the monitor decides without asking anybody: verdicts, settings, pauses and summaries of scans."""
+"""Tests the monitor's pure logic: verdicts, settings, backoff and scan summaries."""
 
 import json
 import os
@@ -12,26 +12,26 @@ from monitor.kaniko import pushed_digest
 from monitor.pod_status import Cancelled, evaluate, result_for_missing_pod, track_waiting
 from monitor.settings import settings_from
 from tests.automation.tables import cases
-from tests.monitor.build_pod import DIGEST, RUNNING, ended, pod
+from tests.monitor.build_pod import DIGEST, RUNNING, pod, terminated_state
 from tests.monitor.trivy_report import report, vulnerability
 
 NAMES = ["BUILD_JOB_NAME", "THIRD_PARTY_ID", "PARSER_ID", "IMAGE_URI", "POD_NAME", "POD_NAMESPACE"]
 NEEDED = dict.fromkeys(NAMES, "x") | {"BROKER_URL": "http://broker", "KUBERNETES_SERVICE_HOST": "10.0.0.1"}
 NOW, RULES = datetime.now(UTC), settings_from(NEEDED).rules
 DRAINED = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
-NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3"}
+UNSCHEDULABLE = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "0/3"}
 NO_CONTEXT = "getting the build context s3://b/k failed"
 NOT_PULLED = "the builder image cannot be pulled"
 RESULTS = b'{"SchemaVersion": 2, "Results": %s}'
 PUSHED = json.dumps({"name": "image", "digest": DIGEST})
 
 
-def prepared(*codes):
-    states = [{"terminated": ended(one, message=NO_CONTEXT)} for one in codes]
+def pod_with_init_exits(*codes):
+    states = [{"terminated": terminated_state(code, message=NO_CONTEXT)} for code in codes]
     return pod(waiting={}, status={"initContainerStatuses": [{"state": state} for state in states]})
 
 
-def named(result):
+def describe_verdict(result):
     if result is None or isinstance(result, Cancelled):
         return "called off" if result else "goes on"
     return f"{result.diagnosis.reason}: {result.diagnosis.message}" if result.diagnosis else "succeeded"
@@ -41,26 +41,30 @@ def named(result):
     ({"metadata": {}}, False, "goes on"),
     (pod(), False, "goes on"),
     (pod(running=RUNNING), True, "goes on"),
-    (pod(terminated=ended(0), deleted=True, age=5000), True, "succeeded"),
-    (pod(terminated=ended(1), age=1801), False, "error"),
-    (pod(terminated=ended(137)), False, "oom: the build was killed with exit code 137: out of memory"),
-    (pod(terminated=ended(1, reason="OOMKilled")), False, "oom"),
-    (pod(terminated=ended(137, reason="OOMKilled"), age=1801), False, "oom"),
-    (pod(terminated=ended(137), deleted=True), False, "called off"),
-    (pod(terminated=ended(143), status=DRAINED), True, "called off"),
+    (pod(terminated=terminated_state(0), deleted=True, age=5000), True, "succeeded"),
+    (pod(terminated=terminated_state(1), age=1801), False, "error"),
+    (
+        pod(terminated=terminated_state(137)),
+        False,
+        "oom: the build was killed with exit code 137: out of memory",
+    ),
+    (pod(terminated=terminated_state(1, reason="OOMKilled")), False, "oom"),
+    (pod(terminated=terminated_state(137, reason="OOMKilled"), age=1801), False, "oom"),
+    (pod(terminated=terminated_state(137), deleted=True), False, "called off"),
+    (pod(terminated=terminated_state(143), status=DRAINED), True, "called off"),
     (pod(running=RUNNING, age=1790, deleted=True), True, "called off"),
     (pod(running=RUNNING, age=1796, deleted=True), False, "deadline"),
     (pod(running=RUNNING, age=1801), False, "goes on"),
     (pod(running=RUNNING, age=1801), True, "deadline"),
-    (pod(terminated=ended(143), age=1801), False, "deadline"),
-    (pod(terminated=ended(137), age=1801), False, "deadline"),
+    (pod(terminated=terminated_state(143), age=1801), False, "deadline"),
+    (pod(terminated=terminated_state(137), age=1801), False, "deadline"),
     (pod(running=RUNNING, status={"reason": "DeadlineExceeded"}), False, "deadline"),
     (pod(running=RUNNING, status={"reason": "Evicted"}), False, "evicted"),
-    (prepared(0, 0), False, "goes on"),
-    (prepared(0, 1), False, "s3_access"),
+    (pod_with_init_exits(0, 0), False, "goes on"),
+    (pod_with_init_exits(0, 1), False, "s3_access"),
 )
-def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expected):
-    assert named(evaluate(found, NOW, RULES, stopping=stopping)).startswith(expected)
+def test_first_matching_rule_gives_verdict(found, stopping, expected):
+    assert describe_verdict(evaluate(found, NOW, RULES, stopping=stopping)).startswith(expected)
 
 
 @cases(
@@ -71,17 +75,21 @@ def test_the_verdict_is_that_of_the_first_rule_that_fits(found, stopping, expect
     ("Creating", "Creating", 300, "never_scheduled: the build container did not start: Creating"),
     ("", "", 300, "never_scheduled: the build container did not start: Unschedulable: 0/3"),
 )
-def test_a_build_that_waits_for_one_thing_is_given_up_after_its_grace(first, then, seconds, expected):
+def test_waiting_build_fails_after_grace_period(first, then, seconds, expected):
     began = track_waiting(pod(waiting={"reason": first}), NOW - timedelta(seconds=seconds), RULES, None)
-    found = pod(waiting={"reason": then}, status={"conditions": [NO_ROOM]})
-    assert named(evaluate(found, NOW, RULES, wait=track_waiting(found, NOW, RULES, began))) == expected
+    current = pod(waiting={"reason": then}, status={"conditions": [UNSCHEDULABLE]})
+    assert (
+        describe_verdict(evaluate(current, NOW, RULES, wait=track_waiting(current, NOW, RULES, began)))
+        == expected
+    )
 
 
-def test_a_pod_that_is_gone_has_failed_only_at_the_deadline():
-    found = [
-        named(result_for_missing_pod(created, NOW, RULES)) for created in (None, NOW, NOW - RULES.deadline)
+def test_missing_pod_fails_only_after_deadline():
+    verdicts = [
+        describe_verdict(result_for_missing_pod(created, NOW, RULES))
+        for created in (None, NOW, NOW - RULES.deadline)
     ]
-    assert found == ["called off", "called off", "deadline: the build did not finish within 1800 s"]
+    assert verdicts == ["called off", "called off", "deadline: the build did not finish within 1800 s"]
 
 
 @cases(
@@ -89,11 +97,11 @@ def test_a_pod_that_is_gone_has_failed_only_at_the_deadline():
     ({"KUBERNETES_SERVICE_HOST": "fd00::1", "KUBERNETES_SERVICE_PORT": "6443"}, "https://[fd00::1]:6443"),
     ({"KUBERNETES_API_URL": "http://api:8001/"}, "http://api:8001"),
 )
-def test_the_api_server_is_the_one_named_else_the_kubelets(variables, url):
+def test_api_url_falls_back_to_service_variables(variables, url):
     assert settings_from(NEEDED | variables).api_url == url
 
 
-def test_a_push_is_known_by_a_whole_line_in_a_regular_file(tmp_path):
+def test_push_requires_complete_line_in_regular_file(tmp_path):
     for content in ("", "{", "[]", "[" * 50_000, "\0\xff", PUSHED.replace(DIGEST, "sha256:1"), PUSHED):
         (tmp_path / "file").write_text(content)
         assert pushed_digest(tmp_path / "file", "image") == (DIGEST if content == PUSHED else None)
@@ -102,7 +110,7 @@ def test_a_push_is_known_by_a_whole_line_in_a_regular_file(tmp_path):
     assert {pushed_digest(tmp_path / name, "image") for name in ("link", "pipe", "absent", ".")} == {None}
 
 
-def test_pauses_double_up_to_half_a_minute_and_chance_takes_off_up_to_half():
+def test_backoff_is_capped_with_jitter():
     pauses = [delay_seconds(tries, DeliveryResult(503, ""), 0) for tries in range(1, 10)]
     assert pauses == [0.25, 0.5, 1, 2, 4, 8, 16, 30, 30]
     assert (delay_seconds(4, DeliveryResult(503, ""), 1), delay_seconds(1, DeliveryResult(400, ""), 0)) == (
@@ -122,22 +130,22 @@ def test_retry_after_is_seconds_or_a_date():
     assert {header: retry_after(header, now=50) for header in expected} == expected
 
 
-def test_a_summary_counts_each_package_once_and_has_the_20_worst_in_printable_words():
+def test_summary_deduplicates_and_keeps_20_worst():
     many = [vulnerability("CVE-a", "LOW", installed=str(number % 50)) for number in range(60)]
     worst = vulnerability("CVE-b", "CRITICAL"), vulnerability("CVE-c", "CRITICAL", "9", "\n\x1b" + "b" * 999)
-    found = trivy.summary(json.dumps(report(*many, *worst)).encode())
+    summary = trivy.summary(json.dumps(report(*many, *worst)).encode())
 
-    assert [one["id"] for one in found["findings"]] == ["CVE-c", "CVE-b", *["CVE-a"] * 18]
-    assert found["counts"] == {"CRITICAL": 2, "HIGH": 0, "MEDIUM": 0, "LOW": 50, "UNKNOWN": 0}
-    assert found["fixable"] == found["counts"] | {"CRITICAL": 1, "LOW": 0}
+    assert [finding["id"] for finding in summary["findings"]] == ["CVE-c", "CVE-b", *["CVE-a"] * 18]
+    assert summary["counts"] == {"CRITICAL": 2, "HIGH": 0, "MEDIUM": 0, "LOW": 50, "UNKNOWN": 0}
+    assert summary["fixable"] == summary["counts"] | {"CRITICAL": 1, "LOW": 0}
     first = {"id": "CVE-c", "severity": "CRITICAL", "installed": "3.0.1", "fixed": "9"}
-    assert found["findings"][0] == first | {"package": "??" + "b" * 126}
+    assert summary["findings"][0] == first | {"package": "??" + "b" * 126}
     assert trivy.summary(b'{"SchemaVersion": 2}')["status"] == "complete"
 
 
-def test_a_report_of_another_form_or_of_more_than_10_mib_is_refused(tmp_path):
+def test_rejects_malformed_or_oversized_report(tmp_path):
     results = b"[1]", b"7", b'[{"Vulnerabilities": [1]}]'
-    for text in (b"", b"[]", b"{}", b'{"SchemaVersion": 3}', *(RESULTS % one for one in results)):
+    for text in (b"", b"[]", b"{}", b'{"SchemaVersion": 3}', *(RESULTS % result for result in results)):
         with pytest.raises(trivy.UnreadableReport):
             trivy.summary(text)
     (tmp_path / "report").write_bytes(bytes(10 << 20))

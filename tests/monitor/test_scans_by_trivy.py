@@ -1,4 +1,4 @@
-"""The scanner's scripts with Trivy itself, images of the tests' own and a database of two vulnerabilities."""
+"""Tests the scanner scripts with real Trivy, test images and a two-entry database."""
 
 import gzip
 import json
@@ -13,7 +13,7 @@ from components.manifests.containers import plain_values
 from components.settings.scan import ScanSettings
 from monitor import trivy
 from tests.image_registry import digest_of, serving
-from tests.monitor.trivy_database import MEDIA_TYPE, archive, packed
+from tests.monitor.trivy_database import MEDIA_TYPE, archive, tar_archive
 from tests.on_the_path import needs
 
 pytestmark = needs("trivy")  # 0.70 or newer
@@ -29,22 +29,26 @@ def registry():
         manifest = json.loads(registry.manifests[registry.add([archive(*KNOWN)], {}, "database")])
         file = {"org.opencontainers.image.title": "db.tar.gz"}
         manifest["layers"][0] |= {"mediaType": MEDIA_TYPE, "annotations": file}
-        registry.keep("database", json.dumps(manifest).encode())
+        registry.store_manifest("database", json.dumps(manifest).encode())
         yield registry
 
 
 def image(registry, **packages):
     """Serve an image with packages of PyPI; return its name."""
     file, about = "usr/lib/python3/site-packages/{}-{}.dist-info/METADATA", "Name: {}\nVersion: {}\n"
-    layer = packed({file.format(*one): about.format(*one).encode() for one in packages.items()})
+    layer = tar_archive(
+        {file.format(*package): about.format(*package).encode() for package in packages.items()}
+    )
     config = {"os": "linux", "rootfs": {"type": "layers", "diff_ids": [digest_of(layer)]}}
     return f"{registry.address}/functions@{registry.add([gzip.compress(layer)], config, 'latest')}"
 
 
 def run(container, folder, **variables):
-    """Run a container's command as in its pod, where the folder is mounted at another place."""
-    given = {name: value.replace(scan.FOLDER, str(folder)) for name, value in plain_values(container).items()}
-    env = {"PATH": os.environ["PATH"], **given, **variables}
+    """Run a container's command with its scan folder mapped to `folder`."""
+    declared = {
+        name: value.replace(scan.FOLDER, str(folder)) for name, value in plain_values(container).items()
+    }
+    env = {"PATH": os.environ["PATH"], **declared, **variables}
     return subprocess.run(container["command"], env=env, capture_output=True, text=True, timeout=300)
 
 
@@ -52,23 +56,23 @@ def scanner(registry):
     return scan.ScanArgs(image="trivy", database=f"{registry.address}/functions:database")
 
 
-def test_trivys_report_of_a_built_image_is_read_and_its_sbom_is_the_log(registry, tmp_path):
+def test_reads_report_and_logs_sbom(registry, tmp_path):
     container = scan.container(scanner(registry), insecure=True, login="", region=[])
     (tmp_path / "image").write_text(image(registry, greeting="1.0.0", parting="3.1", other="1"))
 
-    ended = run(container, tmp_path)
+    process = run(container, tmp_path)
 
-    assert (tmp_path / "status").read_text() == "0\n", ended.stdout + ended.stderr
-    found = trivy.summary((tmp_path / "report.json").read_bytes())
-    assert found["counts"] == {"CRITICAL": 1, "HIGH": 1, "MEDIUM": 0, "LOW": 0, "UNKNOWN": 0}
-    assert found["fixable"] == {"CRITICAL": 1, "HIGH": 0, "MEDIUM": 0, "LOW": 0, "UNKNOWN": 0}
-    assert found["findings"][0] == WORST
-    sbom = json.loads(ended.stdout)
+    assert (tmp_path / "status").read_text() == "0\n", process.stdout + process.stderr
+    summary = trivy.summary((tmp_path / "report.json").read_bytes())
+    assert summary["counts"] == {"CRITICAL": 1, "HIGH": 1, "MEDIUM": 0, "LOW": 0, "UNKNOWN": 0}
+    assert summary["fixable"] == {"CRITICAL": 1, "HIGH": 0, "MEDIUM": 0, "LOW": 0, "UNKNOWN": 0}
+    assert summary["findings"][0] == WORST
+    sbom = json.loads(process.stdout)
     assert sbom["bomFormat"] == "CycloneDX"
-    assert {"greeting", "parting", "other"} <= {one["name"] for one in sbom["components"]}
+    assert {"greeting", "parting", "other"} <= {component["name"] for component in sbom["components"]}
 
 
-def test_trivys_reports_of_images_that_run_are_told_apart_and_hold_what_the_policy_counts(registry, tmp_path):
+def test_rescan_reports_per_image_by_policy(registry, tmp_path):
     policy = ScanSettings().of_running
     old, new = image(registry, greeting="1.0.0", parting="3.1"), image(registry, greeting="1.2.0")
     lost = f"{registry.address}/functions@sha256:{'0' * 64}"
@@ -84,9 +88,9 @@ def test_trivys_reports_of_images_that_run_are_told_apart_and_hold_what_the_poli
     )
     (container,) = rescan.job(args)["spec"]["template"]["spec"]["containers"]
 
-    found = parse_reports(run(container, tmp_path).stdout)
+    by_image = parse_reports(run(container, tmp_path).stdout)
 
-    assert [one.id for one in found[old].findings] == ["CVE-2026-0001"]
-    assert (found[new].status, found[new].findings) == ("complete", ())
-    assert found[lost].status == "failed"
-    assert "404" in found[lost].message, found[lost].message
+    assert [finding.id for finding in by_image[old].findings] == ["CVE-2026-0001"]
+    assert (by_image[new].status, by_image[new].findings) == ("complete", ())
+    assert by_image[lost].status == "failed"
+    assert "404" in by_image[lost].message, by_image[lost].message

@@ -1,8 +1,8 @@
-"""A vulnerability database for the real Trivy: its buckets, in a file of the form that it reads.
+"""Builds a vulnerability database that the real Trivy can read.
 
-The buckets are those of trivy-db at schema 2 (pkg/db, pkg/types), the file is bbolt's (internal/common,
-page.go and meta.go): pages of 4 KiB, of which the first two say where the root is. Here each bucket is one
-leaf page, longer if need be.
+The buckets follow trivy-db schema 2 (pkg/db, pkg/types). The file format is bbolt's (internal/common, page.go
+and meta.go): 4 KiB pages, of which the first two point to the root. Each bucket is one leaf page, with
+overflow if needed.
 """
 
 import gzip
@@ -17,25 +17,25 @@ _PAGE = 4096
 _META, _FREELIST, _LEAF, _BUCKET = 0x04, 0x10, 0x02, 1
 
 
-def packed(files):
+def tar_archive(files):
     """Return a tar archive of these contents by their paths."""
-    with tarfile.open(fileobj=(whole := io.BytesIO()), mode="w") as archive:
+    with tarfile.open(fileobj=(buffer := io.BytesIO()), mode="w") as archive:
         for path, content in files.items():
             member = tarfile.TarInfo(path)
             member.size = len(content)
             archive.addfile(member, io.BytesIO(content))
-    return whole.getvalue()
+    return buffer.getvalue()
 
 
-def archive(*found):
-    """Return the database as registries have it.
+def archive(*vulnerabilities):
+    """Return the database as a registry layer.
 
-    `found` are ids with a package of PyPI, the fixed version, if any, and the severity.
+    Each vulnerability is an id, a PyPI package, the fixed version (if any) and the severity.
     """
     source = "pip::GitHub Security Advisory Pip"
     vendor = {"ID": "ghsa", "Name": "GitHub Security Advisory Pip", "URL": "https://github.com/advisories"}
     packages, details = {}, {}
-    for name, package, fixed, severity in found:
+    for name, package, fixed, severity in vulnerabilities:
         bound = {"VulnerableVersions": [f"<{fixed}" if fixed else ">=0"]}
         if fixed:
             bound["PatchedVersions"] = [fixed]
@@ -43,8 +43,10 @@ def archive(*found):
         details[name] = json.dumps({"Title": name, "Severity": severity}).encode()
     sources = {source: json.dumps(vendor).encode()}
     buckets = {"data-source": sources, source: packages, "vulnerability": details}
-    about = {"Version": 2, "NextUpdate": "2999-01-01T00:00:00Z", "UpdatedAt": "2026-01-01T00:00:00Z"}
-    return gzip.compress(packed({"trivy.db": _file(buckets), "metadata.json": json.dumps(about).encode()}))
+    metadata = {"Version": 2, "NextUpdate": "2999-01-01T00:00:00Z", "UpdatedAt": "2026-01-01T00:00:00Z"}
+    return gzip.compress(
+        tar_archive({"trivy.db": _file(buckets), "metadata.json": json.dumps(metadata).encode()})
+    )
 
 
 def _file(buckets):
@@ -63,8 +65,8 @@ def _leaf(pages, entries):
         for name, value in sorted(entries.items())
     ]
     elements, data = b"", b""
-    for place, (name, kind, value) in enumerate(items):
-        ahead = (len(items) - place) * 16 + len(data)
+    for index, (name, kind, value) in enumerate(items):
+        ahead = (len(items) - index) * 16 + len(data)
         elements += struct.pack("<IIII", kind, ahead, len(name), len(value))
         data += name + value
     number = sum(map(len, pages[2:])) // _PAGE + 2
@@ -79,8 +81,8 @@ def _header(number, kind, count, more=0):
 
 
 def _meta(number, root, pages):
-    told = struct.pack("<IIIIQQQQQ", 0xED0CDAED, 2, _PAGE, 0, root, 0, 2, pages, number)
-    total = 0xCBF29CE484222325
-    for byte in told:  # FNV-1a
-        total = (total ^ byte) * 0x100000001B3 % 2**64
-    return (_header(number, _META, 0) + told + struct.pack("<Q", total)).ljust(_PAGE, b"\0")
+    fields = struct.pack("<IIIIQQQQQ", 0xED0CDAED, 2, _PAGE, 0, root, 0, 2, pages, number)
+    checksum = 0xCBF29CE484222325
+    for byte in fields:  # FNV-1a
+        checksum = (checksum ^ byte) * 0x100000001B3 % 2**64
+    return (_header(number, _META, 0) + fields + struct.pack("<Q", checksum)).ljust(_PAGE, b"\0")

@@ -1,4 +1,4 @@
-"""Reports as `trivy image` writes them, and a stand-in for the program where images cannot be scanned.
+"""Reports in the format of `trivy image`, and a fake `trivy` program.
 
 Fields: pkg.go.dev, github.com/aquasecurity/trivy/pkg/types (Report, Result, DetectedVulnerability), and
 trivy.dev, docs/supply-chain/sbom (CycloneDX).
@@ -36,9 +36,9 @@ open(arguments["--output"], "w").write({reports!r}[arguments["--format"]])
 """
 
 
-def stand_in(folder: Path, found: dict, code: int = 0) -> Path:
-    """Put a `trivy` into a folder that writes these reports; return the file of what it was called with."""
-    reports = {"json": json.dumps(found), "cyclonedx": json.dumps(SBOM)}
+def install_fake_trivy(folder: Path, scan_report: dict, code: int = 0) -> Path:
+    """Install a fake `trivy` that writes these reports, and return the path of its call log."""
+    reports = {"json": json.dumps(scan_report), "cyclonedx": json.dumps(SBOM)}
     calls, program = folder / "calls", folder / "trivy"
     program.write_text(_PROGRAM.format(python=sys.executable, log=str(calls), reports=reports, code=code))
     program.chmod(0o755)

@@ -1,4 +1,4 @@
-"""An environment on a cluster whose node runs pods: our image, the service's Deployment, storage, a relay."""
+"""Fixtures for an environment on a cluster that runs pods: images, storage and a Broker relay."""
 
 import base64
 import contextlib
@@ -26,16 +26,16 @@ from tests import authority, emulated_aws
 from tests.cluster.server import Server, eventually
 from tests.node import servers
 from tests.node.environment import DEPLOYER, TOKEN, Environment
-from tests.node.images import OWN, TOOLS, Builder, Images
+from tests.node.images import RUN_PREFIX, TOOLS, Builder, Images
 from tests.node.relay import DEAD_LETTERS, Relay, ready_triggers, running
 from tests.registries import Registries, serving
 
 REGISTRY = os.environ.get("NODE_REGISTRY", "10.200.0.1:5000")
-"""Plain HTTP, of the address at which pods reach this machine."""
+"""A plain HTTP registry, at the address by which pods reach this machine."""
 HOST = REGISTRY.rpartition(":")[0]
 REAL_EXECUTOR = os.environ.get("KANIKO_IMAGE", "")
-"""A Kaniko in the registry, which then takes the place of the tests' own executor."""
-FUNCTIONS = f"{OWN}/functions"
+"""A Kaniko image in the registry. If set, it replaces the fake executor."""
+FUNCTIONS = f"{RUN_PREFIX}/functions"
 """The repository of what is built in the cluster."""
 KEY = {"aws_access_key_id": "tests", "aws_secret_access_key": "nobody's secret", "region_name": "us-west-2"}
 
@@ -60,8 +60,8 @@ def server(real_kubeconfig: str, every_definition: None) -> Server:
 def images(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Images]:
     folder = tmp_path_factory.mktemp("images")
     builder = Builder(folder, REGISTRY)
-    yield builder.everything()
-    builder.unpush(FUNCTIONS, naming.cache_repository("dev"))
+    yield builder.build_all()
+    builder.delete_pushed(FUNCTIONS, naming.cache_repository("dev"))
     shutil.rmtree(folder)
 
 
@@ -70,27 +70,27 @@ def storage() -> Iterator[tuple[str, object]]:
     """A server that speaks S3, with the environment's buckets, and its address."""
     with emulated_aws.running(HOST) as url:
         client = boto3.client("s3", endpoint_url=url, **KEY)
-        place = {"LocationConstraint": KEY["region_name"]}
+        location = {"LocationConstraint": KEY["region_name"]}
         for bucket in (naming.source_bucket, naming.context_bucket, naming.state_bucket):
-            client.create_bucket(Bucket=bucket("dev"), CreateBucketConfiguration=place)
+            client.create_bucket(Bucket=bucket("dev"), CreateBucketConfiguration=location)
         yield url, client
         client.close()
 
 
 @pytest.fixture(scope="session")
 def registries(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Registries]:
-    """Where builds get packages from."""
-    with serving(tmp_path_factory.mktemp("packages"), HOST) as made:
-        yield made
+    """The package registries for builds."""
+    with serving(tmp_path_factory.mktemp("packages"), HOST) as package_registries:
+        yield package_registries
 
 
 @pytest.fixture(scope="session")
 def programs(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder of this machine, which is the node, with a DNS and what functions talk to."""
+    """A folder on this machine, which is the node, with a DNS server and databases."""
     if not shutil.which("micromamba"):
         pytest.skip("micromamba is not here, which installs a DNS and databases for pods")
     (node, *_) = server.call("/api/v1/nodes")["items"]
-    if HOST not in {each["address"] for each in node["status"]["addresses"]}:
+    if HOST not in {address["address"] for address in node["status"]["addresses"]}:
         pytest.skip("pods get a DNS and databases from this machine's disk, and the node is another one")
     folder = tmp_path_factory.mktemp("programs") / "installed"
     servers.install(folder, *servers.PROGRAMS)
@@ -99,7 +99,7 @@ def programs(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def names(server: Server, images: Images, request: pytest.FixtureRequest) -> Iterator[None]:
-    """A cluster whose pods find Services by name."""
+    """Ensures that pods can resolve Services by name."""
     if server.exists("/api/v1/namespaces/kube-system/services/kube-dns"):
         yield
         return
@@ -120,28 +120,28 @@ def make(
     shared_providers: KubernetesProviders,
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[Make]:
-    """Makes environments with these keys of the stack, each with its service ready; destroyed afterwards.
+    """Creates environments with the given stack keys and a ready control plane.
 
-    Each is `dev`, in a namespace of a random name, and has a relay of its own. The next test does not wait
-    for the half minute in which a namespace goes.
+    Each is a `dev` environment with a random namespace and its own relay. It is destroyed in the background,
+    because deleting a namespace takes half a minute.
     """
     ends: list[Future[None]] = []
 
     @contextlib.contextmanager
-    def made(**keys: str) -> Iterator[Environment]:
+    def create_environment(**keys: str) -> Iterator[Environment]:
         folder = tmp_path_factory.mktemp("platform")
         engine = Engine(FileBackend(str(folder)), {"kubernetes": shared_providers}, passphrase="tests")
-        config, held = {"kubernetes:kubeconfig": real_kubeconfig}, contextlib.ExitStack()
+        config, cleanup = {"kubernetes:kubeconfig": real_kubeconfig}, contextlib.ExitStack()
         try:
-            relay = held.enter_context(running(HOST))
+            relay = cleanup.enter_context(running(HOST))
             texts = settings(images, storage[0], relay.url, registries) | keys
-            namespace = held.enter_context(up(texts, engine, config, server, relay))
+            namespace = cleanup.enter_context(deploy_environment(texts, engine, config, server, relay))
             yield Environment(namespace, server, relay, storage[1])
         finally:
-            ends.append(threads.submit(held.close))
+            ends.append(threads.submit(cleanup.close))
 
     with ThreadPoolExecutor() as threads:
-        yield made
+        yield create_environment
     for end in ends:
         end.result()
 
@@ -154,10 +154,10 @@ def environment(make: Make) -> Iterator[Environment]:
 
 
 @contextlib.contextmanager
-def up(
+def deploy_environment(
     texts: dict[str, str], engine: Engine, config: dict[str, str], server: Server, relay: Relay
 ) -> Iterator[str]:
-    """Bring a configuration up until its service is ready, which the relay leads to; yields the namespace."""
+    """Deploy a stack, point the relay at its ready control plane, and yield the namespace."""
     namespace, stack = texts["namespace"], StackRef("knative-lambda", "node")
 
     def program() -> None:
@@ -173,10 +173,10 @@ def up(
 
     try:
         engine.up(stack, program, config=config)
-        certify(server, namespace)
+        create_tls_secret(server, namespace)
         service = server.call(f"/api/v1/namespaces/{namespace}/services/knative-lambda-builder")
         relay.target = f"http://{service['spec']['clusterIP']}"
-        eventually(lambda: answers(f"{relay.target}/ready"), seconds=120)
+        eventually(lambda: is_reachable(f"{relay.target}/ready"), seconds=120)
         with ready_triggers(server, namespace):
             yield namespace
     finally:
@@ -206,7 +206,7 @@ def settings(images: Images, storage: str, relay: str, registries: Registries) -
         "storageEndpoint": storage,
         "storageAccessKeyId": KEY["aws_access_key_id"],
         "brokerUri": relay,
-        # Their operators are not there, and nothing waits for what they would make.
+        # Their operators are not installed, and nothing waits for their resources.
         "deadLetterUri": f"{relay}{DEAD_LETTERS}",
         "rabbitmqManaged": "false",
         "rabbitmqNamespace": namespace,
@@ -215,19 +215,19 @@ def settings(images: Images, storage: str, relay: str, registries: Registries) -
     }
 
 
-def certify(server: Server, namespace: str) -> None:
-    """Make the Secret of the service's certificate, in cert-manager's place."""
+def create_tls_secret(server: Server, namespace: str) -> None:
+    """Create the control plane's certificate Secret, as cert-manager would."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         authority.issue(folder, f"knative-lambda-builder.{namespace}.svc")
-        files = {each: folder / each for each in ("tls.crt", "tls.key", "ca.crt")}
-        data = {each: base64.b64encode(file.read_bytes()).decode() for each, file in files.items()}
+        files = {file_name: folder / file_name for file_name in ("tls.crt", "tls.key", "ca.crt")}
+        data = {file_name: base64.b64encode(file.read_bytes()).decode() for file_name, file in files.items()}
     secret = {"metadata": {"name": TLS_SECRET}, "type": "kubernetes.io/tls", "data": data}
     server.call(f"/api/v1/namespaces/{namespace}/secrets", {"apiVersion": "v1", "kind": "Secret", **secret})
 
 
-def answers(url: str) -> bool:
-    """Say whether there is somebody, who says yes."""
+def is_reachable(url: str) -> bool:
+    """Return whether a GET of the URL succeeds."""
     try:
         with urllib.request.urlopen(url, timeout=5):
             return True

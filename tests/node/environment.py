@@ -1,4 +1,4 @@
-"""An environment that is up, asked and told things."""
+"""A client for a deployed test environment."""
 
 import contextlib
 import json
@@ -19,14 +19,14 @@ from tests.cluster.server import Server, eventually
 from tests.node.relay import Delivered, Relay
 
 TOKEN = "a token of the tests"
-"""What the service lets read."""
+"""A token with read permission."""
 DEPLOYER = "a-token-of-somebody-who-deploys"
 IDS = "build.notifi.network%2Fparser-id"
 
 
 @dataclass(frozen=True)
 class Environment:
-    """Its namespace, and how to get at what is in and around it."""
+    """A deployed environment: its namespace, API server, relay and storage."""
 
     namespace: str
     server: Server
@@ -34,22 +34,22 @@ class Environment:
     storage: Any
 
     def put_code(self, parser: str, **files: str) -> None:
-        """Put a parser's files where the service looks for them; `parser_py` is parser.py."""
+        """Upload a function's files to the source bucket. `parser_py` means parser.py."""
         self.put_files(parser, {name.replace("_", "."): text for name, text in files.items()})
 
     def put_files(self, parser: str, files: Mapping[str, str]) -> None:
-        """Put a parser's files, by their paths, where the service looks for them."""
+        """Upload a function's files, by path, to the source bucket."""
         for path, text in files.items():
             key = naming.source_prefix(parser) + path
             self.storage.put_object(Bucket=naming.source_bucket("dev"), Key=key, Body=text.encode())
 
     def send(self, type_: str, parser: str, third_party: str = "tp", **fields: object) -> dict[str, Any]:
-        """Post an event to the service's Service; return the answer."""
+        """Post an event to the control plane, and return the response."""
         ids = {"third_party_id": third_party, "parser_id": parser, **fields}
         return self.post(self.relay.target, type_, parser, ids)
 
     def command(self, type_: str, parser: str, data: dict[str, Any]) -> dict[str, Any]:
-        """Post an event of the newer types about a function of `acme`; return the answer."""
+        """Post an `io.knative.lambda` event for a function of `acme`, and return the response."""
         return self.post(self.relay.target, type_, f"acme/{parser}", data, prefix="io.knative.lambda")
 
     def post(
@@ -68,7 +68,7 @@ class Environment:
             return json.load(response)
 
     def read(self, path: str, method: str = "GET") -> dict[str, Any]:
-        """What the service tells a holder of the token, or does for one."""
+        """Call the REST API with the token, and return the JSON response."""
         request = urllib.request.Request(
             self.relay.target + path, headers={"Authorization": f"Bearer {TOKEN}"}, method=method
         )
@@ -76,7 +76,7 @@ class Environment:
             return json.load(response)
 
     def kn(self, folder: Path, *words: str) -> tuple[int, str]:
-        """Run `kn-lambda` in a folder, as who may deploy; return its exit status and what it says."""
+        """Run `kn-lambda` in a folder as a deployer, and return its exit status and output."""
         variables = {
             "PATH": os.environ["PATH"],
             "HOME": str(folder),
@@ -118,10 +118,10 @@ class Environment:
             return response.read().decode()
 
     def reported(self, type_: str, parser: str) -> Delivered | None:
-        """What a monitor has told of a parser's build; None while there is nothing."""
+        """Return the monitor's event for a function's build, or None if there is none yet."""
         wanted = f"network.notifi.lambda.{type_}"
-        told = [event for event in self.relay.delivered if event.type == wanted]
-        return next((event for event in told if event.data["parser_id"] == parser), None)
+        events = [event for event in self.relay.delivered if event.type == wanted]
+        return next((event for event in events if event.data["parser_id"] == parser), None)
 
     def get(self, path: str) -> dict[str, Any]:
         """GET a path, in which `{}` is the namespace."""
@@ -141,37 +141,40 @@ class Environment:
     def kill_service(self) -> None:
         """Delete the service's pods at once; returns when another is ready."""
         killed = self.pods("service")
-        for each in killed:
-            self.server.delete(self.path_of_pod(each["metadata"]["name"]) + "?gracePeriodSeconds=0")
-        names = {each["metadata"]["name"] for each in killed}
+        for service_pod in killed:
+            self.server.delete(self.path_of_pod(service_pod["metadata"]["name"]) + "?gracePeriodSeconds=0")
+        names = {service_pod["metadata"]["name"] for service_pod in killed}
         eventually(
             lambda: any(
-                is_ready(each) and each["metadata"]["name"] not in names for each in self.pods("service")
+                is_ready(service_pod) and service_pod["metadata"]["name"] not in names
+                for service_pod in self.pods("service")
             ),
             seconds=120,
         )
 
     @contextlib.contextmanager
     def node_with(self, devices: dict[str, str]) -> Iterator[str]:
-        """A node that has these devices by its status, as their plugins would tell; yields its path."""
+        """Advertise devices in a node's status, as a device plugin would, and yield the node's path."""
         name = self.server.call("/api/v1/nodes")["items"][0]["metadata"]["name"]
         path = f"/api/v1/nodes/{name}"
 
-        def tell(found: Mapping[str, str | None]) -> None:
-            self.server.merge(f"{path}/status", {"status": {"capacity": found, "allocatable": found}})
+        def advertise(quantities: Mapping[str, str | None]) -> None:
+            self.server.merge(
+                f"{path}/status", {"status": {"capacity": quantities, "allocatable": quantities}}
+            )
 
-        tell(devices)
+        advertise(devices)
         try:
             yield path
         finally:
-            tell(dict.fromkeys(devices))
+            advertise(dict.fromkeys(devices))
 
     def drain(self, node: str, pods: Iterable[dict[str, Any]]) -> None:
-        """Take pods from a node as `kubectl drain` does, and let it take new ones when they are gone."""
+        """Evict pods as `kubectl drain` does, then uncordon the node."""
         self.server.merge(node, {"spec": {"unschedulable": True}})
         try:
-            for each in pods:
-                name = each["metadata"]["name"]
+            for evicted in pods:
+                name = evicted["metadata"]["name"]
                 ids = {"name": name, "namespace": self.namespace}
                 path = self.path_of_pod(name)
                 eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": ids}
@@ -183,11 +186,11 @@ class Environment:
     def run_in(self, running: dict[str, Any], program: str) -> Any:
         """Run a Python program in the first container of a pod; return what it prints, which is JSON."""
         node, container = running["spec"]["nodeName"], running["spec"]["containers"][0]["name"]
-        place = f"{self.namespace}/{running['metadata']['name']}/{container}"
+        target = f"{self.namespace}/{running['metadata']['name']}/{container}"
         # The kubelet takes the command apart at its spaces.
         command = quote(f"python -c exec(bytes.fromhex('{program.encode().hex()}'))")
         nothing = {"stdin": ""}
-        return self.server.call(f"/api/v1/nodes/{node}/proxy/run/{place}?cmd={command}", nothing)
+        return self.server.call(f"/api/v1/nodes/{node}/proxy/run/{target}?cmd={command}", nothing)
 
     def start(self, name: str, template: dict[str, Any], **labels: str) -> None:
         """Make a function's pod, as Knative would of its Service."""
@@ -199,8 +202,8 @@ class Environment:
             "volumes",
         }
         spec = {key: value for key, value in template["spec"].items() if key in known}
-        made = pod(self.namespace, name, {**template["metadata"]["labels"], **labels}, spec)
-        self.server.call(f"/api/v1/namespaces/{self.namespace}/pods", made)
+        manifest = pod(self.namespace, name, {**template["metadata"]["labels"], **labels}, spec)
+        self.server.call(f"/api/v1/namespaces/{self.namespace}/pods", manifest)
 
     @contextlib.contextmanager
     def running(self, name: str, template: dict[str, Any]) -> Iterator[str]:
@@ -212,10 +215,10 @@ class Environment:
             self.server.delete(self.path_of_pod(name))
 
     def _ready_address(self, name: str) -> str:
-        found = self.get(f"/api/v1/namespaces/{{}}/pods/{name}")
-        return str(found["status"]["podIP"]) if is_ready(found) else ""
+        manifest = self.get(f"/api/v1/namespaces/{{}}/pods/{name}")
+        return str(manifest["status"]["podIP"]) if is_ready(manifest) else ""
 
 
 def is_ready(pod: Mapping[str, Any]) -> bool:
     conditions = pod["status"].get("conditions", ())
-    return any(each["type"] == "Ready" and each["status"] == "True" for each in conditions)
+    return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in conditions)

@@ -1,9 +1,9 @@
-"""An executor of the tests' own: takes Kaniko's arguments, makes an image, pushes it. Runs in a build's pod.
+"""A fake Kaniko executor that builds and pushes an image inside a build pod.
 
-It makes what our Dockerfiles consist of: a base image, copied files, what commands leave in the working
-directory, and settings. Like Kaniko it runs commands in its own root file system; unlike Kaniko it does not
-unpack the base there, and has to be made of the same one, and all stages share that file system. What fails
-is said in the words of Kaniko (cmd/executor/cmd/root.go, pkg/executor/push.go) and go-containerregistry
+It supports what our Dockerfiles use: a base image, copied files, commands that change the working directory,
+and image settings. Like Kaniko, it runs commands in its own root file system. Unlike Kaniko, it does not
+unpack the base there, so it must be built from the same base, and all stages share that file system. Error
+messages match Kaniko (cmd/executor/cmd/root.go, pkg/executor/push.go) and go-containerregistry
 (pkg/v1/remote/transport/error.go).
 """
 
@@ -37,7 +37,7 @@ LAYER = "application/vnd.oci.image.layer.v1.tar+gzip"
 
 
 class Failed(Exception):
-    """What a registry did not do."""
+    """A registry request failed."""
 
 
 class Registry:
@@ -55,8 +55,8 @@ class Registry:
             with urllib.request.urlopen(request, timeout=60) as response:
                 return response.read(), response.headers
         except urllib.error.HTTPError as error:
-            said = error.read(500).decode(errors="replace")
-            problem = f"{method} {url}: unexpected status code {error.code} {error.reason}: {said}"
+            detail = error.read(500).decode(errors="replace")
+            problem = f"{method} {url}: unexpected status code {error.code} {error.reason}: {detail}"
             raise Failed(problem) from error
         except (OSError, http.client.HTTPException) as error:
             raise Failed(f'{method} "{url}": {error}') from error
@@ -72,9 +72,11 @@ class Registry:
     def push_blob(self, data):
         digest = digest_of(data)
         upload = self.call("POST", f"{self.url}/blobs/uploads/", b"")[1]["Location"]
-        place = urljoin(self.url, upload)
-        joint = "&" if urlsplit(place).query else "?"
-        self.call("PUT", f"{place}{joint}digest={digest}", data, Content_Type="application/octet-stream")
+        location = urljoin(self.url, upload)
+        separator = "&" if urlsplit(location).query else "?"
+        self.call(
+            "PUT", f"{location}{separator}digest={digest}", data, Content_Type="application/octet-stream"
+        )
         return {"digest": digest, "size": len(data)}
 
     def mount(self, digest, source):
@@ -102,7 +104,7 @@ class Build:
         """Begin a stage; the last one is what is pushed."""
         self.layers = []
         self.base = Registry(rest.partition(" ")[0])
-        self.manifest = retried(self.base.manifest, self.retries)
+        self.manifest = with_retries(self.base.manifest, self.retries)
         self.config = json.loads(self.base.blob(self.manifest["config"]["digest"]))
         self.config.setdefault("history", [])
         self.settings = self.config.setdefault("config", {})
@@ -125,37 +127,37 @@ class Build:
         self.settings.pop("Cmd", None)
 
     def copy(self, rest):
-        # Files of another stage are here as well; a folder changes nothing before their absolute paths.
+        # Other stages share this file system. Joining the context to their absolute paths changes nothing.
         *sources, target = (word for word in rest.split(" ") if not word.startswith("--from="))
-        place = Path(os.path.normpath(f"{self.settings['WorkingDir']}/{target}"))
+        destination = Path(os.path.normpath(f"{self.settings['WorkingDir']}/{target}"))
         if target.endswith("/"):
-            place.mkdir(parents=True, exist_ok=True)
-        for source in (self.context / each for each in sources):
+            destination.mkdir(parents=True, exist_ok=True)
+        for source in (self.context / name for name in sources):
             if source.is_dir():
-                shutil.copytree(source, place, dirs_exist_ok=True)
+                shutil.copytree(source, destination, dirs_exist_ok=True)
             else:
-                shutil.copy(source, place)
-        self.keep([place])
+                shutil.copy(source, destination)
+        self.add_layer([destination])
 
     def run(self, rest):
         folder = Path(self.settings["WorkingDir"])
         before = {path: path.lstat().st_ctime_ns for path in folder.rglob("*")}
-        given = dict(item.split("=", 1) for item in self.settings.get("Env", ()))
-        # Without this program's packages, which pip would take for installed.
-        variables = {**os.environ, "PYTHONPATH": "", **given}
+        image_env = dict(item.split("=", 1) for item in self.settings.get("Env", ()))
+        # Hide this program's packages, which pip would treat as installed.
+        variables = {**os.environ, "PYTHONPATH": "", **image_env}
         code = subprocess.run(["sh", "-c", rest], cwd=folder, env=variables).returncode
         if code:
-            how = f"exit status {code}" if code > 0 else "signal: killed"
+            cause = f"exit status {code}" if code > 0 else "signal: killed"
             sys.exit(
                 "error building image: error building stage: failed to execute command:"
-                f" waiting for process to exit: {how}"
+                f" waiting for process to exit: {cause}"
             )
-        found = sorted(folder.rglob("*"))
-        changed = [path for path in found if before.get(path) != path.lstat().st_ctime_ns]
+        paths = sorted(folder.rglob("*"))
+        changed = [path for path in paths if before.get(path) != path.lstat().st_ctime_ns]
         if changed:  # Like Kaniko, which then makes no layer.
-            self.keep(changed, recursive=False)
+            self.add_layer(changed, recursive=False)
 
-    def keep(self, paths, recursive=True):
+    def add_layer(self, paths, recursive=True):
         """Make a layer of these files."""
         raw = io.BytesIO()
         with tarfile.open(fileobj=raw, mode="w") as layer:
@@ -169,7 +171,7 @@ class Build:
         target = Registry(destination)
         for layer in self.manifest["layers"]:
             target.mount(layer["digest"], self.base.name)
-        made = [
+        new_layers = [
             {"mediaType": LAYER, **target.push_blob(gzip.compress(layer, mtime=0))} for layer in self.layers
         ]
         config = target.push_blob(json.dumps(self.config).encode())
@@ -178,7 +180,7 @@ class Build:
                 "schemaVersion": 2,
                 "mediaType": MANIFESTS[0],
                 "config": {"mediaType": "application/vnd.oci.image.config.v1+json", **config},
-                "layers": [*self.manifest["layers"], *made],
+                "layers": [*self.manifest["layers"], *new_layers],
             }
         )
 
@@ -186,7 +188,7 @@ class Build:
 setattr(Build, "from", Build.from_)
 
 
-def retried(operation, times):
+def with_retries(operation, times):
     """Try again after one second, two, four, as Kaniko does."""
     for number in range(times):
         try:
@@ -203,11 +205,11 @@ def digest_of(data):
 
 def fetch(context, folder):
     """Unpack the context that `s3://bucket/key` names, as Kaniko finds it."""
-    place = urlsplit(context)
+    url = urlsplit(context)
     client = boto3.client(
         "s3", endpoint_url=os.environ.get("S3_ENDPOINT"), region_name=os.environ["AWS_REGION"]
     )
-    archive = client.get_object(Bucket=place.netloc, Key=place.path.lstrip("/"))["Body"].read()
+    archive = client.get_object(Bucket=url.netloc, Key=url.path.lstrip("/"))["Body"].read()
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(folder, filter="data")
 
@@ -231,7 +233,7 @@ def main():
         word, _, rest = line.partition(" ")
         build.apply(word, rest)
     try:
-        digest = retried(lambda: build.push(options.destination), options.push_retry)
+        digest = with_retries(lambda: build.push(options.destination), options.push_retry)
     except Failed as error:
         sys.exit(f"error pushing image: failed to push to destination {options.destination}: {error}")
     Path(options.digest_file).write_text(digest)
@@ -241,7 +243,7 @@ def main():
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # the kernel ends no first process by itself
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # PID 1 has no default signal handlers
     try:
         main()
     except Failed as error:

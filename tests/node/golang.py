@@ -1,4 +1,4 @@
-"""This machine's Go for images: where the official one has it, its standard library compiled already."""
+"""Copies this machine's Go into an image, at the official path and with a warm build cache."""
 
 import base64
 import os
@@ -13,11 +13,11 @@ COPY go /usr/local/go
 COPY go-build /root/.cache/go-build
 ENV GOTOOLCHAIN=local PATH=/usr/local/go/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 """
-"""Of a Dockerfile in whose context it was put."""
+"""Dockerfile instructions for a context that `copy_toolchain` has prepared."""
 
 
-def put(context: Path) -> None:
-    """Put Go into a context, with what the wrapper needs of the tests' cache: a minute's work."""
+def copy_toolchain(context: Path) -> None:
+    """Copy Go and the wrapper's build cache entries into a context, which saves a minute per build."""
     ignored = shutil.ignore_patterns("*_test.go", "testdata", "cmd", "test", "api")
     shutil.copytree(_go("env", "GOROOT").strip(), context / "go", ignore=ignored)
     cache = Path(GO_SETTINGS["GOCACHE"])
@@ -28,12 +28,12 @@ def put(context: Path) -> None:
         for entry in cache.glob(f"{action[:2]}/{action}*-a"):
             result = entry.read_text().split()[2]
             for file in (entry, cache / result[:2] / f"{result}-d"):
-                place = context / "go-build" / file.relative_to(cache)
-                place.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(file, place)
+                destination = context / "go-build" / file.relative_to(cache)
+                destination.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(file, destination)
 
 
 def _go(*arguments: str) -> str:
-    """Ask Go in the wrapper's folder."""
+    """Run `go` in the wrapper's folder."""
     folder, environ = ROOT / "runtimes/go/wrapper", {**os.environ, **GO_SETTINGS}
     return subprocess.check_output(["go", *arguments], cwd=folder, env=environ, text=True)

@@ -1,4 +1,4 @@
-"""Images for the cluster's registry, made here: a base from Debian's packages, ours, an executor."""
+"""Builds the cluster tests' images: a Debian base, the platform and an executor."""
 
 import json
 import os
@@ -17,8 +17,8 @@ from tests.node import golang
 
 ROOT = Path(__file__).parents[2]
 TOOLS = ("buildah", "mmdebstrap")
-OWN = f"run-{uuid.uuid4().hex[:8]}"
-"""Begins the names of all that this run has in the registry, which others may use at the same time."""
+RUN_PREFIX = f"run-{uuid.uuid4().hex[:8]}"
+"""Prefix of this run's repositories. Other runs may use the registry at the same time."""
 SUITE = "trixie"
 """Debian 13: the first with a Python that our code runs on, 3.13."""
 
@@ -72,11 +72,11 @@ class Builder:
         self._folder, self._registry = folder, registry
         self._references: list[str] = []
 
-    def everything(self) -> Images:
+    def build_all(self) -> Images:
         """Build and push all five; the folder may be removed afterwards."""
         try:
-            base = self._pushed("tests/python", self._base())
-            platform = self._pushed("tests/knative-lambda", self._built(ROOT, base="tests/python"))
+            base = self._push("tests/python", self._base())
+            platform = self._push("tests/knative-lambda", self._build(ROOT, base="tests/python"))
             executor = self._executor()
             scanner = self._program("scanner", _SCANNER, "executor.py", "scanner.py", trivy=_TRIVY)
             return Images(base, self._nodejs() or base, platform, executor, scanner)
@@ -86,13 +86,13 @@ class Builder:
     def functions(self, contexts: Mapping[str, Path]) -> dict[str, str]:
         """Build and push images of build contexts, by name; `localhost/tests/{language}` are their bases."""
         try:
-            self._pushed("tests/python", self._base())
+            self._push("tests/python", self._base())
             self._nodejs()
-            golang.put(self._folder / "golang")
+            golang.copy_toolchain(self._folder / "golang")
             dockerfile = f"FROM localhost/tests/python\n{golang.INSTRUCTIONS}"
             (self._folder / "golang" / "Dockerfile").write_text(dockerfile)
-            self._run("tag", self._built(self._folder / "golang"), "localhost/tests/go")
-            return {name: self._pushed(name, self._built(folder)) for name, folder in contexts.items()}
+            self._run("tag", self._build(self._folder / "golang"), "localhost/tests/go")
+            return {name: self._push(name, self._build(folder)) for name, folder in contexts.items()}
         finally:
             self._clear()
 
@@ -105,41 +105,41 @@ class Builder:
         if not shutil.which("node"):
             return ""
         folder = self._folder / "nodejs"
-        self._put("node", folder)
+        self._copy_program("node", folder)
         (folder / "Dockerfile").write_text(_NODEJS.format(base="localhost/tests/python"))
-        return self._pushed("tests/nodejs", self._built(folder))
+        return self._push("tests/nodejs", self._build(folder))
 
     def _executor(self) -> str:
         dockerfile = _EXECUTOR
         if shutil.which("go"):
-            golang.put(self._folder / "executor")
+            golang.copy_toolchain(self._folder / "executor")
             dockerfile += golang.INSTRUCTIONS
         if shutil.which("npm"):
             folder = self._folder / "executor"
-            self._put("node", folder)
+            self._copy_program("node", folder)
             npm = subprocess.check_output(["npm", "root", "--global"], text=True).strip()
             shutil.copytree(f"{npm}/npm", folder / "npm")
             dockerfile += _NPM
         return self._program("executor", dockerfile, "executor.py")
 
-    def _put(self, program: str, folder: Path) -> None:
+    def _copy_program(self, program: str, folder: Path) -> None:
         """Copy a program of this machine into a build context."""
         folder.mkdir(exist_ok=True)
         shutil.copy(Path(shutil.which(program) or "").resolve(), folder / program)
 
     def _program(self, name: str, dockerfile: str, *copied: str, **written: str) -> str:
-        """Push an image of programs of the tests' own over ours, which has what they import."""
+        """Push an image with test programs on top of the platform image, which has their imports."""
         folder = self._folder / name
         folder.mkdir(exist_ok=True)
         for file in copied:
             shutil.copy(Path(__file__).with_name(file), folder)
-        own = {"Dockerfile": dockerfile.format(base="localhost/tests/knative-lambda"), **written}
-        for file, text in own.items():
+        files = {"Dockerfile": dockerfile.format(base="localhost/tests/knative-lambda"), **written}
+        for file, text in files.items():
             (folder / file).write_text(text)
-        return self._pushed(f"tests/{name}", self._built(folder))
+        return self._push(f"tests/{name}", self._build(folder))
 
     def _base(self) -> str:
-        """Return the id of an image of Debian with Python, which trusts whom this machine trusts."""
+        """Return the id of a Debian image with Python and this machine's CA certificates."""
         archive = self._folder / "base.tar"
         command = ["mmdebstrap", "--quiet", "--variant=essential", f"--include={_PACKAGES}", SUITE, archive]
         subprocess.run(command, check=True, env={**os.environ, "SOURCE_DATE_EPOCH": "0"})
@@ -149,12 +149,12 @@ class Builder:
         self._run("add", container, trusted, "/etc/ssl/certs/ca-certificates.crt")
         return self._run("commit", "--timestamp", "0", container)
 
-    def _built(self, context: Path, base: str = "") -> str:
-        given = ["--build-arg", f"BASE_IMAGE=localhost/{base}"] if base else []
-        return self._run("build", "--timestamp", "0", "--isolation", "chroot", *given, context)
+    def _build(self, context: Path, base: str = "") -> str:
+        build_args = ["--build-arg", f"BASE_IMAGE=localhost/{base}"] if base else []
+        return self._run("build", "--timestamp", "0", "--isolation", "chroot", *build_args, context)
 
-    def _pushed(self, name: str, image: str) -> str:
-        reference = f"{self._registry}/{OWN}/{name}"
+    def _push(self, name: str, image: str) -> str:
+        reference = f"{self._registry}/{RUN_PREFIX}/{name}"
         self._run("tag", image, f"localhost/{name}")
         digest = self._folder / "digest"
         options = ("--tls-verify=false", "--compression-level=1", f"--digestfile={digest}")
@@ -172,14 +172,14 @@ class Builder:
         assert done.returncode == 0, f"{' '.join(command)}: {done.stderr[-2000:]}"
         return done.stdout.strip()
 
-    def unpush(self, *more: str) -> None:
-        """Take what was pushed out of the registry again, and everything in `more` repositories."""
+    def delete_pushed(self, *more: str) -> None:
+        """Delete the pushed images, and everything in the `more` repositories."""
         names = [reference.partition("@")[0].partition("/")[2] for reference in self._references]
         for name in {*names, *more}:
-            tags = self._ask("GET", f"{name}/tags/list").get("tags") or ()
+            tags = self._request("GET", f"{name}/tags/list").get("tags") or ()
             # Tags of one image go together.
             for digest in {self._digest(f"{name}/manifests/{tag}") for tag in tags}:
-                self._ask("DELETE", f"{name}/manifests/{digest}")
+                self._request("DELETE", f"{name}/manifests/{digest}")
 
     def _digest(self, path: str) -> str:
         url, accept = f"http://{self._registry}/v2/{path}", {"Accept": ", ".join(_MANIFESTS)}
@@ -187,8 +187,8 @@ class Builder:
         with urllib.request.urlopen(request, timeout=10) as response:
             return response.headers["Docker-Content-Digest"]
 
-    def _ask(self, method: str, path: str) -> dict[str, Any]:
-        """Ask the registry; nothing is what it says of a repository that it does not know."""
+    def _request(self, method: str, path: str) -> dict[str, Any]:
+        """Send a request to the registry. An unknown repository gives an empty result."""
         request = urllib.request.Request(f"http://{self._registry}/v2/{path}", method=method)
         try:
             with urllib.request.urlopen(request, timeout=10) as response:

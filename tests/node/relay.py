@@ -1,6 +1,6 @@
-"""What takes the Broker's place where there is none: events go on to the automation service, and are kept.
+"""A substitute for the Broker that records events and forwards them to the control plane.
 
-Like its Triggers it delivers the types that the service is subscribed to, and dead letters to nobody.
+Like the Triggers, it forwards only the subscribed types. It does not forward dead letters.
 """
 
 import http.server
@@ -15,14 +15,14 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from components.settings import EVENT_TYPES
-from tests.cluster.server import Refused, Server
+from tests.cluster.server import RequestRejected, Server
 
 DEAD_LETTERS = "/dead-letters"
 
 
 @dataclass
 class Delivered:
-    """An event that the service took or refused."""
+    """An event that the control plane accepted or rejected."""
 
     type: str
     body: bytes
@@ -45,7 +45,7 @@ class Relay:
     delivered: list[Delivered] = field(default_factory=list)
 
     def deliver(self, body: bytes, headers: dict[str, str]) -> int:
-        """Bring an event to the service; return what the sender is answered."""
+        """Forward an event to the control plane, and return the status for the sender."""
         return forward(self.target, body, headers) if self.target else 404
 
 
@@ -76,22 +76,22 @@ def running(address: str) -> Iterator[Relay]:
 
 @contextmanager
 def ready_triggers(server: Server, namespace: str) -> Iterator[None]:
-    """Call the namespace's Triggers ready until the end of the block, in their operator's place."""
+    """Mark the namespace's Triggers as ready within this context, as their controller would."""
     path, ended = f"/apis/eventing.knative.dev/v1/namespaces/{namespace}/triggers", threading.Event()
     status = {"conditions": [{"type": "Ready", "status": "True"}]}
 
     def mark_ready() -> None:
-        for each in server.call(path)["items"]:
-            if not each.get("status"):
-                server.merge(f"{path}/{each['metadata']['name']}/status", {"status": status})
+        for trigger in server.call(path)["items"]:
+            if not trigger.get("status"):
+                server.merge(f"{path}/{trigger['metadata']['name']}/status", {"status": status})
 
-    def play() -> None:
+    def reconcile() -> None:
         while not ended.wait(1):
-            with suppress(Refused, OSError):  # what was deleted meanwhile
+            with suppress(RequestRejected, OSError):  # what was deleted meanwhile
                 mark_ready()
 
     mark_ready()  # the service rejects events while the platform's own Triggers are not ready
-    thread = threading.Thread(target=play)
+    thread = threading.Thread(target=reconcile)
     thread.start()
     try:
         yield
@@ -101,9 +101,9 @@ def ready_triggers(server: Server, namespace: str) -> Iterator[None]:
 
 
 def forward(url: str, body: bytes, headers: dict[str, str]) -> int:
-    """Post an event; return the answer's status, 503 without one."""
-    kept = {name: value for name, value in headers.items() if name.lower() != "host"}
-    request = urllib.request.Request(url, data=body, headers=kept)
+    """Post an event and return the response status, or 503 if there is no response."""
+    forwarded = {name: value for name, value in headers.items() if name.lower() != "host"}
+    request = urllib.request.Request(url, data=body, headers=forwarded)
     try:
         with urllib.request.urlopen(request, timeout=35) as response:
             return int(response.status)

@@ -1,7 +1,7 @@
-"""A Trivy of the tests' own: takes its arguments and variables, pulls the image, writes reports of its form.
+"""A fake Trivy that pulls the image and writes reports in Trivy's format.
 
-What it knows of vulnerabilities is one: a file named parser.py that says `# vulnerable`, and in images that
-run `# found later`. Fields as in tests/monitor/trivy_report.py.
+It knows one vulnerability: a parser.py that contains `# vulnerable`, or `# found later` when running images
+are rescanned. The fields are those of tests/monitor/trivy_report.py.
 """
 
 import argparse
@@ -13,7 +13,7 @@ import sys
 import tarfile
 from pathlib import Path
 
-from executor import Registry  # which is beside it in its image
+from executor import Registry  # in the same folder of its image
 
 FINDING = {
     "VulnerabilityID": "CVE-2026-0001",
@@ -45,12 +45,12 @@ def main():
     if "@sha256:" not in options.image or os.environ.get("TRIVY_INSECURE") != "true":
         sys.exit(f"FATAL this scanner takes digests from plain registries, not {options.image}")
     Path(os.environ["TRIVY_CACHE_DIR"], "used").touch()
-    found = dict(files(options.image))
+    sources = dict(files(options.image))
     known = [b"# vulnerable", *([b"# found later"] if "TRIVY_SEVERITY" in os.environ else [])]
-    bad = [FINDING] if any(mark in text for text in found.values() for mark in known) else []
-    results = [{"Target": name, "Class": "lang-pkgs", "Vulnerabilities": bad} for name in found]
+    bad = [FINDING] if any(mark in text for text in sources.values() for mark in known) else []
+    results = [{"Target": name, "Class": "lang-pkgs", "Vulnerabilities": bad} for name in sources]
     report = {"SchemaVersion": 2, "ArtifactName": options.image, "Results": results}
-    components = [{"type": "file", "name": name} for name in found]
+    components = [{"type": "file", "name": name} for name in sources]
     sbom = {"bomFormat": "CycloneDX", "specVersion": "1.6", "version": 1, "components": components}
     Path(options.output).write_text(json.dumps(report if options.format == "json" else sbom))
 

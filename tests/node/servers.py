@@ -1,4 +1,4 @@
-"""A DNS for the cluster, and servers that functions talk to: pods with programs that micromamba installs."""
+"""Pods for a cluster DNS and for databases, with programs that micromamba installs."""
 
 import subprocess
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ from tests.node.environment import is_ready
 PROGRAMS = ("coredns", "postgresql", "redis-server", "mailpit")
 """Packages of conda-forge."""
 NAMES = {"orders-db": ("postgres", 5432), "cache": ("redis", 6379), "mail": ("smtp", 587)}
-"""What the stack calls each server, its Service, and the port."""
+"""Each server's connection name, with its Service and port."""
 _DNS = """\
 apiVersion: v1
 kind: ServiceAccount
@@ -57,7 +57,7 @@ def install(folder: Path, *packages: str) -> None:
 
 @contextmanager
 def resolving(server: Server, image: str, folder: Path) -> Iterator[None]:
-    """Have pods find Services by their names, at the address that the kubelet gives them as their DNS."""
+    """Run a DNS at the kubelet's cluster DNS address, so that pods can resolve Services."""
     (node, *_) = server.call("/api/v1/nodes")["items"]
     kubelet = server.call(f"/api/v1/nodes/{node['metadata']['name']}/proxy/configz")["kubeletconfig"]
     config = {"name": "config", "configMap": {"name": "coredns"}}
@@ -85,33 +85,35 @@ def running(server: Server, image: str, folder: Path, namespace: str) -> Iterato
     containers = {name: {"command": command} for name, command in _SERVERS.items()}
     for name, port in NAMES.values():
         containers[name]["readinessProbe"] = {"tcpSocket": {"port": port}, "periodSeconds": 1}
-    made = pod(namespace, "servers", image, folder, containers)
-    services = [_service(namespace, name, made["metadata"]["labels"], port) for name, port in NAMES.values()]
+    server_pod = pod(namespace, "servers", image, folder, containers)
+    services = [
+        _service(namespace, name, server_pod["metadata"]["labels"], port) for name, port in NAMES.values()
+    ]
     space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}
-    with applied(server, [space, *services, made]):
+    with applied(server, [space, *services, server_pod]):
         yield
 
 
 @contextmanager
 def applied(server: Server, objects: list[Manifest]) -> Iterator[None]:
-    """Have objects until the end of the block; if the last one is a pod, it is ready."""
+    """Apply objects within this context. If the last one is a pod, wait until it is ready."""
     try:
-        for each in objects:
-            server.apply(each, "tests")
+        for manifest in objects:
+            server.apply(manifest, "tests")
         if objects[-1]["kind"] == "Pod":
             eventually(lambda: is_ready(server.call(path_of(objects[-1]))), seconds=120)
         yield
     finally:
-        for each in reversed(objects):
-            if server.exists(path_of(each)):
-                server.delete(path_of(each))
+        for manifest in reversed(objects):
+            if server.exists(path_of(manifest)):
+                server.delete(path_of(manifest))
 
 
 def pod(
     namespace: str, name: str, image: str, folder: Path, containers: dict[str, dict[str, Any]]
 ) -> Manifest:
     """Return a pod whose containers run programs of a folder."""
-    # At its own place: PostgreSQL's programs know theirs.
+    # Mount at the same path, because PostgreSQL's programs have it compiled in.
     mount = {"name": "programs", "mountPath": str(folder), "readOnly": True}
     common = {
         "image": image,
@@ -131,8 +133,13 @@ def pod(
             },
             "volumes": [{"name": "programs", "hostPath": {"path": str(folder), "type": "Directory"}}],
             "containers": [
-                {**common, "name": each, **given, "volumeMounts": [mount, *given.get("volumeMounts", ())]}
-                for each, given in containers.items()
+                {
+                    **common,
+                    "name": container_name,
+                    **overrides,
+                    "volumeMounts": [mount, *overrides.get("volumeMounts", ())],
+                }
+                for container_name, overrides in containers.items()
             ],
         },
     }

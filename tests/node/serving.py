@@ -1,4 +1,4 @@
-"""Plays Knative's part: a function gets a pod, is called by its name, and becomes ready."""
+"""A substitute for Knative Serving that gives each function a pod, a Service and a status."""
 
 import threading
 from collections.abc import Iterator
@@ -7,7 +7,7 @@ from typing import Any
 
 from components.manifests.metadata import platform_labels
 from components.manifests.observability.monitors import FUNCTION_PORT
-from tests.cluster.server import Refused
+from tests.cluster.server import RequestRejected
 from tests.node.environment import Environment, is_ready
 
 SERVICES = "/apis/serving.knative.dev/v1/namespaces/{}/services"
@@ -25,28 +25,28 @@ def serving(environment: Environment) -> Iterator[None]:
         return
     ended = threading.Event()
 
-    def play() -> None:
+    def reconcile() -> None:
         while not ended.wait(0.5):
-            with suppress(Refused, OSError):  # deleted meanwhile, or a busy API server
+            with suppress(RequestRejected, OSError):  # deleted meanwhile, or a busy API server
                 for service in environment.get(SERVICES)["items"]:
                     if not _is_up(service):
                         _bring_up(environment, service)
 
-    _open_the_way(environment)
-    thread = threading.Thread(target=play)
+    _allow_direct_traffic(environment)
+    thread = threading.Thread(target=reconcile)
     thread.start()
     try:
         yield
     finally:
         ended.set()
         thread.join()
-        for each in environment.pods("function"):
-            if _REVISION in each["metadata"]["labels"]:
-                environment.server.delete(environment.path_of_pod(each["metadata"]["name"]))
+        for pod in environment.pods("function"):
+            if _REVISION in pod["metadata"]["labels"]:
+                environment.server.delete(environment.path_of_pod(pod["metadata"]["name"]))
 
 
-def _open_the_way(environment: Environment) -> None:
-    """Let the service reach functions without a gateway between them."""
+def _allow_direct_traffic(environment: Environment) -> None:
+    """Let the control plane reach functions without a gateway."""
     ends = {"key": "app.kubernetes.io/component", "operator": "In", "values": ["service", "function"]}
     ports = [{"port": 8080}]
     peers = {end: [{"podSelector": {"matchLabels": platform_labels(end)}}] for end in ends["values"]}
@@ -73,21 +73,23 @@ def _revision(service: dict[str, Any]) -> str:
 
 
 def _bring_up(environment: Environment, service: dict[str, Any]) -> None:
-    """Start the pod of a revision; once it is ready, lead the function's name to it and say so."""
+    """Start a revision's pod. Once it is ready, point the function's Service at it and update the status."""
     name, uid, revision = service["metadata"]["name"], service["metadata"]["uid"], _revision(service)
     owner = {"apiVersion": service["apiVersion"], "kind": "Service", "name": name, "uid": uid}
-    own = f"{revision}-deployment-{uid[:5]}"
-    pods = {each["metadata"]["name"]: each for each in environment.pods("function")}
-    if own not in pods:
+    pod_name = f"{revision}-deployment-{uid[:5]}"
+    pods = {pod["metadata"]["name"]: pod for pod in environment.pods("function")}
+    if pod_name not in pods:
         template = service["spec"]["template"]
         (container,) = template["spec"]["containers"]
         container["ports"][0]["name"] = FUNCTION_PORT
         container["env"].append({"name": "K_REVISION", "value": revision})
         container["terminationMessagePolicy"] = "FallbackToLogsOnError"
-        environment.start(own, template, **{_REVISION: revision, _SERVICE: name})
-        environment.server.merge(environment.path_of_pod(own), {"metadata": {"ownerReferences": [owner]}})
-        _tell(environment, service, "Unknown")
-    elif is_ready(pods[own]):
+        environment.start(pod_name, template, **{_REVISION: revision, _SERVICE: name})
+        environment.server.merge(
+            environment.path_of_pod(pod_name), {"metadata": {"ownerReferences": [owner]}}
+        )
+        _set_status(environment, service, "Unknown")
+    elif is_ready(pods[pod_name]):
         address = {
             "apiVersion": "v1",
             "kind": "Service",
@@ -95,17 +97,17 @@ def _bring_up(environment: Environment, service: dict[str, Any]) -> None:
             "spec": {"selector": {_REVISION: revision}, "ports": [{"port": 80, "targetPort": 8080}]},
         }
         environment.server.apply(address, "tests")
-        _tell(environment, service, "True", latestReadyRevisionName=revision)
-        for each in pods:
-            if each.startswith(f"{name}-0") and each != own:
-                environment.server.delete(environment.path_of_pod(each))
+        _set_status(environment, service, "True", latestReadyRevisionName=revision)
+        for existing in pods:
+            if existing.startswith(f"{name}-0") and existing != pod_name:
+                environment.server.delete(environment.path_of_pod(existing))
 
 
-def _tell(environment: Environment, service: dict[str, Any], ready: str, **more: str) -> None:
+def _set_status(environment: Environment, service: dict[str, Any], ready: str, **more: str) -> None:
     status = {
         "observedGeneration": service["metadata"]["generation"],
         "latestCreatedRevisionName": _revision(service),
-        "conditions": [{"type": each, "status": ready} for each in _CONDITIONS],
+        "conditions": [{"type": condition, "status": ready} for condition in _CONDITIONS],
     }
     path = f"{SERVICES.format(environment.namespace)}/{service['metadata']['name']}/status"
     environment.server.merge(path, {"status": status | more})

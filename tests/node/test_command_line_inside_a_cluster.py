@@ -1,4 +1,4 @@
-"""`kn-lambda` against the service in a cluster: from a folder to an image that a real pod has built."""
+"""Tests `kn-lambda` against a control plane in a cluster, with a real build pod."""
 
 import json
 from functools import partial
@@ -13,7 +13,7 @@ from tests.node.environment import Environment
 pytestmark = pytest.mark.timeout(450)
 
 
-def test_a_folder_is_built_looked_at_and_deleted(environment: Environment, tmp_path: Path) -> None:
+def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) -> None:
     kn = partial(environment.kn, tmp_path)
 
     assert kn("doctor")[0] == Exit.DONE

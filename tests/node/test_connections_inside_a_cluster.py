@@ -1,4 +1,4 @@
-"""The table of connections, tried by pods with the labels of the platform's parts. Policies are enforced."""
+"""Tests the table of allowed connections with real pods and enforced network policies."""
 
 import json
 import uuid
@@ -13,7 +13,7 @@ from components.manifests import function_connections
 from components.manifests.function_connections import Connection
 from components.manifests.metadata import function_labels
 from components.manifests.network_policies import network_policies
-from tests.cluster.server import Refused, Server, eventually
+from tests.cluster.server import RequestRejected, Server, eventually
 from tests.components.manifests import test_network_policies as table
 from tests.components.netpol import OURS, Address, Pod, network_args
 from tests.node.images import Images
@@ -30,7 +30,7 @@ PODS = {
 OPEN = [*table.ALLOWED, ("connected", "database", 5432)]
 CLOSED = [*table.DENIED, ("function", "database", 5432), ("connected", "database", 8080)]
 NO_PODS = {"dns", *(name for name, each in PODS.items() if isinstance(each, Address))}
-"""Places that are no pods of this test."""
+"""Endpoints that are not pods of this test."""
 
 
 def of_pods(rows: list[tuple[str, str, int]]) -> list[tuple[str, str, int]]:
@@ -39,23 +39,21 @@ def of_pods(rows: list[tuple[str, str, int]]) -> list[tuple[str, str, int]]:
 
 @pytest.fixture
 def spaces(server: Server) -> Iterator[Mapping[str, str]]:
-    """Namespaces of this test's own, by those that the table has."""
+    """This test's namespaces, by their names in the table."""
     run = uuid.uuid4().hex[:6]
-    found = {PODS[name].namespace: "" for row in of_pods(OPEN + CLOSED) for name in row[:2]}
-    made = {name: f"{name}-{run}" for name in found}
+    needed = {PODS[name].namespace: "" for row in of_pods(OPEN + CLOSED) for name in row[:2]}
+    namespaces = {name: f"{name}-{run}" for name in needed}
     try:
-        for name in made.values():
+        for name in namespaces.values():
             space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
             server.call("/api/v1/namespaces", space)
-        yield made
+        yield namespaces
     finally:
-        for name in made.values():
+        for name in namespaces.values():
             server.delete(f"/api/v1/namespaces/{name}")
 
 
-def test_pods_reach_each_other_as_the_table_says(
-    server: Server, images: Images, spaces: Mapping[str, str]
-) -> None:
+def test_policies_match_connection_table(server: Server, images: Images, spaces: Mapping[str, str]) -> None:
     database = Connection(name="orders-db", port=5432, service=(spaces["data"], "postgres"))
     args = network_args(
         namespace=spaces[OURS],
@@ -71,48 +69,50 @@ def test_pods_reach_each_other_as_the_table_says(
     for policy in network_policies(args, behind).values():
         server.call(f"/apis/networking.k8s.io/v1/namespaces/{args.namespace}/networkpolicies", policy)
 
-    wrong = tried(server, images.base, spaces)
+    wrong = probe_connections(server, images.base, spaces)
 
-    if all(any(said.endswith("is open") for said in wrong[source]) for source, *_ in of_pods(CLOSED)):
+    if all(any(problem.endswith("is open") for problem in wrong[source]) for source, *_ in of_pods(CLOSED)):
         pytest.skip(
             "nothing enforces policies here; start it with ../shared/cluster/cluster up --node --policies"
         )
-    assert {name: said for name, said in wrong.items() if said} == {}
+    assert {name: problems for name, problems in wrong.items() if problems} == {}
 
 
-def tried(server: Server, image: str, spaces: Mapping[str, str]) -> dict[str, list[str]]:
-    """Return what is not as the table says, by the pod that tried it."""
+def probe_connections(server: Server, image: str, spaces: Mapping[str, str]) -> dict[str, list[str]]:
+    """Return the mismatches with the table, by source pod."""
     rows = {"open": of_pods(OPEN), "closed": of_pods(CLOSED)}
-    names = sorted({name for each in rows.values() for row in each for name in row[:2]})
+    names = sorted({name for table_rows in rows.values() for row in table_rows for name in row[:2]})
     listens = {
-        name: sorted({port for each in rows.values() for _, target, port in each if target == name})
+        name: sorted(
+            {port for table_rows in rows.values() for _, target, port in table_rows if target == name}
+        )
         for name in names
     }
     # Services have addresses before there are pods.
-    hosts = {name: address(server, name, spaces, listens[name]) for name in names if listens[name]}
+    hosts = {name: create_service(server, name, spaces, listens[name]) for name in names if listens[name]}
     for name in names:
-        own = {
-            kind: [(target, hosts[target], port) for source, target, port in each if source == name]
-            for kind, each in rows.items()
+        targets = {
+            kind: [(target, hosts[target], port) for source, target, port in table_rows if source == name]
+            for kind, table_rows in rows.items()
         }
-        made = pod(name, image, {**own, "listens": listens[name]}, spaces)
-        server.call(f"/api/v1/namespaces/{made['metadata']['namespace']}/pods", made)
+        manifest = pod(name, image, {**targets, "listens": listens[name]}, spaces)
+        server.call(f"/api/v1/namespaces/{manifest['metadata']['namespace']}/pods", manifest)
 
-    def said(name: str) -> Any:
+    def read_report(name: str) -> Any:
         path = f"/api/v1/namespaces/{spaces[PODS[name].namespace]}/pods/{slug(name)}/log"
         try:
             return server.call(path)
-        except (Refused, ValueError):  # it does not run yet, or has said nothing
+        except (RequestRejected, ValueError):  # it is not running yet, or has no output
             return None
 
-    return {name: eventually(partial(said, name), seconds=300)["wrong"] for name in names}
+    return {name: eventually(partial(read_report, name), seconds=300)["wrong"] for name in names}
 
 
 def slug(name: str) -> str:
     return name.replace(" ", "-")
 
 
-def address(server: Server, name: str, spaces: Mapping[str, str], ports: list[int]) -> str:
+def create_service(server: Server, name: str, spaces: Mapping[str, str], ports: list[int]) -> str:
     """Make a Service for a pod, and return its address."""
     listed = [{"name": f"port-{port}", "port": port} for port in ports]
     service = {
@@ -121,8 +121,8 @@ def address(server: Server, name: str, spaces: Mapping[str, str], ports: list[in
         "metadata": {"name": slug(name)},
         "spec": {"selector": {"tests/name": slug(name)}, "ports": listed},
     }
-    made = server.call(f"/api/v1/namespaces/{spaces[PODS[name].namespace]}/services", service)
-    return str(made["spec"]["clusterIP"])
+    created = server.call(f"/api/v1/namespaces/{spaces[PODS[name].namespace]}/services", service)
+    return str(created["spec"]["clusterIP"])
 
 
 def pod(name: str, image: str, tries: Mapping[str, Any], spaces: Mapping[str, str]) -> dict[str, Any]:

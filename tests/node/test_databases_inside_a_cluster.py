@@ -1,4 +1,4 @@
-"""Functions and the servers that they talk to, in three languages: with their connections, and without."""
+"""Tests database access from three languages, with and without declared connections."""
 
 import json
 import shutil
@@ -104,8 +104,10 @@ TABLE = {
     "orders-nodejs": [("orders-db", 2), ("orders-db", 0)],
     "orders-go": [("orders-db", 2), ("orders-db", 0)],
 }
-"""What functions talk to, and the seconds after which their clients give up. The last ones wait for longer
-than a call may take, and their process is then replaced."""
+"""Each function's servers, and its client timeouts.
+
+The last ones exceed the invocation timeout, so their process is replaced.
+"""
 ANSWER = "green\n"
 TOOLS = {"orders-python": "python", "orders-nodejs": "npm", "orders-go": "go"}
 
@@ -120,12 +122,12 @@ def data(server: Server, images: Images, programs: Path) -> Iterator[str]:
 
 @pytest.fixture(scope="module")
 def environment(make: Make, data: str, names: None) -> Iterator[Environment]:
-    places = {name: f"{service}.{data}.svc:{port}" for name, (service, port) in servers.NAMES.items()}
-    with make(functionConnections=json.dumps(places)) as environment, serving(environment):
+    addresses = {name: f"{service}.{data}.svc:{port}" for name, (service, port) in servers.NAMES.items()}
+    with make(functionConnections=json.dumps(addresses)) as environment, serving(environment):
         yield environment
 
 
-def test_functions_talk_to_servers_that_they_name_and_are_told_of_others(
+def test_functions_reach_only_declared_connections(
     environment: Environment, registries: Registries, data: str, tmp_path: Path
 ) -> None:
     possible = [name for name, tool in TOOLS.items() if shutil.which(tool)]
@@ -133,34 +135,34 @@ def test_functions_talk_to_servers_that_they_name_and_are_told_of_others(
     def deploy(name: str, seconds: int, *connections: str) -> None:
         settings = {"timeoutSeconds": seconds, "connections": connections}
         (tmp_path / name / "function.yaml").write_text(json.dumps({"spec": settings}))
-        status, said = environment.kn(tmp_path, "deploy", name)
-        assert status == 0, said
+        status, output = environment.kn(tmp_path, "deploy", name)
+        assert status == 0, output
 
     def build(name: str) -> None:
         (tmp_path / name).mkdir()
         for path, text in PROJECTS[name].items():
             (tmp_path / name / path).write_text(text)
         (tmp_path / f"{name}-packages").mkdir()
-        published.offer(registries, tmp_path / name, tmp_path / f"{name}-packages")
+        published.mirror_dependencies(registries, tmp_path / name, tmp_path / f"{name}-packages")
         deploy(name, 5)
 
     def call(name: str, connection: str, seconds: int | None, wanted: str) -> str:
-        """Call until the answer is as wanted, for a minute: policies do not hold a new pod at once."""
+        """Invoke until the response is as wanted, for up to a minute. Policies apply with a delay."""
         event = {"connection": connection, "seconds": seconds}
         event["at"] = f"{servers.NAMES[connection][0]}.{data}.svc"
         until = time.monotonic() + 60
         while True:
-            said = environment.kn(tmp_path, "invoke", name, json.dumps(event))[1]
-            if wanted in said or time.monotonic() > until:
-                return said
+            output = environment.kn(tmp_path, "invoke", name, json.dumps(event))[1]
+            if wanted in output or time.monotonic() > until:
+                return output
 
-    def refusals(name: str) -> list[str]:
-        """Call a function without its connections; return what it is not told."""
+    def unexplained_failures(name: str) -> list[str]:
+        """Invoke a function without its connections, and return the outputs that lack the reason."""
         wanted = [reason(environment, data, connection) for connection, _ in TABLE[name]]
-        said = [call(name, *row, why) for row, why in zip(TABLE[name], wanted, strict=True)]
-        return [text for text, why in zip(said, wanted, strict=True) if why not in text]
+        outputs = [call(name, *row, why) for row, why in zip(TABLE[name], wanted, strict=True)]
+        return [text for text, why in zip(outputs, wanted, strict=True) if why not in text]
 
-    def answers(name: str) -> list[str]:
+    def invoke_with_connections(name: str) -> list[str]:
         """Give a function its connections, and call it."""
         connections = dict(TABLE[name])
         deploy(name, 30, *connections)
@@ -168,17 +170,17 @@ def test_functions_talk_to_servers_that_they_name_and_are_told_of_others(
 
     with ThreadPoolExecutor() as threads:
         list(threads.map(build, possible))
-        assert list(threads.map(refusals, possible)) == [[] for _ in possible]
-        assert list(threads.map(answers, possible)) == [
+        assert list(threads.map(unexplained_failures, possible)) == [[] for _ in possible]
+        assert list(threads.map(invoke_with_connections, possible)) == [
             [ANSWER] * len(dict(TABLE[name])) for name in possible
         ]
 
-    letters = environment.server.call(f"/api/v1/namespaces/{data}/pods/servers:8025/proxy/api/v1/messages")
-    assert [letter["Subject"] for letter in letters["messages"]] == ["green"]
+    mailbox = environment.server.call(f"/api/v1/namespaces/{data}/pods/servers:8025/proxy/api/v1/messages")
+    assert [message["Subject"] for message in mailbox["messages"]] == ["green"]
 
 
 def reason(environment: Environment, data: str, connection: str) -> str:
-    """What a function is told that has no connection."""
+    """Return the error message for a function that lacks the connection."""
     service, port = servers.NAMES[connection]
     address = environment.server.call(f"/api/v1/namespaces/{data}/services/{service}")["spec"]["clusterIP"]
     return (

@@ -1,7 +1,7 @@
-"""Every way in which a build fails, once, where pods really run: with which class, and what users are told.
+"""Tests each kind of build failure with real pods: its reason and its message.
 
-Third parties have one build at a time here, and each failure is another one's. Registry and storage are real
-ones behind proxies that fail as they are told.
+Each tenant may run one build at a time, and each failure has its own tenant. The registry and the storage are
+real, behind fault-injecting proxies.
 """
 
 import contextlib
@@ -29,7 +29,7 @@ _PROJECT = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-pa
 
 
 def installing(program: str) -> dict[str, str]:
-    """A parser with a package in its folder that runs a program while it is installed."""
+    """Return a function with a local package that runs a program during installation."""
     package = {"local/pyproject.toml": _PROJECT, "local/backend.py": program}
     return {**CODE, **package, "requirements.txt": "./local\n"}
 
@@ -39,22 +39,22 @@ SLOW = installing("import time\ntime.sleep(3600)\n")
 
 @dataclass(frozen=True)
 class Failure:
-    """A way to fail, and what is told of it."""
+    """A kind of failure, and how it must be reported."""
 
     reason: str
     said: str
     """In the message."""
     files: Mapping[str, str] = field(default_factory=lambda: CODE)
     waiting: Mapping[str, Any] = field(default_factory=dict)
-    """What is changed of its pod while the build waits for its turn."""
+    """A patch for its pod template while the build is queued."""
     then: Callable[[Environment, str], None] | None = None
     """What happens to its pod once there is one."""
     events: str = ""
-    """Among what befell the pod."""
+    """Text that must be among the pod's events."""
 
 
 def evict(environment: Environment, name: str) -> None:
-    """Evict a build's pod, and the one in which it is begun again."""
+    """Evict a build's pod and its replacement."""
     for _ in range(2):
         pod = running_pod(environment, name)["metadata"]["name"]
         metadata = {"name": pod, "namespace": environment.namespace}
@@ -67,8 +67,8 @@ def kill(environment: Environment, name: str) -> None:
     environment.server.delete(environment.path_of_pod(pod))
 
 
-def take_image_away(environment: Environment, name: str) -> None:
-    """Only before it has a node may a pod's image change without a container that ends."""
+def set_missing_image(environment: Environment, name: str) -> None:
+    """Changing a pod's image terminates a container unless the pod is not scheduled yet."""
     (pod,) = eventually(lambda: environment.pods("build", name))
     absent = {"name": "kaniko", "image": f"{REGISTRY}/tests/absent:1"}
     spec = {"containers": [absent], "schedulingGates": None}
@@ -91,7 +91,7 @@ FAILURES = {
         "image_pull",
         "tests/absent:1",
         waiting={"schedulingGates": [{"name": "tests/image"}]},
-        then=take_image_away,
+        then=set_missing_image,
         events="Failed to pull image",
     ),
     "crowded": Failure(
@@ -103,29 +103,31 @@ FAILURES = {
     "killed": Failure("error", "the Job failed", SLOW, then=kill),
     "endless": Failure("deadline", f"within {DEADLINE_SECONDS} s", SLOW),
 }
-PATIENT = ("killed", "endless", "crowded", "absent", "refused", "dropped")
-"""What mostly waits, and begins before all others."""
+SLOW_FAILURES = ("killed", "endless", "crowded", "absent", "refused", "dropped")
+"""Failures that mostly wait, so they start first."""
 
 
-def begin(environment: Environment, name: str) -> dict[str, Any]:
-    """Have a build fail, of a third party and a parser of this name; return the answer to its build.start."""
+def start_failing_build(environment: Environment, name: str) -> dict[str, Any]:
+    """Start a failing build for the tenant and function of this name, and return the response."""
     failure = FAILURES[name]
     environment.put_files(name, failure.files)
     started = (
-        behind_another(environment, name) if failure.waiting else environment.send("build.start", name, name)
+        start_queued_build(environment, name)
+        if failure.waiting
+        else environment.send("build.start", name, name)
     )
     if failure.then:
         failure.then(environment, name)
     return started
 
 
-def behind_another(environment: Environment, name: str) -> dict[str, Any]:
-    """Let a build wait for another one of its third party, which is cancelled once its pod is changed."""
+def start_queued_build(environment: Environment, name: str) -> dict[str, Any]:
+    """Queue a build behind another one, patch its pod template, then cancel the other one."""
     environment.put_files(f"{name}-before", SLOW)
     before = environment.send("build.start", f"{name}-before", name)
     started = environment.send("build.start", name, name)
     job = f"/apis/batch/v1/namespaces/{environment.namespace}/jobs/{started['job_name']}"
-    eventually(lambda: position(environment, name) == 1)  # 2 until the other one's turn has come
+    eventually(lambda: position(environment, name) == 1)  # 2 until the other build starts
     assert environment.server.call(job)["spec"]["suspend"]
     environment.server.patch(job, {"spec": {"template": {"spec": FAILURES[name].waiting}}})
     environment.read(f"/builds/{before['build_id']}/cancel", "POST")
@@ -133,27 +135,27 @@ def behind_another(environment: Environment, name: str) -> dict[str, Any]:
 
 
 def position(environment: Environment, name: str) -> int | None:
-    """The place in the line of a build that waits."""
-    place = environment.read(f"/functions/{name}/{name}")["build"].get("queue")
-    return place and place["position"]
+    """Return a queued build's position."""
+    queue = environment.read(f"/functions/{name}/{name}")["build"].get("queue")
+    return queue and queue["position"]
 
 
 def running_pod(environment: Environment, name: str) -> dict[str, Any]:
     """The pod of a build, once its containers run."""
 
-    def begun() -> dict[str, Any] | None:
+    def find_running() -> dict[str, Any] | None:
         for pod in environment.pods("build", name):
-            states = [one["state"] for one in pod["status"].get("containerStatuses", ())]
-            leaves = "deletionTimestamp" in pod["metadata"]
-            if states and not leaves and all("running" in state for state in states):
+            states = [status["state"] for status in pod["status"].get("containerStatuses", ())]
+            is_terminating = "deletionTimestamp" in pod["metadata"]
+            if states and not is_terminating and all("running" in state for state in states):
                 return pod
         return None
 
-    return eventually(begun, seconds=60)
+    return eventually(find_running, seconds=60)
 
 
 def garbled_context() -> bytes:
-    """A context that nobody could build: somebody has been at it."""
+    """Return a corrupted build context."""
     text = b"FORM python\n"
     raw = io.BytesIO()
     with tarfile.open(fileobj=raw, mode="w") as archive:
@@ -165,28 +167,28 @@ def garbled_context() -> bytes:
 
 @pytest.fixture(scope="module")
 def registry() -> Iterator[tuple[Proxy, str]]:
-    """The cluster's registry behind one that refuses, throttles and drops connections, and its address."""
+    """A proxy for the cluster's registry that rejects, throttles and drops requests, and its address."""
     with proxy(f"http://{REGISTRY}", HOST) as (faults, url):
         denied = b'{"errors":[{"code":"DENIED","message":"requested access to the resource is denied"}]}'
         busy = b'{"errors":[{"code":"TOOMANYREQUESTS","message":"pull rate limit"}]}'
-        faults.fail("PUT", "/manifests/refused-", faults.say(403, denied))
+        faults.fail("PUT", "/manifests/refused-", faults.respond_with(403, denied))
         faults.fail("PUT", "/manifests/dropped-", faults.drop)
-        faults.fail("PUT", "/manifests/throttled-", faults.say(429, busy, Retry_After="1"), times=2)
+        faults.fail("PUT", "/manifests/throttled-", faults.respond_with(429, busy, Retry_After="1"), times=2)
         yield faults, url.removeprefix("http://")
 
 
 @pytest.fixture(scope="module")
 def store(storage: tuple[str, object]) -> Iterator[str]:
-    """The storage's URL, behind one that keeps one build from its context and gives another a wrong one."""
+    """A proxy for the storage that denies one build its context and corrupts another's."""
     with proxy(storage[0], HOST) as (faults, url):
-        faults.fail("GET", "/build-context/locked/", faults.refuse(403, "AccessDenied"))
-        faults.fail("GET", "/build-context/garbled/", faults.say(200, garbled_context()))
+        faults.fail("GET", "/build-context/locked/", faults.s3_error(403, "AccessDenied"))
+        faults.fail("GET", "/build-context/garbled/", faults.respond_with(200, garbled_context()))
         yield url
 
 
 @pytest.fixture(scope="module")
 def environment(make: Make, registry: tuple[Proxy, str], store: str) -> Iterator[Environment]:
-    """An environment with small builds and little patience."""
+    """An environment with small builds and short timeouts."""
     keys = {
         "allowedRegistries": f"{REGISTRY},{registry[1]}",
         "registryAddress": registry[1],
@@ -205,15 +207,15 @@ def environment(make: Make, registry: tuple[Proxy, str], store: str) -> Iterator
 
 @pytest.fixture(scope="module")
 def begun(environment: Environment) -> dict[str, dict[str, Any]]:
-    """The answers to the build.starts of those that mostly wait."""
-    return {name: begin(environment, name) for name in PATIENT}
+    """The build.start responses of the slow failures."""
+    return {name: start_failing_build(environment, name) for name in SLOW_FAILURES}
 
 
 @pytest.mark.parametrize("name", FAILURES)
-def test_a_build_that_fails_is_reported_with_its_class(
+def test_failed_build_reports_its_reason(
     environment: Environment, begun: dict[str, dict[str, Any]], name: str
 ) -> None:
-    failure, started = FAILURES[name], begun.get(name) or begin(environment, name)
+    failure, started = FAILURES[name], begun.get(name) or start_failing_build(environment, name)
     reported = eventually(lambda: environment.reported("build.failed", name), seconds=DEADLINE_SECONDS + 60)
 
     assert (reported.status, reported.data["reason"]) == (200, failure.reason), reported.data
@@ -225,23 +227,23 @@ def test_a_build_that_fails_is_reported_with_its_class(
     eventually(lambda: not environment.pods("build", name))
 
 
-def test_a_registry_that_throttles_is_asked_again_until_the_image_is_there(
-    environment: Environment, registry: tuple[Proxy, str]
-) -> None:
+def test_throttled_push_is_retried(environment: Environment, registry: tuple[Proxy, str]) -> None:
     environment.put_files("throttled", CODE)
     started = environment.send("build.start", "throttled", "throttled")
     reported = eventually(lambda: environment.reported("build.complete", "throttled"), seconds=120)
 
     build = environment.read(f"/builds/{started['build_id']}")
     assert build["status"] == "succeeded"
-    pushes = [one for one in registry[0].requests if one.startswith("PUT") and "/throttled-" in one]
+    pushes = [
+        request for request in registry[0].requests if request.startswith("PUT") and "/throttled-" in request
+    ]
     assert len(pushes) == 3, "two were throttled"
     digest = reported.data["image_digest"]
     manifest = Registry(f"{REGISTRY}/{FUNCTIONS}@{digest}").manifest()
-    assert build["image_bytes"] == sum(one["size"] for one in (manifest["config"], *manifest["layers"]))
+    assert build["image_bytes"] == sum(blob["size"] for blob in (manifest["config"], *manifest["layers"]))
 
 
-def test_a_log_is_followed_line_by_line_while_the_build_runs_until_somebody_cancels_it(
+def test_log_streams_until_build_is_cancelled(
     environment: Environment,
 ) -> None:
     environment.put_files("cancelled", SLOW)

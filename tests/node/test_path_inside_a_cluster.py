@@ -1,6 +1,6 @@
-"""The whole path where pods really run: the service's Deployment, a build's Job, its monitor, a function.
+"""Tests the control plane, build Job, monitor and function with real pods.
 
-Tests use parsers of their own, so that they need no order.
+Each test uses its own function, so order does not matter.
 """
 
 import datetime
@@ -45,7 +45,7 @@ SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 TRIGGERS = "/apis/eventing.knative.dev/v1/namespaces/{}/triggers"
 
 
-def test_an_event_becomes_a_function_that_answers(environment: Environment) -> None:
+def test_event_deploys_working_function(environment: Environment) -> None:
     environment.put_code("greeter", parser_py=CODE)
 
     started = environment.send("build.start", "greeter")
@@ -62,29 +62,29 @@ def test_an_event_becomes_a_function_that_answers(environment: Environment) -> N
     trigger = environment.get(f"{TRIGGERS}/{name}")["spec"]
     assert trigger["subscriber"]["ref"]["name"] == name
     with environment.running(name, function) as url:
-        answer = environment.post(url, "parser.start", "greeter", {"name": "cluster"})
-    assert answer["result"]["body"] == {"greeting": "hello, cluster"}
+        response = environment.post(url, "parser.start", "greeter", {"name": "cluster"})
+    assert response["result"]["body"] == {"greeting": "hello, cluster"}
     assert environment.read("/functions/tp/greeter")["revision"] == 1
 
 
-def test_packages_that_code_asks_for_are_in_its_function(environment: Environment) -> None:
+def test_function_has_its_dependencies(environment: Environment) -> None:
     possible = [language for language in WITH_A_PACKAGE if language != "go" or shutil.which("go")]
     started = {}
     for language in possible:
         environment.put_files(language, WITH_A_PACKAGE[language])
         started[language] = environment.send("build.start", language)["service_name"]
 
-    answers = {}
+    responses = {}
     for language, name in started.items():
         eventually(lambda parser=language: environment.reported("build.complete", parser), seconds=180)
         function = environment.get(f"{SERVING}/{name}")["spec"]["template"]
         with environment.running(name, function) as url:
-            answers[language] = environment.post(url, "parser.start", language, {})["result"]["body"]
-    assert answers == dict.fromkeys(possible, "hello")
+            responses[language] = environment.post(url, "parser.start", language, {})["result"]["body"]
+    assert responses == dict.fromkeys(possible, "hello")
 
 
 @pytest.mark.timeout(450 + RUN_SECONDS)
-def test_a_run_outlives_a_rollout_a_killed_service_and_a_drained_node(environment: Environment) -> None:
+def test_job_survives_rollout_kill_and_drain(environment: Environment) -> None:
     def deploy(revision: int) -> None:
         code = WORK.replace("REVISION", str(revision))
         spec = {
@@ -105,30 +105,30 @@ def test_a_run_outlives_a_rollout_a_killed_service_and_a_drained_node(environmen
         environment.kill_service()
         environment.drain(node, environment.pods("function", "worker"))
 
-        found = eventually(
+        record = eventually(
             lambda: (each := environment.read(f"/runs/{run}"))["state"] in ("succeeded", "failed") and each,
             seconds=RUN_SECONDS + 120,
         )
-    assert (found["state"], found["attempts"]) == ("succeeded", 2)
-    assert found["result"] == {"tries": 1, "revision": 1}
-    answers = [each.type for each in environment.relay.delivered if b'"tries"' in each.body]
-    assert [each.rpartition("lambda.")[2] for each in answers] == ["response.success"]
+    assert (record["state"], record["attempts"]) == ("succeeded", 2)
+    assert record["result"] == {"tries": 1, "revision": 1}
+    response_types = [each.type for each in environment.relay.delivered if b'"tries"' in each.body]
+    assert [each.rpartition("lambda.")[2] for each in response_types] == ["response.success"]
 
 
-def test_functions_are_deleted_by_an_event(environment: Environment) -> None:
+def test_event_deletes_function(environment: Environment) -> None:
     environment.put_code("brief", parser_py=CODE)
     started = environment.send("build.start", "brief")
     eventually(lambda: environment.reported("build.complete", "brief"), seconds=120)
 
-    answer = environment.send("service.delete", "brief")
+    response = environment.send("service.delete", "brief")
 
-    assert answer["status"] == "deleted"
+    assert response["status"] == "deleted"
     name = started["service_name"]
     assert not [path for path in (SERVING, TRIGGERS) if environment.exists(f"{path}/{name}")]
     eventually(lambda: not environment.pods("build", "brief"))
 
 
-def test_a_build_that_fails_is_reported_by_its_monitor_with_the_log(environment: Environment) -> None:
+def test_monitor_reports_failed_build_with_log(environment: Environment) -> None:
     environment.put_code("broken", parser_py=CODE, requirements_txt="there-is-no-such-package-here==0\n")
 
     started = environment.send("build.start", "broken")
@@ -141,29 +141,32 @@ def test_a_build_that_fails_is_reported_by_its_monitor_with_the_log(environment:
     eventually(lambda: not environment.pods("build", "broken"))
 
 
-def test_a_build_waits_suspended_for_its_turn_and_its_log_is_followed_to_its_end(
+def test_queued_build_resumes_and_streams_log(
     environment: Environment,
 ) -> None:
-    def begun(name: str) -> dict:
+    def start_build(name: str) -> dict:
         environment.put_code(name, parser_py=CODE)
-        # What an earlier image would do for passes the queue.
+        # A build that can reuse an earlier image bypasses the queue.
         return environment.send("build.start", name, force_rebuild=True)
 
-    # The first ones start at once, until as many run as may.
-    answers = (begun(f"followed{number}") for number in range(20))
-    started = next(answer for answer in answers if answer["status"] == "queued")
+    # The first builds start immediately, up to the limit.
+    responses = (start_build(f"followed{number}") for number in range(20))
+    started = next(response for response in responses if response["status"] == "queued")
 
     log = environment.log(started["build_id"])
 
     assert "ENTRYPOINT " in log
     assert "@sha256:" in log.partition("Pushed ")[2]
     job = environment.get(f"/apis/batch/v1/namespaces/{{}}/jobs/{started['job_name']}")
-    told = {one["type"]: (one["status"], one["reason"]) for one in job["status"]["conditions"]}
-    assert told["Suspended"] == ("False", "JobResumed")
+    conditions = {
+        condition["type"]: (condition["status"], condition["reason"])
+        for condition in job["status"]["conditions"]
+    }
+    assert conditions["Suspended"] == ("False", "JobResumed")
     assert environment.log(started["build_id"]) == log, "kept as it was"
 
 
-def test_the_monitor_reports_within_seconds_and_within_its_memory(environment: Environment) -> None:
+def test_monitor_reports_quickly_within_memory_limit(environment: Environment) -> None:
     environment.put_code("watched", parser_py=CODE)
     environment.send("build.start", "watched")
     reported = eventually(lambda: environment.reported("build.complete", "watched"), seconds=120)
@@ -180,8 +183,8 @@ def test_the_monitor_reports_within_seconds_and_within_its_memory(environment: E
     assert states["cloudevents-sidecar"]["terminated"]["reason"] == "Completed"
 
 
-def test_the_service_can_do_its_work_and_nothing_else(environment: Environment) -> None:
-    """By what its own pod gives it: token, user, files."""
+def test_service_has_least_privilege(environment: Environment) -> None:
+    """Checks the token, user and file system from inside its pod."""
     (pod,) = environment.pods("service")
     inside = environment.run_in(pod, PROBE)
 
@@ -228,11 +231,11 @@ print(json.dumps({
 """
 
 
-def test_the_environment_has_its_network_policies(environment: Environment) -> None:
-    """Nothing enforces them on this node; that they say the right thing is tests/components' business."""
-    found = environment.get("/apis/networking.k8s.io/v1/namespaces/{}/networkpolicies")["items"]
+def test_environment_has_network_policies(environment: Environment) -> None:
+    """This node does not enforce them. tests/components checks their content."""
+    policies = environment.get("/apis/networking.k8s.io/v1/namespaces/{}/networkpolicies")["items"]
 
-    names = {policy["metadata"]["name"].removeprefix("knative-lambda-") for policy in found}
+    names = {policy["metadata"]["name"].removeprefix("knative-lambda-") for policy in policies}
     assert names >= {"default-deny", "dns", "functions", "builds", "service"}
 
 

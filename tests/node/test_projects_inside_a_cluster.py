@@ -13,21 +13,21 @@ SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 pytestmark = pytest.mark.timeout(450)
 
 
-def test_ordinary_projects_answer_as_at_home(environment: Environment) -> None:
+def test_projects_build_and_respond(environment: Environment) -> None:
     programs = {"package.json": "node", "go.mod": "go"}
     missing = {manifest for manifest, program in programs.items() if not shutil.which(program)}
-    possible = [each for each in PROJECTS.values() if not missing & each.files.keys()]
+    possible = [candidate for candidate in PROJECTS.values() if not missing & candidate.files.keys()]
     names = {f"project{number}": project for number, project in enumerate(possible)}
     started = {}
     for name, project in names.items():
         environment.put_files(name, project.files)
         started[name] = environment.send("build.start", name)["service_name"]
 
-    answers = {}
+    responses = {}
     for name, project in names.items():
         eventually(lambda name=name: environment.reported("build.complete", name), seconds=180)
         function = environment.get(f"{SERVING}/{started[name]}")["spec"]["template"]
         with environment.running(started[name], function) as url:
-            answers[name] = environment.post(url, "parser.start", name, project.data)["result"]["body"]
+            responses[name] = environment.post(url, "parser.start", name, project.data)["result"]["body"]
 
-    assert answers == {name: project.answer for name, project in names.items()}
+    assert responses == {name: project.answer for name, project in names.items()}

@@ -1,4 +1,4 @@
-"""The service makes a public function's address, and policies let the gateway's pods in and nobody else."""
+"""Tests that a public function gets its address and admits only the gateway's pods."""
 
 import json
 import uuid
@@ -11,7 +11,7 @@ import pytest
 
 from components.manifests.containers import resources, restricted
 from components.manifests.knative import GATEWAY_LABELS
-from tests.cluster.server import Refused, Server, eventually
+from tests.cluster.server import RequestRejected, Server, eventually
 from tests.node.conftest import Make
 from tests.node.images import Images
 
@@ -30,31 +30,31 @@ CALLERS = {
 
 @pytest.fixture
 def spaces(server: Server) -> Iterator[Mapping[str, str]]:
-    made = {name: f"{name}-{uuid.uuid4().hex[:6]}" for name in ("ingress", "other")}
+    namespaces = {name: f"{name}-{uuid.uuid4().hex[:6]}" for name in ("ingress", "other")}
     try:
-        for name in made.values():
+        for name in namespaces.values():
             server.call(
                 "/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
             )
-        yield made
+        yield namespaces
     finally:
-        for name in made.values():
+        for name in namespaces.values():
             server.delete(f"/api/v1/namespaces/{name}")
 
 
-def test_a_public_function_has_its_address_and_is_reached_by_the_gateway_alone(
+def test_only_gateway_reaches_public_function(
     make: Make, server: Server, images: Images, spaces: Mapping[str, str]
 ) -> None:
     def start(space: str, name: str, labels: Mapping[str, str], **tries: Any) -> str:
         server.call(pods := f"/api/v1/namespaces/{space}/pods", pod(name, labels, images.base, tries))
         return f"{pods}/{name}"
 
-    def wrong(path: str) -> list[str]:
-        def said() -> Any:
-            with suppress(Refused, ValueError):  # it does not run yet, or has said nothing
+    def read_mismatches(path: str) -> list[str]:
+        def read_report() -> Any:
+            with suppress(RequestRejected, ValueError):  # it is not running yet, or has no output
                 return server.call(f"{path}/log")
 
-        return list(eventually(said, seconds=120)["wrong"])
+        return list(eventually(read_report, seconds=120)["wrong"])
 
     with make(functionDomain="fn.example.com", ingressNamespace=spaces["ingress"]) as environment:
         source = {"type": "inline", "inline": {"code": "def handler(event):\n    return {}\n"}}
@@ -69,23 +69,23 @@ def test_a_public_function_has_its_address_and_is_reached_by_the_gateway_alone(
 
         labels = environment.get(f"{SERVING}/{name}")["spec"]["template"]["metadata"]["labels"]
         function = start(environment.namespace, "function", labels, listens=[QUEUE_PROXY, WRAPPER])
-        wrong(function)
+        read_mismatches(function)
         host = server.call(function)["status"]["podIP"]
         started = {
             caller: start(
                 spaces[space],
                 caller,
-                own,
+                caller_labels,
                 open=[("function", host, port) for port in opened],
                 closed=[("function", host, port) for port in closed],
             )
-            for caller, (space, own, opened, closed) in CALLERS.items()
+            for caller, (space, caller_labels, opened, closed) in CALLERS.items()
         }
-        found = {caller: wrong(path) for caller, path in started.items()}
+        mismatches = {caller: read_mismatches(path) for caller, path in started.items()}
 
-    if all(len(found[caller]) == len(closed) for caller, (*_, closed) in CALLERS.items()):
+    if all(len(mismatches[caller]) == len(closed) for caller, (*_, closed) in CALLERS.items()):
         pytest.skip("nothing enforces policies in this cluster")
-    assert found == {caller: [] for caller in CALLERS}
+    assert mismatches == {caller: [] for caller in CALLERS}
 
 
 def pod(name: str, labels: Mapping[str, str], image: str, tries: Mapping[str, Any]) -> dict[str, Any]:

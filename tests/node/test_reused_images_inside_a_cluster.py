@@ -1,4 +1,4 @@
-"""Where code alone has changed, a Job or the service makes the image that a build would give."""
+"""Tests that a code-only build gives the same image as a full build."""
 
 import functools
 import gzip
@@ -18,20 +18,20 @@ from tests.node.environment import Environment
 
 pytestmark = pytest.mark.timeout(450)
 
-TOLD = "with the new code; no build is needed"
+REUSE_MESSAGE = "with the new code; no build is needed"
 
 
 @pytest.mark.skipif(not REAL_EXECUTOR, reason="layers are compared with Kaniko's: name one in KANIKO_IMAGE")
-def test_changed_code_gets_the_files_and_settings_of_a_build(make: Make) -> None:
+def test_code_only_image_equals_full_build(make: Make) -> None:
     name = "reused"
     with make(buildReuse="job") as environment:
-        deployed(environment, name, 1)
+        deploy_and_wait(environment, name, 1)
 
-        reused = deployed(environment, name, 2)
-        built = deployed(environment, name, 2, force=True)
+        reused = deploy_and_wait(environment, name, 2)
+        built = deploy_and_wait(environment, name, 2, force=True)
 
-        assert TOLD in environment.log(reused["build_id"])
-        assert TOLD not in environment.log(built["build_id"])
+        assert REUSE_MESSAGE in environment.log(reused["build_id"])
+        assert REUSE_MESSAGE not in environment.log(built["build_id"])
         assert contents(environment, reused) == contents(environment, built)
 
 
@@ -42,31 +42,31 @@ def pushing(make: Make) -> Iterator[Environment]:
         yield environment
 
 
-def test_a_service_that_may_push_needs_no_job(pushing: Environment) -> None:
-    deployed(pushing, "pushed", 1)
+def test_service_pushes_without_job(pushing: Environment) -> None:
+    deploy_and_wait(pushing, "pushed", 1)
 
-    reused = deployed(pushing, "pushed", 2)
+    reused = deploy_and_wait(pushing, "pushed", 2)
 
     assert not pushing.exists(f"/apis/batch/v1/namespaces/{{}}/jobs/{reused['job_name']}")
-    assert TOLD in pushing.log(reused["build_id"])
+    assert REUSE_MESSAGE in pushing.log(reused["build_id"])
 
 
 @pytest.mark.skipif(not shutil.which("go"), reason="go is not on the PATH")
-def test_changed_go_is_compiled_by_a_job_without_a_build(pushing: Environment) -> None:
+def test_go_change_compiles_without_full_build(pushing: Environment) -> None:
     name, environment = "compiled", pushing
-    first = deployed(environment, name, 1, language="go", force=True)
+    first = deploy_and_wait(environment, name, 1, language="go", force=True)
     job = f"/apis/batch/v1/namespaces/{{}}/jobs/{first['job_name']}"
-    eventually(lambda: environment.get(job)["status"].get("succeeded"), seconds=60)  # its compiler is kept
+    eventually(lambda: environment.get(job)["status"].get("succeeded"), seconds=60)  # its compiler is cached
 
-    changed = deployed(environment, name, 2, language="go")
-    built = deployed(environment, name, 2, language="go", force=True)
+    changed = deploy_and_wait(environment, name, 2, language="go")
+    built = deploy_and_wait(environment, name, 2, language="go", force=True)
 
     assert "with the new code; only the code is compiled" in environment.log(changed["build_id"])
     assert "Reusing image" not in environment.log(built["build_id"])
     program = "app/knative_lambda"
     assert contents(environment, changed)[0][program] == contents(environment, built)[0][program]
     assert contents(environment, changed)[0][program] != contents(environment, first)[0][program]
-    wrong = deployed(environment, name, "x", language="go", status="failed")
+    wrong = deploy_and_wait(environment, name, "x", language="go", status="failed")
     assert "parser.go:3:47: undefined: x" in wrong["message"]
 
 
@@ -76,7 +76,7 @@ CODE = {
 }
 
 
-def deployed(
+def deploy_and_wait(
     environment: Environment,
     name: str,
     number: object,
@@ -85,25 +85,25 @@ def deployed(
     force: bool = False,
     status: str = "succeeded",
 ) -> dict:
-    """Deploy code; return the answer to that once its build has ended."""
+    """Deploy code, and return the response merged with the finished build."""
     source = {"type": "inline", "inline": {"code": CODE[language].format(number)}}
     spec = {"source": source, "runtime": {"language": language}, "build": {"forceRebuild": force}}
     started = environment.command("command.function.deploy", name, {"spec": spec})
-    ended = eventually(lambda: ending(environment, started["build_id"]), seconds=180)
-    assert ended["status"] == status, ended
-    return {**started, **ended}
+    build = eventually(lambda: finished_build(environment, started["build_id"]), seconds=180)
+    assert build["status"] == status, build
+    return {**started, **build}
 
 
-def ending(environment: Environment, build_id: str) -> dict | None:
-    found = environment.read(f"/builds/{build_id}")
-    return found if found["status"] in ("succeeded", "failed") else None
+def finished_build(environment: Environment, build_id: str) -> dict | None:
+    build = environment.read(f"/builds/{build_id}")
+    return build if build["status"] in ("succeeded", "failed") else None
 
 
 def contents(environment: Environment, build: dict) -> tuple:
     """Return an image's files with their modes and owners, and how it starts."""
     repository, _, digest = build["image_uri"].partition("/")[2].partition("@")
-    manifest = json.loads(fetched(f"{repository}/manifests/{digest}"))
-    config = json.loads(fetched(f"{repository}/blobs/{manifest['config']['digest']}"))
+    manifest = json.loads(fetch(f"{repository}/manifests/{digest}"))
+    config = json.loads(fetch(f"{repository}/blobs/{manifest['config']['digest']}"))
     files = {}
     for layer in manifest["layers"]:
         files |= files_of(f"{repository}/blobs/{layer['digest']}")
@@ -113,16 +113,16 @@ def contents(environment: Environment, build: dict) -> tuple:
 @functools.cache  # all images have the same base
 def files_of(layer: str) -> dict[str, tuple]:
     files = {}
-    with tarfile.open(fileobj=io.BytesIO(gzip.decompress(fetched(layer)))) as members:
+    with tarfile.open(fileobj=io.BytesIO(gzip.decompress(fetch(layer)))) as members:
         for member in members:
-            told = member.linkname
+            content = member.linkname
             if member.isfile():
-                told = hashlib.file_digest(members.extractfile(member), "sha256").hexdigest()
-            files[member.name.strip("/")] = member.type, member.mode, member.uid, member.gid, told
+                content = hashlib.file_digest(members.extractfile(member), "sha256").hexdigest()
+            files[member.name.strip("/")] = member.type, member.mode, member.uid, member.gid, content
     return files
 
 
-def fetched(path: str) -> bytes:
+def fetch(path: str) -> bytes:
     wanted = "application/vnd.oci.image.manifest.v1+json"
     request = urllib.request.Request(f"http://{REGISTRY}/v2/{path}", headers={"Accept": wanted})
     with urllib.request.urlopen(request, timeout=30) as response:

@@ -1,4 +1,4 @@
-"""The runbook's commands of kubectl, pasted where the service's pods really run."""
+"""Tests the runbook's kubectl commands against a running control plane."""
 
 import os
 import re
@@ -17,13 +17,15 @@ pytestmark = [
 
 
 @pytest.mark.parametrize("command", [one for one in runbook.commands() if one.startswith("kubectl")])
-def test_a_command_works_and_finds_the_service(
+def test_runbook_command_succeeds(
     environment: Environment, real_kubeconfig: str, tmp_path: Path, command: str
 ) -> None:
     pod = environment.pods("service")[0]["metadata"]["name"]
-    here = re.sub(r"-n \S+-dev", f"-n {environment.namespace}", command).replace("POD", pod)
+    adapted = re.sub(r"-n \S+-dev", f"-n {environment.namespace}", command).replace("POD", pod)
 
-    status, said = runbook.pasted(here, tmp_path, {"PATH": os.environ["PATH"], "KUBECONFIG": real_kubeconfig})
+    status, output = runbook.run_in_shell(
+        adapted, tmp_path, {"PATH": os.environ["PATH"], "KUBECONFIG": real_kubeconfig}
+    )
 
-    assert status == 0, said
-    assert "component=service" not in command or "No resources found" not in said
+    assert status == 0, output
+    assert "component=service" not in command or "No resources found" not in output

@@ -1,4 +1,4 @@
-"""Scans where pods really run: the scanner beside executor and monitor, its report, its SBOM, a refusal."""
+"""Tests vulnerability scans with real pods: reports, SBOMs and blocked rollouts."""
 
 import urllib.request
 from collections.abc import Iterator
@@ -19,7 +19,7 @@ SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 
 @pytest.fixture(scope="module")
 def scanning(make: Make, images: Images) -> Iterator[Environment]:
-    """An environment that scans what it builds, and rolls nothing critical out."""
+    """An environment that scans its builds and blocks critical findings."""
     with make(scanImage=images.scanner, scanSeverity="CRITICAL", scanTimeoutSeconds="120") as environment:
         yield environment
 
@@ -56,7 +56,7 @@ def test_pushed_images_are_scanned_rolled_out_and_attested(
     assert chain["image"]["uri"] == f"{REGISTRY}/{FUNCTIONS}@{digest}"
 
 
-def test_an_image_with_a_critical_finding_is_not_rolled_out(scanning: Environment) -> None:
+def test_critical_finding_blocks_rollout(scanning: Environment) -> None:
     scanning.put_code("vulnerable", parser_py=VULNERABLE)
     started = scanning.send("build.start", "vulnerable", force_rebuild=True)
     reported = eventually(lambda: scanning.reported("build.complete", "vulnerable"), seconds=180)
@@ -69,7 +69,7 @@ def test_an_image_with_a_critical_finding_is_not_rolled_out(scanning: Environmen
     assert '"bomFormat": "CycloneDX"' in body(scanning, f"/builds/{started['build_id']}/sbom")
 
 
-def test_the_scanner_of_a_failed_build_ends_with_it(scanning: Environment) -> None:
+def test_scanner_ends_with_failed_build(scanning: Environment) -> None:
     scanning.put_code("broken", parser_py=CODE, requirements_txt="there-is-no-such-package-here==0\n")
     scanning.send("build.start", "broken")
     reported = eventually(lambda: scanning.reported("build.failed", "broken"), seconds=120)
@@ -78,7 +78,7 @@ def test_the_scanner_of_a_failed_build_ends_with_it(scanning: Environment) -> No
     eventually(lambda: not scanning.pods("build", "broken"), seconds=60)
 
 
-def test_findings_in_a_running_image_are_a_critical_alert(scanning: Environment) -> None:
+def test_finding_in_running_image_raises_alert(scanning: Environment) -> None:
     if not scanning.server.exists("/api/v1/namespaces/kube-system/services/kube-dns"):
         pytest.skip("a function is ready once its health can be asked for by its name: here is no DNS")
     scanning.put_code("later", parser_py=f"{CODE}# found later\n")
@@ -95,7 +95,7 @@ def test_findings_in_a_running_image_are_a_critical_alert(scanning: Environment)
     scanning.server.delete(f"/api/v1/namespaces/{scanning.namespace}/configmaps/knative-lambda-scans")
     exposure = eventually(lambda: scanning.read("/functions/tp/later")["exposure"], seconds=240)
 
-    assert [one["id"] for one in exposure["findings"]] == ["CVE-2026-0001"]
+    assert [finding["id"] for finding in exposure["findings"]] == ["CVE-2026-0001"]
     critical = "io.knative.lambda.notification.alert.critical"
     eventually(
         lambda: any(

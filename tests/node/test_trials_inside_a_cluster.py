@@ -1,4 +1,4 @@
-"""New code is tried in a real pod, which enforced policies keep from a server beside it."""
+"""Tests that a replay test runs in a real pod that network policies isolate."""
 
 from functools import partial
 
@@ -8,16 +8,18 @@ from tests.cluster.server import eventually
 from tests.node.conftest import HOST, Make
 from tests.node.serving import serving
 from tests.trials import shop
-from tests.trials.effects import try_effects
+from tests.trials.effects import replay_code_with_side_effects
 
 pytestmark = pytest.mark.timeout(450)
 
 
-def test_a_trial_reaches_nobody_and_changes_no_file(make: Make, names, tmp_path) -> None:
+def test_replay_has_no_network_or_file_effects(make: Make, names, tmp_path) -> None:
     with shop.bank(HOST) as bank, make() as environment, serving(environment):
         kn, until = partial(environment.kn, tmp_path), partial(eventually, seconds=30)
 
-        try_effects(kn, tmp_path / "tried", bank.server_address, "/app/code/parser.py", until)
+        replay_code_with_side_effects(
+            kn, tmp_path / "tried", bank.server_address, "/app/code/parser.py", until
+        )
 
         assert bank.asked == []
         until(lambda: not environment.pods("trial"))

@@ -1,4 +1,4 @@
-"""Web applications are built and asked in pods."""
+"""Tests building web applications and sending them requests in pods."""
 
 import shutil
 import urllib.request
@@ -20,9 +20,9 @@ pytestmark = pytest.mark.timeout(450)
 
 @pytest.fixture(scope="module")
 def environment(make: Make) -> Iterator[Environment]:
-    """One of their own: other tests use up the common one's quota of functions."""
-    with make(buildRequestsMillicores="100", buildThirdPartyLimit="5") as made:
-        yield made
+    """A separate environment, because other tests use up the shared one's function quota."""
+    with make(buildRequestsMillicores="100", buildThirdPartyLimit="5") as created:
+        yield created
 
 
 @pytest.fixture(scope="module")
@@ -30,20 +30,20 @@ def started(
     environment: Environment, registries: Registries, tmp_path_factory: pytest.TempPathFactory
 ) -> dict[str, str]:
     """The Knative Service of each project whose language is here; all are built at once."""
-    found = {}
+    services = {}
     for name, project in WEB_PROJECTS.items():
         if shutil.which(project.tool):
             folder = tmp_path_factory.mktemp(name)
             for path, text in project.files.items():
                 (folder / path).write_text(text)
-            published.offer(registries, folder, tmp_path_factory.mktemp("packages"))
+            published.mirror_dependencies(registries, folder, tmp_path_factory.mktemp("packages"))
             environment.put_files(name, project.files)
-            found[name] = environment.send("build.start", name)["service_name"]
-    return found
+            services[name] = environment.send("build.start", name)["service_name"]
+    return services
 
 
 @pytest.mark.parametrize("name", WEB_PROJECTS)
-def test_a_web_application_answers_and_is_counted(
+def test_web_application_responds_and_has_metrics(
     environment: Environment, started: dict[str, str], name: str
 ) -> None:
     project = WEB_PROJECTS[name]
@@ -54,12 +54,12 @@ def test_a_web_application_answers_and_is_counted(
     metrics = "/metrics" if name.startswith("url-") else "/_knative-lambda/metrics"
 
     with environment.running(started[name], template) as url:
-        answer, counted = (get(url + path) for path in (project.path, metrics))
+        response, exposition = (get(url + path) for path in (project.path, metrics))
 
-    assert answer == project.answer
-    assert "knative_lambda_function_invocations_total" in counted
+    assert response == project.answer
+    assert "knative_lambda_function_invocations_total" in exposition
 
 
 def get(url: str) -> str:
-    with urllib.request.urlopen(url, timeout=40) as answer:
-        return answer.read().decode()
+    with urllib.request.urlopen(url, timeout=40) as response:
+        return response.read().decode()

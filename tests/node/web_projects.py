@@ -1,11 +1,11 @@
-"""Web applications as the first pages of their frameworks' docs have them, and what each answers."""
+"""The quickstart applications of common web frameworks, and their expected responses."""
 
 from collections.abc import Mapping
 from typing import NamedTuple
 
 
 class WebProject(NamedTuple):
-    """A folder, the program that it needs here, a path, and the answer to a GET of that."""
+    """A project's files, the tool that it needs, a path, and the expected response to a GET."""
 
     tool: str
     files: Mapping[str, str]

@@ -1,8 +1,8 @@
-"""A real RabbitMQ, with what an environment declares in it.
+"""A real RabbitMQ with an environment's topology.
 
-The one on the PATH, or Debian's, started on free ports with folders of its own. Its topology operator is
-not there; `Operator` stands for it: it makes the same calls of the management API from the same manifests
-(messaging-topology-operator, internal/*.go), so what RabbitMQ refuses of them fails here.
+The server is the one on the PATH or Debian's, started on free ports in its own folders. `Operator` replaces
+the topology operator. It makes the same management API calls from the same manifests
+(messaging-topology-operator, internal/*.go), so manifests that RabbitMQ rejects fail here.
 """
 
 import asyncio
@@ -35,8 +35,8 @@ from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 # Debian's program in /usr/sbin would start the system's server, as another user.
 FOLDERS = [*(one for one in os.get_exec_path() if not one.endswith("/sbin")), "/usr/lib/rabbitmq/bin"]
 SERVER = shutil.which("rabbitmq-server", path=os.pathsep.join(FOLDERS))
-COUNTED_MS = 200
-"""How often RabbitMQ counts what its management API tells; tests would wait for its usual five seconds."""
+STATISTICS_INTERVAL_MS = 200
+"""How often RabbitMQ updates its statistics. The default of five seconds would slow the tests."""
 PASSWORD = "not-a-secret-in-a-test"
 ARGS = TopologyArgs(
     namespace="knative-lambda-dev",
@@ -57,12 +57,12 @@ def free_ports(count):
 
 
 def eventually(probe, seconds=30):
-    """Ask until the answer is true."""
+    """Poll until the result is true, and return it."""
     deadline = time.monotonic() + seconds
-    while not (answer := probe()):
+    while not (result := probe()):
         assert time.monotonic() < deadline, "it never came true"
         time.sleep(0.03)
-    return answer
+    return result
 
 
 @dataclass
@@ -73,13 +73,13 @@ class Rabbit:
     tls_port: int
     management: str
     authority: Path
-    """Certificate that the server's own on `tls_port` is trusted by."""
+    """The CA certificate for `tls_port`."""
     metrics_port: int
     metrics_tls_port: int
     metrics_authority: Path
     """The same for `metrics_tls_port`, where the server has the name of its Service."""
     away: Callable[[], contextlib.AbstractContextManager[None]]
-    """Ends the server for a block, and starts it again with what it has on its disk."""
+    """Stops the server within a context, then restarts it with its data."""
 
     def restart(self):
         """End the server and start it again."""
@@ -87,7 +87,7 @@ class Rabbit:
             pass
 
     def call(self, method, path, body=None):
-        """Ask the management API; what it refuses is an AssertionError with its reason."""
+        """Call the management API. A rejection raises AssertionError with the reason."""
         request = urllib.request.Request(
             f"{self.management}/api/{path}",
             method=method,
@@ -107,11 +107,15 @@ class Rabbit:
 
     def connections(self, vhost, user=None):
         """Names of the connections to a virtual host, of one user if given."""
-        found = self.call("GET", "connections")
-        return [one["name"] for one in found if one.get("vhost") == vhost and user in (None, one["user"])]
+        listed = self.call("GET", "connections")
+        return [
+            connection["name"]
+            for connection in listed
+            if connection.get("vhost") == vhost and user in (None, connection["user"])
+        ]
 
     def disconnect(self, name):
-        """Close a connection, as RabbitMQ does of itself."""
+        """Close a connection from the server side."""
         self.call("DELETE", f"connections/{quote(name)}")
 
 
@@ -188,7 +192,7 @@ def serving(home, **settings):
         )
         # As RabbitMQ's operator has it where a cluster names its authority (internal/resource/configmap.go).
         + f"ssl_options.cacertfile = {home}/ca.crt\nssl_options.verify = verify_peer\n"
-        + f"collect_statistics_interval = {COUNTED_MS}\n"
+        + f"collect_statistics_interval = {STATISTICS_INTERVAL_MS}\n"
     )
     (home / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
     environment = {
@@ -204,9 +208,9 @@ def serving(home, **settings):
         "RABBITMQ_MNESIA_BASE": str(home / "mnesia"),
         "RABBITMQ_LOG_BASE": str(home / "log"),
         "RABBITMQ_PID_FILE": str(home / "pid"),
-        # Events that a full queue did not take are handed to it again after this time, else 3 minutes.
+        # Redeliver events that a full queue rejected after this time, instead of 3 minutes.
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit dead_letter_worker_publisher_confirm_timeout 100"
-        f" -rabbit quorum_tick_interval {COUNTED_MS}",
+        f" -rabbit quorum_tick_interval {STATISTICS_INTERVAL_MS}",
     }
 
     def control(command):
@@ -214,7 +218,7 @@ def serving(home, **settings):
 
     @contextlib.contextmanager
     def away():
-        # Erlang stays: to load its code takes most of the time of a start.
+        # Keep the Erlang VM running, because loading its code takes most of the startup time.
         control("stop_app")
         yield
         control("start_app")
@@ -229,7 +233,7 @@ def serving(home, **settings):
     finally:
         process.terminate()
         process.wait(30)
-        # Erlang's name server is started on the way and stays.
+        # The server starts epmd, which outlives it.
         subprocess.run(["epmd", "-kill"], env=environment, capture_output=True, check=False)
         shutil.rmtree(home, ignore_errors=True)
 
@@ -239,7 +243,7 @@ def _wait(process, server, out):
     while True:
         assert process.poll() is None, out.read_text()[-2000:]
         try:
-            # This listener is the last thing to start: the management API answers before it can do all.
+            # This listener starts last. The management API responds before it is fully ready.
             return socket.create_connection(("127.0.0.1", server.tls_port)).close()
         except OSError:
             assert time.monotonic() < deadline, out.read_text()[-2000:]
@@ -259,7 +263,7 @@ def vhost(rabbit):
 
 @pytest.fixture
 def variables(rabbit, vhost, tmp_path):
-    """What the sink is told, as its Deployment tells it."""
+    """The dead-letter service's environment, as its Deployment sets it."""
     for name, text in (
         ("username", rabbitmq_topology.HANDLER_USER),
         ("password", PASSWORD),
@@ -301,7 +305,7 @@ def start(variables):
 
 @pytest.fixture
 def as_consumer(tmp_path):
-    """What a consumer is told beside that; it is guest, who may read events."""
+    """The consumer's additional settings. It logs in as guest, who may read events."""
     (tmp_path / "guest").write_text("guest")
     login = dict.fromkeys(("RABBITMQ_USERNAME_FILE", "RABBITMQ_PASSWORD_FILE"), str(tmp_path / "guest"))
     return {"module": "service.consumer", "EVENTS_QUEUE": ARGS.events_queue, **login}
@@ -309,22 +313,22 @@ def as_consumer(tmp_path):
 
 @pytest.fixture
 def depth(rabbit, vhost):
-    """How many messages a queue holds once RabbitMQ has counted."""
+    """Returns a queue's message count as of RabbitMQ's last statistics update."""
     return lambda queue: rabbit.call("GET", f"queues/{vhost}/{queue}").get("messages")
 
 
 @pytest.fixture
 def taker(rabbit, vhost):
-    """Somebody who takes events, as a RabbitmqSource does; returns those that came."""
-    taken, ready, ended = [], threading.Event(), threading.Event()
+    """Consumes events as a RabbitmqSource does, and yields the list of received messages."""
+    received, ready, ended = [], threading.Event(), threading.Event()
 
-    async def take():
+    async def consume():
         url = f"amqp://guest:guest@127.0.0.1:{rabbit.amqp_port}/{vhost}"
         async with await aio_pika.connect(url) as connection:
             queue = await (await connection.channel()).get_queue(ARGS.events_queue)
 
             async def on_event(message):
-                taken.append(message)
+                received.append(message)
                 await message.ack()
 
             await queue.consume(on_event)
@@ -332,17 +336,17 @@ def taker(rabbit, vhost):
             while not ended.is_set():
                 await asyncio.sleep(0.01)
 
-    thread = threading.Thread(target=lambda: asyncio.run(take()))
+    thread = threading.Thread(target=lambda: asyncio.run(consume()))
     thread.start()
     assert ready.wait(20)
-    yield taken
+    yield received
     ended.set()
     thread.join()
 
 
 @pytest.fixture
 async def idler(rabbit, vhost):
-    """A consumer that has one event in hand for ever."""
+    """A consumer that holds one unacknowledged event forever."""
     async with await aio_pika.connect(
         f"amqp://guest:guest@127.0.0.1:{rabbit.amqp_port}/{vhost}"
     ) as connection:

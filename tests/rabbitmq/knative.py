@@ -1,6 +1,6 @@
-"""Knative's Broker for RabbitMQ by its own programs: an ingress, and dispatchers.
+"""Runs the ingress and dispatchers of Knative's RabbitMQ Broker.
 
-Its controllers are not there; what they declare and set is declared and set here, from the same Triggers
+Its controllers do not run. This module declares the same topology and settings from the same Triggers
 (knative-extensions/eventing-rabbitmq at bd1ee99: pkg/reconciler/broker, pkg/reconciler/trigger).
 """
 
@@ -19,7 +19,7 @@ from tests.rabbitmq.conftest import Rabbit, free_ports
 PROGRAMS = "EVENTING_RABBITMQ"
 """Names the folder with `ingress` and `dispatcher`, of that project's cmd/."""
 _EXCHANGE = "broker"
-_LETTERS = "broker-dlq"
+_DEAD_LETTERS = "broker-dlq"
 _PARALLELISM = "rabbitmq.eventing.knative.dev/parallelism"
 
 
@@ -44,17 +44,17 @@ class Broker:
         self._running.close()
 
     def deliver(self, delivery: dict[str, Any], dead_letters: str) -> None:
-        """Take the Broker's delivery, which is every Trigger's; what is not taken goes to the sink."""
+        """Set the delivery policy that all Triggers inherit, and start the dead-letter dispatcher."""
         self._delivery = {
             "RABBIT_URL": self._server,
             "BROKER_INGRESS_URL": self.url,
             **_variables(delivery),
         }
         self._timeout = f"{parse_duration(delivery['timeout'])}s"
-        self._exchange(_LETTERS)
-        self._queue(_LETTERS, _LETTERS, {})
-        reader = {"QUEUE_NAME": _LETTERS, "SUBSCRIBER": dead_letters, "DLX": "true"}
-        self._run("dispatcher", _LETTERS, **reader, **self._delivery)
+        self._exchange(_DEAD_LETTERS)
+        self._queue(_DEAD_LETTERS, _DEAD_LETTERS, {})
+        reader = {"QUEUE_NAME": _DEAD_LETTERS, "SUBSCRIBER": dead_letters, "DLX": "true"}
+        self._run("dispatcher", _DEAD_LETTERS, **reader, **self._delivery)
 
     def subscribe(self, trigger: dict[str, Any], subscriber: str, proxy: str = "") -> None:
         """Deliver what the Trigger asks for, through a proxy if need be."""
@@ -63,16 +63,16 @@ class Broker:
         reader = {
             "QUEUE_NAME": name,
             "SUBSCRIBER": subscriber,
-            "DLX_NAME": _LETTERS,
+            "DLX_NAME": _DEAD_LETTERS,
             "TIMEOUT": self._timeout,
             "PARALLELISM": trigger["metadata"]["annotations"][_PARALLELISM],
             "HTTP_PROXY": proxy,
         }
-        own = _variables(trigger["spec"]["delivery"]) if "delivery" in trigger["spec"] else {}
-        self._run("dispatcher", name, **{**self._delivery, **reader, **own})
+        overrides = _variables(trigger["spec"]["delivery"]) if "delivery" in trigger["spec"] else {}
+        self._run("dispatcher", name, **{**self._delivery, **reader, **overrides})
 
-    def take_from(self, queue: str) -> None:
-        """Bring a queue's events to the Broker, as a RabbitmqSource does. It asks its API server nothing."""
+    def consume_from(self, queue: str) -> None:
+        """Forward a queue's events to the Broker, as a RabbitmqSource does. It needs no API server."""
         cluster = {"name": "none", "cluster": {"server": "http://127.0.0.1:1"}}
         context = {"name": "none", "context": {"cluster": "none", "user": "none"}}
         config = {"clusters": [cluster], "contexts": [context], "current-context": "none"}
@@ -91,8 +91,8 @@ class Broker:
     def _server(self) -> str:
         return f"amqp://guest:guest@127.0.0.1:{self._rabbit.amqp_port}"
 
-    def listens(self) -> bool:
-        """Say whether events are taken by now."""
+    def is_listening(self) -> bool:
+        """Return whether the ingress accepts events."""
         try:
             return httpx.get(self.url, trust_env=False).status_code == 405
         except httpx.HTTPError:
@@ -125,7 +125,7 @@ class Broker:
 
 
 def _variables(delivery: dict[str, Any]) -> dict[str, str]:
-    """Return what a dispatcher is told of a delivery."""
+    """Return a dispatcher's variables for a delivery policy."""
     return {
         "RETRY": str(delivery["retry"]),
         "BACKOFF_POLICY": delivery["backoffPolicy"],

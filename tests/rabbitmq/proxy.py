@@ -1,4 +1,4 @@
-"""A TCP proxy of the tests' own before RabbitMQ: it cuts connections, or lets nothing through any more."""
+"""A TCP proxy in front of RabbitMQ that can reset connections or simulate a partition."""
 
 import asyncio
 import contextlib
@@ -20,24 +20,24 @@ class Proxy:
         self._started.wait(10)
 
     def cut(self):
-        """End all connections with a reset; new ones are taken."""
+        """Reset all connections. New ones are still accepted."""
         self._call(self._cut)
 
     def hold(self):
-        """Let nothing through, in neither direction, and end nothing: a partition."""
+        """Block traffic in both directions without closing connections."""
         self._call(self._open.clear)
 
     def release(self):
-        """Let what was held go on."""
+        """Resume blocked traffic."""
         self._call(self._open.set)
 
     def close(self):
-        """End."""
+        """Stop the proxy."""
         self._call(self._end.set)
         self._thread.join()
 
-    def _call(self, what):
-        self._loop.call_soon_threadsafe(what)
+    def _call(self, callback):
+        self._loop.call_soon_threadsafe(callback)
 
     def _cut(self):
         for writer in list(self._writers):
@@ -71,9 +71,9 @@ class Proxy:
         try:
             await asyncio.gather(self._pump(reader, far_writer), self._pump(far_reader, writer))
         finally:
-            for each in (writer, far_writer):
-                self._writers.discard(each)
-                each.transport.abort()
+            for stream in (writer, far_writer):
+                self._writers.discard(stream)
+                stream.transport.abort()
 
     async def _pump(self, reader, writer):
         with contextlib.suppress(OSError):

@@ -1,4 +1,4 @@
-"""The dead letter program as a process, told what its Deployment tells it."""
+"""Runs the dead-letter service as a process, configured as its Deployment configures it."""
 
 import json
 import multiprocessing
@@ -31,14 +31,14 @@ LETTER = {
 }
 
 
-def spawned(module, environment):
+def spawn(module, environment):
     """Start a program as its container does."""
-    how = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-    return subprocess.Popen([sys.executable, "-m", module], cwd=ROOT, env=environment, **how)
+    options = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+    return subprocess.Popen([sys.executable, "-m", module], cwd=ROOT, env=environment, **options)
 
 
 class Forked:
-    """The same in a twentieth of the time, as a copy of a process that has done the imports."""
+    """Starts a program by forking a preloaded process, which is twenty times faster."""
 
     def __init__(self, module, environment, heartbeat_seconds=rabbitmq.HEARTBEAT_SECONDS):
         forking = multiprocessing.get_context("forkserver")
@@ -72,7 +72,7 @@ def _run(module, environment, output, heartbeat_seconds):
 class Sink:
     """A running sink, or another program of ours that listens."""
 
-    def __init__(self, environment, module="service.dead_letters", launch=spawned):
+    def __init__(self, environment, module="service.dead_letters", launch=spawn):
         self.process = launch(module, environment)
         self.lines = Queue()
         self.reader = threading.Thread(target=self._read)
@@ -92,36 +92,36 @@ class Sink:
         self.process.stdout.close()
 
     def _listening(self):
-        said = []
+        output = []
         while line := self.lines.get(timeout=30):
-            said.append(line)
+            output.append(line)
             if '"msg": "listening"' in line:
                 return json.loads(line)["address"]
-        raise AssertionError("".join(said))
+        raise AssertionError("".join(output))
 
     def post(self, headers=LETTER, body=BODY):
         return self.client.post("/", headers=headers, content=body)
 
     def store(self, body=BODY, **attributes):
-        """Have a letter kept; attributes in place of LETTER's."""
+        """Post a dead letter. `attributes` override those of LETTER."""
         changed = {f"ce-{name}": value for name, value in attributes.items()}
         assert self.post({**LETTER, **changed}, body).status_code == 202
 
-    def ask(self, method, path, **how):
-        return self.client.request(method, path, headers={"authorization": f"Bearer {TOKEN}"}, **how)
+    def api_request(self, method, path, **options):
+        return self.client.request(method, path, headers={"authorization": f"Bearer {TOKEN}"}, **options)
 
     def metric(self, name):
         text = self.client.get("/metrics").text
         return next(float(line.split()[-1]) for line in text.splitlines() if line.startswith(name))
 
 
-def letters(sink, **query):
-    """Return a page of the list of letters."""
-    answer = sink.ask("GET", "/api/dlq/letters", params=query)
-    assert answer.status_code == 200, answer.text
-    return answer.json()
+def list_dead_letters(sink, **query):
+    """Return a page of dead letters."""
+    response = sink.ask("GET", "/api/dlq/letters", params=query)
+    assert response.status_code == 200, response.text
+    return response.json()
 
 
 def ids(listed):
     """Return the ids of the events in a page."""
-    return [letter["event_id"] for letter in listed["letters"]]
+    return [dead_letter["event_id"] for dead_letter in listed["letters"]]

@@ -1,4 +1,4 @@
-"""Events straight from RabbitMQ to a subscriber: none is lost, none counts as done that was not."""
+"""Tests the AMQP consumer: no event is lost, and none is acknowledged before delivery."""
 
 import asyncio
 import http.server
@@ -16,8 +16,8 @@ from service.consumer.__main__ import Metrics
 from service.consumer.settings import read
 from tests.rabbitmq.conftest import ARGS, Operator, eventually
 from tests.rabbitmq.proxy import Proxy
-from tests.rabbitmq.sinks import Forked, spawned
-from tests.servers import answering
+from tests.rabbitmq.sinks import Forked, spawn
+from tests.servers import serve_in_thread
 
 TYPE = "network.notifi.lambda.job.start"
 START = "network.notifi.lambda.parser.start"
@@ -25,7 +25,7 @@ START = "network.notifi.lambda.parser.start"
 
 @pytest.fixture
 def subscriber():
-    """A subscriber that answers what it is told to, by the event's id; 200 otherwise."""
+    """A subscriber that returns scripted statuses by event id, and 200 by default."""
     seen, answers, paths, replies = [], {}, [], {}
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -47,7 +47,7 @@ def subscriber():
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     server.seen, server.answers, server.paths, server.replies = seen, answers, paths, replies
-    with answering(server):
+    with serve_in_thread(server):
         yield server
 
 
@@ -83,19 +83,19 @@ def publish(rabbit, vhost):
 
 @pytest.fixture
 def look(rabbit, vhost):
-    """How many events are in the queue, in hand or not; and the letters."""
+    """Two functions that return the number of queued events and the dead letters."""
 
     def events():
         return rabbit.call("GET", f"queues/{vhost}/{ARGS.events_queue}").get("messages")
 
     def letters():
-        asked = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "auto"}
-        return rabbit.call("POST", f"queues/{vhost}/{ARGS.dead_letter_queue}/get", asked)
+        query = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "auto"}
+        return rabbit.call("POST", f"queues/{vhost}/{ARGS.dead_letter_queue}/get", query)
 
     return events, letters
 
 
-def test_an_event_comes_as_it_would_from_a_broker(consume, publish, subscriber, look):
+def test_delivers_event_in_broker_format(consume, publish, subscriber, look):
     consume()
     for prefix, to in [
         ("cloudEvents:", ("cloud-events", TYPE)),
@@ -116,9 +116,7 @@ def test_an_event_comes_as_it_would_from_a_broker(consume, publish, subscriber, 
     eventually(lambda: look[0]() == 0)
 
 
-def test_passing_failures_are_delivered_again_and_lasting_ones_are_dead_letters(
-    consume, publish, subscriber, look
-):
+def test_retries_transient_and_dead_letters_permanent_failures(consume, publish, subscriber, look):
     subscriber.answers.update({"later": [503, 429, 200], "bad": [400], "never": [500]})
     consume(DELIVERY_RETRIES="3")
     for name in ("later", "bad", "never"):
@@ -126,9 +124,15 @@ def test_passing_failures_are_delivered_again_and_lasting_ones_are_dead_letters(
 
     letters = eventually(lambda: len(found := look[1]()) == 2 and found)
 
-    codes = {name: [code for who, code, *_ in subscriber.seen if who == name] for name in subscriber.answers}
+    codes = {
+        name: [code for event_id, code, *_ in subscriber.seen if event_id == name]
+        for name in subscriber.answers
+    }
     assert codes == {"later": [503, 429, 200], "bad": [400], "never": [500] * 4}
-    reasons = {one["properties"]["headers"]["ce-id"]: one["properties"]["headers"] for one in letters}
+    reasons = {
+        dead_letter["properties"]["headers"]["ce-id"]: dead_letter["properties"]["headers"]
+        for dead_letter in letters
+    }
     assert {name: headers["x-death-reason"] for name, headers in reasons.items()} == {
         "bad": "rejected",
         "never": "retry_exhausted",
@@ -137,7 +141,7 @@ def test_passing_failures_are_delivered_again_and_lasting_ones_are_dead_letters(
     eventually(lambda: look[0]() == 0)
 
 
-def test_events_that_are_no_text_hold_up_nobody(consume, publish, subscriber, look, rabbit, vhost):
+def test_invalid_unicode_does_not_block_queue(consume, publish, subscriber, look, rabbit, vhost):
     subscriber.answers["bad"] = [400]  # as the service does
     consume(PREFETCH="2")
     body = json.dumps({"specversion": "1.0", "id": "bad", "source": "s", "type": TYPE, "subject": "x\ud83d"})
@@ -153,22 +157,20 @@ def test_events_that_are_no_text_hold_up_nobody(consume, publish, subscriber, lo
     assert len(look[1]()) == 2
 
 
-def test_connections_that_break_while_events_flow_lose_none(
-    consume, publish, subscriber, look, rabbit, vhost
-):
+def test_closed_connections_lose_no_event(consume, publish, subscriber, look, rabbit, vhost):
     consume()
     names = [f"e-{number}" for number in range(60)]
     for number, name in enumerate(names):
         publish(name)
         if number % 20 == 10:
-            for one in rabbit.connections(vhost, user="guest"):
-                rabbit.disconnect(one)
+            for connection in rabbit.connections(vhost, user="guest"):
+                rabbit.disconnect(connection)
 
     eventually(lambda: {name for name, *_ in subscriber.seen} == set(names))
     eventually(lambda: look[0]() == 0)
 
 
-def test_a_consumer_that_is_killed_leaves_its_events_to_the_next(consume, publish, subscriber, look):
+def test_killed_consumer_events_are_redelivered(consume, publish, subscriber, look):
     subscriber.answers["e-1"] = [503]
     first = consume(DELIVERY_FIRST_WAIT_SECONDS="60")
     publish("e-1")
@@ -182,9 +184,7 @@ def test_a_consumer_that_is_killed_leaves_its_events_to_the_next(consume, publis
     eventually(lambda: look[0]() == 0)
 
 
-def test_a_dead_letter_that_cannot_be_kept_is_not_acknowledged(
-    consume, publish, subscriber, look, rabbit, vhost
-):
+def test_no_ack_until_dead_letter_is_stored(consume, publish, subscriber, look, rabbit, vhost):
     subscriber.answers["bad"] = [400]
     bindings = f"bindings/{vhost}/e/knative-lambda-dlq/q/{ARGS.dead_letter_queue}"
     (bound,) = rabbit.call("GET", bindings)
@@ -201,7 +201,7 @@ def test_a_dead_letter_that_cannot_be_kept_is_not_acknowledged(
 
 
 def test_service_ends_on_sigterm(consume, publish, subscriber):
-    process = consume(launch=spawned).process
+    process = consume(launch=spawn).process
     publish("e-1")
     eventually(lambda: subscriber.seen)
 
@@ -213,12 +213,12 @@ def test_service_ends_on_sigterm(consume, publish, subscriber):
 @pytest.fixture
 def proxy(rabbit):
     """Between a consumer and RabbitMQ."""
-    between = Proxy(rabbit.tls_port)
-    yield between
-    between.close()
+    tcp_proxy = Proxy(rabbit.tls_port)
+    yield tcp_proxy
+    tcp_proxy.close()
 
 
-def test_a_function_gets_its_start_event_and_its_reply_is_published(consume, publish, subscriber, look):
+def test_function_reply_is_published(consume, publish, subscriber, look):
     reply = {
         "specversion": "1.0",
         "id": "r-1",
@@ -233,7 +233,7 @@ def test_a_function_gets_its_start_event_and_its_reply_is_published(consume, pub
     )
     publish("e-1", type=START, subject="greeter")
 
-    # Functions may take the reply, too: the service looks for them.
+    # Functions may subscribe to the reply, so the control plane receives it too.
     eventually(lambda: sorted(subscriber.paths) == ["/", "/", "/foreign-events", "/lambda-acme-greeter"])
     assert sorted(name for name, *_ in subscriber.seen) == ["e-1", "e-1", "r-1", "r-1"]
     eventually(lambda: look[0]() == 0)
@@ -242,15 +242,16 @@ def test_a_function_gets_its_start_event_and_its_reply_is_published(consume, pub
     assert consumer.metric(delivered + '"service"}') == 3
 
 
-def test_a_function_that_fails_is_a_dead_letter_though_the_service_took_the_event(
-    consume, publish, subscriber, look
-):
+def test_function_failure_alone_causes_dead_letter(consume, publish, subscriber, look):
     consume(FUNCTION_URL="http://127.0.0.1:1/{name}", DELIVERY_RETRIES="1")
     publish("e-1", type=START, subject="greeter")
 
-    (letter,) = eventually(lambda: look[1]())
+    (dead_letter,) = eventually(lambda: look[1]())
 
-    assert letter["properties"]["headers"]["ce-knativeerrordest"] == "http://127.0.0.1:1/lambda-acme-greeter"
+    assert (
+        dead_letter["properties"]["headers"]["ce-knativeerrordest"]
+        == "http://127.0.0.1:1/lambda-acme-greeter"
+    )
     assert subscriber.paths == ["/"]
     eventually(lambda: look[0]() == 0)
 
@@ -265,7 +266,7 @@ def test_events_without_a_subscriber_are_acknowledged(consume, publish, subscrib
     assert subscriber.seen == []
 
 
-def test_foreign_events_are_offered_to_functions(consume, publish, subscriber, look):
+def test_custom_events_are_offered_to_functions(consume, publish, subscriber, look):
     consume(SUBSCRIBER_TYPES=START)
     publish("e-1", type="order.paid")
 
@@ -274,7 +275,7 @@ def test_foreign_events_are_offered_to_functions(consume, publish, subscriber, l
 
 
 @pytest.mark.parametrize("structured", [False, True])
-def test_posted_events_come_out_unchanged(consume, subscriber, look, structured):
+def test_posted_events_are_delivered_unchanged(consume, subscriber, look, structured):
     attributes = {"id": "e-1", "source": "network.notifi.acme", "specversion": "1.0", "type": TYPE}
     event = {
         False: {
@@ -287,9 +288,9 @@ def test_posted_events_come_out_unchanged(consume, subscriber, look, structured)
         },
     }[structured]
 
-    answer = consume().client.post("/", **event)
+    response = consume().client.post("/", **event)
 
-    assert (answer.status_code, answer.content) == (202, b"")
+    assert (response.status_code, response.content) == (202, b"")
     ((name, _, headers, body),) = eventually(lambda: list(subscriber.seen))
     assert (name, body, headers["content-type"]) == (
         "e-1",
@@ -299,14 +300,14 @@ def test_posted_events_come_out_unchanged(consume, subscriber, look, structured)
     assert structured or headers["ce-type"] == TYPE
 
 
-def test_posted_data_that_is_no_event_is_refused(consume):
-    answer = consume().client.post("/", content=b"{}")
+def test_rejects_posted_non_event(consume):
+    response = consume().client.post("/", content=b"{}")
 
-    assert answer.status_code == 400
-    assert "id: missing" in answer.json()["details"][0]
+    assert response.status_code == 400
+    assert "id: missing" in response.json()["details"][0]
 
 
-def test_connections_that_are_reset_lose_no_event(consume, publish, subscriber, look, rabbit, vhost, proxy):
+def test_reset_connections_lose_no_event(consume, publish, subscriber, look, rabbit, vhost, proxy):
     consume(RABBITMQ_URL=f"amqps://127.0.0.1:{proxy.port}/{vhost}")
     names = [f"e-{number}" for number in range(30)]
     for number, name in enumerate(names):
@@ -319,9 +320,7 @@ def test_connections_that_are_reset_lose_no_event(consume, publish, subscriber, 
     eventually(lambda: look[0]() == 0)
 
 
-def test_a_partition_is_noticed_and_what_was_published_meanwhile_comes_after_it(
-    consume, publish, subscriber, look, vhost, proxy
-):
+def test_detects_and_recovers_from_partition(consume, publish, subscriber, look, vhost, proxy):
     impatient = partial(Forked, heartbeat_seconds=1)
     consumer = consume(launch=impatient, RABBITMQ_URL=f"amqps://127.0.0.1:{proxy.port}/{vhost}")
     eventually(lambda: consumer.client.get("/ready").status_code == 200)
@@ -339,7 +338,7 @@ def test_a_partition_is_noticed_and_what_was_published_meanwhile_comes_after_it(
     eventually(lambda: look[0]() == 0, seconds=60)
 
 
-def test_a_broker_that_is_restarted_loses_no_event(consume, publish, subscriber, look, rabbit):
+def test_rabbitmq_restart_loses_no_event(consume, publish, subscriber, look, rabbit):
     consumer = consume()
     before, after = ([f"{when}-{number}" for number in range(20)] for when in ("before", "after"))
     for name in before:
@@ -357,9 +356,7 @@ def test_a_broker_that_is_restarted_loses_no_event(consume, publish, subscriber,
     assert look[1]() == []
 
 
-def test_a_queue_that_is_deleted_and_made_again_is_consumed_again(
-    consume, publish, subscriber, look, rabbit, vhost
-):
+def test_consumes_recreated_queue(consume, publish, subscriber, look, rabbit, vhost):
     consumer = consume()
     publish("before")
     eventually(lambda: subscriber.seen)
@@ -373,10 +370,8 @@ def test_a_queue_that_is_deleted_and_made_again_is_consumed_again(
     eventually(lambda: consumer.client.get("/ready").status_code == 200)
 
 
-async def test_a_channel_that_rabbitmq_closes_is_opened_again(
-    consume, publish, subscriber, variables, monkeypatch
-):
-    """It closes one whose delivery took an hour; here, for asking after a queue that there is not."""
+async def test_reopens_closed_channel(consume, publish, subscriber, variables, monkeypatch):
+    """RabbitMQ closes a channel after an hour's delivery. Here a missing queue causes it."""
     opened = []
 
     async def open_channel(*args, **options):
@@ -385,25 +380,23 @@ async def test_a_channel_that_rabbitmq_closes_is_opened_again(
 
     monkeypatch.setattr(dispatcher, "open_channel", open_channel)
     settings = read(variables | consume.keywords)
-    courier = Dispatcher(
+    consumer = Dispatcher(
         settings.letters.server, RabbitmqDeadLetterStore(settings.letters), settings.route, Metrics()
     )
-    running = asyncio.create_task(courier.run(grace_seconds=5))
-    await asyncio.to_thread(eventually, lambda: courier.consuming)
+    running = asyncio.create_task(consumer.run(grace_seconds=5))
+    await asyncio.to_thread(eventually, lambda: consumer.consuming)
     with pytest.raises(AMQPError):
         await opened[0].get_queue("no such queue", ensure=True)
 
     await asyncio.to_thread(publish, "after")
 
     await asyncio.to_thread(eventually, lambda: subscriber.seen)
-    courier.stop()
+    consumer.stop()
     await running
     assert len(opened) == 2
 
 
-def test_a_consumer_that_is_killed_in_the_middle_loses_nothing_and_repeats_little(
-    consume, publish, subscriber, look
-):
+def test_kill_causes_bounded_duplicates_and_no_loss(consume, publish, subscriber, look):
     first = consume(PREFETCH="5")
     names = [f"e-{number}" for number in range(40)]
     for name in names:
@@ -416,5 +409,5 @@ def test_a_consumer_that_is_killed_in_the_middle_loses_nothing_and_repeats_littl
 
     eventually(lambda: {name for name, *_ in subscriber.seen} == set(names))
     eventually(lambda: look[0]() == 0)
-    twice = len(subscriber.seen) - len(names)
-    assert 0 <= twice <= 5, "at most what was in hand comes again, under the same id"
+    duplicates = len(subscriber.seen) - len(names)
+    assert 0 <= duplicates <= 5, "at most what was in hand comes again, under the same id"

@@ -1,29 +1,29 @@
-"""Dead letters listed, filtered, shown and purged over HTTP, with a real RabbitMQ behind it."""
+"""Tests listing, filtering, showing and purging dead letters with a real RabbitMQ."""
 
 import base64
 
-from tests.rabbitmq.sinks import ids, letters
+from tests.rabbitmq.sinks import ids, list_dead_letters
 
 
-def test_letters_are_listed_in_pages_and_stay(start):
+def test_listing_paginates_without_consuming(start):
     sink = start()
     for number in range(5):
         sink.keep(id=f"e-{number}")
 
-    first = letters(sink, count=3)
-    rest = letters(sink, count=3, after=first["next"])
+    first = list_dead_letters(sink, count=3)
+    rest = list_dead_letters(sink, count=3, after=first["next"])
 
     assert sorted(ids(first) + ids(rest)) == [f"e-{number}" for number in range(5)]
     assert (first["total"], first["complete"], rest["next"]) == (5, True, None)
-    assert letters(sink)["total"] == 5
+    assert list_dead_letters(sink)["total"] == 5
 
 
-def test_filters_say_which_letters_are_meant(start):
+def test_filters_select_dead_letters(start):
     sink = start()
     sink.keep(id="later")
     sink.keep(id="bad", knativeerrorcode="400")
     sink.keep(id="other", source="network.notifi.globex", type="network.notifi.lambda.service.delete")
-    for query, found in [
+    for query, expected in [
         ({"filter": "category=transient"}, ["later", "other"]),
         ({"filter": "class=permanent"}, ["bad"]),
         ({"filter": "type=network.notifi.lambda.service.delete"}, ["other"]),
@@ -33,18 +33,18 @@ def test_filters_say_which_letters_are_meant(start):
         ({"minAge": "1h"}, []),
         ({"maxAge": "24h"}, ["bad", "later", "other"]),
     ]:
-        assert sorted(ids(letters(sink, **query))) == found, query
+        assert sorted(ids(list_dead_letters(sink, **query))) == expected, query
 
     wrong = sink.ask("GET", "/api/dlq/letters", params={"filter": "colour=red", "maxAge": "long"})
     assert wrong.status_code == 400
     assert [line.split(":")[0] for line in wrong.json()["details"]] == ["filter", "maxAge"]
 
 
-def test_a_letter_is_shown_with_its_reason_class_and_body(start):
+def test_shows_reason_category_and_body(start):
     sink = start()
-    said = base64.b64encode(b"no such parser").decode()
-    sink.keep(b'{"a": 1}', id="e-9", knativeerrorcode="400", knativeerrordata=said)
-    (listed,) = letters(sink)["letters"]
+    error_data = base64.b64encode(b"no such parser").decode()
+    sink.keep(b'{"a": 1}', id="e-9", knativeerrorcode="400", knativeerrordata=error_data)
+    (listed,) = list_dead_letters(sink)["letters"]
 
     shown = sink.ask("GET", f"/api/dlq/letters/{listed['id']}").json()
 
@@ -54,28 +54,28 @@ def test_a_letter_is_shown_with_its_reason_class_and_body(start):
     assert sink.ask("GET", "/api/dlq/letters/nothing").status_code == 404
 
 
-def test_purging_asks_for_confirmation_and_takes_just_what_is_meant(start):
+def test_purge_requires_confirmation_and_honors_filter(start):
     sink = start()
     sink.keep(id="keep-me")
     sink.keep(id="away", knativeerrorcode="400")
 
-    refused = sink.ask("POST", "/api/dlq/purge", json={"filter": "category=permanent"})
+    unconfirmed = sink.ask("POST", "/api/dlq/purge", json={"filter": "category=permanent"})
     done = sink.ask("POST", "/api/dlq/purge", json={"filter": "category=permanent", "confirm": True})
 
-    assert (refused.status_code, done.json()["purged"]) == (400, 1)
-    assert ids(letters(sink)) == ["keep-me"]
+    assert (unconfirmed.status_code, done.json()["purged"]) == (400, 1)
+    assert ids(list_dead_letters(sink)) == ["keep-me"]
 
 
-def test_the_state_of_all_is_told(start, taker):
+def test_reports_queue_summary(start, taker):
     sink = start()
     sink.keep()
 
-    found = sink.ask("GET", "/api/dlq").json()
+    summary = sink.ask("GET", "/api/dlq").json()
 
-    (cause,) = found.pop("causes")
+    (cause,) = summary.pop("causes")
     assert (cause["cause"], cause["count"], cause["subjects"]) == ("dependency_error", 1, ["café"])
     assert cause["oldest"] == cause["newest"]
-    assert found == {
+    assert summary == {
         "waiting": 1,
         "categories": {"transient": 1, "permanent": 0, "poison": 0},
         "complete": True,

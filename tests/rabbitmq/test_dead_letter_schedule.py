@@ -1,25 +1,27 @@
-"""Replays on a schedule, with a real RabbitMQ behind them."""
+"""Tests scheduled replays with a real RabbitMQ."""
 
 import pytest
 
 from tests.rabbitmq.conftest import eventually
-from tests.rabbitmq.sinks import ids, letters
+from tests.rabbitmq.sinks import ids, list_dead_letters
 
 
-def test_the_schedule_replays_what_has_rested_and_leaves_what_will_not_succeed(start, taker):
+def test_schedule_replays_only_transient_failures(start, taker):
     sink = start(REPLAY_INTERVAL_SECONDS="0.2", REPLAY_FIRST_WAIT_SECONDS="0")
     sink.keep(id="later")
     sink.keep(id="bad", knativeerrorcode="400")
 
     eventually(lambda: [event.headers["ce-id"] for event in taker] == ["later"])
-    # While a pass has the letters, nobody else gets them.
+    # Listing fails while a replay pass has the dead letters.
     eventually(
-        lambda: (found := sink.ask("GET", "/api/dlq/letters")).is_success and ids(found.json()) == ["bad"]
+        lambda: (
+            (response := sink.ask("GET", "/api/dlq/letters")).is_success and ids(response.json()) == ["bad"]
+        )
     )
 
 
 @pytest.mark.parametrize("type", ["dev.knative.sources.ping", "of.nobody"])
-def test_letters_that_cannot_be_replayed_hold_up_no_others(start, taker, type):
+def test_unreplayable_dead_letters_block_no_others(start, taker, type):
     sink = start(REPLAY_FIRST_WAIT_SECONDS="0")
     for number in range(10):
         sink.keep(b"{}", id=f"old-{number}", type=type)
@@ -31,10 +33,10 @@ def test_letters_that_cannot_be_replayed_hold_up_no_others(start, taker, type):
     eventually(lambda: "build" in [event.headers["ce-id"] for event in taker])
 
 
-def test_the_schedule_lets_letters_rest(start, taker):
+def test_schedule_waits_for_first_delay(start, taker):
     sink = start(REPLAY_FIRST_WAIT_SECONDS="600")
     sink.keep()
 
     report = sink.ask("POST", "/dlq/process").json()
 
-    assert (report["replayed"], letters(sink)["total"]) == (0, 1)
+    assert (report["replayed"], list_dead_letters(sink)["total"]) == (0, 1)

@@ -1,4 +1,4 @@
-"""The dead letter sink as a process, over TLS, with a real RabbitMQ behind it."""
+"""Tests the dead-letter sink process over TLS with a real RabbitMQ."""
 
 import json
 import os
@@ -10,57 +10,57 @@ import pytest
 
 from components.manifests import rabbitmq_topology
 from tests.rabbitmq.conftest import ARGS, PASSWORD, eventually
-from tests.rabbitmq.sinks import LETTER, Forked, spawned
+from tests.rabbitmq.sinks import LETTER, Forked, spawn
 
 QUEUE = ARGS.dead_letter_queue
 
 
 @pytest.fixture
 def waiting(rabbit, vhost):
-    """Looks at the letters that wait, and leaves them."""
+    """Returns the queued dead letters without consuming them."""
 
-    def look():
-        asked = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "base64"}
-        found = rabbit.call("POST", f"queues/{vhost}/{QUEUE}/get", asked)
-        for letter in found:
-            letter["properties"]["headers"].pop("x-delivery-count", None)  # RabbitMQ 3 adds it at once
-        return found
+    def peek():
+        query = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "base64"}
+        messages = rabbit.call("POST", f"queues/{vhost}/{QUEUE}/get", query)
+        for message in messages:
+            message["properties"]["headers"].pop("x-delivery-count", None)  # RabbitMQ 3 adds it at once
+        return messages
 
-    return look
+    return peek
 
 
 @pytest.fixture
 def small_queue(rabbit, vhost, start):
-    """A queue of dead letters that is full, and the sink before it."""
+    """Limits the dead-letter queue to one message. Returns a function that fills it."""
     limits = rabbitmq_topology.topology(ARGS)["dead-letters-policy"]["spec"]["definition"]
     policy = {"pattern": ".*", "apply-to": "queues", "priority": 99}
     rabbit.call("PUT", f"policies/{vhost}/small", {**policy, "definition": {**limits, "max-length": 1}})
 
     def fill(sink):
-        """Send letters until one is refused; return how many were kept."""
-        answers = []
-        eventually(lambda: answers.append(sink.post().status_code) or answers[-1] == 503)
-        return answers.count(202)
+        """Post dead letters until one is rejected, and return how many were stored."""
+        statuses = []
+        eventually(lambda: statuses.append(sink.post().status_code) or statuses[-1] == 503)
+        return statuses.count(202)
 
     return fill
 
 
 def cut(rabbit, vhost):
-    """Have RabbitMQ close the connections to a virtual host, once it tells of any."""
+    """Wait for connections to a virtual host, and have RabbitMQ close them."""
     for name in eventually(lambda: rabbit.connections(vhost)):
         rabbit.disconnect(name)
     eventually(lambda: not rabbit.connections(vhost))
 
 
-def test_a_dead_letter_is_kept_byte_by_byte_with_its_attributes_and_why(start, waiting):
-    answer = start().post()
+def test_stores_body_attributes_and_reason(start, waiting):
+    response = start().post()
 
-    assert (answer.status_code, answer.content) == (202, b"")
-    (letter,) = waiting()
-    assert letter["payload"] == "PG5vdC1qc29uPv8="
-    assert letter["routing_key"] == "dlq.build.start"
-    assert letter["exchange"] == "knative-lambda-dlq"
-    properties = letter["properties"]
+    assert (response.status_code, response.content) == (202, b"")
+    (dead_letter,) = waiting()
+    assert dead_letter["payload"] == "PG5vdC1qc29uPv8="
+    assert dead_letter["routing_key"] == "dlq.build.start"
+    assert dead_letter["exchange"] == "knative-lambda-dlq"
+    properties = dead_letter["properties"]
     assert properties["delivery_mode"] == 2
     assert properties["message_id"] == "e-1"
     assert properties["content_type"] == "text/xml; charset=latin-1"
@@ -81,40 +81,40 @@ def test_a_dead_letter_is_kept_byte_by_byte_with_its_attributes_and_why(start, w
     }
 
 
-def test_a_structured_event_is_kept_as_it_is(start, waiting):
+def test_stores_structured_event_unchanged(start, waiting):
     event = {"specversion": "1.0", "id": "e-2", "source": "s", "type": "t", "data": {"a": 1}}
     body = json.dumps(event).encode()
 
-    answer = start().post({"content-type": "application/cloudevents+json"}, body)
+    response = start().post({"content-type": "application/cloudevents+json"}, body)
 
-    assert answer.status_code == 202
-    (letter,) = waiting()
-    assert letter["properties"]["content_type"] == "application/cloudevents+json"
-    assert set(letter["properties"]["headers"]) == {
+    assert response.status_code == 202
+    (dead_letter,) = waiting()
+    assert dead_letter["properties"]["content_type"] == "application/cloudevents+json"
+    assert set(dead_letter["properties"]["headers"]) == {
         "content-type",
         "x-death-reason",
         "x-death-count",
         "x-original-routing-key",
     }
-    assert letter["routing_key"] == "dlq.t"
+    assert dead_letter["routing_key"] == "dlq.t"
 
 
-def test_the_largest_event_that_a_function_takes_finds_room(start, vhost, rabbit):
-    sink = start(launch=spawned, PATIENCE_SECONDS="20")
+def test_largest_event_fits_memory_limit(start, vhost, rabbit):
+    sink = start(launch=spawn, PATIENCE_SECONDS="20")
     body = os.urandom(10 * 1024 * 1024)
 
-    answers = [sink.post(body=body).status_code for _ in range(3)]
+    statuses = [sink.post(body=body).status_code for _ in range(3)]
 
-    assert answers == [202] * 3
-    most = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{sink.process.pid}/status").read_text())
-    assert int(most[1]) < 128 * 1024, "the container's limit"
+    assert statuses == [202] * 3
+    peak = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{sink.process.pid}/status").read_text())
+    assert int(peak[1]) < 128 * 1024, "the container's limit"
 
 
-def test_malformed_events_are_refused_with_the_missing_attribute(start, waiting):
-    answer = start().post({"content-type": "application/json"}, b"{}")
+def test_rejects_event_with_missing_attributes(start, waiting):
+    response = start().post({"content-type": "application/json"}, b"{}")
 
-    assert answer.status_code == 400
-    assert [line.split(":")[0] for line in answer.json()["details"]] == [
+    assert response.status_code == 400
+    assert [line.split(":")[0] for line in response.json()["details"]] == [
         "id",
         "source",
         "specversion",
@@ -123,45 +123,45 @@ def test_malformed_events_are_refused_with_the_missing_attribute(start, waiting)
     assert waiting() == []
 
 
-def test_a_full_queue_holds_its_sender_up_and_then_sends_it_away(start, small_queue, waiting):
+def test_full_queue_delays_then_returns_503(start, small_queue, waiting):
     sink = start()
-    kept = small_queue(sink)
+    stored = small_queue(sink)
 
-    answer = sink.post()
+    response = sink.post()
 
-    assert answer.status_code == 503
-    assert answer.headers["retry-after"] == "5"
-    assert answer.elapsed.total_seconds() > 0.2
-    assert "the dead-letter queue in RabbitMQ is full" in answer.json()["error"]
-    assert len(waiting()) == kept
+    assert response.status_code == 503
+    assert response.headers["retry-after"] == "5"
+    assert response.elapsed.total_seconds() > 0.2
+    assert "the dead-letter queue in RabbitMQ is full" in response.json()["error"]
+    assert len(waiting()) == stored
 
 
-def test_a_letter_waits_for_room(rabbit, vhost, start, small_queue):
+def test_waits_for_queue_capacity(rabbit, vhost, start, small_queue):
     sink = start(PATIENCE_SECONDS="25")
     small_queue(start())
-    answers = []
-    sending = threading.Thread(target=lambda: answers.append(sink.post().status_code))
+    statuses = []
+    sending = threading.Thread(target=lambda: statuses.append(sink.post().status_code))
 
     sending.start()
     rabbit.call("DELETE", f"queues/{vhost}/{QUEUE}/contents")
     sending.join(20)
 
-    assert answers == [202]
+    assert statuses == [202]
 
 
-def test_a_connection_that_breaks_costs_no_letter(rabbit, vhost, start, waiting):
+def test_broken_connection_loses_no_dead_letter(rabbit, vhost, start, waiting):
     sink = start(PATIENCE_SECONDS="20")
     assert sink.post().status_code == 202
 
     cut(rabbit, vhost)
 
     assert sink.post({**LETTER, "ce-id": "e-2"}).status_code == 202
-    first, *others = sorted(letter["properties"]["headers"]["ce-id"] for letter in waiting())
-    # The second one is there twice if the connection went between letter and confirmation.
+    first, *others = sorted(dead_letter["properties"]["headers"]["ce-id"] for dead_letter in waiting())
+    # The second is stored twice if the connection closed before its confirmation.
     assert (first, set(others)) == ("e-1", {"e-2"})
 
 
-def test_a_connection_that_rabbitmq_closes_is_made_again_for_whoever_asks_next(rabbit, vhost, start):
+def test_reconnects_on_next_request(rabbit, vhost, start):
     sink = start(PATIENCE_SECONDS="0")
     eventually(lambda: sink.client.get("/ready").status_code == 200)
 
@@ -172,7 +172,7 @@ def test_a_connection_that_rabbitmq_closes_is_made_again_for_whoever_asks_next(r
     assert sink.post().status_code == 202
 
 
-def test_credentials_may_change_under_way(rabbit, start, tmp_path):
+def test_picks_up_rotated_credentials(rabbit, start, tmp_path):
     sink = start()
     (tmp_path / "password").write_text("changed")
     rabbit.call("PUT", f"users/{rabbitmq_topology.HANDLER_USER}", {"password": "changed", "tags": ""})
@@ -183,7 +183,7 @@ def test_credentials_may_change_under_way(rabbit, start, tmp_path):
         rabbit.call("PUT", f"users/{rabbitmq_topology.HANDLER_USER}", {"password": PASSWORD, "tags": ""})
 
 
-def test_readiness_says_what_is_wrong_and_liveness_does_not_care(start):
+def test_only_readiness_depends_on_rabbitmq(start):
     sink = start(RABBITMQ_URL="amqp://127.0.0.1:9", PATIENCE_SECONDS="0")
 
     ready = sink.client.get("/ready")
@@ -202,14 +202,14 @@ def test_service_is_not_ready_before_its_queue_exists(rabbit, vhost, start):
     assert sink.post().status_code == 503
 
 
-def test_a_server_that_nobody_vouches_for_gets_no_letter(start):
+def test_rejects_untrusted_server(start):
     sink = start(RABBITMQ_CA_FILE="", PATIENCE_SECONDS="0")
 
     assert "CERTIFICATE_VERIFY_FAILED" in sink.client.get("/ready").json()["dependencies"]["rabbitmq"]
     assert sink.post().status_code == 503
 
 
-def test_its_metrics_tell_of_letters_and_their_depth(start):
+def test_metrics_report_count_and_depth(start):
     sink = start()
     assert sink.client.get("/ready").json() == {
         "status": "ready",
@@ -227,18 +227,18 @@ def test_its_metrics_tell_of_letters_and_their_depth(start):
 
 
 def test_service_ends_on_sigterm(start):
-    sink = start(launch=spawned)
+    sink = start(launch=spawn)
 
     sink.process.terminate()
 
     assert sink.process.wait(20) == 0
 
 
-def test_all_wrong_settings_are_told_at_once(variables):
+def test_reports_all_invalid_settings(variables):
     wrong = {**variables, "RABBITMQ_URL": "http://x", "DLQ_NAME": "", "IN_FLIGHT_BYTES": "0"}
 
-    with (process := Forked("service.dead_letters", wrong)).stdout as said:
-        assert [line.split(":")[0] for line in said][1:] == [
+    with (process := Forked("service.dead_letters", wrong)).stdout as output:
+        assert [line.split(":")[0] for line in output][1:] == [
             "- RABBITMQ_URL",
             "- DLQ_NAME",
             "- IN_FLIGHT_BYTES",

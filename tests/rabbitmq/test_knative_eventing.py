@@ -1,4 +1,4 @@
-"""Events through Knative's own ingress and dispatchers for RabbitMQ, where these programs are there."""
+"""Tests events through Knative's RabbitMQ ingress and dispatchers, if they are installed."""
 
 import asyncio
 import json
@@ -31,15 +31,15 @@ CODE = """
 def handler(event, context):
     return {{"version": {}, "trace": context.trace.traceparent, "id": context.event.id}}
 """
-TAKES = """
+SUBSCRIBER_CODE = """
 def handler(event, context):
     told = {"from": context.event.source, "about": context.event.subject, "parser": event["parser_id"]}
     return {"specversion": "1.0", "type": "invoice.made", "data": told}
 """
 UPDATE = "io.knative.lambda.command.service.update"
 START = f"{LEGACY_TYPE_PREFIX}build.start"
-ANSWER = "io.knative.lambda.response.success"
-LETTERS = "/api/dlq/letters"
+RESPONSE_TYPE = "io.knative.lambda.response.success"
+DEAD_LETTERS_PATH = "/api/dlq/letters"
 BROKERS = TRIGGERS.replace("triggers", "brokers")
 TRACE = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
@@ -50,7 +50,7 @@ def broker(rabbit, vhost, tmp_path):
     (tmp_path / "logs").mkdir()
     broker = Broker(rabbit, vhost, Path(os.environ[PROGRAMS]), tmp_path / "logs")
     try:
-        eventually(broker.listens)
+        eventually(broker.is_listening)
         yield broker
     finally:
         broker.close()
@@ -58,13 +58,13 @@ def broker(rabbit, vhost, tmp_path):
 
 @pytest.fixture
 def witness():
-    """Somebody who is sent events; those at /dead-letters are taken, others answered 404."""
+    """Records events. It accepts those at /dead-letters and returns 404 for the others."""
     with relay.running("127.0.0.1") as witness:
         yield witness
 
 
-class Refuser(BaseHTTPRequestHandler):
-    """Answers as a function does whose parser has a defect."""
+class RejectingHandler(BaseHTTPRequestHandler):
+    """Responds with 422, like a function whose handler has a bug."""
 
     def do_POST(self):
         self.server.asked += 1
@@ -78,8 +78,8 @@ class Refuser(BaseHTTPRequestHandler):
 
 @pytest.fixture
 def refuser():
-    """Somebody who refuses every event for good, and counts them."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), Refuser) as server:
+    """A subscriber that permanently rejects every event and counts them."""
+    with ThreadingHTTPServer(("127.0.0.1", 0), RejectingHandler) as server:
         server.asked, server.url = 0, f"http://127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever).start()
         yield server
@@ -98,7 +98,7 @@ async def platform(broker, tmp_path):
         await session.stop()
 
 
-def wanting(name, type):
+def trigger_for_type(name, type):
     """A Trigger for one type of events."""
     return trigger(
         name=name,
@@ -117,82 +117,82 @@ async def send(broker, kind, **headers):
         "Ce-Id": f"é-{secrets.token_hex(8)}",
         "Ce-Type": LEGACY_TYPE_PREFIX + kind,
     }
-    whose = {"Ce-Source": f"network.notifi.{TENANT}", "Ce-Subject": PARSER}
+    origin = {"Ce-Source": f"network.notifi.{TENANT}", "Ce-Subject": PARSER}
     data = {"third_party_id": TENANT, "parser_id": PARSER}
     async with (
         aiohttp.ClientSession() as http,
-        http.post(broker.url, json=data, headers=required | whose | headers) as response,
+        http.post(broker.url, json=data, headers=required | origin | headers) as response,
     ):
         assert response.status == 202, await response.text()
 
 
-async def built(client, broker, folder, code):
+async def build_and_wait(client, broker, folder, code):
     """Have code built and rolled out; return the Knative Service when its newest revision is ready."""
 
     async def service():
         path = f"{SERVICES}?labelSelector={selector(TENANT, PARSER)}"
         return next(iter((await client.api("GET", path))["items"]), {})
 
-    def ready(found):
-        return found.get("status", {}).get("latestReadyRevisionName")
+    def ready(current):
+        return current.get("status", {}).get("latestReadyRevisionName")
 
     before = ready(await service())
     (folder / "parser.py").write_text(code)
     await client.put_code(folder, PARSER)
     await send(broker, "build.start")
     async with asyncio.timeout(90):
-        while ready(found := await service()) in (None, before):
+        while ready(current := await service()) in (None, before):
             await asyncio.sleep(0.1)
-    return found
+    return current
 
 
-async def test_a_function_is_built_called_and_built_anew(platform, broker, witness, tmp_path):
+async def test_builds_invokes_and_rebuilds_function(platform, broker, witness, tmp_path):
     (folder := tmp_path / "code").mkdir()
     dead_letters = witness.url + relay.DEAD_LETTERS
     async with Client(platform.addresses, platform.token) as client:
         (declared,) = (await client.api("GET", BROKERS))["items"]
         broker.deliver(declared["spec"]["delivery"], dead_letters)
-        for one in (await client.api("GET", TRIGGERS))["items"]:
-            broker.subscribe(one, one["spec"]["subscriber"]["uri"])
-        function = await built(client, broker, folder, CODE.format(1))
-        mine = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
+        for platform_trigger in (await client.api("GET", TRIGGERS))["items"]:
+            broker.subscribe(platform_trigger, platform_trigger["spec"]["subscriber"]["uri"])
+        function = await build_and_wait(client, broker, folder, CODE.format(1))
+        path = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
         async with asyncio.timeout(30):
-            while not (own := (await client.api("GET", mine))["items"]):
+            while not (function_triggers := (await client.api("GET", path))["items"]):
                 await asyncio.sleep(0.1)
-        broker.subscribe(own[0], function["status"]["url"], proxy=platform.addresses.gateway)
-        broker.subscribe(wanting("answers", ANSWER), dead_letters)
+        broker.subscribe(function_triggers[0], function["status"]["url"], proxy=platform.addresses.gateway)
+        broker.subscribe(trigger_for_type("answers", RESPONSE_TYPE), dead_letters)
 
         await send(broker, "parser.start", traceparent=TRACE)
         async with asyncio.timeout(30):
             while not witness.delivered:
                 await asyncio.sleep(0.1)
-        await built(client, broker, folder, CODE.format(2))
+        await build_and_wait(client, broker, folder, CODE.format(2))
 
-    (answer,) = witness.delivered
-    assert answer.type == ANSWER
-    told = answer.data["result"]["body"]
-    assert (told["version"], told["trace"][:35], told["id"][:2]) == (1, TRACE[:35], "é-")
+    (response,) = witness.delivered
+    assert response.type == RESPONSE_TYPE
+    body = response.data["result"]["body"]
+    assert (body["version"], body["trace"][:35], body["id"][:2]) == (1, TRACE[:35], "é-")
 
 
-async def test_an_event_that_a_function_asks_for_starts_it(platform, broker, witness, tmp_path):
+async def test_subscribed_event_invokes_function(platform, broker, witness, tmp_path):
     (folder := tmp_path / "code").mkdir()
     dead_letters = witness.url + relay.DEAD_LETTERS
     async with Client(platform.addresses, platform.token) as client:
         (declared,) = (await client.api("GET", BROKERS))["items"]
         broker.deliver(declared["spec"]["delivery"], dead_letters)
-        for one in (await client.api("GET", TRIGGERS))["items"]:
-            broker.subscribe(one, one["spec"]["subscriber"]["uri"])
-        function = await built(client, broker, folder, TAKES)
+        for platform_trigger in (await client.api("GET", TRIGGERS))["items"]:
+            broker.subscribe(platform_trigger, platform_trigger["spec"]["subscriber"]["uri"])
+        function = await build_and_wait(client, broker, folder, SUBSCRIBER_CODE)
         async with aiohttp.ClientSession() as http:
             command = {"Ce-Specversion": "1.0", "Ce-Id": "on", "Ce-Type": UPDATE, "Ce-Source": "ci"}
             command["Ce-Subject"] = f"{TENANT}/{PARSER}"
             spec = {"spec": {"on": ["order.paid"]}}
             async with http.post(platform.addresses.service, json=spec, headers=command) as response:
                 assert response.status == 200, await response.text()
-        mine = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
-        (own,) = (await client.api("GET", mine))["items"]
-        broker.subscribe(own, function["status"]["url"], proxy=platform.addresses.gateway)
-        broker.subscribe(wanting("answers", "invoice.made"), dead_letters)
+        path = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
+        (function_trigger,) = (await client.api("GET", path))["items"]
+        broker.subscribe(function_trigger, function["status"]["url"], proxy=platform.addresses.gateway)
+        broker.subscribe(trigger_for_type("answers", "invoice.made"), dead_letters)
 
         paid = {"Ce-Type": "order.paid", "Ce-Source": "shop", "Ce-Subject": "grün 17", "traceparent": TRACE}
         await send(broker, "", **paid)
@@ -200,31 +200,31 @@ async def test_an_event_that_a_function_asks_for_starts_it(platform, broker, wit
             while not witness.delivered:
                 await asyncio.sleep(0.1)
 
-    (made,) = witness.delivered
-    assert (made.type, made.data["from"], made.data["about"]) == ("invoice.made", "shop", "grün 17")
-    assert made.data["parser"] == PARSER
+    (invoice,) = witness.delivered
+    assert (invoice.type, invoice.data["from"], invoice.data["about"]) == ("invoice.made", "shop", "grün 17")
+    assert invoice.data["parser"] == PARSER
 
 
-async def test_deliveries_that_fail_become_dead_letters_and_refused_ones_are_gone(
-    broker, witness, refuser, start
-):
+async def test_failures_are_dead_lettered_and_rejections_dropped(broker, witness, refuser, start):
     letters = start()
     quick = {"retry": 1, "backoffPolicy": "exponential", "backoffDelay": "PT0.1S", "timeout": "PT30S"}
     broker.deliver(quick, str(letters.client.base_url))
     for name, subscriber in (("away", witness.url), ("refusing", refuser.url)):
-        broker.subscribe(wanting(name, START), subscriber)
+        broker.subscribe(trigger_for_type(name, START), subscriber)
 
     await send(broker, "build.start", traceparent=TRACE)
-    listed = await asyncio.to_thread(eventually, lambda: letters.ask("GET", LETTERS).json()["letters"])
+    listed = await asyncio.to_thread(
+        eventually, lambda: letters.ask("GET", DEAD_LETTERS_PATH).json()["letters"]
+    )
 
-    assert [one.status for one in witness.delivered] == [404, 404]
+    assert [entry.status for entry in witness.delivered] == [404, 404]
     assert refuser.asked == 1
-    assert [(one["type"], one["error_code"]) for one in listed] == [(START, "404")]
+    assert [(entry["type"], entry["error_code"]) for entry in listed] == [(START, "404")]
 
 
 @pytest.fixture
 def function(tmp_path):
-    """A function that is told that its Broker loses what it refuses."""
+    """A function that is configured to report the events that it rejects."""
     function = toolchains(tmp_path / "runtimes", [])["python"].start("actions", {"REPORT_REFUSED": "true"})
     try:
         yield function.started()
@@ -234,47 +234,49 @@ def function(tmp_path):
 
 def post(url, headers, body):
     """Post an event in binary mode."""
-    answer = httpx.post(url, headers=headers, content=body, trust_env=False)
-    assert answer.status_code == 202, answer.text
+    response = httpx.post(url, headers=headers, content=body, trust_env=False)
+    assert response.status_code == 202, response.text
 
 
-def test_refused_events_are_dead_letters_and_their_replay_reaches_the_function(
-    broker, witness, function, start, rabbit, vhost
-):
+def test_rejected_event_is_dead_lettered_and_replayed(broker, witness, function, start, rabbit, vhost):
     letters = start()
     quick = {"retry": 1, "backoffPolicy": "exponential", "backoffDelay": "PT0.1S", "timeout": "PT30S"}
     kind, body = f"{LEGACY_TYPE_PREFIX}parser.start", b'{ "do": "validation" }'
     broker.deliver(quick, str(letters.client.base_url))
-    broker.subscribe(wanting("function", kind), f"http://127.0.0.1:{function.port}")
+    broker.subscribe(trigger_for_type("function", kind), f"http://127.0.0.1:{function.port}")
     broker.subscribe(refused_trigger("b", "n"), str(letters.client.base_url))
-    broker.subscribe(wanting("errors", "io.knative.lambda.response.error"), witness.url + relay.DEAD_LETTERS)
+    broker.subscribe(
+        trigger_for_type("errors", "io.knative.lambda.response.error"), witness.url + relay.DEAD_LETTERS
+    )
 
     event = {"ce-specversion": "1.0", "ce-id": "e-1", "ce-source": "network.notifi.acme", "ce-type": kind}
     post(broker.url, {**event, "content-type": "application/json"}, body)
-    (letter,) = eventually(lambda: letters.ask("GET", LETTERS).json()["letters"])
+    (dead_letter,) = eventually(lambda: letters.ask("GET", DEAD_LETTERS_PATH).json()["letters"])
 
-    assert [letter[name] for name in ("event_id", "type", "error_code", "cause", "category")] == [
+    assert [dead_letter[name] for name in ("event_id", "type", "error_code", "cause", "category")] == [
         "e-1",
         kind,
         "422",
         "validation_error",
         "permanent",
     ]
-    shown = letters.ask("GET", f"{LETTERS}/{letter['id']}").json()
+    shown = letters.ask("GET", f"{DEAD_LETTERS_PATH}/{dead_letter['id']}").json()
     assert (shown["data"], shown["content_type"]) == (body.decode(), "application/json")
     assert json.loads(shown["error_data"])["error"]["code"] == "VALIDATION_ERROR"
 
-    # What a RabbitmqSource does: it takes the event from its queue, and sends it to the Broker.
-    replayed = letters.ask("POST", f"{LETTERS}/{letter['id']}/replay", json={"force": True}).json()
+    # Do what a RabbitmqSource does: get the event from its queue and send it to the Broker.
+    replayed = letters.ask(
+        "POST", f"{DEAD_LETTERS_PATH}/{dead_letter['id']}/replay", json={"force": True}
+    ).json()
     assert replayed["replayed"] == 1, replayed
-    asked = {"count": 1, "ackmode": "ack_requeue_false", "encoding": "auto"}
+    query = {"count": 1, "ackmode": "ack_requeue_false", "encoding": "auto"}
     queue = f"queues/{vhost}/{ARGS.events_queue}/get"
-    (taken,) = eventually(lambda: rabbit.call("POST", queue, asked))
-    headers = {name: value for name, value in taken["properties"]["headers"].items() if name[:3] == "ce-"}
-    post(broker.url, {**headers, "content-type": "application/json"}, taken["payload"].encode())
-    (again,) = eventually(lambda: letters.ask("GET", LETTERS).json()["letters"])
+    (message,) = eventually(lambda: rabbit.call("POST", queue, query))
+    headers = {name: value for name, value in message["properties"]["headers"].items() if name[:3] == "ce-"}
+    post(broker.url, {**headers, "content-type": "application/json"}, message["payload"].encode())
+    (again,) = eventually(lambda: letters.ask("GET", DEAD_LETTERS_PATH).json()["letters"])
 
-    assert (again["event_id"], again["replays"], again["id"]) == ("e-1", 1, letter["id"])
-    refused = [one for one in function.records() if one["message"] == "the event was not handled"]
-    assert len(refused) == 2, "neither is delivered twice"
+    assert (again["event_id"], again["replays"], again["id"]) == ("e-1", 1, dead_letter["id"])
+    rejections = [record for record in function.records() if record["message"] == "the event was not handled"]
+    assert len(rejections) == 2, "neither is delivered twice"
     eventually(lambda: len(witness.delivered) == 2)

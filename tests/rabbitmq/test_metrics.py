@@ -1,4 +1,4 @@
-"""Prometheus reads a real RabbitMQ as the monitor says, with and without TLS, and has what queries want."""
+"""Tests that Prometheus scrapes every RabbitMQ metric that dashboards and alerts use."""
 
 import pytest
 
@@ -13,12 +13,16 @@ from tests.rabbitmq.conftest import eventually
 
 
 @pytest.mark.parametrize("ca_secret", ["", "rabbitmq-ca"], ids=["without TLS", "with TLS"])
-def test_all_that_queries_select_of_rabbitmq_is_there(rabbit, vhost, tmp_path, ca_secret):
+def test_all_queried_metrics_exist(rabbit, vhost, tmp_path, ca_secret):
     queries = [query for _, source, query in dashboard_queries() if source != LOKI]
-    found = {
-        one for query in (*queries, *(alert.when for alert in alerts(SCOPE))) for one in selectors(query)
+    all_selectors = {
+        selector
+        for query in (*queries, *(alert.when for alert in alerts(SCOPE)))
+        for selector in selectors(query)
     }
-    wanted = [one for one in found if one.value("namespace") == SCOPE.rabbitmq_namespace]
+    wanted = [
+        selector for selector in all_selectors if selector.value("namespace") == SCOPE.rabbitmq_namespace
+    ]
     monitor = monitors(SCOPE, SCOPE.namespace, {}, ca_secret)["rabbitmq"]
     ports = {"prometheus": rabbit.metrics_port, "prometheus-tls": rabbit.metrics_tls_port}
     (port,) = {ports[endpoint["port"]] for endpoint in monitor["spec"]["endpoints"]}
@@ -29,4 +33,4 @@ def test_all_that_queries_select_of_rabbitmq_is_there(rabbit, vhost, tmp_path, c
         watching.discover(monitor, {f"127.0.0.1:{port}": node})
 
         assert len(wanted) >= 6
-        eventually(lambda: all(watching.find(str(one)) for one in wanted), seconds=120)
+        eventually(lambda: all(watching.find(str(selector)) for selector in wanted), seconds=120)

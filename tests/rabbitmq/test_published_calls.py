@@ -1,4 +1,4 @@
-"""Calls that are published to RabbitMQ run, however their content type is said, by both deliveries."""
+"""Tests that invocations published to RabbitMQ run, wherever their content type is set."""
 
 import json
 import os
@@ -9,7 +9,7 @@ import pytest
 
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.knative import PROGRAMS, Broker
-from tests.rabbitmq.test_knative_eventing import wanting
+from tests.rabbitmq.test_knative_eventing import trigger_for_type
 from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import toolchains
 
@@ -17,7 +17,7 @@ START = "network.notifi.lambda.parser.start"
 EVENT = {"ce-specversion": "1.0", "ce-source": "network.notifi.acme", "ce-subject": "p1", "ce-type": START}
 FOLDER = Path(os.environ.get(PROGRAMS, "/nowhere"))
 JSON = "application/json"
-SAID = {
+CONTENT_TYPE_LOCATIONS = {
     "property": ({}, {"content_type": JSON}),
     "header": ({"content-type": JSON}, {}),
     "both": ({"content-type": JSON}, {"content_type": JSON}),
@@ -47,8 +47,8 @@ def triggers(rabbit, vhost, function, tmp_path) -> Iterator[None]:
     try:
         once = {"retry": 1, "backoffPolicy": "linear", "backoffDelay": "PT1S", "timeout": "PT30S"}
         broker.deliver(once, "http://127.0.0.1:1")
-        broker.subscribe(wanting("function", START), f"http://127.0.0.1:{function.port}")
-        broker.take_from(ARGS.events_queue)
+        broker.subscribe(trigger_for_type("function", START), f"http://127.0.0.1:{function.port}")
+        broker.consume_from(ARGS.events_queue)
         yield
     finally:
         broker.close()
@@ -67,11 +67,13 @@ WITH_KNATIVE = pytest.mark.skipif(
 
 
 @pytest.mark.parametrize("delivery", [pytest.param("triggers", marks=WITH_KNATIVE), "amqp"])
-def test_a_published_call_runs_however_its_content_type_is_said(
+def test_runs_with_any_content_type_location(
     request: pytest.FixtureRequest, rabbit, vhost, function, delivery: str
 ) -> None:
     request.getfixturevalue(delivery)
-    for number, (headers, properties) in enumerate(SAID.values(), 1 if delivery == "amqp" else 11):
+    for number, (headers, properties) in enumerate(
+        CONTENT_TYPE_LOCATIONS.values(), 1 if delivery == "amqp" else 11
+    ):
         message = {
             "routing_key": START,
             "payload": json.dumps({"do": "log", "n": number}),

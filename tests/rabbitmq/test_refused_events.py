@@ -1,4 +1,4 @@
-"""The service's refusals in a real RabbitMQ, where a dispatcher would drop what is answered with 400."""
+"""Tests that rejected events become dead letters, although a dispatcher drops a 400."""
 
 from types import SimpleNamespace
 
@@ -30,20 +30,24 @@ def deliver():
     return post
 
 
-async def test_a_refused_event_waits_with_what_the_service_said(start, deliver):
+async def test_rejected_event_is_stored_with_error(start, deliver):
     sink = start()
 
     assert (await deliver(sink)).status_code == 400
 
-    (letter,) = sink.ask("GET", "/api/dlq/letters").json()["letters"]
-    assert (letter["event_id"], letter["reason"], letter["category"]) == ("e-1", "rejected", "permanent")
-    shown = sink.ask("GET", f"/api/dlq/letters/{letter['id']}").json()
+    (dead_letter,) = sink.ask("GET", "/api/dlq/letters").json()["letters"]
+    assert (dead_letter["event_id"], dead_letter["reason"], dead_letter["category"]) == (
+        "e-1",
+        "rejected",
+        "permanent",
+    )
+    shown = sink.ask("GET", f"/api/dlq/letters/{dead_letter['id']}").json()
     assert shown["data"] == '{"third_party_id": "acme"}'
     assert "parser_id" in shown["error_data"]
     assert sink.ask("POST", "/dlq/process").json()["replayed"] == 0
 
 
-async def test_a_refused_event_that_cannot_be_kept_is_delivered_again(start, deliver, rabbit, vhost):
+async def test_returns_503_if_dead_letter_cannot_be_stored(start, deliver, rabbit, vhost):
     sink = start(PATIENCE_SECONDS="0")
     bindings = f"bindings/{vhost}/e/knative-lambda-dlq/q/{ARGS.dead_letter_queue}"
     (bound,) = rabbit.call("GET", bindings)

@@ -1,4 +1,4 @@
-"""What an environment declares in RabbitMQ, in a RabbitMQ."""
+"""Tests an environment's topology in a real RabbitMQ."""
 
 import asyncio
 
@@ -30,16 +30,16 @@ async def connect(rabbit, vhost):
 
 async def publish(connection, exchange, key, body=EVENT):
     channel = await connection.channel(publisher_confirms=True, on_return_raises=True)
-    found = await channel.get_exchange(exchange, ensure=False) if exchange else channel.default_exchange
-    await found.publish(aio_pika.Message(body), key, mandatory=True, timeout=5)
+    target = await channel.get_exchange(exchange, ensure=False) if exchange else channel.default_exchange
+    await target.publish(aio_pika.Message(body), key, mandatory=True, timeout=5)
 
 
-async def taken(connection, queue, **how):
-    """The next message of a queue, waited for."""
+async def next_message(connection, queue, **options):
+    """Wait for a queue's next message."""
     channel = await connection.channel()
-    found = await channel.get_queue(queue, ensure=False)
+    source = await channel.get_queue(queue, ensure=False)
     async with asyncio.timeout(10):
-        while (message := await found.get(fail=False, **how)) is None:
+        while (message := await source.get(fail=False, **options)) is None:
             await asyncio.sleep(0.02)
     return message
 
@@ -78,12 +78,12 @@ def test_queues_are_replicated_and_have_their_limits(rabbit, vhost):
     )
 
 
-async def test_published_events_of_any_type_wait_for_the_broker_once(connect):
+async def test_published_events_are_queued_once(connect):
     publisher, reader = await connect("notifi-publisher"), await connect("guest", "guest")
     for sender, exchange, key in [
         (publisher, "cloud-events", "network.notifi.lambda.build.start"),
         (publisher, "cloud-events", "io.knative.lambda.command.function.deploy"),
-        (publisher, "cloud-events", "com.example.something"),  # functions may ask for it
+        (publisher, "cloud-events", "com.example.something"),  # functions may subscribe to it
         (publisher, "knative-broker", "network.notifi.lambda.build.start"),
         (publisher, "knative-broker", "com.example.something"),
         (publisher, "knative-broker", "build-events"),
@@ -93,12 +93,15 @@ async def test_published_events_of_any_type_wait_for_the_broker_once(connect):
         for body in (b"1", b"2"):
             await publish(sender, exchange, key, body)
 
-        messages = [await taken(reader, "lambda-events-dev", no_ack=True) for _ in range(2)]
+        messages = [await next_message(reader, "lambda-events-dev", no_ack=True) for _ in range(2)]
 
-        assert sorted((one.routing_key, one.body) for one in messages) == [(key, b"1"), (key, b"2")], exchange
+        assert sorted((message.routing_key, message.body) for message in messages) == [
+            (key, b"1"),
+            (key, b"2"),
+        ], exchange
 
 
-async def test_events_for_those_names_wait_while_there_is_no_room_for_them(rabbit, vhost, connect):
+async def test_events_wait_while_queue_is_full(rabbit, vhost, connect):
     limits = rabbitmq_topology.topology(ARGS)["events-policy"]["spec"]["definition"]
     smaller = {"pattern": "^lambda-events-dev$", "definition": {**limits, "max-length": 1}}
     rabbit.call("PUT", f"policies/{vhost}/smaller", {**LIMITED_TO_TWO, **smaller})
@@ -108,59 +111,59 @@ async def test_events_for_those_names_wait_while_there_is_no_room_for_them(rabbi
         await publish(publisher, "knative-broker", "build-events", body)
     reader = await connect("guest", "guest")
 
-    messages = [await taken(reader, "lambda-events-dev", no_ack=True) for _ in bodies]
+    messages = [await next_message(reader, "lambda-events-dev", no_ack=True) for _ in bodies]
 
     assert {message.body for message in messages} == set(bodies)
 
 
-async def test_an_event_that_the_source_rejects_becomes_a_dead_letter(connect):
+async def test_rejected_event_becomes_dead_letter(connect):
     await publish(await connect("notifi-publisher"), "cloud-events", "network.notifi.lambda.build.start")
     reader = await connect("guest", "guest")
 
-    await (await taken(reader, "lambda-events-dev")).reject(requeue=False)
-    letter = await taken(reader, "lambda-dlq-queue-dev", no_ack=True)
+    await (await next_message(reader, "lambda-events-dev")).reject(requeue=False)
+    dead_letter = await next_message(reader, "lambda-dlq-queue-dev", no_ack=True)
 
-    assert letter.body == EVENT
-    assert letter.headers["x-death"][0]["queue"] == "lambda-events-dev"
-    assert letter.headers["x-death"][0]["routing-keys"] == ["network.notifi.lambda.build.start"]
+    assert dead_letter.body == EVENT
+    assert dead_letter.headers["x-death"][0]["queue"] == "lambda-events-dev"
+    assert dead_letter.headers["x-death"][0]["routing-keys"] == ["network.notifi.lambda.build.start"]
 
 
-async def test_looking_at_a_dead_letter_often_does_not_lose_it(connect):
+async def test_repeated_requeue_keeps_dead_letter(connect):
     await publish(await connect("guest", "guest"), "knative-lambda-dlq", "dlq.build.start")
     reader = await connect("knative-lambda-dead-letters")
 
     for _ in range(30):
-        await (await taken(reader, "lambda-dlq-queue-dev")).nack(requeue=True)
+        await (await next_message(reader, "lambda-dlq-queue-dev")).nack(requeue=True)
 
-    assert (await taken(reader, "lambda-dlq-queue-dev", no_ack=True)).body == EVENT
+    assert (await next_message(reader, "lambda-dlq-queue-dev", no_ack=True)).body == EVENT
 
 
-async def test_a_full_queue_refuses_further_dead_letters(rabbit, vhost, connect):
+async def test_full_queue_rejects_dead_letters(rabbit, vhost, connect):
     limits = rabbitmq_topology.topology(ARGS)["dead-letters-policy"]["spec"]["definition"]
     smaller = {**LIMITED_TO_TWO, "definition": {**limits, "max-length": 2}}
     rabbit.call("PUT", f"policies/{vhost}/smaller", smaller)
     writer = await connect("knative-lambda-dead-letters")
 
     async def many():
-        for _ in range(20):  # a quorum queue looks at its length after the fact: a few more get in
+        for _ in range(20):  # a quorum queue checks its length late, so a few more get in
             await publish(writer, "knative-lambda-dlq", "dlq.build.start")
 
     with pytest.raises(aio_pika.exceptions.DeliveryError):
         await many()
 
 
-async def test_users_have_their_own_exchanges_and_queues_only_and_declare_none(connect):
+async def test_users_have_least_privilege(connect):
     async def declare(connection):
         await (await connection.channel()).declare_queue("lambda-dlq-queue-mine", durable=True)
 
-    for user, do, *what in [
+    for user, action, *arguments in [
         ("notifi-publisher", publish, "knative-lambda-dlq", "network.notifi.lambda.build.start"),
         ("notifi-publisher", publish, "knative-lambda-dlx", "network.notifi.lambda.build.start"),
         ("notifi-publisher", publish, "amq.topic", "network.notifi.lambda.build.start"),
-        ("notifi-publisher", taken, "lambda-events-dev"),
+        ("notifi-publisher", next_message, "lambda-events-dev"),
         ("knative-lambda-dead-letters", publish, "amq.topic", "network.notifi.lambda.build.start"),
-        ("knative-lambda-dead-letters", taken, "lambda-events-dev"),
+        ("knative-lambda-dead-letters", next_message, "lambda-events-dev"),
         ("knative-lambda-dead-letters", declare),
     ]:
         with pytest.raises((AMQPError, ChannelInvalidStateError), match="ACCESS_REFUSED"):
-            await do(await connect(user), *what)
+            await action(await connect(user), *arguments)

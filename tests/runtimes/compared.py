@@ -1,6 +1,6 @@
-"""Requests that have to get the same answer in every language, made of a few tables: what comes, and how.
+"""Tables of requests that must get the same response in every language.
 
-They are for the parser `whole`. What languages differ in is in runtimes/README.md.
+They are for the test function `whole`. runtimes/README.md lists the differences between languages.
 """
 
 import base64
@@ -22,57 +22,57 @@ BOM = "\ufeff".encode()
 GZIP, TOO_LONG = {"content-encoding": "gzip"}, gzip.compress(bytes(11 * 2**20))
 
 
-class Answer(NamedTuple):
-    """An answer without what is new each time."""
+class NormalizedResponse(NamedTuple):
+    """A response without its per-request values."""
 
     status: int
     headers: dict[str, str]
     data: Any
     message: str
-    """What an error says, which may differ."""
+    """The error message, which may differ between languages."""
 
 
-Wanted = Callable[[Answer], bool]
-"""What has to come of a request."""
-Compared = tuple[str, bytes, Wanted]
-"""A request by its name."""
+Expectation = Callable[[NormalizedResponse], bool]
+"""A predicate that a response must satisfy."""
+ParityCase = tuple[str, bytes, Expectation]
+"""A name, a raw request and its expectation."""
 
 
-def same(answer: Answer) -> bool:
-    """The same in all languages, whatever it is."""
-    return answer.status != 0
+def any_response(response: NormalizedResponse) -> bool:
+    """Accept any response. Only equality between languages is checked."""
+    return response.status != 0
 
 
-def gets(data: Any, **attributes: str) -> Wanted:
-    """What the handler gets."""
+def handler_gets(data: Any, **attributes: str) -> Expectation:
+    """Expect the handler to receive this data and these attributes."""
 
-    def fits(answer: Answer) -> bool:
-        told = answer.status == 200 and answer.data["result"]["body"]
-        return told and told["data"] == data and attributes.items() <= told["event"].items()
+    def matches(response: NormalizedResponse) -> bool:
+        received = response.status == 200 and response.data["result"]["body"]
+        return received and received["data"] == data and attributes.items() <= received["event"].items()
 
-    return fits
-
-
-def result(value: Any) -> Wanted:
-    return lambda answer: answer.status == 200 and answer.data["result"] == value
+    return matches
 
 
-def attribute(name: str, value: str | None) -> Wanted:
-    """An attribute of the answer, None: it has none."""
-    return lambda answer: answer.status == 200 and answer.headers.get(f"ce-{name}") == value
+def result(value: Any) -> Expectation:
+    return lambda response: response.status == 200 and response.data["result"] == value
 
 
-def refused(status: int, why: str = "") -> Wanted:
-    """An answer without a result, and what it says."""
+def attribute(name: str, value: str | None) -> Expectation:
+    """Expect this response attribute. None means that it is absent."""
+    return lambda response: response.status == 200 and response.headers.get(f"ce-{name}") == value
 
-    def fits(answer: Answer) -> bool:
-        if answer.status != status or why not in answer.message:
+
+def rejected(status: int, reason: str = "") -> Expectation:
+    """Expect an error response with this status and reason."""
+
+    def matches(response: NormalizedResponse) -> bool:
+        if response.status != status or reason not in response.message:
             return False
-        if status in (400, 415) and answer.data:
-            return answer.data["error"] == {"code": "VALIDATION_ERROR", "retryable": False}
-        return status != 405 or "allow" in answer.headers
+        if status in (400, 415) and response.data:
+            return response.data["error"] == {"code": "VALIDATION_ERROR", "retryable": False}
+        return status != 405 or "allow" in response.headers
 
-    return fits
+    return matches
 
 
 def request(headers: dict[str, str], body: bytes, start: str = "POST / HTTP/1.1") -> bytes:
@@ -83,7 +83,7 @@ def request(headers: dict[str, str], body: bytes, start: str = "POST / HTTP/1.1"
 
 def chunked(*chunks: bytes) -> bytes:
     """Return the end of a head, and a body in these chunks."""
-    framed = b"".join(b"%x\r\n%b\r\n" % (len(one), one) for one in (*chunks, b""))
+    framed = b"".join(b"%x\r\n%b\r\n" % (len(chunk), chunk) for chunk in (*chunks, b""))
     return b"Transfer-Encoding: chunked\r\n\r\n" + framed
 
 
@@ -115,8 +115,8 @@ def _invoked(kind: str, body: bytes) -> bytes:
 
 
 MODES = {"event": _event, "call": _direct, "data_base64": _encoded}
-INSIDE = {"data": _inserted, "payload": _invoked}
-"""Further ones, for JSON."""
+JSON_MODES = {"data": _inserted, "payload": _invoked}
+"""Additional modes, for JSON only."""
 
 VALUES: list[Any] = [
     *([1, 2], "text", 7, 1.5, True, False, {}, -0.0, {"ü": "😀", "__proto__": 1}, {"": "a\0b"}),
@@ -142,7 +142,7 @@ BODIES: list[tuple[str, bytes, Any]] = [
 ]
 """Content types, bodies, and what the handler gets."""
 
-NO_DATA: list[tuple[str, bytes, str]] = [
+REJECTED_BODIES: list[tuple[str, bytes, str]] = [
     *((JSON, body, "not JSON") for body in (b"{", b"NaN", b"[Infinity]", b'{"a": 1} x', b'"\xff"', b"01")),
     *((JSON, body, "not JSON") for body in (b"  ", b"[1] // x", b'"a\tb"', b"\x0c1", BOM + BOM + b"1")),
     (JSON, "[1]".encode("utf-16"), "not JSON"),
@@ -152,27 +152,31 @@ NO_DATA: list[tuple[str, bytes, str]] = [
     ("text/csv; charset=klingon", b"\xff", "as klingon"),
     *((kind, b"a=1", "content type") for kind in ("json", "/", "text/", "multipart/", "multipart/;a")),
 ]
-"""The same of what is refused, and why."""
+"""Content types and bodies that are rejected, and the reason."""
 
 FORMS = [
     "application/x-www-form-urlencoded",
     "Application/X-WWW-Form-Urlencoded ; a=b",
     "multipart/form-data; a=b",
 ]
-"""Refused in events. A call with one is a request of the web, see test_routes.py."""
+"""Rejected in events. A direct request with one is a web request; see test_routes.py."""
 
-ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Wanted | None]] = [
+ENCODINGS: list[tuple[str, Callable[[bytes], bytes], Expectation | None]] = [
     ("identity", bytes, None),
     ("gzip", gzip.compress, None),
     ("X-GZIP", gzip.compress, None),
-    ("gzip", bytes, refused(400, "the body is not")),
-    ("gzip", lambda body: gzip.compress(body)[:-4], refused(400, "the body is truncated")),
-    ("deflate", zlib.compress, refused(415, "uncompressed or use gzip")),
-    ("br", lambda body: b"\x0b\x02\x80" + body + b"\x03", refused(415, "uncompressed or use gzip")),
-    ("gzip, gzip", lambda body: gzip.compress(gzip.compress(body)), refused(415, "uncompressed or use gzip")),
-    ("unknown", bytes, refused(415, "uncompressed or use gzip")),
+    ("gzip", bytes, rejected(400, "the body is not")),
+    ("gzip", lambda body: gzip.compress(body)[:-4], rejected(400, "the body is truncated")),
+    ("deflate", zlib.compress, rejected(415, "uncompressed or use gzip")),
+    ("br", lambda body: b"\x0b\x02\x80" + body + b"\x03", rejected(415, "uncompressed or use gzip")),
+    (
+        "gzip, gzip",
+        lambda body: gzip.compress(gzip.compress(body)),
+        rejected(415, "uncompressed or use gzip"),
+    ),
+    ("unknown", bytes, rejected(415, "uncompressed or use gzip")),
 ]
-"""Content encodings, how they pack, and what comes of it if JSON or a text is packed so."""
+"""Content encodings, their compressors, and the expectation for compressed JSON or text."""
 
 TEXTS = [
     *("", "a", "a b", "a+b", "ü", "€", "%", "100%", "%2", "%zz%41", "%2541", "%C3%A4", "a%FFb", "%ED%A0%80"),
@@ -183,79 +187,93 @@ TEXTS = [
 
 NAMES = ("x" * 64, "x" * 65, "x_y", "X", "data", "__proto__", "constructor", "toString", "id", "time")
 
-ODD: list[Compared] = [
-    ("an id alone", _direct(JSON, b"{}", **{"ce-id": "1"}), refused(400, "ce-source is missing")),
-    ("an empty id", _event(JSON, b"{}", **{"ce-id": ""}), refused(400, "ce-id is missing or empty")),
+EDGE_CASES: list[ParityCase] = [
+    ("an id alone", _direct(JSON, b"{}", **{"ce-id": "1"}), rejected(400, "ce-source is missing")),
+    ("an empty id", _event(JSON, b"{}", **{"ce-id": ""}), rejected(400, "ce-id is missing or empty")),
     (
         "an old version",
         _event(JSON, b"{}", **{"ce-specversion": "0.3"}),
-        refused(400, "only 1.0 is supported"),
+        rejected(400, "only 1.0 is supported"),
     ),
     (
         "an odd name",
         _event(JSON, b"{}", **{"ce-not-a-name": "x"}),
-        refused(400, "not a valid attribute name"),
+        rejected(400, "not a valid attribute name"),
     ),
-    ("data as a header", _event(JSON, b"{}", **{"ce-data": "x"}), refused(400, "send the data in the body")),
+    ("data as a header", _event(JSON, b"{}", **{"ce-data": "x"}), rejected(400, "send the data in the body")),
     # eventing-rabbitmq drops a content type that is an AMQP property.
-    ("an event without a content type", request(EVENT, b'{"a": 1}'), gets({"a": 1})),
-    ("an event with an empty one", _event("", b'{"a": 1}'), gets({"a": 1})),
-    ("a text without one", request(EVENT, b"tea"), refused(400, "not JSON")),
-    ("a call without one", request({}, b"{}"), refused(400, "content type")),
-    ("a browser's call", _direct("text/plain;charset=UTF-8", b" {}"), refused(400, "as application/json")),
-    ("a text like that", _event("text/plain", b"{}"), gets("{}")),
-    ("a bomb", _event(JSON, TOO_LONG, **GZIP), refused(400, "after decompression")),
-    ("a structured bomb", _direct(AS_STRUCTURED, TOO_LONG, **GZIP), refused(400, "after decompression")),
-    ("a batch", _direct("application/cloudevents-batch+json", b"[]"), refused(400, "one event")),
-    ("structured, empty", _direct(AS_STRUCTURED, b""), refused(400, "JSON object")),
-    ("structured, a list", _direct(AS_STRUCTURED, b"[]"), refused(400, "JSON object")),
-    ("structured, null", _direct(AS_STRUCTURED, b"null"), refused(400, "JSON object")),
-    ("with a byte order mark", _direct(AS_STRUCTURED, json.dumps(STRUCTURED).encode("utf-8-sig")), gets({})),
-    ("with headers as well", structured('"data": 1', **{"ce-id": "e-2"}), gets(1)),
+    ("an event without a content type", request(EVENT, b'{"a": 1}'), handler_gets({"a": 1})),
+    ("an event with an empty one", _event("", b'{"a": 1}'), handler_gets({"a": 1})),
+    ("a text without one", request(EVENT, b"tea"), rejected(400, "not JSON")),
+    ("a call without one", request({}, b"{}"), rejected(400, "content type")),
+    ("a browser's call", _direct("text/plain;charset=UTF-8", b" {}"), rejected(400, "as application/json")),
+    ("a text like that", _event("text/plain", b"{}"), handler_gets("{}")),
+    ("a bomb", _event(JSON, TOO_LONG, **GZIP), rejected(400, "after decompression")),
+    ("a structured bomb", _direct(AS_STRUCTURED, TOO_LONG, **GZIP), rejected(400, "after decompression")),
+    ("a batch", _direct("application/cloudevents-batch+json", b"[]"), rejected(400, "one event")),
+    ("structured, empty", _direct(AS_STRUCTURED, b""), rejected(400, "JSON object")),
+    ("structured, a list", _direct(AS_STRUCTURED, b"[]"), rejected(400, "JSON object")),
+    ("structured, null", _direct(AS_STRUCTURED, b"null"), rejected(400, "JSON object")),
+    (
+        "with a byte order mark",
+        _direct(AS_STRUCTURED, json.dumps(STRUCTURED).encode("utf-8-sig")),
+        handler_gets({}),
+    ),
+    ("with headers as well", structured('"data": 1', **{"ce-id": "e-2"}), handler_gets(1)),
     (
         "with two members for data",
         structured('"data": 1, "data_base64": "MQ=="'),
-        refused(400, "mutually exclusive"),
+        rejected(400, "mutually exclusive"),
     ),
     *(
-        (f"data_base64: {value}", structured(f'"data_base64": {value}'), refused(400, "not valid base64"))
+        (f"data_base64: {value}", structured(f'"data_base64": {value}'), rejected(400, "not valid base64"))
         for value in ('"%"', '"MTI"', "5", r'"MQ==\n"', '"-_-_"')
     ),
-    ("a call's payload", _direct(JSON, b'{"payload": {"a": 1}}'), gets({"a": 1})),
-    ("a call's payload, and more", _direct(JSON, b'{"payload": 1, "x": 7}'), gets({"payload": 1, "x": 7})),
-    ("an event's payload", _event(JSON, b'{"payload": 1, "x": 7}'), gets({"payload": 1, "x": 7})),
-    ("a direct call", _direct(JSON, b"1"), gets(1, type=CALL["ce-type"])),
-    ("structured", structured('"data": 1, "sequence": 1, "unset": null'), gets(1, **STRUCTURED)),
+    ("a call's payload", _direct(JSON, b'{"payload": {"a": 1}}'), handler_gets({"a": 1})),
+    (
+        "a call's payload, and more",
+        _direct(JSON, b'{"payload": 1, "x": 7}'),
+        handler_gets({"payload": 1, "x": 7}),
+    ),
+    ("an event's payload", _event(JSON, b'{"payload": 1, "x": 7}'), handler_gets({"payload": 1, "x": 7})),
+    ("a direct call", _direct(JSON, b"1"), handler_gets(1, type=CALL["ce-type"])),
+    ("structured", structured('"data": 1, "sequence": 1, "unset": null'), handler_gets(1, **STRUCTURED)),
     *(  # as the binding says, as Knative sends it, and in quotes
-        (text, _event(JSON, b"1", **{"ce-subject": text}), gets(1, subject="pärser one"))
+        (text, _event(JSON, b"1", **{"ce-subject": text}), handler_gets(1, subject="pärser one"))
         for text in ("p%C3%A4rser%20one", "pärser one", r'"p\%C3%A4rser one"')
     ),
     *(
-        (f"the invocation {text}", _event(JSON, b"1", **START, **{"ce-invocation": text}), refused(400))
+        (f"the invocation {text}", _event(JSON, b"1", **START, **{"ce-invocation": text}), rejected(400))
         for text in ("", "{", "[1]", "null")
     ),
-    ("one in another type", _event(JSON, b"1", **{"ce-invocation": "{"}), gets(1)),
+    ("one in another type", _event(JSON, b"1", **{"ce-invocation": "{"}), handler_gets(1)),
     ("hops, by which circles are ended", _event(JSON, b"1", **{"ce-hops": "2"}), attribute("hops", "2")),
 ]
 
-INVOCATIONS: list[tuple[str, Wanted]] = [
-    ('{"payload": 1, "device": 7}', gets(1)),
-    ('{"payload": null}', gets({})),
-    ('{"name": "Ada"}', gets({"name": "Ada"})),
-    ('{"payload": "dGVh", "isBase64Encoded": true}', gets({"bytes": b"tea".hex()})),
-    ('{"payload": "%", "isBase64Encoded": true}', refused(400, "not valid base64")),
-    ('{"payload": 1, "metadata": 5}', refused(400, "metadata must be a JSON object")),
-    ('{"payload": 1, "metadata": [1]}', refused(400, "metadata must be a JSON object")),
+INVOCATIONS: list[tuple[str, Expectation]] = [
+    ('{"payload": 1, "device": 7}', handler_gets(1)),
+    ('{"payload": null}', handler_gets({})),
+    ('{"name": "Ada"}', handler_gets({"name": "Ada"})),
+    ('{"payload": "dGVh", "isBase64Encoded": true}', handler_gets({"bytes": b"tea".hex()})),
+    ('{"payload": "%", "isBase64Encoded": true}', rejected(400, "not valid base64")),
+    ('{"payload": 1, "metadata": 5}', rejected(400, "metadata must be a JSON object")),
+    ('{"payload": 1, "metadata": [1]}', rejected(400, "metadata must be a JSON object")),
 ]
 """Data of events that wrap it."""
 
-NO_TIME = refused(400, "RFC 3339")
-DEADLINES: list[tuple[Any, Wanted]] = [
-    *((f"2099-12-31{time}", gets(1)) for time in ("T12:00:00.123456789Z", "t12:00:00z", "T12:00:00.1+01:00")),
-    *((f"2099-12-31{time}", NO_TIME) for time in (" 12:00:00Z", "T24:00:00Z", "T12:00:00+24:00")),
-    *((text, NO_TIME) for text in ("2099-02-30T12:00:00Z", "2099-13-31T12:00:00Z", "2099-01-31T12:00:00")),
-    *((text, NO_TIME) for text in ("soon", "", 1700000000)),
-    ("2020-01-01T00:00:00Z", refused(504, "deadlineAt")),
+INVALID_TIME = rejected(400, "RFC 3339")
+DEADLINES: list[tuple[Any, Expectation]] = [
+    *(
+        (f"2099-12-31{time}", handler_gets(1))
+        for time in ("T12:00:00.123456789Z", "t12:00:00z", "T12:00:00.1+01:00")
+    ),
+    *((f"2099-12-31{time}", INVALID_TIME) for time in (" 12:00:00Z", "T24:00:00Z", "T12:00:00+24:00")),
+    *(
+        (text, INVALID_TIME)
+        for text in ("2099-02-30T12:00:00Z", "2099-13-31T12:00:00Z", "2099-01-31T12:00:00")
+    ),
+    *((text, INVALID_TIME) for text in ("soon", "", 1700000000)),
+    ("2020-01-01T00:00:00Z", rejected(504, "deadlineAt")),
 ]
 
 IDS: list[tuple[str, str, str | None]] = [
@@ -270,27 +288,30 @@ IDS: list[tuple[str, str, str | None]] = [
     ("correlationid", "c-1", "c-1"),
     *(("correlationid", text, "e-1") for text in ("a b", "x" * 257)),
 ]
-"""What an answer repeats, and how."""
+"""Ids that a response echoes: name, sent value and echoed value."""
 
 GATEWAY = {"statusCode": 404, "headers": {}, "body": "none", "isBase64Encoded": False}
 BODIES_OF_RESULTS = [
     *(None, "", 0.1, 1e21, [], True, {"ü": ["<&>\u2028", None]}, {"a": 1}, {"statusCode": 202, "more": 1}),
     *({"statusCode": odd, "body": 1} for odd in ("ok", True, None)),
 ]
-MADE = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
+RETURNED_EVENT = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
 NO_EVENTS = [
-    *([MADE, {"total": 12}], {"data": MADE}, "specversion"),
+    *([RETURNED_EVENT, {"total": 12}], {"data": RETURNED_EVENT}, "specversion"),
     *({"specversion": "1.0", **more} for more in ({"total": 12}, {"type": 12}, {"Type": "invoice.made"})),
 ]
-RESULTS: list[tuple[Any, Wanted]] = [
+RESULTS: list[tuple[Any, Expectation]] = [
     *((value, result({"statusCode": 200, "body": value})) for value in BODIES_OF_RESULTS),
     *((value, result(value)) for value in ({"statusCode": 202, "body": {"a": 1}}, {"statusCode": 204})),
     (GATEWAY, result(GATEWAY)),
     ({"statusCode": 202, "headers": None, "body": None}, result({"statusCode": 202, "body": None})),
-    *((value, attribute("holdsevents", "true")) for value in (MADE, [MADE, MADE])),
+    *(
+        (value, attribute("holdsevents", "true"))
+        for value in (RETURNED_EVENT, [RETURNED_EVENT, RETURNED_EVENT])
+    ),
     *((value, attribute("holdsevents", None)) for value in NO_EVENTS),
 ]
-"""What handlers return, and what comes of it."""
+"""Handler return values and their expectations."""
 
 _CHUNKS = b"3\r\n[1]\r\n0\r\n\r\n"
 
@@ -304,7 +325,7 @@ def _framed(lines: str, body: bytes = b"[1]") -> bytes:
     return _posted().replace(b"Content-Length: 3", lines.encode()).removesuffix(b"[1]") + body
 
 
-def _beside(line: str) -> bytes:
+def _with_header(line: str) -> bytes:
     return _posted().replace(b"Host: f", b"Host: f\r\n" + line.encode())
 
 
@@ -328,9 +349,15 @@ HTTP: list[tuple[str, bytes, int]] = [
     ("no host in HTTP/1.0", _posted("POST / HTTP/1.0").replace(b"Host: f\r\n", b""), 200),
     ("an empty host", _posted().replace(b"Host: f", b"Host:"), 200),
     ("a host with a blank", _posted().replace(b"Host: f", b"Host: f g"), 400),
-    *((name, _beside(f"{name}: a\r\n{name}: b"), 400) for name in ("Host", "Ce-Ext", "X-Correlation-ID")),
-    *((repr(line), _beside(line), 400) for line in ("X-A : 1", "X-A", "X(a): 1", "X-A: a\0b", "X-A: a\rb")),
-    ("blanks around a value", _beside("X-Correlation-ID: \t c-1 \t "), 200),
+    *(
+        (name, _with_header(f"{name}: a\r\n{name}: b"), 400)
+        for name in ("Host", "Ce-Ext", "X-Correlation-ID")
+    ),
+    *(
+        (repr(line), _with_header(line), 400)
+        for line in ("X-A : 1", "X-A", "X(a): 1", "X-A: a\0b", "X-A: a\rb")
+    ),
+    ("blanks around a value", _with_header("X-Correlation-ID: \t c-1 \t "), 200),
     ("an upgrade, as Java asks for it", _posted(Connection="HTTP2-Settings, Upgrade", Upgrade="h2c"), 200),
     ("3,000 headers", _posted(**{f"a{number}": "1" for number in range(3000)}, **{"ce-ext": "1"}), 200),
     ("a large head", _posted(**{"X-A": "x" * 60_000}), 431),
@@ -338,56 +365,56 @@ HTTP: list[tuple[str, bytes, int]] = [
     *((line, _posted(f"{line} HTTP/1.1"), 405) for line in ("POST /health", "PUT /metrics")),
     *((path, _posted(f"GET {path} HTTP/1.1"), 404) for path in ("/favicon.ico", "/_knative-lambda/health")),
 ]
-"""Requests, and the status of their answers."""
+"""Requests and their response statuses."""
 
 
 def _named(*parts: object) -> str:
     return " ".join(str(part)[:60] for part in parts)
 
 
-def _data() -> Iterator[Compared]:
-    for mode, make in (MODES | INSIDE).items():
+def _data() -> Iterator[ParityCase]:
+    for mode, make in (MODES | JSON_MODES).items():
         for value in VALUES:
             body = json.dumps(value).encode()
-            yield _named(mode, body), make(JSON, body), gets(value)
+            yield _named(mode, body), make(JSON, body), handler_gets(value)
     for mode, make in MODES.items():
         for kind, body, data in BODIES:
-            yield _named(mode, kind, body), make(kind, body), gets(data)
-        for kind, body, why in NO_DATA:
-            yield _named(mode, kind, body), make(kind, body), refused(400, why)
+            yield _named(mode, kind, body), make(kind, body), handler_gets(data)
+        for kind, body, why in REJECTED_BODIES:
+            yield _named(mode, kind, body), make(kind, body), rejected(400, why)
         for kind in FORMS if mode != "call" else ():
-            yield _named(mode, kind), make(kind, b"a=1"), refused(400, "content type")
+            yield _named(mode, kind), make(kind, b"a=1"), rejected(400, "content type")
 
 
-def _packed() -> Iterator[Compared]:
-    for encoding, pack, refusal in ENCODINGS:
+def _compressed() -> Iterator[ParityCase]:
+    for encoding, compress, rejection in ENCODINGS:
         head = {"content-encoding": encoding}
         for kind, body, data in ((JSON, b'{"a": 1}', {"a": 1}), ("text/csv", b"tea;2", "tea;2")):
-            document = pack(json.dumps(STRUCTURED | {"datacontenttype": kind, "data": data}).encode())
-            wanted = refusal or gets(data)
-            yield _named(encoding, kind), _event(kind, pack(body), **head), wanted
-            yield _named(encoding, "call", kind), _direct(kind, pack(body), **head), wanted
+            document = compress(json.dumps(STRUCTURED | {"datacontenttype": kind, "data": data}).encode())
+            wanted = rejection or handler_gets(data)
+            yield _named(encoding, kind), _event(kind, compress(body), **head), wanted
+            yield _named(encoding, "call", kind), _direct(kind, compress(body), **head), wanted
             yield _named(encoding, "whole", kind), _direct(AS_STRUCTURED, document, **head), wanted
-        tea = pack(b"tea")
-        yield _named(encoding, "bytes"), _event("x/y", tea, **head), gets({"bytes": tea.hex()})
+        tea = compress(b"tea")
+        yield _named(encoding, "bytes"), _event("x/y", tea, **head), handler_gets({"bytes": tea.hex()})
 
 
-def _attributes() -> Iterator[Compared]:
+def _attributes() -> Iterator[ParityCase]:
     for name in ("subject", "ext"):
         for text in TEXTS:
-            yield _named("ce-", name, text), _event(JSON, b"1", **{f"ce-{name}": text}), same
-            yield _named(name, text), structured(f'"{name}": {json.dumps(text)}'), same
+            yield _named("ce-", name, text), _event(JSON, b"1", **{f"ce-{name}": text}), any_response
+            yield _named(name, text), structured(f'"{name}": {json.dumps(text)}'), any_response
     for text in ("1", "-1", "true", "null"):
-        yield _named("ext", text), structured(f'"ext": {text}'), same
+        yield _named("ext", text), structured(f'"ext": {text}'), any_response
     for text in ("1.5", "[1]", "{}"):
-        yield _named("ext", text), structured(f'"ext": {text}'), refused(400, "'ext'")
+        yield _named("ext", text), structured(f'"ext": {text}'), rejected(400, "'ext'")
     for name in NAMES:
-        yield _named("the name ce-", name), _event(JSON, b"1", **{f"ce-{name}": "1"}), same
-        yield _named("the name", name), structured(f'"{name}": "1"'), same
-    yield from ODD
+        yield _named("the name ce-", name), _event(JSON, b"1", **{f"ce-{name}": "1"}), any_response
+        yield _named("the name", name), structured(f'"{name}": "1"'), any_response
+    yield from EDGE_CASES
 
 
-def _invocations() -> Iterator[Compared]:
+def _invocations() -> Iterator[ParityCase]:
     for data, wanted in INVOCATIONS:
         yield data, _event(JSON, data.encode(), **CALL), wanted
     for text, wanted in DEADLINES:
@@ -395,33 +422,33 @@ def _invocations() -> Iterator[Compared]:
         yield _named("deadlineAt", text), _event(JSON, data.encode(), **CALL), wanted
 
 
-def _ids() -> Iterator[Compared]:
+def _ids() -> Iterator[ParityCase]:
     for name, text, repeated in IDS:
-        said = ({"traceparent": f"00-{TRACE}-01"} if name == "tracestate" else {}) | {name: text}
-        headers = {"X-Correlation-ID": text} if name == "correlationid" else said
-        attributes = {f"ce-{each}": value for each, value in said.items()}
-        for place in (headers, attributes):
-            yield _named(*place, text), _event(JSON, b"1", **place), attribute(name, repeated)
-        yield _named(name, text), structured(json.dumps(said)[1:-1]), attribute(name, repeated)
+        values = ({"traceparent": f"00-{TRACE}-01"} if name == "tracestate" else {}) | {name: text}
+        headers = {"X-Correlation-ID": text} if name == "correlationid" else values
+        attributes = {f"ce-{key}": value for key, value in values.items()}
+        for sent_headers in (headers, attributes):
+            yield _named(*sent_headers, text), _event(JSON, b"1", **sent_headers), attribute(name, repeated)
+        yield _named(name, text), structured(json.dumps(values)[1:-1]), attribute(name, repeated)
     parent, both = f"traceparent: 00-{TRACE}-01", "x-correlation-id: c-1\r\nce-correlationid: c-2"
     pieces = f"{parent}\r\ntracestate: a=1\r\ntracestate: b=2"
     unfit = structured(r'"id": "a\r\nSet-Cookie: x"')
-    yield "a state in pieces", _beside(pieces), attribute("tracestate", "a=1,%20b=2")
-    yield "two parents", _beside(f"{parent}\r\n{parent}"), attribute("traceparent", None)
-    yield "two correlation ids", _beside(both), attribute("correlationid", "c-1")
+    yield "a state in pieces", _with_header(pieces), attribute("tracestate", "a=1,%20b=2")
+    yield "two parents", _with_header(f"{parent}\r\n{parent}"), attribute("traceparent", None)
+    yield "two correlation ids", _with_header(both), attribute("correlationid", "c-1")
     yield "an id unfit for a header", unfit, attribute("causationid", "a%0D%0ASet-Cookie:%20x")
     yield "is no correlation id", unfit, attribute("correlationid", "NEW")
 
 
-def _results() -> Iterator[Compared]:
+def _results() -> Iterator[ParityCase]:
     for value, wanted in RESULTS:
         body = json.dumps({"return": value}).encode()
         yield _named("returns", value), _event(JSON, body), wanted
 
 
-def _http() -> Iterator[Compared]:
+def _http() -> Iterator[ParityCase]:
     for name, sent, status in HTTP:
-        yield name, sent, gets([1]) if status == 200 else refused(status)
+        yield name, sent, handler_gets([1]) if status == 200 else rejected(status)
 
 
-TABLES = (_data, _packed, _attributes, _invocations, _ids, _results, _http)
+TABLES = (_data, _compressed, _attributes, _invocations, _ids, _results, _http)

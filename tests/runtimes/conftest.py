@@ -1,8 +1,8 @@
-"""One suite for every runtime: a test gets a `language` and drives its functions over HTTP.
+"""One suite for all runtimes. A test gets a `language` and calls its functions over HTTP.
 
-Inputs: the parsers in `parsers/<language>/<name>/`, which do the same in every language, and the environment;
-outputs: HTTP answers, log lines and the exit status. Nothing is mocked: a function is a process of its own.
-Rows that differ by language are in one table; subjects that only one has are in its folder.
+The inputs are the environment and the functions in `parsers/<language>/<name>/`, which behave alike in every
+language. The outputs are HTTP responses, log lines and the exit status. Nothing is mocked: each function is a
+process. Cases that differ by language share a table. Language-specific tests are in that language's folder.
 """
 
 import concurrent.futures
@@ -36,7 +36,7 @@ class Functions(contextlib.ExitStack):
         return self._runtimes[language]
 
     def launch(self, language, code="actions", **env):
-        """Start a parser by its name, a folder, or texts by the names of their files; do not wait for it."""
+        """Start a function from a name, a folder or a mapping of files, without waiting for it."""
         runtime = self.runtime(language)
         with self._lock:
             if isinstance(code, str):
@@ -55,10 +55,10 @@ class Functions(contextlib.ExitStack):
 
 
 def side_by_side(*cases, languages=LANGUAGES):
-    """Have a test that mostly waits run for all languages and cases at once; it gets `run`, and its case."""
+    """Run a slow test concurrently for all languages and cases. It receives `run` and its case."""
 
     def decorate(scenario):
-        def one(functions, language, case):
+        def run_case(functions, language, case):
             try:
                 scenario(functools.partial(functions.run, language), *case)
             except Exception as error:
@@ -68,9 +68,11 @@ def side_by_side(*cases, languages=LANGUAGES):
         def test(functions):
             runs = [(language, case) for language in languages for case in cases or [()]]
             with concurrent.futures.ThreadPoolExecutor(len(runs)) as pool:
-                ends = [pool.submit(one, functions, *each) for each in runs]
-            for end in sorted(ends, key=lambda end: isinstance(end.exception(), pytest.skip.Exception)):
-                end.result()
+                futures = [pool.submit(run_case, functions, *arguments) for arguments in runs]
+            for future in sorted(
+                futures, key=lambda future: isinstance(future.exception(), pytest.skip.Exception)
+            ):
+                future.result()
 
         return test
 
@@ -89,7 +91,7 @@ def only(*languages):
 
 
 def deliver(function, message):
-    """Hand a message of the service on to a function as Knative's Broker does: structured in, binary out."""
+    """Forward a structured message to a function in binary mode, as Knative's Broker does."""
     (event,) = decode({"content-type": message.content_type}, message.body)
     sent = event.to_http()
     return function.request("POST", "/", sent.body, sent.headers)
@@ -118,7 +120,7 @@ def functions(runtimes, tmp_path_factory):
 
 @pytest.fixture(scope="module")  # idle ones cost CPU time, too
 def shared(runtimes, tmp_path_factory):
-    """As `Functions.run`, for tests that leave a function as it was: those of a file get the same process."""
+    """Like `Functions.run`, but a module's tests share the process and must not change its state."""
     running = {}
 
     def run(language, code, **env):
@@ -155,5 +157,5 @@ def common(shared, language):
 
 @pytest.fixture
 def actions(common):
-    """The parser that does what an event asks for."""
+    """The function that performs the action that an event names."""
     return common("actions")

@@ -1,4 +1,4 @@
-"""A function as a process of its own, over HTTP and standard output: the same for every runtime."""
+"""Runs a function of any runtime as a process, and observes its HTTP responses and output."""
 
 import contextlib
 import json
@@ -30,14 +30,14 @@ JSON = {"content-type": "application/json"}
 _LABELS = 'function="lambda-acme-p1",namespace="knative-lambda-local"'
 _SAMPLE = re.compile(rf"knative_lambda_function_(\w+)\{{{_LABELS},?(.*)}} (\S+)")
 
-INVALID, FOR_GOOD = (422, "VALIDATION_ERROR", False), (422, "RUNTIME_ERROR", False)
+INVALID, PERMANENT = (422, "VALIDATION_ERROR", False), (422, "RUNTIME_ERROR", False)
 TRANSIENT, EXHAUSTED = (500, "TRANSIENT_ERROR", True), (500, "SYSTEM_ERROR", True)
 """Failures of handlers, as `Reply.failure` has them."""
 
 
 @dataclass(frozen=True)
 class Reply:
-    """An HTTP answer; header names are lower case."""
+    """An HTTP response. Header names are lowercase."""
 
     status: int
     headers: dict[str, str]
@@ -56,12 +56,12 @@ class Reply:
 
     @property
     def failure(self) -> tuple[int, str, bool]:
-        """The status, the error's code, and whether another try may go well."""
+        """The status, the error code, and whether the error is retryable."""
         return self.status, self.data["error"]["code"], self.data["error"]["retryable"]
 
     @property
     def message(self) -> str:
-        """What the error says."""
+        """The error message."""
         return self.data["error"]["message"]
 
 
@@ -71,7 +71,7 @@ class FunctionProcess:
     def __init__(self, command: Sequence[str], folder: Path, env: Mapping[str, str]) -> None:
         self.folder = folder
         self.lines: list[str] = []
-        self._news = threading.Condition()
+        self._output_changed = threading.Condition()
         self._tmp = tempfile.TemporaryDirectory(prefix="function-")
         self.tmp = Path(self._tmp.name)
         self.process = subprocess.Popen(
@@ -88,9 +88,9 @@ class FunctionProcess:
     def _read(self) -> None:
         assert self.process.stdout is not None
         for line in self.process.stdout:
-            with self._news:
+            with self._output_changed:
                 self.lines.append(line.rstrip("\n"))
-                self._news.notify_all()
+                self._output_changed.notify_all()
 
     def started(self) -> Self:
         """Wait until it serves."""
@@ -99,31 +99,33 @@ class FunctionProcess:
 
     def records(self) -> list[dict[str, Any]]:
         """The JSON lines so far."""
-        with self._news:
+        with self._output_changed:
             return [json.loads(line) for line in self.lines if line.startswith("{")]
 
     def wait_for_record(self, **fields: Any) -> dict[str, Any]:
         """Wait for a log record with these fields."""
         deadline, seen = time.monotonic() + PATIENCE_SECONDS, 0
-        with self._news:  # so that no line comes between the look and the wait
+        with self._output_changed:  # so that no line arrives between the check and the wait
             while True:
                 for line in self.lines[seen:]:
                     if line.startswith("{") and fields.items() <= (record := json.loads(line)).items():
                         return record
                 seen = len(self.lines)
-                assert self._news.wait(deadline - time.monotonic()), f"no {fields} in {self.lines}"
+                assert self._output_changed.wait(deadline - time.monotonic()), f"no {fields} in {self.lines}"
 
     def wait_for_line(self, text: str, times: int = 1) -> None:
         """Wait until so many lines of output are just this text."""
-        with self._news:
-            assert self._news.wait_for(lambda: self.lines.count(text) >= times, PATIENCE_SECONDS), self.lines
+        with self._output_changed:
+            assert self._output_changed.wait_for(lambda: self.lines.count(text) >= times, PATIENCE_SECONDS), (
+                self.lines
+            )
 
     def printed(self) -> list[str]:
-        """The lines so far that are no records."""
+        """Return the output lines so far that are not JSON records."""
         return [line for line in self.lines if not line.startswith("{")]
 
-    def last_words(self) -> tuple[int, str]:
-        """Wait for the end of a function that cannot go on; return the exit status and why."""
+    def fatal_error(self) -> tuple[int, str]:
+        """Wait for the function to exit with a critical error, and return the status and message."""
         status, last = self.exit_status(), self.records()[-1]
         assert last["level"] == "critical", self.lines
         return status, last["message"]
@@ -164,16 +166,16 @@ class FunctionProcess:
         return socket.create_connection(("127.0.0.1", self.port), timeout=PATIENCE_SECONDS)
 
     def begin(self, data: Any, **headers: str) -> HTTPConnection:
-        """Post an event, and do not wait for the answer."""
+        """Post an event without waiting for the response."""
         connection = HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS)
         connection.request("POST", "/", json.dumps(data).encode(), _head(headers))
         return connection
 
     def samples(self, path: str = "/metrics") -> dict[str, float]:
-        """Return the values by series, without what all names begin with and the labels that all have."""
+        """Return metric values by series, without the common prefix and labels."""
         lines = self.request("GET", path).body.decode().splitlines()
-        found = [_SAMPLE.fullmatch(line) for line in lines if line[0] != "#"]
-        return {f"{each[1]} {each[2]}".replace('"', "").strip(): float(each[3]) for each in found}
+        matches = [_SAMPLE.fullmatch(line) for line in lines if line[0] != "#"]
+        return {f"{match[1]} {match[2]}".replace('"', "").strip(): float(match[3]) for match in matches}
 
     def raw(self, data: bytes, *, ends: bool = True) -> bytes:
         """Send bytes, end this side of the connection if `ends`, and return all that comes until its end."""
@@ -181,10 +183,10 @@ class FunctionProcess:
             sock.sendall(data)
             if ends:
                 sock.shutdown(socket.SHUT_WR)
-            pieces = []
-            while piece := sock.recv(65536):
-                pieces.append(piece)
-            return b"".join(pieces)
+            chunks = []
+            while chunk := sock.recv(65536):
+                chunks.append(chunk)
+            return b"".join(chunks)
 
     def terminate(self) -> None:
         """Send SIGTERM."""
@@ -202,7 +204,7 @@ class FunctionProcess:
         return status
 
     def close(self) -> None:
-        """End the process whatever it does."""
+        """Kill the process and release its resources."""
         self.process.kill()
         self.process.wait()
         self._reader.join(PATIENCE_SECONDS)

@@ -103,7 +103,7 @@ def cookies(function, path, body=None):
         return connection.getresponse().headers.get_all("set-cookie")
 
 
-def test_an_application_answers_a_preflight_but_only_its_cors_headers_are_sent(run, language):
+def test_preflight_returns_only_cors_headers(run, language):
     function = run(CORS[language], HANDLER="web:parser.app", **PUBLIC | GUARDS)
     reply = function.request("OPTIONS", "/orders", None, PREFLIGHT)
     assert (reply.status, reply.body) == (200, b"")
@@ -113,20 +113,20 @@ def test_an_application_answers_a_preflight_but_only_its_cors_headers_are_sent(r
 
 
 @pytest.mark.parametrize("path", ["/", "/cookies", "/stream"])
-def test_a_preflight_reveals_nothing_of_an_application_that_ignores_the_method(application, path):
+def test_preflight_leaks_no_application_data(application, path):
     lines = [f"OPTIONS {path} HTTP/1.1", *(f"{name}: {value}" for name, value in PREFLIGHT.items()), "\r\n"]
     head, _, body = application.raw("\r\n".join(lines).encode(), ends=False).partition(b"\r\n\r\n")
     status, *headers = head.decode().lower().split("\r\n")
     assert (status.split()[1] in ("200", "302"), body) == (True, b"")
-    assert {each.partition(":")[0] for each in headers} == {"content-length", "connection", "date"}
+    assert {header.partition(":")[0] for header in headers} == {"content-length", "connection", "date"}
 
 
-def test_a_preflight_to_an_endless_stream_ends_with_its_caller(application):
+def test_preflight_to_endless_stream_ends(application):
     assert application.request("OPTIONS", "/endless", None, PREFLIGHT).status == 200
     application.wait_for_record(http={"method": "OPTIONS", "path": "/endless", "status": 200})
 
 
-def test_other_requests_do_not_pass_as_preflights(application):
+def test_only_real_preflights_skip_authentication(application):
     for method, path, body, headers, expected in [
         ("GET", "/", None, PREFLIGHT, 401),
         ("OPTIONS", "/", None, OUTSIDE, 401),
@@ -142,7 +142,7 @@ def test_other_requests_do_not_pass_as_preflights(application):
         assert application.request(method, path, body, headers).status == expected, (method, body, headers)
 
 
-def test_the_wrapper_answers_a_preflight_for_a_handler_without_invoking_it(handler):
+def test_wrapper_handles_preflight_without_invocation(handler):
     def invocations():
         return handler.samples(f"{OWN_PATHS}/metrics")["invocations_total status=success"]
 
@@ -152,18 +152,20 @@ def test_the_wrapper_answers_a_preflight_for_a_handler_without_invoking_it(handl
     assert invocations() == before
 
 
-def test_applications_cannot_set_cookies_for_the_shared_domain(application):
-    found = {each: cookies(application, f"/cookies?{quote(each, safe='')}") for each in DROPPED + KEPT}
-    assert found == {each: ["a=1"] for each in DROPPED} | {each: ["a=1", each] for each in KEPT}
+def test_application_cookies_for_shared_domain_are_dropped(application):
+    received = {
+        cookie: cookies(application, f"/cookies?{quote(cookie, safe='')}") for cookie in DROPPED + KEPT
+    }
+    assert received == {cookie: ["a=1"] for cookie in DROPPED} | {cookie: ["a=1", cookie] for cookie in KEPT}
     assert "Domain attribute" in application.wait_for_record(level="warning")["message"]
 
 
-def test_handlers_cannot_set_cookies_for_the_shared_domain(handler):
+def test_handler_cookies_for_shared_domain_are_dropped(handler):
     result = {"statusCode": 200, "headers": {"Set-COOKIE": DROPPED[0]}, "cookies": DROPPED + KEPT}
     assert cookies(handler, "/return", json.dumps(result)) == KEPT
 
 
-def test_cookies_are_filtered_in_every_form_that_node_takes_headers(functions):
+def test_filters_cookies_in_every_node_header_form(functions):
     function = functions.run("nodejs", {"parser.js": WRITE_HEAD}, HANDLER="web:parser.app", **PUBLIC)
     for path in ("/object", "/reason", "/flat", "/pairs", "/replaced", "/prototype"):
         assert cookies(function, path) == ["a=1", "b=2"], path

@@ -1,4 +1,7 @@
-"""What Python and JavaScript can be given, return, raise and log. Handlers evaluate what an event says."""
+"""Tests what Python and JavaScript handlers can receive, return, raise and log.
+
+The handlers evaluate the expression in the event.
+"""
 
 import fcntl
 from urllib.parse import quote
@@ -6,7 +9,7 @@ from urllib.parse import quote
 import pytest
 
 from tests.runtimes.conftest import by_language, only
-from tests.runtimes.process import EVENT, EXHAUSTED, FOR_GOOD, INVALID, TRANSIENT
+from tests.runtimes.process import EVENT, EXHAUSTED, INVALID, PERMANENT, TRANSIENT
 
 PYTHON = """
 import asyncio, concurrent.futures, contextvars, datetime, decimal, errno, json, logging, socket, subprocess
@@ -145,7 +148,7 @@ def logged(do, common):
         ("{ type: 'Buffer', copy: JSON.parse(JSON.stringify(PNG)) }", {"type": "Buffer", "copy": BUFFER}),
     ],
 )
-def test_a_function_runs_as_at_home_and_returns_what_json_can_hold(do, text, result):
+def test_handler_uses_project_and_returns_json(do, text, result):
     assert do(text).result == result
 
 
@@ -166,63 +169,67 @@ def test_a_function_runs_as_at_home_and_returns_what_json_can_hold(do, text, res
         ("1n", "a BigInt"),
     ],
 )
-def test_values_that_json_would_empty_are_named_with_their_place(do, text, name):
-    for reply, place in ((do(f"Promise.resolve({text})"), "it"), (do(f"{{ a: [{text}] }}"), "a[0]")):
-        assert reply.failure == FOR_GOOD
-        assert f"not JSON-serializable: {place} is {name};" in reply.message
+def test_unserializable_value_is_named_with_path(do, text, name):
+    for reply, path in ((do(f"Promise.resolve({text})"), "it"), (do(f"{{ a: [{text}] }}"), "a[0]")):
+        assert reply.failure == PERMANENT
+        assert f"not JSON-serializable: {path} is {name};" in reply.message
 
 
 @by_language(
     "text, failure, told",
     python=[
-        ("{'orders': [{'id': 1}, {'id': 1j}]}", FOR_GOOD, "contains a complex at ['orders'][1]['id']"),
-        ("{'price': float('nan')}", FOR_GOOD, "at ['price']"),
-        ("[0, {(1, 2): 3}]", FOR_GOOD, "at [1]"),
-        ("float('nan')", FOR_GOOD, "not JSON compliant"),
-        ("{(1, 2): 3}", FOR_GOOD, "keys must be"),
-        ("b'raw'", FOR_GOOD, "it contains a bytes"),
-        ("circle", FOR_GOOD, "Circular"),
-        ("event.source", FOR_GOOD, HINT),
-        ("event['type']", FOR_GOOD, HINT),
-        ("event['price']", FOR_GOOD, "KeyError: 'price'"),
+        ("{'orders': [{'id': 1}, {'id': 1j}]}", PERMANENT, "contains a complex at ['orders'][1]['id']"),
+        ("{'price': float('nan')}", PERMANENT, "at ['price']"),
+        ("[0, {(1, 2): 3}]", PERMANENT, "at [1]"),
+        ("float('nan')", PERMANENT, "not JSON compliant"),
+        ("{(1, 2): 3}", PERMANENT, "keys must be"),
+        ("b'raw'", PERMANENT, "it contains a bytes"),
+        ("circle", PERMANENT, "Circular"),
+        ("event.source", PERMANENT, HINT),
+        ("event['type']", PERMANENT, HINT),
+        ("event['price']", PERMANENT, "KeyError: 'price'"),
         ("throw(ValueError('blockId is missing'))", INVALID, "ValueError: blockId is missing"),
         ("throw(TypeError('bad'))", INVALID, ""),
-        ("throw(ImportError('bad'))", FOR_GOOD, ""),
-        ("throw(KeyboardInterrupt())", FOR_GOOD, ""),
-        ("throw(Rude())", FOR_GOOD, ""),
+        ("throw(ImportError('bad'))", PERMANENT, ""),
+        ("throw(KeyboardInterrupt())", PERMANENT, ""),
+        ("throw(Rude())", PERMANENT, ""),
         ("throw(TimeoutError('bad'))", TRANSIENT, ""),
         ("throw(socket.gaierror(8, 'bad'))", TRANSIENT, ""),
         ("throw(MemoryError('bad'))", EXHAUSTED, ""),
-        ("throw(OSError('no image'))", FOR_GOOD, ""),
-        ("throw(OSError(errno.ENOTEMPTY, 'bad'))", FOR_GOOD, ""),
+        ("throw(OSError('no image'))", PERMANENT, ""),
+        ("throw(OSError(errno.ENOTEMPTY, 'bad'))", PERMANENT, ""),
         ("throw(like('ConnectError', 'NetworkError')('bad'))", TRANSIENT, ""),
         ("throw(like('ServerSelectionTimeoutError', 'AutoReconnect')('bad'))", TRANSIENT, ""),
-        ("throw(like('AuthenticationError', 'ConnectionError')('bad'))", FOR_GOOD, ""),
+        ("throw(like('AuthenticationError', 'ConnectionError')('bad'))", PERMANENT, ""),
         ("throw(like('OperationalError')('Connection refused'))", TRANSIENT, ""),
-        ("throw(like('OperationalError')('no such table: connections'))", FOR_GOOD, ""),
-        ("throw(answered(404))", FOR_GOOD, ""),
+        ("throw(like('OperationalError')('no such table: connections'))", PERMANENT, ""),
+        ("throw(answered(404))", PERMANENT, ""),
         ("throw(answered(503))", TRANSIENT, ""),
     ],
     nodejs=[
-        ("{ a: [1, { 'b c': NaN }] }", FOR_GOOD, 'a[1]["b c"] is NaN'),
-        ("{ b: circle }", FOR_GOOD, "b.self is a circular reference"),
-        ("{ later: Promise.resolve(1) }", FOR_GOOD, "later is a Promise"),
-        ("[new Error('x')]", FOR_GOOD, "[0] is an Error"),
-        ("[Response.json(1)]", FOR_GOOD, "[0] is a Response;"),
-        ("new Response(new ReadableStream({ start: (it) => it.error(lost) }))", FOR_GOOD, "Error: no answer"),
+        ("{ a: [1, { 'b c': NaN }] }", PERMANENT, 'a[1]["b c"] is NaN'),
+        ("{ b: circle }", PERMANENT, "b.self is a circular reference"),
+        ("{ later: Promise.resolve(1) }", PERMANENT, "later is a Promise"),
+        ("[new Error('x')]", PERMANENT, "[0] is an Error"),
+        ("[Response.json(1)]", PERMANENT, "[0] is a Response;"),
+        (
+            "new Response(new ReadableStream({ start: (it) => it.error(lost) }))",
+            PERMANENT,
+            "Error: no answer",
+        ),
         ("new Promise(() => setTimeout(fail))", INVALID, "TypeError: astray"),
         ("event.envelope.type", INVALID, HINT),
-        ("raise('no tea')", FOR_GOOD, "thrown: no tea"),
+        ("raise('no tea')", PERMANENT, "thrown: no tea"),
         ("raise(like('APIConnectionTimeoutError'))", TRANSIENT, "bad"),
         ("raise(like('MongoNetworkError'))", TRANSIENT, "bad"),
         ("raise(like('Error', 'Connection terminated unexpectedly'))", TRANSIENT, "terminated"),
-        ("raise(like('ConnectionStringError'))", FOR_GOOD, "bad"),
-        ("raise(answered(404))", FOR_GOOD, "bad"),
+        ("raise(like('ConnectionStringError'))", PERMANENT, "bad"),
+        ("raise(answered(404))", PERMANENT, "bad"),
         ("raise(answered(503))", TRANSIENT, "bad"),
-        ("raise(lost)", FOR_GOOD, LOST),
+        ("raise(lost)", PERMANENT, LOST),
     ],
 )
-def test_a_failure_says_why_and_whether_to_try_again(do, text, failure, told):
+def test_failure_has_message_and_retryability(do, text, failure, told):
     assert (reply := do(text)).failure == failure
     assert told in reply.message
     assert (HINT in reply.message) == (told == HINT)
@@ -242,24 +249,24 @@ def test_a_failure_says_why_and_whether_to_try_again(do, text, failure, told):
         ("void setImmediate(() => new EventEmitter().emit('error', like('Error', 'astray')))", "astray"),
     ],
 )
-def test_an_error_is_logged_with_its_call_also_after_the_answer_and_costs_no_other(do, logged, text, stack):
+def test_late_error_is_logged_with_its_invocation(do, logged, text, stack):
     assert stack in logged(text, level="error")["stack"]
     assert do("1").result == 1
 
 
 @only("python")
-def test_an_exit_after_the_answer_costs_no_other_call(do):
+def test_late_exit_does_not_affect_other_invocations(do):
     assert (do("later(lambda: soon(sys.exit, 3))").status, do("later(lambda: 1)").result) == (200, 1)
 
 
-def answer(status, kind, body, **more):
+def response_result(status, kind, body, **more):
     return {"statusCode": status, "headers": {"content-type": kind} if kind else {}, "body": body, **more}
 
 
 TEXT, FORM = "text/plain;charset=UTF-8", "application/x-www-form-urlencoded;charset=UTF-8"
 OWN_JSON = "application/x+json"
-IMAGE = answer(200, "image/png", "iVBORw==", isBase64Encoded=True)
-SHOP = answer(201, "", {"id": 7}, headers={"content-type": "application/json", "x-shop": "tea"})
+IMAGE = response_result(200, "image/png", "iVBORw==", isBase64Encoded=True)
+SHOP = response_result(201, "", {"id": 7}, headers={"content-type": "application/json", "x-shop": "tea"})
 COOKIES = "{ headers: ['a=1', 'b=2'].map((it) => ['Set-Cookie', it]) }"
 
 
@@ -268,20 +275,20 @@ COOKIES = "{ headers: ['a=1', 'b=2'].map((it) => ['Set-Cookie', it]) }"
     ("text", "result"),
     [
         ("Response.json({ id: 7 }, { status: 201, headers: { 'X-Shop': 'tea' } })", SHOP),
-        ("Promise.resolve(new Response('hello'))", answer(200, TEXT, "hello")),
+        ("Promise.resolve(new Response('hello'))", response_result(200, TEXT, "hello")),
         ("new Response(PNG, typed('image/png'))", IMAGE),
-        ("new Response(null, { status: 204 })", answer(204, "", None)),
-        ("new Response(new URLSearchParams({ a: 'b c' }))", answer(200, FORM, "a=b+c")),
-        (f"new Response('[1]', typed('{OWN_JSON}', {{ status: 404 }}))", answer(404, OWN_JSON, [1])),
-        (f"new Response('', {COOKIES})", answer(200, TEXT, None, cookies=["a=1", "b=2"])),
+        ("new Response(null, { status: 204 })", response_result(204, "", None)),
+        ("new Response(new URLSearchParams({ a: 'b c' }))", response_result(200, FORM, "a=b+c")),
+        (f"new Response('[1]', typed('{OWN_JSON}', {{ status: 404 }}))", response_result(404, OWN_JSON, [1])),
+        (f"new Response('', {COOKIES})", response_result(200, TEXT, None, cookies=["a=1", "b=2"])),
     ],
 )
-def test_a_response_is_served_with_its_status_headers_and_body(do, text, result):
+def test_response_keeps_status_headers_and_body(do, text, result):
     assert do(text).data["result"] == result
 
 
 @only("nodejs")
-def test_a_response_has_to_end_within_the_calls_time(do):
+def test_response_body_is_subject_to_timeout(do):
     assert do("new Response(new ReadableStream())", TIMEOUT_SECONDS="0.2").status == 504
 
 
@@ -297,7 +304,7 @@ exports.handler = () => new Promise(() => {});
 
 
 @only("nodejs")
-def test_the_watchdog_does_not_cut_off_a_slow_answer_for_a_late_handler(run):
+def test_watchdog_lets_slow_timeout_response_finish(run):
     assert run({"parser.js": THROTTLED}, TIMEOUT_SECONDS="0.2").send({}).status == 504
 
 
@@ -318,13 +325,13 @@ def test_the_watchdog_does_not_cut_off_a_slow_answer_for_a_late_handler(run):
         ("Response.json({ id: 7 })", {"id": 7}),
     ],
 )
-def test_older_functions_keep_their_mixed_events_and_what_their_callers_read(common, text, result):
+def test_mixed_events_stay_compatible(common, text, result):
     data = {"do": text, "a": 1, "source": None, "time": "mine"}
     assert common(FILES, **MIXED).send(data).result == result
 
 
 @only("python")
-def test_any_data_is_a_mixed_event_and_is_given_back_as_it_came(common):
+def test_python_mixed_event_round_trips_any_data(common):
     function = common(FILES, **MIXED)
     for data, kind in (([1], "list"), ("a", "str"), (1.5, "float"), (True, "int"), (None, "dict")):
         assert function.send(data).result == function.send(data, ce_subject="async").result == data
@@ -334,7 +341,7 @@ def test_any_data_is_a_mixed_event_and_is_given_back_as_it_came(common):
 
 
 @only("nodejs")
-def test_any_data_is_the_mixed_event_itself(common):
+def test_nodejs_mixed_event_round_trips_any_data(common):
     function = common(FILES, **MIXED)
     for data in ([1, 2], "a", 0, False, None):
         assert function.send(data).result == data
@@ -344,16 +351,16 @@ def test_any_data_is_the_mixed_event_itself(common):
 @only("python")
 @pytest.mark.parametrize("env", [{}, {"MAX_CONCURRENCY": "1"}], ids=["threads", "main thread"])
 @pytest.mark.parametrize("way", ["{}", "later(lambda: {})"], ids=["sync", "async"])
-def test_what_a_module_sets_holds_in_each_call_whatever_the_one_before_has_set(do, env, way):
+def test_module_context_is_fresh_per_invocation(do, env, way):
     numbers = "str(round(decimal.Decimal('2.665'), 2)), str(decimal.Decimal(1) / 3)"
     changing = "[shop.set('coffee'), setattr(decimal.getcontext(), 'prec', 4)][1]"
     assert do(way.format(changing), **env).status == 200
-    found = do(way.format(f"[shop.get(), numpy.geterrobj()[1], {numbers}]"), **env).result
-    assert found == ["tea", 3, "2.67", "0." + "3" * 28]
+    values = do(way.format(f"[shop.get(), numpy.geterrobj()[1], {numbers}]"), **env).result
+    assert values == ["tea", 3, "2.67", "0." + "3" * 28]
 
 
 @only("python")
-def test_what_a_module_sets_for_all_threads_holds_as_well(run):
+def test_default_decimal_context_applies(run):
     top = "import decimal\ndecimal.Decimal(1) / 3\ndecimal.DefaultContext.prec = 2\n"
     function = run({"parser.py": top + "def handler(event): return str(decimal.Decimal(1) / 3)"})
     assert function.send({}).result == "0.33"
@@ -388,7 +395,7 @@ def test_what_a_module_sets_for_all_threads_holds_as_well(run):
         ("'x', { circle, order: 17 }", {"circle": "<ref *1> { self: [Circular *1] }", "order": 17}),
     ],
 )
-def test_all_that_is_logged_arrives(logged, said, expected):
+def test_logger_serializes_any_arguments(logged, said, expected):
     record = logged(f"context.logger.info({said})", logger="function")
     assert expected.items() <= record.items()
     assert "lost" not in said or record["stack"].count("parser.js") > 1
@@ -396,7 +403,7 @@ def test_all_that_is_logged_arrives(logged, said, expected):
 
 @only("python")
 @pytest.mark.parametrize("way", ["later(lambda: {})", "threads(lambda: {})", "pooled(lambda: {})"])
-def test_records_of_own_loggers_in_tasks_threads_and_pools_carry_the_ids_of_their_call(common, logged, way):
+def test_records_from_threads_and_tasks_have_ids(common, logged, way):
     for n in (1, 2):  # a pool's thread outlives the call that has started it
         record = logged(way.format(f"logging.getLogger('mine').info('logged %s', {n})"), logger="mine")
         assert (record["message"], record["cloudevent"]["id"]) == (f"logged {n}", "e-1")
@@ -404,7 +411,7 @@ def test_records_of_own_loggers_in_tasks_threads_and_pools_carry_the_ids_of_thei
 
 
 @only("python")
-def test_lines_of_many_threads_never_mix(logged, common):
+def test_concurrent_lines_do_not_interleave(logged, common):
     talk = "[(print('printed', 'line'), logging.info('talked')) for _ in range(50)]"
     logged(f"threads(lambda: {talk}, 4)", message="the event was handled")
     assert sum(record["message"] == "talked" for record in common(FILES).records()) == 200
@@ -412,7 +419,7 @@ def test_lines_of_many_threads_never_mix(logged, common):
 
 
 @only("nodejs")
-def test_lines_stay_whole_while_their_reader_is_late(run):
+def test_lines_stay_whole_with_slow_reader(run):
     function = run(FILES)
     talk = "console.log('printed'.repeat(1000)), context.logger.info('x'.repeat(6000))"
     fcntl.fcntl(function.process.stdout, fcntl.F_SETPIPE_SZ, 4096)
@@ -423,7 +430,7 @@ def test_lines_stay_whole_while_their_reader_is_late(run):
 
 
 @only("python")
-def test_records_hide_tokens_of_durable_runs(logged):
+def test_records_mask_checkpoint_tokens(logged):
     error = "OSError(f'http://p/state?{NAME}={TOKEN}&Marker=1')"
     record = logged(f"logging.error({{NAME: TOKEN}}, exc_info={error})", logger="root")
     assert record["message"] == "{'CheckpointToken': 'hidden'}"
@@ -431,7 +438,7 @@ def test_records_hide_tokens_of_durable_runs(logged):
 
 
 @only("python")
-def test_the_log_level_holds_for_the_parser_as_well(launch):
+def test_log_level_applies_to_handler(launch):
     code = "import logging\nlogging.info('quiet')\nlogging.error('loud')\nraise SystemExit"
     function = launch({"parser.py": code}, LOG_LEVEL="error")
     assert (function.exit_status(), function.records()[0]["message"]) == (78, "loud")
@@ -462,7 +469,7 @@ class = StreamHandler
         "logging.disable(), logging.getLogger().handlers.clear()",
     ],
 )
-def test_lines_of_context_and_platform_come_whatever_configures_logging(run, configuring):
+def test_platform_logs_survive_logging_configuration(run, configuring):
     code = f"import logging.config, sys\n{configuring}\ndef handler(by, context):\n  {configuring}\n"
     code += "  context.logger.info('seen', extra={'order': 17})\n  return 1 / by"
     function = run({"parser.py": code, "alembic.ini": ALEMBIC})

@@ -35,7 +35,7 @@ def source_ip(connection, headers):
 
 
 @side_by_side(["", "10.0.0.4"], [GATEWAY, "2001:db8::7"])
-def test_the_client_is_never_queue_proxy_and_a_gateways_header_needs_to_be_trusted(run, header, expected):
+def test_client_address_uses_only_trusted_headers(run, header, expected):
     with run("url", **WEB, FUNCTION_CLIENT_ADDRESS_HEADER=header).http() as connection:
         assert source_ip(connection, FORWARDED | {GATEWAY: "2001:db8::7"}) == expected
         assert source_ip(connection, FORWARDED | {GATEWAY: "<script>"}) == "10.0.0.4"
@@ -88,7 +88,7 @@ def test_a_wrapper_listens_on_ipv4_and_ipv6(run):
         ("nodejs", "parser.js", "exports.handler = () => { throw new Error('x'.repeat(1e6)); };"),
     ],
 )
-def test_the_stack_of_a_failure_is_bounded_and_keeps_its_frames(functions, language, file, code):
+def test_failure_stack_is_bounded_with_frames(functions, language, file, code):
     function = functions.run(language, {file: code})
     function.send({})
     stack = function.wait_for_record(message="the event was not handled")["stack"]
@@ -97,7 +97,7 @@ def test_the_stack_of_a_failure_is_bounded_and_keeps_its_frames(functions, langu
 
 @pytest.mark.long
 @side_by_side()
-def test_an_invocation_may_use_its_whole_time_limit_after_sigterm(run):
+def test_invocation_keeps_full_timeout_after_sigterm(run):
     function = run(TIMEOUT_SECONDS="300")
     with contextlib.closing(function.begin(holding(function))) as connection:
         function.wait_for_line("holding")

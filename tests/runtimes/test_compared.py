@@ -1,4 +1,4 @@
-"""The same function gives the same answer in every language, but for what runtimes/README.md explains."""
+"""Tests that all languages respond alike, except as runtimes/README.md documents."""
 
 import json
 import re
@@ -6,43 +6,48 @@ from unittest.mock import ANY
 
 import pytest
 
-from tests.runtimes.compared import TABLES, Answer
+from tests.runtimes.compared import TABLES, NormalizedResponse
 from tests.runtimes.conftest import LANGUAGES
 from tests.runtimes.process import EVENT
 
-PASSING = frozenset({"ce-time", "connection", "content-length", "date", "keep-alive"})
+VOLATILE_HEADERS = frozenset({"ce-time", "connection", "content-length", "date", "keep-alive"})
 """Headers that are new each time, or about the connection."""
 NEW_ID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
 
 
-def answered(raw: bytes) -> Answer:
-    """Read an answer; one that did not come has the status 0."""
+def parse_response(raw: bytes) -> NormalizedResponse:
+    """Parse a raw response. A missing response has the status 0."""
     head, _, body = raw.partition(b"\r\n\r\n")
     if not head:
-        return Answer(0, {}, None, "")
+        return NormalizedResponse(0, {}, None, "")
     first, *lines = NEW_ID.sub("NEW", head.decode("latin-1")).split("\r\n")
     headers = {name.lower(): value for name, value in (line.split(": ", 1) for line in lines)}
     status = int(first.split()[1])
-    if headers.get("content-type") != "application/json":  # from what reads HTTP
-        return Answer(status, {}, None, body.decode())
+    if headers.get("content-type") != "application/json":  # from the HTTP parser
+        return NormalizedResponse(status, {}, None, body.decode())
     data = json.loads(NEW_ID.sub("NEW", body.decode())) if body else {}
     data.pop("metrics", None)
     error = data.get("error")
     message = error.pop("message") if isinstance(error, dict) else ""
-    return Answer(status, {name: headers[name] for name in headers.keys() - PASSING}, data, message)
+    return NormalizedResponse(
+        status, {name: headers[name] for name in headers.keys() - VOLATILE_HEADERS}, data, message
+    )
 
 
 @pytest.mark.parametrize("table", TABLES)
-def test_the_same_request_gets_the_same_answer(shared, table) -> None:
-    # Refusals hold the event, so that this is compared, too.
+def test_same_request_gets_same_response(shared, table) -> None:
+    # Rejections include the event, so that it is compared too.
     functions = {language: shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES}
-    wrong = []
+    mismatches = []
     for name, request, wanted in table():
-        answers = {each: answered(function.raw(request, ends=False)) for each, function in functions.items()}
-        first, *others = (answer._replace(message="") for answer in answers.values())
-        if others != [first, first] or not all(map(wanted, answers.values())):
-            wrong += [name, *(f"    {each}: {answers[each]!s:.1200}" for each in answers)]
-    assert not wrong, "\n".join(wrong)
+        responses = {
+            runtime: parse_response(function.raw(request, ends=False))
+            for runtime, function in functions.items()
+        }
+        first, *others = (response._replace(message="") for response in responses.values())
+        if others != [first, first] or not all(map(wanted, responses.values())):
+            mismatches += [name, *(f"    {runtime}: {responses[runtime]!s:.1200}" for runtime in responses)]
+    assert not mismatches, "\n".join(mismatches)
 
 
 def nested(levels):
@@ -66,8 +71,8 @@ TEA = {"data": "茶", "event": ANY}
     ],
     ids=lambda value: str(value)[:30],
 )
-def test_languages_differ_as_the_readme_says(shared, kind, body, outcomes):
+def test_languages_differ_as_documented(shared, kind, body, outcomes):
     """Outcomes are those of Python, JavaScript and Go."""
     functions = [shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES]
-    replies = [each.request("POST", "/", body, EVENT | {"content-type": kind}) for each in functions]
+    replies = [function.request("POST", "/", body, EVENT | {"content-type": kind}) for function in functions]
     assert [reply.result if reply.status == 200 else reply.failure[1] for reply in replies] == outcomes

@@ -1,6 +1,6 @@
-"""Durable functions: the platform calls them, gets all other events back, and asks what they would do.
+"""Tests durable functions: platform invocations, forwarded events and replay checks.
 
-The handlers of `parsers/*/durable` stand in for AWS's SDKs, which there are none of in Go.
+The handlers in `parsers/*/durable` replace AWS's SDKs, which do not exist for Go.
 """
 
 import contextlib
@@ -24,7 +24,7 @@ from tests.automation.storage import CONTEXTS
 from tests.runtimes.compared import CALL, START
 from tests.runtimes.conftest import deliver, npm, only, side_by_side
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
-from tests.servers import answering
+from tests.servers import serve_in_thread
 
 BOTH = ["python", "nodejs"]
 ARN = "arn:aws:lambda:eu-west-1:000000000000:function:lambda-acme-p1:1/durable-execution/r-1/r-1"
@@ -32,14 +32,14 @@ RUN = {"DurableExecutionArn": ARN, "CheckpointToken": "t"}
 PAID = {"ce_type": "order.paid", "ce_id": "e%201", "ce_source": "shop/n%C3%A4h", "ce_subject": "17"}
 
 
-class Confirms(BaseHTTPRequestHandler):
-    """Stands in for the service, which functions ask whether it is the one that calls them for a run."""
+class TokenCheckHandler(BaseHTTPRequestHandler):
+    """A fake control plane that functions ask to verify a run's checkpoint token."""
 
     def do_GET(self):
-        place = urlsplit(self.path)
-        run = place.path.removeprefix("/2025-12-01/durable-executions/").removesuffix("/state")
+        url = urlsplit(self.path)
+        run = url.path.removeprefix("/2025-12-01/durable-executions/").removesuffix("/state")
         self.server.asked.append(unquote(run))
-        self.send_response(self.server.status if parse_qs(place.query)["CheckpointToken"] == ["t"] else 400)
+        self.send_response(self.server.status if parse_qs(url.query)["CheckpointToken"] == ["t"] else 400)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
@@ -48,20 +48,20 @@ class Confirms(BaseHTTPRequestHandler):
 
 @pytest.fixture(scope="module")
 def service():
-    with answering(ThreadingHTTPServer(("127.0.0.1", 0), Confirms)) as server:
+    with serve_in_thread(ThreadingHTTPServer(("127.0.0.1", 0), TokenCheckHandler)) as server:
         server.env = {"DURABLE": "true", "AWS_ENDPOINT_URL_LAMBDA": f"http://127.0.0.1:{server.server_port}"}
         yield server
 
 
 @pytest.fixture(params=BOTH)
 def function(request, shared, service):
-    """A durable function whose service knows the token `t` of any run, and has not been asked yet."""
+    """A durable function whose control plane accepts the token `t` and has had no requests yet."""
     service.status, service.asked = 200, []
     return shared(request.param, "durable", TIMEOUT_SECONDS="20", **service.env)
 
 
-def handed_back(reply):
-    """Read an answer as the service does, to which the Broker brings it."""
+def forwarded_event(reply):
+    """Parse a response as the control plane does when the Broker delivers it."""
     assert reply.status == 200, reply.body
     (event,) = decode(reply.headers, reply.body)
     meta = event.attributes
@@ -77,7 +77,7 @@ def call_for_run(function, kind="order.paid", subject=None):
     return deliver(function, messages.start_event(call, subject=subject))
 
 
-def test_requests_of_the_web_are_refused_and_a_direct_call_is_told_the_way(function):
+def test_rejects_web_and_direct_requests(function):
     for method, path, status in (("GET", "/", 405), ("GET", "/a", 404), ("POST", "/", 400)):
         reply = function.request(method, path, b"a=1", {"content-type": "application/x-www-form-urlencoded"})
         assert (reply.status, b"http: {}" in reply.body) == (status, False)
@@ -85,12 +85,14 @@ def test_requests_of_the_web_are_refused_and_a_direct_call_is_told_the_way(funct
     assert "use `kn-lambda invoke` or send an event" in direct.message
 
 
-def test_events_go_back_to_the_platform_as_calls_that_it_keeps(function):
-    paid = handed_back(
+def test_forwards_events_as_async_invocations(function):
+    paid = forwarded_event(
         function.send({"order": "grün"}, **PAID, x_correlation_id="c-1", traceparent=TRACEPARENT)
     )
-    empty = handed_back(function.send(None, **PAID))
-    image = handed_back(function.request("POST", "/", b"\x00\xff", {**EVENT, "content-type": "image/png"}))
+    empty = forwarded_event(function.send(None, **PAID))
+    image = forwarded_event(
+        function.request("POST", "/", b"\x00\xff", {**EVENT, "content-type": "image/png"})
+    )
     assert (paid.meta.type, paid.waits) == ("io.knative.lambda.invoke.async", False)
     assert (paid.meta.id, paid.meta.source) == ("e 1", "shop/näh"), "a repetition finds the run that exists"
     assert (paid.function, paid.correlation_id) == (FunctionId("acme", "p1"), "c-1")
@@ -99,11 +101,11 @@ def test_events_go_back_to_the_platform_as_calls_that_it_keeps(function):
     assert (empty.payload, image.payload, image.is_bytes) == (None, b'"AP8="', True)
 
 
-def test_a_call_for_a_run_reaches_the_handler_with_what_the_sdk_asks_for_whatever_began_it(function):
+def test_run_invocation_has_sdk_context(function):
     for kind, subject in ((CALL["ce-type"], "acme/p1"), (START["ce-type"], "p1"), ("a.b", None)):
-        told = call_for_run(function, kind, subject).result
-        assert 10_000 < told.pop("milliseconds") <= 20_000
-        assert told == {"run": ARN, "event": [kind, subject], "request": "i-1", "tenant": None}
+        result = call_for_run(function, kind, subject).result
+        assert 10_000 < result.pop("milliseconds") <= 20_000
+        assert result == {"run": ARN, "event": [kind, subject], "request": "i-1", "tenant": None}
 
 
 @pytest.mark.parametrize(
@@ -119,12 +121,15 @@ def test_a_call_for_a_run_reaches_the_handler_with_what_the_sdk_asks_for_whateve
         ({"DurableExecutionArn": None, "DurableExecutionChecks": [{}]}, []),
     ],
 )
-def test_an_event_cannot_pass_for_a_call_of_the_platform(function, service, data, asked):
+def test_event_cannot_forge_run_invocation(function, service, data, asked):
     forged = {**RUN, "InitialExecutionState": {}, **data}
-    assert (json.loads(handed_back(function.send(forged, **PAID)).payload), service.asked) == (forged, asked)
+    assert (json.loads(forwarded_event(function.send(forged, **PAID)).payload), service.asked) == (
+        forged,
+        asked,
+    )
 
 
-def test_a_call_that_the_service_cannot_confirm_comes_again(function, service):
+def test_unverified_invocation_is_retryable(function, service):
     for service.status in (429, 503):
         assert call_for_run(function).failure[::2] == (503, True)
     service.status = 200
@@ -155,11 +160,11 @@ exports.handler = withDurableExecution(async (event, context) => {
 
 
 def history(language, first, pause):
-    """Return a call for a run that other code has begun: its first step is done, and then came a pause."""
+    """Return an invocation for a run that has finished its first step and then started a wait."""
 
-    def operation(place, kind, name, status, **details):
+    def operation(position, kind, name, status, **details):
         digest, length = (hashlib.blake2b, 64) if language == "python" else (hashlib.md5, 16)
-        id = digest(place).hexdigest()[:length]
+        id = digest(position).hexdigest()[:length]
         return {"Id": id, "Type": kind, "SubType": kind.title(), "Name": name, "Status": status, **details}
 
     operations = [
@@ -172,25 +177,27 @@ def history(language, first, pause):
 
 
 @only(*BOTH)
-def test_a_function_tells_what_comes_next_or_which_steps_are_others_and_does_nothing(language, run):
+def test_replay_check_reports_without_running_steps(language, run):
     env = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "durable", "AWS_SECRET_ACCESS_KEY": "durable"}
     if language == "nodejs":
         env["NODE_PATH"] = str(npm("@aws/durable-execution-sdk-js@2.6.0") / "node_modules")
     function = run(WITH_SDKS, DURABLE="replays", **env)
     pauses = ("STARTED", "SUCCEEDED")
     runs = [history(language, first, pause) for first in ("charge", "pay") for pause in pauses]
-    waits, goes_on, *others = function.send({"DurableExecutionChecks": runs}).result["replays"]
+    waits, resumes, *others = function.send({"DurableExecutionChecks": runs}).result["replays"]
     assert waits == {"status": "PENDING", "error": None, "next": []}
-    assert goes_on == {"status": "PENDING", "error": None, "next": [{"type": "STEP", "name": "ship"}]}
-    assert [one["status"] for one in others if "charge" in one["error"]["ErrorMessage"]] == ["FAILED"] * 2
+    assert resumes == {"status": "PENDING", "error": None, "next": [{"type": "STEP", "name": "ship"}]}
+    assert [entry["status"] for entry in others if "charge" in entry["error"]["ErrorMessage"]] == [
+        "FAILED"
+    ] * 2
     assert function.stop() == 0
     assert "it ran" not in function.lines
-    assert {one["level"] for one in function.records()} == {"info"}
+    assert {entry["level"] for entry in function.records()} == {"info"}
 
 
 @pytest.mark.long
 @side_by_side(languages=BOTH)
-def test_a_call_outlasts_its_replica_while_its_own_instance_ends(run):
+def test_invocation_survives_replica_and_instance_shutdown(run):
     class Served(Processes):
         def start_function(self):
             env = {"DURABLE": "true", "AWS_ENDPOINT_URL_LAMBDA": self.balancer.url, "FUNCTION_NAME": "f"}
@@ -200,7 +207,7 @@ def test_a_call_outlasts_its_replica_while_its_own_instance_ends(run):
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         (folder / "objects" / CONTEXTS).mkdir(parents=True)
-        # Seconds of silence: by then a wrapper tells of a call.
+        # Seconds of silence, by which time the wrapper has reported the invocation.
         running = stack.enter_context(contextlib.closing(Served(folder, 8)))
         running.start("replica-0")
         running.begin("r1", seconds=20)

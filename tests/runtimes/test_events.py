@@ -1,4 +1,7 @@
-"""What a handler learns of its event and its call. compared.py has the forms of data and attributes."""
+"""Tests what a handler learns about its event and invocation.
+
+parity_cases.py covers the forms of data and attributes.
+"""
 
 import datetime
 
@@ -25,7 +28,7 @@ def invoke(function, payload, kind="sync", **metadata):
     return function.send(data, ce_type=INVOKE + kind, ce_id="not fit")
 
 
-def test_the_context_and_the_log_tell_about_the_call(actions):
+def test_context_and_log_describe_invocation(actions):
     ids = {"x_correlation_id": "c-1", "traceparent": TRACEPARENT}
     first, logs = actions.send({"do": "facts"}, **ids), actions.send({"do": "log", "n": 1}, **ids)
     facts, record = first.result, actions.wait_for_record(message="logged")
@@ -62,7 +65,7 @@ def test_the_context_and_the_log_tell_about_the_call(actions):
     assert actions.wait_for_record(message="the event was handled")["invocation"]["duration_ms"] >= 0
 
 
-def test_a_refused_event_is_in_the_log_by_its_attributes(actions):
+def test_rejected_event_is_logged_with_attributes(actions):
     replies = {
         "no-json": actions.request("POST", "/", b"{", EVENT | JSON | {"ce-id": "no-json"}),
         "form": actions.send("a=1", ce_id="form", content_type="application/x-www-form-urlencoded"),
@@ -75,29 +78,29 @@ def test_a_refused_event_is_in_the_log_by_its_attributes(actions):
 
 
 @only("python", "nodejs")
-def test_fields_that_the_data_lacks_are_missing_whatever_the_event_has(run):
+def test_missing_data_fields_ignore_event_attributes(run):
     """In Go a struct with the names of an event gets the whole one."""
     function, nothing = run("optional"), dict.fromkeys(("source", "type", "subject", "data"))
     for data in ({}, {"type": "order"}, {"source": "shop", "data": [1]}):
         assert function.send(data, ce_subject="p1").result == nothing | data
 
 
-def test_older_functions_get_the_events_fields_where_the_data_lacks_them(run, language):
-    function, own = run("optional", HANDLER_EVENT=""), {"source": "shop", "type": "order"}
+def test_mixed_event_falls_back_to_attributes(run, language):
+    function, overlapping = run("optional", HANDLER_EVENT=""), {"source": "shop", "type": "order"}
     event = {"source": EVENT["ce-source"], "type": EVENT["ce-type"], "subject": "p1"}
-    for data, first in (({"a": 1}, {}), (None, {}), (own, {} if language == "go" else own)):
+    for data, first in (({"a": 1}, {}), (None, {}), (overlapping, {} if language == "go" else overlapping)):
         assert function.send(data, ce_subject="p1").result == event | first | {"data": data}
 
 
 @pytest.mark.parametrize("kind", ["sync", "async", "scheduled", "retry"])
-def test_every_kind_of_invocation_has_its_payload_as_data_and_is_answered_with_its_ids(actions, kind):
+def test_invocation_unwraps_payload_and_echoes_ids(actions, kind):
     reply = invoke(actions, ECHO, kind, retryCount=2, deadlineAt=after(60))
     assert reply.result == {"data": 1}
     assert reply.headers["ce-type"] == "io.knative.lambda.response.success"
     assert (reply.data["invocationId"], reply.data["correlationId"]) == ("i-1", "c-1")
 
 
-def test_the_handler_learns_metadata_trace_and_deadline_of_an_invocation(actions):
+def test_handler_gets_metadata_trace_and_deadline(actions):
     traced = invoke(actions, {"do": "facts"}, traceId=TRACE, spanId=SPAN, deadlineAt=after(5))
     metadata = {"retryCount": 2, "tea": "green"}
     assert invoke(actions, {"do": "metadata"}, **metadata).result == metadata
@@ -109,11 +112,11 @@ def test_the_handler_learns_metadata_trace_and_deadline_of_an_invocation(actions
 
 
 @side_by_side()
-def test_an_event_past_its_deadline_makes_no_call_and_a_loop_is_answered_for_at_the_deadline(run):
+def test_deadline_skips_or_times_out_invocation(run):
     late = invoke(function := run(), {"do": "log", "n": 1}, deadlineAt=after(-1))
     assert (late.failure, late.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", False), TIMEOUT)
     assert "deadlineAt" in late.message
-    first = invoke(function, {"do": "late", "seconds": 0.3})  # meanwhile what watches deadlines falls asleep
+    first = invoke(function, {"do": "late", "seconds": 0.3})  # meanwhile the deadline watcher goes idle
     assert first.data["metrics"]["coldStart"], "nothing was called before"
     assert invoke(function, {"do": "hang", "resting": True}, deadlineAt=after(0.5)).status == 504
     assert function.exit_status() == 1
@@ -121,7 +124,7 @@ def test_an_event_past_its_deadline_makes_no_call_and_a_loop_is_answered_for_at_
 
 
 @side_by_side()
-def test_a_handler_that_heeds_its_time_or_the_events_deadline_costs_no_instance(run):
+def test_cancellable_handler_timeout_keeps_instance(run):
     by_time = (function := run("later", TIMEOUT_SECONDS="1")).send({"seconds": 3600})
     by_deadline = invoke(function, {"seconds": 3600}, deadlineAt=after(0.5))
     for reply in (by_time, by_deadline):
@@ -133,12 +136,12 @@ def test_a_handler_that_heeds_its_time_or_the_events_deadline_costs_no_instance(
     assert function.request("GET", "/readyz").status == 200
 
 
-def test_a_call_by_way_of_service_and_broker_arrives_as_it_was_sent(actions):
+def test_invocation_via_broker_arrives_unchanged(actions):
     sent = {"id": "call 1", "source": "ci/näh", "type": INVOKE + "scheduled", "subject": "acme/p1"}
     metadata = {"retryCount": 2, "schedule": 'a "b"'}
 
-    def call(do, **said):
-        data = {"invocationId": "i-1", "payload": {"do": do, "value": [1]}, **said}
+    def call(do, **fields):
+        data = {"invocationId": "i-1", "payload": {"do": do, "value": [1]}, **fields}
         return deliver(
             actions, messages.start_event(parse(sent, data, correlation_id="c-1", traceparent=None))
         )

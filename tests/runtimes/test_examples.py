@@ -1,6 +1,6 @@
-"""The examples and the manual's handlers answer as they say, and functions run on every version.
+"""Tests the examples and the manual's handlers, and every supported language version.
 
-Examples with dependencies are tried by `make demo`. Other tests take the versions on the PATH, or others by
+`make demo` runs the examples with dependencies. Other tests use the versions on the PATH, or those in
 `RUNTIMES="python3.13 nodejs24 go1.27" pytest tests/runtimes`.
 """
 
@@ -19,7 +19,7 @@ from tests.runtimes.versions import Missing
 
 
 @by_language("name", python=[["hello"], ["async-fanout"]], nodejs=[["hello-nodejs"]], go=[["hello-go"]])
-def test_an_example_answers_as_expected_and_a_greeting_needs_no_data(run, name):
+def test_example_returns_expected_response(run, name):
     function = run(folder := ROOT / "examples" / name)
     event, expected = (json.loads((folder / file).read_text()) for file in ("event.json", "expected.json"))
     assert find_mismatches(expected, function.send(event).data) == []
@@ -29,9 +29,9 @@ def test_an_example_answers_as_expected_and_a_greeting_needs_no_data(run, name):
 
 
 @by_language("fence, ending", python=[("python", "py")], nodejs=[("js", "js")], go=[("go", "go")])
-def test_the_handlers_of_the_manual_do_the_same_in_every_language(run, fence, ending):
+def test_documented_handlers_behave_alike(run, fence, ending):
     blocks = re.findall(rf"(?ms)^```{fence}\n(.*?)^```", (ROOT / "docs/guides/handlers.md").read_text())
-    code = next(one for one in blocks if "order seen" in one)
+    code = next(block for block in blocks if "order seen" in block)
     function = run({f"parser.{ending}": code, "go.mod": "module parser\n\ngo 1.24\n"})
     assert function.send({"order": "17"}).result == {"order": "17", "sender": "network.notifi.acme"}
     assert function.send({}).failure == INVALID
@@ -43,7 +43,7 @@ def test_the_handlers_of_the_manual_do_the_same_in_every_language(run, fence, en
 @pytest.mark.parametrize(
     ("language", "version"), [(name, one) for name in LANGUAGES for one in LANGUAGES[name].versions]
 )
-def test_a_function_runs_on_every_version_that_is_built(tmp_path, language, version):
+def test_runs_on_every_supported_version(tmp_path, language, version):
     """It fetches what is missing, and compiles Go's standard library with each."""
     try:
         runtime = toolchains(tmp_path, [f"{language}{version}"])[language]

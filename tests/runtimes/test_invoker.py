@@ -1,4 +1,4 @@
-"""Time limits, calls in parallel, and the end of an instance: in order, or by an event that kills it."""
+"""Tests timeouts, concurrency, shutdown and events that crash an instance."""
 
 import concurrent.futures
 import functools
@@ -9,7 +9,7 @@ from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
 from tests.waiting import wait_for
 
-GIVEN_UP = "a handler timed out and cannot be stopped; exiting so that the instance is replaced"
+STUCK_MESSAGE = "a handler timed out and cannot be stopped; exiting so that the instance is replaced"
 NEVER = {"do": "late", "seconds": 3600}
 
 
@@ -34,29 +34,29 @@ def wait_for_calls(function, number):
 
 
 @side_by_side()
-def test_a_handler_that_is_a_little_late_costs_no_instance_and_a_stuck_one_does(run):
+def test_only_stuck_handler_ends_instance(run):
     function = run(TIMEOUT_SECONDS="0.3")
     calls = [{"do": "late", "seconds": 0.45}, {"do": "late", "seconds": 0}, {"do": "hang"}]
-    assert ([function.send(each).status for each in calls], function.exit_status()) == ([504, 200, 504], 1)
-    assert function.wait_for_record(message=GIVEN_UP)["level"] == "error"
+    assert ([function.send(event).status for event in calls], function.exit_status()) == ([504, 200, 504], 1)
+    assert function.wait_for_record(message=STUCK_MESSAGE)["level"] == "error"
     assert set(function.printed()) <= {"hanging"}, "no trace"
 
 
 @side_by_side()
-def test_calls_beside_a_stuck_one_finish_before_the_instance_ends(run):
+def test_other_invocations_finish_before_stuck_exit(run):
     stuck = (function := run(TIMEOUT_SECONDS="3")).send_later(NEVER)
     concurrent.futures.wait([stuck], timeout=2)  # so that the other call has time left
     (other,) = hold(function)
-    function.wait_for_record(message=GIVEN_UP)
+    function.wait_for_record(message=STUCK_MESSAGE)
     release(function)
     assert (stuck.result().status, other.result().result, function.exit_status()) == (504, 0, 1)
     assert function.printed() == ["holding"], "no trace"
 
 
 @pytest.mark.parametrize(("language", "places"), [("python", 1), ("python", 2), ("nodejs", 2), ("go", 2)])
-def test_calls_over_the_limit_wait_and_do_not_begin_if_nobody_waits_for_them(run, places):
-    """With one place Python calls in its main thread."""
-    held = hold(function := run(MAX_CONCURRENCY=str(places)), places)
+def test_excess_invocations_queue_and_abandoned_are_skipped(run, places):
+    """With a limit of one, Python invokes the handler in its main thread."""
+    running = hold(function := run(MAX_CONCURRENCY=str(places)), places)
     callers = [function.begin(holding(function), ce_id=f"gone-{n}") for n in range(5)]
     staying = [function.send_later({"do": "echo", "value": n}) for n in range(3)]
     wait_for_calls(function, places + 5 + 3)
@@ -64,18 +64,20 @@ def test_calls_over_the_limit_wait_and_do_not_begin_if_nobody_waits_for_them(run
     for caller in callers:
         caller.close()
     release(function)
-    assert [call.result().result for call in held] == [*range(places)]
+    assert [call.result().result for call in running] == [*range(places)]
     assert [call.result().result["data"] for call in staying] == [0, 1, 2]
     wait_for_calls(function, 0)
     assert (function.stop(), function.lines.count("holding")) == (0, places)
     gone = [
-        each for each in function.records() if each.get("error", "").startswith("the client disconnected")
+        record
+        for record in function.records()
+        if record.get("error", "").startswith("the client disconnected")
     ]
-    assert {each["cloudevent"]["id"] for each in gone} == {f"gone-{n}" for n in range(5)}
+    assert {record["cloudevent"]["id"] for record in gone} == {f"gone-{n}" for n in range(5)}
 
 
 @side_by_side()
-def test_a_call_that_gets_no_place_in_its_time_is_told_to_come_again(run):
+def test_queue_timeout_returns_503(run):
     first = (function := run(MAX_CONCURRENCY="1", TIMEOUT_SECONDS="1")).send_later(NEVER)
     wait_for_calls(function, 1)
     reply = function.send({"do": "nothing"})
@@ -83,7 +85,7 @@ def test_a_call_that_gets_no_place_in_its_time_is_told_to_come_again(run):
     assert first.result().status == 504
 
 
-def refuses(function):
+def refuses_connections(function):
     try:
         function.connect().close()
     except ConnectionRefusedError:
@@ -91,18 +93,18 @@ def refuses(function):
     return False
 
 
-def test_sigterm_lets_a_hundred_calls_at_once_finish_and_idle_connections_go(language, run):
+def test_sigterm_drains_invocations_and_closes_idle(language, run):
     calls = hold(function := run(), 100)
     with function.connect() as fresh, function.connect() as used:
         used.sendall(b"GET /health HTTP/1.1\r\nHost: f\r\n\r\n")
         assert used.recv(1000).startswith(b"HTTP/1.1 200")
         function.terminate()
         assert fresh.recv(1) == b""
-        # A peer that was let go finds another instance. Node.js listens a moment longer.
-        assert language == "nodejs" or refuses(function)
+        # A disconnected client must reach another instance. Node.js listens a moment longer.
+        assert language == "nodejs" or refuses_connections(function)
         while used.recv(1000):
             pass
-    wait_for(lambda: refuses(function))
+    wait_for(lambda: refuses_connections(function))
     assert not any(call.done() for call in calls)
     release(function)
     assert [call.result().result for call in calls] == [*range(100)]
@@ -111,7 +113,7 @@ def test_sigterm_lets_a_hundred_calls_at_once_finish_and_idle_connections_go(lan
 
 
 @side_by_side()
-def test_calls_that_outlast_the_drain_time_are_cut_off_and_the_status_says_so(run):
+def test_drain_timeout_aborts_and_exits_nonzero(run):
     (call,) = hold(function := run(DRAIN_SECONDS="0.2"))
     assert function.stop() == 1
     assert call.exception(PATIENCE_SECONDS) is not None
@@ -138,20 +140,20 @@ class Pod:
 
 
 def suspects(function):
-    """Return the ids of the events that a function which has ended took for suspects."""
-    told = "the function's process ended during this call"
-    return [each["cloudevent"]["id"] for each in function.records() if each.get("error") == told]
+    """Return the ids of the events that a function suspected of crashing its process."""
+    error = "the function's process ended during this call"
+    return [record["cloudevent"]["id"] for record in function.records() if record.get("error") == error]
 
 
 DIE, NOTHING = {"do": "die"}, {"do": "nothing"}
 
 
-def left_beside(enders, pod):
-    """Deliver five ordinary events with these, as often as the Broker does; return those never handled."""
+def unhandled_bystanders(crashers, pod):
+    """Deliver five normal events with these, retrying as the Broker does. Return the unhandled ones."""
     others = {f"other-{n}": {"do": "late", "seconds": 0.2} for n in range(5)}
     for _ in range(6):
         if others:
-            handled = pod.deliver(enders | others)
+            handled = pod.deliver(crashers | others)
             others = {id: data for id, data in others.items() if id not in handled}
     assert pod.function is not pod.before, "the process has ended"
     return others
@@ -159,19 +161,21 @@ def left_beside(enders, pod):
 
 @pytest.mark.long
 @side_by_side([{"one": DIE}], [{"one": DIE, "two": DIE}])
-def test_events_that_were_there_when_the_process_ended_are_handled(run, enders):
-    assert left_beside(enders, Pod(run)) == {}
+def test_events_concurrent_with_crash_are_handled(run, enders):
+    assert unhandled_bystanders(enders, Pod(run)) == {}
 
 
 @pytest.mark.long
 @only("nodejs")
-def test_events_that_come_with_one_that_fills_the_heap_are_handled(run):
-    assert left_beside({"one": {"do": "fill"}}, Pod(run, NODE_OPTIONS="--max-old-space-size=40")) == {}
+def test_events_concurrent_with_heap_exhaustion_are_handled(run):
+    assert (
+        unhandled_bystanders({"one": {"do": "fill"}}, Pod(run, NODE_OPTIONS="--max-old-space-size=40")) == {}
+    )
 
 
 @pytest.mark.long
 @side_by_side()
-def test_an_event_is_a_suspect_that_waits_for_others_until_it_has_run_well_and_not_for_being_late(run):
+def test_crash_suspect_runs_last_until_it_succeeds(run):
     pod = Pod(run)
     assert pod.deliver({"ender": DIE}) == set()
     assert pod.deliver({"ender": DIE, "other": {"do": "late", "seconds": 0.5}}) == {"other"}

@@ -1,4 +1,4 @@
-"""What passes the gateway: never the platform's paths, and from outside no events and no strangers."""
+"""Tests what the wrapper accepts through the gateway: paths, events and authentication."""
 
 import base64
 import contextlib
@@ -34,7 +34,7 @@ def signed(key=KEY, body=BODY, age=0):
 
 
 WEB = {"HANDLER": "web:parser.app"}
-ANYBODY = {
+UNAUTHENTICATED_CASES = {
     "a request": (OUTSIDE, 200),
     "an event": (OUTSIDE | EVENT, 403),
     "a whole event": (OUTSIDE | {"content-type": "Application/CloudEvents+json"}, 403),
@@ -49,19 +49,23 @@ def status(function, headers):
     return function.request("POST", "/", BODY, JSON | headers).status
 
 
-def test_the_platforms_paths_are_for_probes_and_prometheus_alone(common):
+def test_platform_paths_reject_proxied_requests(common):
     function = common("web", **WEB, **PUBLIC)
     for path in ("health", "ready", "metrics"):
-        asked = [function.request("GET", f"{OWN_PATHS}/{path}", None, each) for each in ({}, INSIDE, OUTSIDE)]
-        assert [each.status for each in asked] == [200, 403, 403], path
+        responses = [
+            function.request("GET", f"{OWN_PATHS}/{path}", None, headers) for headers in ({}, INSIDE, OUTSIDE)
+        ]
+        assert [response.status for response in responses] == [200, 403, 403], path
 
 
-def test_anybody_sends_requests_to_a_public_function_and_only_the_cluster_events(common):
+def test_only_cluster_may_send_events(common):
     function = common("web", **WEB, **PUBLIC)
-    assert {name: (sent, status(function, sent)) for name, (sent, _) in ANYBODY.items()} == ANYBODY
+    assert {
+        name: (sent, status(function, sent)) for name, (sent, _) in UNAUTHENTICATED_CASES.items()
+    } == UNAUTHENTICATED_CASES
 
 
-def test_callers_from_outside_show_a_token_or_a_signature_and_strangers_make_no_call(run):
+def test_external_callers_need_token_or_signature(run):
     function = run("web", **WEB, **PUBLIC, **GUARDS)
     cases = {
         "nothing": ({}, 401),
@@ -81,15 +85,15 @@ def test_callers_from_outside_show_a_token_or_a_signature_and_strangers_make_no_
     }
     assert {name: (sent, status(function, OUTSIDE | sent)) for name, (sent, _) in cases.items()} == cases
     assert function.request("GET", "/", None, OUTSIDE).headers["www-authenticate"] == "Bearer"
-    found = function.samples(f"{OWN_PATHS}/metrics")
-    assert (found["invocations_total status=success"], found["invocations_total status=error"]) == (3, 0)
+    metrics = function.samples(f"{OWN_PATHS}/metrics")
+    assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (3, 0)
 
 
 @pytest.mark.parametrize(("name", "text"), [("TOKENS", ""), ("TOKENS", "short"), ("KEYS", "whsec_c2hvcnQ=")])
-def test_a_function_does_not_start_with_a_guard_that_keeps_nobody_out(launch, name, text):
-    ended, why = launch("web", **WEB, **PUBLIC, **GUARDS | {name: text}).last_words()
-    assert ended == 78
-    assert why.startswith(f"{name} is not a valid secret for the public URL; expected ")
+def test_weak_secret_prevents_startup(launch, name, text):
+    exit_status, message = launch("web", **WEB, **PUBLIC, **GUARDS | {name: text}).fatal_error()
+    assert exit_status == 78
+    assert message.startswith(f"{name} is not a valid secret for the public URL; expected ")
 
 
 def send_head(function, headers, length, method="POST"):
@@ -106,7 +110,7 @@ def read_status(peer):
         return int(stream.readline().split()[1])
 
 
-def test_requests_are_rejected_before_their_body_arrives_and_their_connections_end(common):
+def test_rejects_before_body_and_closes_connection(common):
     function = common("web", **WEB, **PUBLIC, **GUARDS)
     for method, headers, length, expected in [
         ("POST", {}, 1_000_000, 401),
@@ -123,7 +127,7 @@ def test_requests_are_rejected_before_their_body_arrives_and_their_connections_e
             assert stream.read().startswith(b"HTTP/1.1 %d" % expected), (method, headers)
 
 
-def test_a_caller_with_credentials_is_asked_for_its_body(common):
+def test_authenticated_caller_gets_100_continue(common):
     function = common("web", **WEB, **PUBLIC, **GUARDS)
     for credentials in (BEARER, signed()):
         with send_head(function, OUTSIDE | credentials | {"expect": "100-continue"}, len(BODY)) as peer:
@@ -132,12 +136,12 @@ def test_a_caller_with_credentials_is_asked_for_its_body(common):
             assert read_status(peer) == 200
 
 
-def test_a_rejection_reaches_a_caller_that_sends_a_large_body_first(common):
+def test_rejection_reaches_caller_sending_large_body(common):
     function = common("web", **WEB, **PUBLIC, **GUARDS)
     assert function.request("POST", "/", bytes(5_000_000), OUTSIDE).status == 401
 
 
-def test_a_connection_is_reused_after_rejections_that_leave_nothing_unread(common):
+def test_connection_is_reused_after_clean_rejection(common):
     with common("web", **WEB, **PUBLIC, **GUARDS).http() as connection:
         for body, headers, expected in [(None, {}, 401), (b"[]", signed(), 401), (BODY, signed(), 200)]:
             connection.request("PUT", "/", body, OUTSIDE | headers)
@@ -147,7 +151,7 @@ def test_a_connection_is_reused_after_rejections_that_leave_nothing_unread(commo
 
 
 @side_by_side()
-def test_unverified_bodies_take_no_invocation_slot_and_time_out_even_if_they_trickle(run):
+def test_unverified_body_takes_no_slot_and_times_out(run):
     function = run("web", **WEB, **PUBLIC, **GUARDS, MAX_CONCURRENCY="1")
     with send_head(function, OUTSIDE | signed(), 1000) as peer:
         assert status(function, OUTSIDE | BEARER) == 200
@@ -158,7 +162,7 @@ def test_unverified_bodies_take_no_invocation_slot_and_time_out_even_if_they_tri
         assert read_status(peer) == 408
 
 
-def test_unverified_bodies_share_a_memory_limit_that_spares_small_ones(run):
+def test_unverified_bodies_share_memory_limit(run):
     size = 1_000_000
     function, body = run("web", **WEB, **PUBLIC, **GUARDS, MAX_BODY_BYTES=str(size)), b"x" * size
     with contextlib.ExitStack() as stack:

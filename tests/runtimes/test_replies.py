@@ -1,4 +1,4 @@
-"""Replies are events of the function: of results, of failures that a trigger acts by, and of dead letters."""
+"""Tests reply events: results, failures that drive retries, and dead letters."""
 
 import base64
 import contextlib
@@ -17,8 +17,8 @@ from components.manifests.dead_letters import refused_trigger
 from emulator.eventing.messages import decode
 from emulator.eventing.statuses import compile_filter
 from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import EVENT, EXHAUSTED, FOR_GOOD, INVALID, JSON, TRACE, TRACEPARENT, TRANSIENT
-from tests.servers import answering
+from tests.runtimes.process import EVENT, EXHAUSTED, INVALID, JSON, PERMANENT, TRACE, TRACEPARENT, TRANSIENT
+from tests.servers import serve_in_thread
 
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}")
 ERROR = "io.knative.lambda.response.error"
@@ -27,9 +27,9 @@ ABOUT = {"functionName", "namespace", "invocationId", "correlationId", "metrics"
 NOTHING = {"do": "nothing"}
 
 
-def test_a_reply_is_an_event_of_the_function_by_its_schema_and_says_what_it_took(actions):
+def test_reply_matches_schema_and_has_metrics(actions):
     reply = actions.send(NOTHING, ce_correlationid="c-1", ce_traceparent=TRACEPARENT)
-    data, took = reply.data, reply.data["metrics"]
+    data, metrics = reply.data, reply.data["metrics"]
     attributes = {
         "content-type": "application/json",
         "ce-specversion": "1.0",
@@ -43,42 +43,46 @@ def test_a_reply_is_an_event_of_the_function_by_its_schema_and_says_what_it_took
     assert reply.headers.items() >= attributes.items()
     assert all((reply.headers["date"], *map(UUID.fullmatch, (reply.headers["ce-id"], data["invocationId"]))))
     assert re.fullmatch(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", reply.headers["ce-time"])
-    assert (data.keys(), took.keys()) == ({*ABOUT, "result"}, {"durationMs", "coldStart", "memoryUsedMb"})
+    assert (data.keys(), metrics.keys()) == ({*ABOUT, "result"}, {"durationMs", "coldStart", "memoryUsedMb"})
     assert (data["functionName"], data["namespace"]) == ("lambda-acme-p1", "knative-lambda-local")
-    assert 0 <= took["durationMs"] < 10_000
-    assert 1 < took["memoryUsedMb"] < 200
-    for each in (reply, actions.request("POST", "/", b"{", JSON | EVENT)):
-        assert each.headers["ce-dataschema"] == schemas.uri(each.headers["ce-type"])
-        jsonschema.Draft202012Validator(schemas.document(each.headers["ce-type"], "v1.0")).validate(each.data)
+    assert 0 <= metrics["durationMs"] < 10_000
+    assert 1 < metrics["memoryUsedMb"] < 200
+    for response in (reply, actions.request("POST", "/", b"{", JSON | EVENT)):
+        assert response.headers["ce-dataschema"] == schemas.uri(response.headers["ce-type"])
+        jsonschema.Draft202012Validator(schemas.document(response.headers["ce-type"], "v1.0")).validate(
+            response.data
+        )
 
 
-def test_a_result_that_the_broker_would_refuse_reaches_direct_callers_only(actions):
-    """The Broker takes 8 MiB; 16 KiB are left for what is told of the call."""
-    most = {"do": "repeat", "text": "é", "times": (8176 * 1024 - len('""')) // 2}
-    more = {**most, "times": most["times"] + 1}
-    assert actions.send(most).result == "é" * most["times"]
-    assert actions.request("POST", "/", json.dumps(more).encode(), JSON).result == "é" * more["times"]
-    assert (refused := actions.send(more)).failure == FOR_GOOD
-    assert "the result is 8372226 bytes, but at most 8372224 are allowed" in refused.message
+def test_oversized_result_reaches_only_direct_callers(actions):
+    """The Broker accepts 8 MiB, of which 16 KiB are reserved for the invocation's metadata."""
+    largest = {"do": "repeat", "text": "é", "times": (8176 * 1024 - len('""')) // 2}
+    too_large = {**largest, "times": largest["times"] + 1}
+    assert actions.send(largest).result == "é" * largest["times"]
+    assert (
+        actions.request("POST", "/", json.dumps(too_large).encode(), JSON).result == "é" * too_large["times"]
+    )
+    assert (rejected := actions.send(too_large)).failure == PERMANENT
+    assert "the result is 8372226 bytes, but at most 8372224 are allowed" in rejected.message
 
 
 @pytest.mark.parametrize(
     ("do", "failure", "told"),
     [
         ("validation", INVALID, "."),
-        ("runtime", FOR_GOOD, "."),
-        ("permission", FOR_GOOD, "."),
-        ("read_only", FOR_GOOD, "; functions can only write files under /tmp$"),
-        ("read_only_database", FOR_GOOD, "; functions can only write files under /tmp$"),
-        ("permanent", FOR_GOOD, "."),
-        ("exit", FOR_GOOD, "."),
-        ("not_json", FOR_GOOD, "the handler's result is not JSON-serializable"),
+        ("runtime", PERMANENT, "."),
+        ("permission", PERMANENT, "."),
+        ("read_only", PERMANENT, "; functions can only write files under /tmp$"),
+        ("read_only_database", PERMANENT, "; functions can only write files under /tmp$"),
+        ("permanent", PERMANENT, "."),
+        ("exit", PERMANENT, "."),
+        ("not_json", PERMANENT, "the handler's result is not JSON-serializable"),
         ("retryable", TRANSIENT, "."),
         ("network", TRANSIENT, "."),
         ("exhausted", EXHAUSTED, "."),
     ],
 )
-def test_an_error_is_classified_logged_and_told_without_its_stack(actions, do, failure, told):
+def test_error_is_classified_and_logged_without_stack(actions, do, failure, told):
     reply = actions.send({"do": do, "contextId": "c-1"}, x_correlation_id=do)
     record = actions.wait_for_record(message="the event was not handled", correlation_id=do)
     assert (reply.failure, reply.headers["ce-type"]) == (failure, ERROR)
@@ -91,11 +95,11 @@ def test_an_error_is_classified_logged_and_told_without_its_stack(actions, do, f
 
 @pytest.fixture
 def telling(common):
-    """A function that tells all that it can: stacks, contexts and refused events."""
+    """A function that reports stacks, contexts and rejected events."""
     return common("actions", LOG_LEVEL="debug", REPORT_CONTEXT="true", REPORT_REFUSED="true")
 
 
-def test_the_stack_is_told_when_the_log_level_is_debug(telling, language):
+def test_debug_level_includes_stack(telling, language):
     """Errors of Go have no stack, panics have."""
     reply = telling.send({"do": "panic" if language == "go" else "runtime"}, ce_type=SYNC)
     assert reply.status == 422
@@ -103,7 +107,7 @@ def test_the_stack_is_told_when_the_log_level_is_debug(telling, language):
 
 
 class Statuses(http.server.BaseHTTPRequestHandler):
-    """Answers with the status that the path names, or hangs up."""
+    """Responds with the status in the path, or disconnects."""
 
     def do_GET(self):
         if self.path != "/hang-up":
@@ -118,28 +122,28 @@ class Statuses(http.server.BaseHTTPRequestHandler):
 def places():
     """A server, and a port that refuses connections."""
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Statuses)
-    with answering(server), socket.socket() as refusing:
+    with serve_in_thread(server), socket.socket() as refusing:
         refusing.bind(("127.0.0.1", 0))
         ports = {"server": server.server_port, "refused": refusing.getsockname()[1]}
         yield {name: f"http://127.0.0.1:{port}" for name, port in ports.items()}
 
 
-def test_what_failed_decides_about_another_try(common, places):
-    again = dict.fromkeys(("refused", "wrapped", "several", "hung_up"), (500, True))
-    for_good = "unrelated not_found no_json cut_json cut_gzip no_gzip no_url folder long_name"
-    wanted = again | dict.fromkeys(for_good.split(), (422, False))
+def test_error_cause_decides_retryability(common, places):
+    retryable = dict.fromkeys(("refused", "wrapped", "several", "hung_up"), (500, True))
+    permanent = "unrelated not_found no_json cut_json cut_gzip no_gzip no_url folder long_name"
+    wanted = retryable | dict.fromkeys(permanent.split(), (422, False))
     assert {do: common("failures").send({"do": do, **places}).failure[::2] for do in wanted} == wanted
 
 
 @side_by_side()
-def test_a_connection_that_nobody_answers_is_named_whether_the_client_or_the_call_gives_up(run):
+def test_names_unresponsive_connection_on_timeout(run):
     with contextlib.ExitStack() as stack:
         silent = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
-        for each in (stack.enter_context(socket.socket()) for _ in range(3)):  # more than it lets wait
-            each.setblocking(False)
-            each.connect_ex(silent.getsockname())
+        for client in (stack.enter_context(socket.socket()) for _ in range(3)):  # more than its backlog
+            client.setblocking(False)
+            client.connect_ex(silent.getsockname())
         port = silent.getsockname()[1]
-        for seconds in (0.9, 3, 9):  # it is looked for now and then, which takes long on a busy machine
+        for seconds in (0.9, 3, 9):  # the check is periodic, and slow on a busy machine
             function = run("failures", TIMEOUT_SECONDS=str(1.5 * seconds))
             replies = [function.send({"do": "silent", "silent": port, "seconds": n}) for n in (seconds, 3600)]
             if all("it waits" in reply.message for reply in replies):
@@ -154,12 +158,12 @@ def test_a_connection_that_nobody_answers_is_named_whether_the_client_or_the_cal
     ("do", "headers", "status", "end"),
     [
         ("nothing", {}, 200, "success"),
-        ("validation", {}, 200, "error"),  # an answer, and no failed delivery
+        ("validation", {}, 200, "error"),  # a response, not a failed delivery
         ("validation", {"ce_type": SYNC}, 422, "error"),
         ("network", {}, 500, "error"),
     ],
 )
-def test_a_scheduler_gets_answers_with_their_context_and_no_dead_letters(telling, do, headers, status, end):
+def test_scheduler_responses_have_context_id(telling, do, headers, status, end):
     reply = telling.send({"do": do, "contextId": "c 1"}, **headers)
     assert (reply.status, reply.headers["ce-type"]) == (status, f"io.knative.lambda.response.{end}")
     assert "deadLetter" not in reply.data
@@ -174,28 +178,28 @@ HEAD = JSON | {f"ce-{name}": value for name, value in SENT.items()}
 
 
 @pytest.mark.parametrize(("body", "status"), [(BODY, 422), (b"{", 400)])
-def test_a_refusal_holds_the_event_byte_by_byte_as_the_dead_letter_sink_reads_it(telling, body, status):
+def test_rejection_embeds_event_for_dead_letter_sink(telling, body, status):
     reply = telling.request("POST", "/", body, HEAD)
     event = SENT | {"datacontenttype": "application/json", "data_base64": base64.b64encode(body).decode()}
-    letter = extract_rejected_event(parse_dead_letter(reply.headers.items(), reply.body), host="sink")
-    (answer,) = decode(reply.headers, reply.body)
-    assert (reply.status, answer.attributes["type"]) == (status, ERROR), "others hear of it as ever"
-    assert compile_filter(refused_trigger("b", "n")["spec"])(answer.attributes), "it reaches the sink"
+    dead_letter = extract_rejected_event(parse_dead_letter(reply.headers.items(), reply.body), host="sink")
+    (response,) = decode(reply.headers, reply.body)
+    assert (reply.status, response.attributes["type"]) == (status, ERROR), "others hear of it as ever"
+    assert compile_filter(refused_trigger("b", "n")["spec"])(response.attributes), "it reaches the sink"
     assert reply.data["deadLetter"] == {"status": status, "event": event}
-    assert (letter.body, letter.content_type) == (body, "application/json")
-    told = [letter.attributes[name] for name in ("id", "type", "knativeerrorcode")]
-    assert told == ["é-1", START, str(status)]
-    assert b'"code":"VALIDATION_ERROR"' in base64.b64decode(letter.attributes["knativeerrordata"])
+    assert (dead_letter.body, dead_letter.content_type) == (body, "application/json")
+    attributes = [dead_letter.attributes[name] for name in ("id", "type", "knativeerrorcode")]
+    assert attributes == ["é-1", START, str(status)]
+    assert b'"code":"VALIDATION_ERROR"' in base64.b64decode(dead_letter.attributes["knativeerrordata"])
     assert status == 400 or reply.data.keys() == {*ABOUT, "error", "deadLetter"}
 
 
-def test_an_answer_holds_no_event_unless_it_was_refused_for_good(telling):
+def test_only_permanent_rejection_embeds_event(telling):
     cases = {
         "it is delivered again": (b'{"do": "network"}', HEAD),
         "it was taken": (b'{"do": "nothing"}', HEAD),
         "somebody waits for the answer": (BODY, HEAD | {"ce-type": SYNC}),
         "it is too long": (BODY + b" " * 1_572_864, HEAD),
     }
-    for why, sent in cases.items():
+    for case, sent in cases.items():
         reply = telling.request("POST", "/", *sent)
-        assert not {"ce-deadletter", "deadLetter"} & {*reply.headers, *reply.data}, why
+        assert not {"ce-deadletter", "deadLetter"} & {*reply.headers, *reply.data}, case

@@ -87,37 +87,37 @@ KINDS = {
 
 def statuses(function, requests, headers):
     return {
-        repr(each)[:300]: function.request("POST", "/", b"{}", JSON | headers | each).status
-        for each in requests
+        repr(request)[:300]: function.request("POST", "/", b"{}", JSON | headers | request).status
+        for request in requests
     }
 
 
 def assert_all(expected, function, requests, headers):
-    found = statuses(function, requests, headers)
-    assert found == dict.fromkeys(found, expected)
+    actual = statuses(function, requests, headers)
+    assert actual == dict.fromkeys(actual, expected)
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_internal_callers_send_events_and_requests_without_a_token(common, kind):
+def test_internal_callers_need_no_token(common, kind):
     code, variables = KINDS[kind]
     for headers in (EVENT, {}):
         assert_all(200, common(code, **variables), INTERNAL, headers)
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_requests_without_evidence_of_an_internal_origin_are_rejected(common, kind):
+def test_rejects_requests_not_proven_internal(common, kind):
     code, variables = KINDS[kind]
     for headers in (EVENT, {}, BEARER):
         assert_all(403, common(code, **variables), UNPROVEN, headers)
 
 
 @pytest.mark.parametrize("kind", ["event handler", "private web function"])
-def test_a_private_revision_rejects_its_former_public_address(common, kind):
+def test_private_revision_rejects_former_public_host(common, kind):
     code, variables = KINDS[kind]
     assert_all(403, common(code, **variables), mapped(PUBLIC_HOST), {})
 
 
-def test_the_public_address_needs_its_token_by_every_path(common):
+def test_public_host_always_requires_token(common):
     function = common("web", **WEB | PUBLIC | GUARDS)
     requests = [*mapped(PUBLIC_HOST), {"host": PUBLIC_HOST}, proxied(f"{PUBLIC_HOST.upper()}.:443")]
     for headers, expected in [({}, 401), (BEARER, 200), (BEARER | EVENT, 403)]:
@@ -125,15 +125,15 @@ def test_the_public_address_needs_its_token_by_every_path(common):
 
 
 @only("python", "nodejs")
-def test_an_own_server_is_guarded_and_sees_the_public_host(run):
+def test_custom_server_is_guarded(run):
     function = run("own_server", HANDLER="web:Procfile", **PUBLIC | GUARDS)
     assert_all(401, function, mapped(PUBLIC_HOST), {})
     assert_all(403, function, UNPROVEN, BEARER)
-    hosts = {function.request("GET", "/", None, each | BEARER).data[3] for each in mapped(PUBLIC_HOST)}
+    hosts = {function.request("GET", "/", None, headers | BEARER).data[3] for headers in mapped(PUBLIC_HOST)}
     assert hosts == {PUBLIC_HOST}
 
 
-def test_extra_hosts_are_public_addresses_with_the_same_authentication(run):
+def test_extra_hosts_require_same_authentication(run):
     function = run("web", **WEB | PUBLIC | GUARDS, FUNCTION_EXTRA_HOSTS=f"example.org, {CUSTOM.upper()}")
     for headers, expected in [({}, 401), (BEARER, 200), (BEARER | EVENT, 403)]:
         assert_all(expected, function, [*mapped(CUSTOM), *mapped("example.org")], headers)
@@ -141,7 +141,7 @@ def test_extra_hosts_are_public_addresses_with_the_same_authentication(run):
 
 
 @pytest.mark.parametrize("hosts", [CUSTOM, "*"])
-def test_an_event_handler_serves_an_extra_host_but_no_events_or_metrics_there(run, hosts):
+def test_extra_host_serves_no_events_or_metrics(run, hosts):
     function = run("url", FUNCTION_EXTRA_HOSTS=hosts)
     for headers in mapped(CUSTOM):
         assert function.request("GET", "/", None, headers).data["requestContext"]["domainName"] == CUSTOM

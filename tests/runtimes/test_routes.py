@@ -21,45 +21,45 @@ LIMITED = {"MAX_BODY_BYTES": "500000", "FUNCTION_NAME": "", "K_SERVICE": "by-kna
 
 @pytest.fixture
 def plain(common):
-    """The parser that gives an event's data back."""
+    """The function that echoes an event's data."""
     return common("plain", **LIMITED)
 
 
-def test_settings_that_are_wrong_are_reported_all_at_once(launch):
+def test_reports_all_invalid_settings(launch):
     wrong = {"PORT": "x", "TIMEOUT_SECONDS": "-1", "MAX_CONCURRENCY": "1.5", "DRAIN_SECONDS": "inf"}
     wrong |= {"MAX_BODY_BYTES": "0", "LOG_LEVEL": "loud", "HANDLER_EVENT": "all"}
     wrong |= {"FUNCTION_NAME": "", "FUNCTION_NAMESPACE": ""}
-    status, why = launch("plain", **wrong).last_words()
-    assert (status, [name for name in wrong if name not in why]) == (78, [])
+    status, message = launch("plain", **wrong).fatal_error()
+    assert (status, [name for name in wrong if name not in message]) == (78, [])
 
 
-def test_a_port_that_is_taken_is_reported(plain, launch):
-    status, why = launch("plain", PORT=str(plain.port)).last_words()
-    assert (status, why.partition(":")[0]) == (1, "cannot listen on the port")
+def test_reports_port_in_use(plain, launch):
+    status, message = launch("plain", PORT=str(plain.port)).fatal_error()
+    assert (status, message.partition(":")[0]) == (1, "cannot listen on the port")
 
 
-def test_a_function_is_named_by_knative_too_and_refuses_bodies_over_its_limit(plain):
+def test_uses_knative_name_and_limits_body(plain):
     assert plain.send("x" * 499_998).data["functionName"] == "by-knative"
     assert plain.send("x" * 499_999).status == 413
-    # More than the system's buffers hold: who writes all before it reads gets its answer all the same.
+    # More than the socket buffers hold. A client that writes everything first still gets the response.
     assert plain.send("x" * 20_000_000, connection="close").status == 413
     assert plain.raw(HEAD + CLOSE + chunked(b"x" * 250_000, b"x" * 250_001)).startswith(b"HTTP/1.1 413 ")
 
 
 @pytest.mark.parametrize("path", ["/health", "/healthz", "/ready", "/readyz"])
-def test_health_is_answered(plain, path):
+def test_health_endpoints_respond(plain, path):
     reply = plain.request("GET", path)
     assert (reply.status, reply.data) == (200, {"status": "healthy"})
     assert plain.raw(request({}, b"", f"HEAD {path} HTTP/1.1"), ends=False).endswith(b"\r\n\r\n")
 
 
-def test_a_connection_serves_many_requests_in_order(plain):
+def test_serves_pipelined_requests_in_order(plain):
     last = b"GET /health HTTP/1.1\r\nHost: f\r\n" + CLOSE + b"\r\n"
-    answers = plain.raw(HEAD + BODY + HEAD + chunked(b"{}") + HEAD + BODY + last)
-    assert (answers.count(b"HTTP/1.1 200 OK"), answers.endswith(b'{"status":"healthy"}')) == (4, True)
+    responses = plain.raw(HEAD + BODY + HEAD + chunked(b"{}") + HEAD + BODY + last)
+    assert (responses.count(b"HTTP/1.1 200 OK"), responses.endswith(b'{"status":"healthy"}')) == (4, True)
 
 
-def test_a_peer_that_asks_first_is_told_to_go_on(plain):
+def test_sends_100_continue(plain):
     with plain.connect() as peer:
         peer.sendall(HEAD + b"Expect: 100-continue\r\n" + BODY[:-2])
         assert peer.recv(1000) == b"HTTP/1.1 100 Continue\r\n\r\n"
@@ -69,16 +69,16 @@ def test_a_peer_that_asks_first_is_told_to_go_on(plain):
 
 @pytest.mark.long
 @side_by_side()
-def test_a_head_that_does_not_end_is_refused_in_time(run):
-    with run("plain").connect() as peer, peer.makefile("rb") as answers:
+def test_incomplete_head_times_out(run):
+    with run("plain").connect() as peer, peer.makefile("rb") as responses:
         peer.sendall(HEAD + BODY + b"GET /health HTTP/1.1\r\nHost: f\r\n")
-        assert any(b"HTTP/1.1 408 " in line for line in answers)
+        assert any(b"HTTP/1.1 408 " in line for line in responses)
 
 
 @pytest.mark.long
 @only("nodejs")
-def test_a_body_in_many_small_chunks_costs_little_memory(run):
-    """Node.js hands over each as an object of its own. A process that has grown already would hide that."""
+def test_many_small_chunks_use_little_memory(run):
+    """Node.js allocates an object per chunk. A process that has already grown would hide that."""
 
     def mebibytes():
         pages = int(Path(f"/proc/{function.process.pid}/statm").read_text().split()[1])
@@ -96,17 +96,17 @@ def histogram(name, label, bounds):
     return [*buckets, f"{name}_sum {label}", f"{name}_count {label}"]
 
 
-def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_cold_start(run):
+def test_metrics_match_across_languages(run):
     function, usual = run(), "0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 30"
-    function.request("POST", "/", b"{", JSON)  # a refusal is no call
+    function.request("POST", "/", b"{", JSON)  # a rejection is not an invocation
     replies = [function.send({"do": do}) for do in ("facts", "network", "facts")]
-    found = function.samples()
-    errors = {name: found.pop(name) for name in [*found] if name.startswith("errors_total")}
+    samples = function.samples()
+    errors = {name: samples.pop(name) for name in [*samples] if name.startswith("errors_total")}
     assert errors == {"errors_total error_type=network": 1, "errors_total error_type=request": 1}
     assert [reply.data["metrics"]["coldStart"] for reply in replies] == [True, False, False]
     assert [reply.result["cold_start"] for reply in replies[::2]] == [True, False]
     assert function.wait_for_record(message="the event was handled")["invocation"]["cold_start"] is True
-    assert [*found] == [
+    assert [*samples] == [
         "invocations_total status=success",
         "invocations_total status=error",
         "cold_starts_total",
@@ -117,24 +117,30 @@ def test_metrics_are_the_same_in_every_language_and_only_the_first_call_is_a_col
         *histogram("start_duration_seconds", "until=ready", f"{usual} 60"),
         *histogram("start_duration_seconds", "until=first_call", f"{usual} 60"),
     ]
-    assert len(found) + 9 <= 100, "with all types of errors there is a limit for an instance"
-    counts = [found[name] for name in found if re.search("_total|_count|in_flight", name)]
+    assert len(samples) + 9 <= 100, "with all types of errors there is a limit for an instance"
+    counts = [samples[name] for name in samples if re.search("_total|_count|in_flight", name)]
     assert counts == [2, 1, 1, 2, 1, 0, 1, 1]
-    ready, called = (found[f"start_duration_seconds_sum until={what}"] for what in ("ready", "first_call"))
-    assert ready == pytest.approx(found["cold_start_seconds"], abs=0.001)
+    ready, called = (
+        samples[f"start_duration_seconds_sum until={milestone}"] for milestone in ("ready", "first_call")
+    )
+    assert ready == pytest.approx(samples["cold_start_seconds"], abs=0.001)
     assert 0 <= ready <= called < 40
 
 
-def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(plain):
+def test_open_metrics_have_sampled_exemplars(plain):
     sampled, other = "1" * 32, "2" * 32
     plain.send({}, traceparent=TRACEPARENT.replace(TRACE, sampled))
     plain.send({}, traceparent=UNSAMPLED.replace(TRACE, other))
     accepted = "application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5"
-    reply, usual = (plain.request("GET", "/metrics", None, each) for each in ({"accept": accepted}, {}))
+    reply, usual = (plain.request("GET", "/metrics", None, headers) for headers in ({"accept": accepted}, {}))
     families = [*text_string_to_metric_families(reply.body.decode())]
     samples = [sample for family in families for sample in family.samples]
-    calls = [one.value for one in samples if one.name.endswith("invocations_total")]
-    traces = [one.exemplar.labels["trace_id"] for one in samples if one.exemplar]
+    calls = [
+        metric_sample.value for metric_sample in samples if metric_sample.name.endswith("invocations_total")
+    ]
+    traces = [
+        metric_sample.exemplar.labels["trace_id"] for metric_sample in samples if metric_sample.exemplar
+    ]
     assert reply.headers["content-type"] == "application/openmetrics-text; version=1.0.0; charset=utf-8"
     assert re.findall(r"# TYPE (\S+)", reply.body.decode()) == [family.name for family in families]
     assert calls == [*map(float, re.findall(r"invocations_total{.*} (.+)", usual.body.decode()))] != []
@@ -153,26 +159,26 @@ def test_open_metrics_show_the_trace_of_a_sampled_call_that_took_so_long(plain):
         *(("POST", "/", kind, b"{}", False) for kind in ("application/json", "text/csv")),
     ],
 )
-def test_what_is_no_call_of_a_plain_handler_is_a_request(common, method, path, kind, body, is_request):
+def test_non_invocations_are_web_requests(common, method, path, kind, body, is_request):
     reply = common("url").request(method, path, body, {"content-type": kind})
     assert reply.data.get("rawPath") == (path if is_request else None)
     assert ("ce-id" in reply.headers) != is_request
 
 
 @only("python", "nodejs")
-def test_a_plain_handler_loads_the_web_at_its_first_request(run):
+def test_web_support_is_loaded_lazily(run):
     python = "import sys\ndef handler(event): return [*sys.modules]"
     function = run({"parser.py": python, "parser.js": "exports.handler = () => Object.keys(require.cache)"})
-    answers = (function.send({}), function.request("GET", "/"))
-    assert [b"function_urls" in answer.body for answer in answers] == [False, True]
+    responses = (function.send({}), function.request("GET", "/"))
+    assert [b"function_urls" in response.body for response in responses] == [False, True]
 
 
 @pytest.mark.parametrize("env", [WEB, {}], ids=["http", "plain"])
-def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is(common, env):
+def test_url_request_becomes_v2_event(common, env):
     url = common("url", **env)
     headers = {"host": "f.svc", "user-agent": "me", "accept-encoding": "gzip"}
     event = url.request("GET", "/a%20b?x=1&x=%26&y=", headers=headers | {"Cookie": "a=1; b=2"}).data
-    about = event.pop("requestContext")
+    request_context = event.pop("requestContext")
     assert event == {
         "version": "2.0",
         "routeKey": "$default",
@@ -183,10 +189,10 @@ def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is
         "queryStringParameters": {"x": "1,&", "y": ""},
         "isBase64Encoded": False,
     }
-    asked = {"method": "GET", "path": "/a b", "protocol": "HTTP/1.1", "sourceIp": "127.0.0.1"}
-    assert about["http"] == asked | {"userAgent": "me"}
-    assert (about["domainName"], about["domainPrefix"]) == ("f.svc", "f")
-    assert re.fullmatch(r"\d\d/[A-Z][a-z]{2}/\d{4}(:\d\d){3} \+0000", about["time"])
+    expected_http = {"method": "GET", "path": "/a b", "protocol": "HTTP/1.1", "sourceIp": "127.0.0.1"}
+    assert request_context["http"] == expected_http | {"userAgent": "me"}
+    assert (request_context["domainName"], request_context["domainPrefix"]) == ("f.svc", "f")
+    assert re.fullmatch(r"\d\d/[A-Z][a-z]{2}/\d{4}(:\d\d){3} \+0000", request_context["time"])
     url.wait_for_record(http={"method": "GET", "path": "/a%20b", "status": 200})
     assert url.send({"a": 1}).data["result"] == {"statusCode": 200, "body": {"a": 1}}
 
@@ -200,7 +206,7 @@ def test_a_request_to_a_url_is_an_event_of_version_2_and_an_event_stays_as_it_is
         ("application/x-www-form-urlencoded", b"a=1", ("YT0x", True)),
     ],
 )
-def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(common, kind, body, wanted):
+def test_url_body_is_string_or_base64(common, kind, body, wanted):
     event = common("url", **WEB).request("POST", "/", body, {"content-type": kind}).data
     assert (event["body"], event["isBase64Encoded"]) == wanted
 
@@ -223,7 +229,7 @@ def test_the_body_of_a_request_to_a_url_is_a_text_or_base64(common, kind, body, 
         ({"statusCode": 99}, 500, {}, None),
     ],
 )
-def test_the_result_of_a_url_is_its_answer(common, result, status, headers, body):
+def test_url_result_becomes_response(common, result, status, headers, body):
     reply = common("url").request("POST", "/return", json.dumps(result).encode(), JSON)
     assert (reply.status, {name: reply.headers[name] for name in headers}) == (status, headers)
     assert reply.body == body or (body is None and reply.data["error"].startswith("RUNTIME_ERROR;"))

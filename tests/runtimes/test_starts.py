@@ -1,6 +1,6 @@
-"""Which function of a parser is called, and what is refused at the start.
+"""Tests how the handler is found, and which code is rejected at startup.
 
-What Go calls is decided before it is compiled, in tests/automation/source.
+Go's handler is chosen before compilation; see tests/automation/source.
 """
 
 import pytest
@@ -40,12 +40,12 @@ def files_of(language, code):
 
 @pytest.fixture
 def load(common, language, tmp_path):
-    """Load files as a start does, in one process for all; return the handler's result, or why it is none."""
+    """Loads files as startup does, in one shared process. Returns the handler's result or the error."""
 
     def loaded(code, wanted):
         folder = write(tmp_path / "code", files_of(language, code))
-        asked = {"folder": str(folder), "wanted": wanted or "parser.handler"}
-        return common(LOADERS, HANDLER="loader.handler").send(asked).result
+        event = {"folder": str(folder), "wanted": wanted or "parser.handler"}
+        return common(LOADERS, HANDLER="loader.handler").send(event).result
 
     return loaded
 
@@ -91,7 +91,7 @@ MODULE = {"package.json": '{"type": "module"}'}
         ("exports.__esModule = true; exports.default = () => 'called'", "", "called"),
     ],
 )
-def test_the_handler_is_found_and_its_arguments_follow_its_signature(load, code, wanted, result):
+def test_finds_handler_and_matches_its_signature(load, code, wanted, result):
     assert load(code, wanted) == result
 
 
@@ -105,10 +105,10 @@ def test_the_handler_is_found_and_its_arguments_follow_its_signature(load, code,
         ({"site-packages/shop/app.py": RUN}, "shop.app.run", "shop.app"),
     ],
 )
-def test_a_start_finds_modules_in_src_among_what_is_installed_and_by_any_name(run, files, wanted, module):
+def test_finds_module_in_src_or_site_packages(run, files, wanted, module):
     function = run(files, HANDLER=wanted)
     assert function.send({}).result == module
-    warned = [each["found"] for each in function.records() if each["level"] == "warning"]
+    warned = [record["found"] for record in function.records() if record["level"] == "warning"]
     assert warned == (["json.main"] if module == "json" else []), "of another function than the one named"
 
 
@@ -148,7 +148,7 @@ OTHERS = "default, lambdaHandler; found work; rename one of them, or deploy with
         ("throw 'bad'", "", "thrown: bad"),
     ],
 )
-def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wanted, told):
+def test_rejects_uncallable_handler_with_reason(load, code, wanted, told):
     assert told in load(code, wanted)
 
 
@@ -169,15 +169,15 @@ def test_a_handler_that_cannot_be_called_is_refused_with_a_reason(load, code, wa
         ("JSON.parse('<p>')", 1, "is not valid JSON"),
     ],
 )
-def test_a_refusal_at_the_start_says_by_its_status_whether_it_may_pass(launch, language, code, status, told):
-    """With 78 the platform waits for no restart; what ends with 1 may pass."""
-    ended, why = (function := launch(files_of(language, code))).last_words()
-    assert (ended, told in why) == (status, True), why
+def test_exit_status_marks_permanent_startup_errors(launch, language, code, status, told):
+    """Status 78 is permanent, so the platform does not wait for a restart. Status 1 may be transient."""
+    exit_status, message = (function := launch(files_of(language, code))).fatal_error()
+    assert (exit_status, told in message) == (status, True), message
     assert "Traceback" not in "".join(function.lines)
 
 
 @only("nodejs")
-def test_typescript_runs_where_node_runs_it(load):
+def test_typescript_runs_if_node_supports_it(load):
     runs = load("exports.handler = () => !!process.features.typescript", "")
-    said = load({"app.ts": "export const handler = (): string => 'called';"}, "app.handler")
-    assert ("called" if runs else "app.ts is TypeScript, which requires Node.js 22.18 or later") in said
+    outcome = load({"app.ts": "export const handler = (): string => 'called';"}, "app.handler")
+    assert ("called" if runs else "app.ts is TypeScript, which requires Node.js 22.18 or later") in outcome

@@ -1,4 +1,4 @@
-"""Spans of calls: the same in every language, taken by a real collector, and never in a call's way."""
+"""Tests invocation spans: alike in all languages, accepted by a collector, and non-blocking."""
 
 import contextlib
 import functools
@@ -13,7 +13,7 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 from tests.runtimes.compared import request
 from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, SPAN, TRACE, TRACEPARENT, UNSAMPLED
-from tests.servers import answering
+from tests.servers import serve_in_thread
 from tests.service.otlp import Collector, values
 from tests.waiting import wait_for
 
@@ -21,13 +21,13 @@ LATER = TRACEPARENT.replace("8448eb", "8648eb")
 """The last half of its trace's id is 52.5 % of 2**64, and that of the others 51.7 %."""
 STATE = "vendor=a b"
 BATCH = 128
-"""The spans of so many calls are sent at once."""
+"""The number of invocations per export batch."""
 FACTS = {"do": "facts"}
-WITHIN = ["parse_event", "handler_execution", "build_response"]
+CHILD_SPANS = ["parse_event", "handler_execution", "build_response"]
 
 
 def with_collector(scenario):
-    """Give a test a collector, and what starts a parser that sends its spans there, also at its end."""
+    """Give a test a collector, and a `run` whose functions export their spans to it."""
 
     def traced(run, *case):
         with contextlib.closing(Collector()) as collector:
@@ -38,7 +38,7 @@ def with_collector(scenario):
 
 @side_by_side()
 @with_collector
-def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other_within(traced, collector):
+def test_invocation_span_has_ordered_children(traced, collector):
     function = traced(
         OTEL_SERVICE_NAME="greeter",
         OTEL_RESOURCE_ATTRIBUTES="deployment.environment=dev,service.namespace=a%20b",
@@ -51,14 +51,17 @@ def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other
     before = time.time_ns() - 2_000_000
     reply = function.send({"do": "late", "seconds": 0.05}, traceparent=TRACEPARENT, tracestate=STATE)
     collector.wait_for(4)  # while the function runs
-    call, (parsing, handler, answer) = collector.named("receive_cloudevent"), map(collector.named, WITHIN)
-    inner = [(part.start_time_unix_nano, part.end_time_unix_nano) for part in (parsing, handler, answer)]
+    call, (parsing, handler, response) = (
+        collector.named("receive_cloudevent"),
+        map(collector.named, CHILD_SPANS),
+    )
+    inner = [(part.start_time_unix_nano, part.end_time_unix_nano) for part in (parsing, handler, response)]
     after = time.time_ns() + 2_000_000
     moments = [before, call.start_time_unix_nano, *sum(inner, ()), call.end_time_unix_nano, after]
-    assert collector.tree(SPAN) == [("receive_cloudevent", [(name, []) for name in WITHIN])]
+    assert collector.tree(SPAN) == [("receive_cloudevent", [(name, []) for name in CHILD_SPANS])]
     assert moments == sorted(moments)
     assert handler.end_time_unix_nano - handler.start_time_unix_nano > 49_000_000
-    assert {(one.trace_id.hex(), one.trace_state) for one in collector.spans.values()} == {(TRACE, STATE)}
+    assert {(span.trace_id.hex(), span.trace_state) for span in collector.spans.values()} == {(TRACE, STATE)}
     assert (call.kind, handler.kind) == (Span.SPAN_KIND_SERVER, Span.SPAN_KIND_INTERNAL)
     assert values(call.attributes) == {
         "ce.type": "t.parser.start",
@@ -84,30 +87,30 @@ def test_a_call_is_one_span_in_its_senders_trace_and_its_parts_follow_each_other
 
 @side_by_side()
 @with_collector
-def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
+def test_spans_reflect_invocation_outcome(traced, collector):
     def spans(reply):
         trace = reply.headers["x-trace-id"]
-        return {one.name: one for one in collector.spans.values() if one.trace_id.hex() == trace}
+        return {span.name: span for span in collector.spans.values() if span.trace_id.hex() == trace}
 
     function, ids = traced(), ['"\\\nü😀', "\ud800", "a" + "😀" * 999]
     fine = function.send(FACTS, ce_traceparent=TRACEPARENT)
     failed = function.send({"do": "runtime"})
     unsampled = function.send(FACTS, traceparent=UNSAMPLED.replace(TRACE, "1" * 32))
-    refused = function.request("POST", "/", b"{}", {"content-type": "text/plain"})
-    odd = [function.send_structured(id=each, data={"do": "nothing"}) for each in ids]
+    rejected = function.request("POST", "/", b"{}", {"content-type": "text/plain"})
+    odd = [function.send_structured(id=event_id, data={"do": "nothing"}) for event_id in ids]
     assert function.stop() == 0
-    # What the handler calls, and what its reply brings about, hangs below its own span.
-    own = f"00-{TRACE}-{spans(fine)['handler_execution'].span_id.hex()}-01"
-    assert fine.result["traceparent"] == fine.headers["ce-traceparent"] == own
+    # The handler's outgoing calls and its reply are children of the handler span.
+    traceparent = f"00-{TRACE}-{spans(fine)['handler_execution'].span_id.hex()}-01"
+    assert fine.result["traceparent"] == fine.headers["ce-traceparent"] == traceparent
     call, handler = spans(failed)["receive_cloudevent"], spans(failed)["handler_execution"]
     assert (call.parent_span_id, values(call.attributes)["error.type"]) == (b"", "runtime")
     assert call.status == handler.status == Status(code=Status.STATUS_CODE_ERROR, message=failed.message)
     assert (unsampled.result["traceparent"][-3:], spans(unsampled)) == ("-00", {})
-    assert spans(refused).keys() == {"receive_cloudevent", "parse_event", "build_response"}
-    told = [values(spans(reply)["receive_cloudevent"].attributes)["ce.id"] for reply in odd]
+    assert spans(rejected).keys() == {"receive_cloudevent", "parse_event", "build_response"}
+    recorded_ids = [values(spans(reply)["receive_cloudevent"].attributes)["ce.id"] for reply in odd]
     assert {reply.status for reply in odd} == {200}
-    assert told[0] == ids[0]
-    assert max(map(len, told)) <= 128
+    assert recorded_ids[0] == ids[0]
+    assert max(map(len, recorded_ids)) <= 128
 
 
 @side_by_side(
@@ -117,23 +120,25 @@ def test_each_call_has_the_spans_of_what_happened_to_it(traced, collector):
     ({"OTEL_EXPORTER_OTLP_PROTOCOL": "grpc"}, ["00", "01"], 0, True),
 )
 @with_collector
-def test_opentelemetrys_variables_decide_what_is_sent(traced, collector, env, flags, spans, warns):
+def test_otel_variables_control_export(traced, collector, env, flags, spans, warns):
     function = traced(**env)
-    handed_on = [function.send(FACTS, traceparent=sent).result["traceparent"] for sent in (UNSAMPLED, LATER)]
-    assert [each[-2:] for each in handed_on] == flags
+    propagated = [function.send(FACTS, traceparent=sent).result["traceparent"] for sent in (UNSAMPLED, LATER)]
+    assert [traceparent[-2:] for traceparent in propagated] == flags
     assert (function.stop(), len(collector.spans)) == (0, spans)
-    assert any(each["message"].startswith("span export is disabled") for each in function.records()) == warns
+    assert (
+        any(record["message"].startswith("span export is disabled") for record in function.records()) == warns
+    )
 
 
 def calls(function, number):
     """Send events over one connection, and return how many were handled."""
     last = request(EVENT | JSON, b"{}")
-    answers = function.raw(last.replace(b"Connection: close\r\n", b"") * (number - 1) + last, ends=False)
-    return answers.count(b"HTTP/1.1 200 OK")
+    responses = function.raw(last.replace(b"Connection: close\r\n", b"") * (number - 1) + last, ends=False)
+    return responses.count(b"HTTP/1.1 200 OK")
 
 
 @side_by_side()
-def test_calls_go_on_while_the_collector_is_away_or_breaks_off_its_answers(run):
+def test_collector_failures_do_not_affect_invocations(run):
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
         server.settimeout(PATIENCE_SECONDS)
@@ -150,22 +155,22 @@ def test_calls_go_on_while_the_collector_is_away_or_breaks_off_its_answers(run):
 
 
 class Hanging(http.server.BaseHTTPRequestHandler):
-    """Counts calls, and answers once it may. To read their spans would take longer than to make them."""
+    """Counts invocations and stalls until released. Parsing the spans would be too slow."""
 
     def do_POST(self):
         body = self.rfile.read(int(self.headers["content-length"]))
         self.server.batches.append(body.count(b"receive_cloudevent"))
         with contextlib.suppress(OSError):
             self.wfile.write(b"HTTP/1.0 200 OK\r\nA: ")
-            while not self.server.answering.wait(0.5):  # a silent one would be given up
+            while not self.server.answering.wait(0.5):  # a silent connection would time out
                 self.wfile.write(b"a")
             self.wfile.write(b"\r\n\r\n")
 
 
 @pytest.mark.long
 @side_by_side()
-def test_a_collector_that_hangs_holds_up_no_call_and_costs_bounded_memory(run):
-    with answering(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hanging)) as server:
+def test_hanging_collector_drops_spans_without_blocking(run):
+    with serve_in_thread(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Hanging)) as server:
         server.batches, server.answering = [], threading.Event()
         endpoint = f"http://127.0.0.1:{server.server_port}"
         function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint)

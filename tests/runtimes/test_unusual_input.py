@@ -31,7 +31,7 @@ def long_patience(monkeypatch):
     monkeypatch.setattr(process, "PATIENCE_SECONDS", 90)
 
 
-def test_half_a_surrogate_pair_leaves_every_log_line_valid(run):
+def test_lone_surrogate_keeps_log_lines_valid(run):
     function, logged = run("actions"), {"do": "log", "n": {HALF: HALF}}
     invocation = {"payload": logged, "invocationId": HALF, "correlationId": HALF, "metadata": {HALF: HALF}}
     replies = [
@@ -43,10 +43,10 @@ def test_half_a_surrogate_pair_leaves_every_log_line_valid(run):
         function.send_structured(data=logged, type="network.notifi.lambda.parser.start", invocation=HALF),
         function.send_structured(data=logged, **{HALF: HALF}),
     ]
-    assert [each.status for each in replies] == [200, 422, 200, 200, 200, 400, 400]
+    assert [reply.status for reply in replies] == [200, 422, 200, 200, 200, 400, 400]
     assert function.stop() == 0
-    messages = [each["message"] for each in function.records()]
-    assert sum(each.startswith("the event was") for each in messages) == len(replies)
+    messages = [record["message"] for record in function.records()]
+    assert sum(message.startswith("the event was") for message in messages) == len(replies)
     assert (messages.count("logged"), set(function.printed())) == (4, {"printed"})
 
 
@@ -62,7 +62,7 @@ def test_long_attributes_are_parsed_in_linear_time(actions):
         assert actions.send_structured(**attributes).status in (400, 422), str(attributes)[:50]
 
 
-def test_a_header_of_spaces_is_parsed_in_linear_time(actions):
+def test_header_of_spaces_parses_in_linear_time(actions):
     request = b"GET /health HTTP/1.1\r\nHost: f\r\nA:" + b" " * 30_000 + b"\x01\r\n\r\n"
     with actions.connect() as peer:
         peer.settimeout(2)  # a head is too short for quadratic time to reach the usual timeout
@@ -70,12 +70,12 @@ def test_a_header_of_spaces_is_parsed_in_linear_time(actions):
         assert peer.recv(100).startswith(b"HTTP/1.1 400")
 
 
-def test_long_error_texts_are_classified_in_linear_time(actions):
+def test_long_errors_classify_in_linear_time(actions):
     for piece in ("\n", " ", "Auth", "CheckpointToken ", "timed "):
         body = json.dumps({"do": piece * 200_000}).encode()
         assert actions.request("POST", "/", body, JSON | EVENT).status == 422
 
 
 @only("python", "nodejs")
-def test_an_error_with_many_causes_is_classified_in_linear_time(run, language):
+def test_many_causes_classify_in_linear_time(run, language):
     assert run(MANY_CAUSES[language]).send(50_000).failure == (422, "RUNTIME_ERROR", False)

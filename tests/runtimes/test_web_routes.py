@@ -1,4 +1,4 @@
-"""Web applications answer alike by every interface: WSGI, ASGI, `fetch`, node:http, Go's, own servers."""
+"""Tests web applications on WSGI, ASGI, `fetch`, node:http, Go's net/http and custom servers."""
 
 import contextlib
 import http.client
@@ -54,36 +54,36 @@ def logged(function, path, status):
     return function.wait_for_record(http={"method": "GET", "path": path, "status": status})
 
 
-def test_requests_are_answered_over_one_connection_as_the_application_says(web):
+def test_serves_application_over_one_connection(web):
     with web.http() as connection:
         for method, target, body, headers, status, wanted in REQUESTS:
             connection.request(method, target, body or None, headers)
-            answer = connection.getresponse()
-            found = answer.read() if isinstance(wanted, bytes) else json.load(answer)
-            assert (answer.status, found, answer.will_close) == (status, wanted, False), target
+            response = connection.getresponse()
+            content = response.read() if isinstance(wanted, bytes) else json.load(response)
+            assert (response.status, content, response.will_close) == (status, wanted, False), target
         connection.request("GET", "/cookies")
         headers = connection.getresponse().headers
     assert (headers["location"], headers.get_all("set-cookie")) == ("/there", ["a=1", "b=2"])
 
 
 @side_by_side(["app"], ["other"])
-def test_requests_are_counted_and_logged_and_errors_of_the_server_and_late_streams_are_failures(run, name):
+def test_requests_are_counted_and_logged(run, name):
     web = run("web", HANDLER=f"web:parser.{name}", TIMEOUT_SECONDS="1.5")
     raised = [web.request("GET", target) for target in ("/status?404", "/status?502", "/raise")][-1]
     with pytest.raises(http.client.IncompleteRead):
         web.request("GET", "/endless")
-    lines = [logged(web, *each) for each in (("/status", 404), ("/status", 502), ("/raise", 500))]
-    told = f"RUNTIME_ERROR; for details, search the function's log for {lines[2]['correlation_id']}"
+    lines = [logged(web, *request) for request in (("/status", 404), ("/status", 502), ("/raise", 500))]
+    expected_error = f"RUNTIME_ERROR; for details, search the function's log for {lines[2]['correlation_id']}"
     assert [line["level"] for line in lines] == ["info", "error", "error"]
     assert "a secret" in lines[2]["error"]
-    assert raised.data == {"error": told}
+    assert raised.data == {"error": expected_error}
     assert logged(web, "/endless", 200)["error_code"] == "TIMEOUT_ERROR"
-    found = web.samples(f"{OWN_PATHS}/metrics")
-    assert (found["invocations_total status=success"], found["invocations_total status=error"]) == (1, 3)
+    metrics = web.samples(f"{OWN_PATHS}/metrics")
+    assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (1, 3)
     assert web.stop() == 0
 
 
-def test_a_stream_arrives_as_it_is_made_ends_with_its_caller_and_is_broken_off_if_it_fails(web):
+def test_streams_end_on_disconnect_or_error(web):
     with web.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
@@ -104,14 +104,14 @@ def test_a_stream_arrives_as_it_is_made_ends_with_its_caller_and_is_broken_off_i
         (503, 500, "error", {"code": "TRANSIENT_ERROR", "retryable": True}),
     ],
 )
-def test_an_event_is_a_post_whose_status_decides_on_another_try(web, data, status, part, wanted):
+def test_event_status_decides_retry(web, data, status, part, wanted):
     reply = web.send(data)
-    found = reply.data[part]
-    assert part == "result" or found.pop("message").endswith(f"as POST /, which returned {data}: so")
-    assert (reply.status, found) == (status, wanted)
+    section = reply.data[part]
+    assert part == "result" or section.pop("message").endswith(f"as POST /, which returned {data}: so")
+    assert (reply.status, section) == (status, wanted)
 
 
-def test_an_application_has_its_lifespan_and_ends_its_background_tasks(functions):
+def test_runs_lifespan_and_background_tasks(functions):
     web = functions.run("python", "web", HANDLER="web:parser.other")
     web.request("GET", "/background")
     assert web.stop() == 0
@@ -119,23 +119,23 @@ def test_an_application_has_its_lifespan_and_ends_its_background_tasks(functions
 
 
 BOTH = ["python", "nodejs"]
-OWN = {"HANDLER": WEB + OWN_SERVER}
-"""A project's own server is started by its command, and its requests are calls."""
+CUSTOM_SERVER = {"HANDLER": WEB + OWN_SERVER}
+"""Starts a project's custom server by its command. Its requests count as invocations."""
 
 
 @side_by_side(languages=BOTH)
-def test_requests_and_events_reach_an_own_server_as_calls_and_the_function_ends_with_it(run):
-    function = run("own_server", **OWN)
+def test_custom_server_gets_requests_and_events(run):
+    function = run("own_server", **CUSTOM_SERVER)
     with function.http() as connection:
         connection.request("POST", "/a%20b?x=1", iter([b"a=", b"1"]), {"host": "shop"})
-        answer = connection.getresponse()
-        assert json.load(answer) == ["POST", "/a%20b?x=1", "a=1", "shop"]
-        assert answer.headers.get_all("set-cookie") == ["a=1", "b=2"]
+        response = connection.getresponse()
+        assert json.load(response) == ["POST", "/a%20b?x=1", "a=1", "shop"]
+        assert response.headers.get_all("set-cookie") == ["a=1", "b=2"]
     assert function.send({"a": 1}).data["result"]["body"][:3] == ["POST", "/", '{"a":1}']
     assert function.request("GET", "/fail").status == 502
     assert logged(function, "/fail", 502)["level"] == "error"
-    found = function.samples(f"{OWN_PATHS}/metrics")
-    assert (found["invocations_total status=success"], found["invocations_total status=error"]) == (2, 1)
+    metrics = function.samples(f"{OWN_PATHS}/metrics")
+    assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (2, 1)
     with contextlib.suppress(OSError):
         function.request("GET", "/exit")
     assert function.exit_status() == 1
@@ -143,8 +143,8 @@ def test_requests_and_events_reach_an_own_server_as_calls_and_the_function_ends_
 
 
 @side_by_side(languages=BOTH)
-def test_its_stream_ends_with_the_caller_or_the_time_and_an_own_server_after_the_function(run):
-    function = run("own_server", **OWN, TIMEOUT_SECONDS="1")
+def test_custom_server_streams_and_shutdown(run):
+    function = run("own_server", **CUSTOM_SERVER, TIMEOUT_SECONDS="1")
     with function.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
@@ -156,18 +156,18 @@ def test_its_stream_ends_with_the_caller_or_the_time_and_an_own_server_after_the
 
 
 @side_by_side(languages=BOTH)
-def test_an_own_server_does_not_outlive_a_function_that_is_killed(run):
-    function = run("own_server", **OWN)
-    own = psutil.Process(int(next(line for line in function.lines if line.startswith("pid "))[4:]))
+def test_custom_server_dies_with_killed_function(run):
+    function = run("own_server", **CUSTOM_SERVER)
+    server = psutil.Process(int(next(line for line in function.lines if line.startswith("pid "))[4:]))
     function.process.kill()
     function.exit_status()  # the end of the output, which the server shares
     with contextlib.suppress(psutil.NoSuchProcess):
-        assert own.status() == psutil.STATUS_ZOMBIE or not psutil.wait_procs([own], PATIENCE_SECONDS)[1]
+        assert server.status() == psutil.STATUS_ZOMBIE or not psutil.wait_procs([server], PATIENCE_SECONDS)[1]
 
 
 @only(*BOTH)
-def test_an_own_server_cannot_take_the_functions_port_and_is_told_of_its_own(launch):
+def test_custom_server_must_use_assigned_port(launch):
     port = str(free_port(0))
-    status, why = launch("own_server", **OWN, PORT=port, FIXED=port).last_words()
+    status, message = launch("own_server", **CUSTOM_SERVER, PORT=port, FIXED=port).fatal_error()
     assert status == 1
-    assert why.endswith("status 1; it must listen on the port in $PORT")
+    assert message.endswith("status 1; it must listen on the port in $PORT")

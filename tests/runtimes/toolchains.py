@@ -1,4 +1,4 @@
-"""The three runtimes as the suite sees them: a parser's folder in, a function that runs out."""
+"""Starts a function from a folder in each of the three runtimes."""
 
 import fcntl
 import functools
@@ -25,14 +25,14 @@ GO_SETTINGS = {
     "GOFLAGS": go.FLAGS,
     "GOCACHE": str(Path(tempfile.gettempdir()) / "knative-lambda-go-cache"),
 }
-"""What Go is told in our images, and a cache of the tests' own, kept between runs."""
+"""The Go settings of our images, plus a build cache that persists between test runs."""
 GO_PROGRAMS = {"web": "web/main.go", "plain": "plain/parser.go"}
 """The suite's parsers that are programs; `several` stands for all others. Benchmarks measure `plain`."""
 
 
 @functools.cache
 def fill_go_cache() -> None:
-    """Have the standard library compiled: of processes that miss it each would do so, for half a minute."""
+    """Compile the standard library once. Otherwise each process would spend half a minute on it."""
     cache = Path(GO_SETTINGS["GOCACHE"])
     cache.mkdir(exist_ok=True)
     with (cache / "tests.lock").open("w") as lock:
@@ -53,7 +53,7 @@ def write(folder: Path, files: Mapping[str, str]) -> Path:
 def add_wrapper(language: str, folder: Path) -> None:
     """Put a language's wrapper into a folder."""
     source = ROOT / "runtimes" / language / "wrapper"
-    if language == "python":  # with its bytecode, to make which takes longer than a start
+    if language == "python":  # reuse its bytecode, which takes longer to compile than a start
         (folder / "wrapper").symlink_to(source)
     else:  # Node.js would look for the code beside the link's target
         shutil.copytree(source, folder / "wrapper", copy_function=shutil.copyfile)
@@ -133,11 +133,11 @@ def toolchains(work: Path, names: Collection[str] = ()) -> dict[str, Interpreted
 
     `names`, such as python3.13, ask for other versions than those on the PATH. Raises Missing.
     """
-    asked = {found[1]: found[2] for name in names if (found := re.fullmatch(r"([a-z]+)(\d.*)", name))}
-    python = versions.python(asked["python"]) if "python" in asked else sys.executable
-    node = versions.node(asked["nodejs"]) if "nodejs" in asked else "node"
+    requested = {found[1]: found[2] for name in names if (found := re.fullmatch(r"([a-z]+)(\d.*)", name))}
+    python = versions.python(requested["python"]) if "python" in requested else sys.executable
+    node = versions.node(requested["nodejs"]) if "nodejs" in requested else "node"
     return {
         "python": Interpreted("python", (python, "-m", "wrapper"), work),
         "nodejs": Interpreted("nodejs", (node, "wrapper/main.js"), work),
-        "go": Compiled(work, versions.go(asked["go"]) if "go" in asked else "local"),
+        "go": Compiled(work, versions.go(requested["go"]) if "go" in requested else "local"),
     }

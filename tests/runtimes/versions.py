@@ -1,7 +1,7 @@
-"""The versions that functions are built on, where this machine has them or its package managers bring them.
+"""Finds or installs the language versions that functions are built on.
 
-Node.js comes by npm, once, and is kept between runs as Go's cache is; another Go comes by the one that is
-here. Python is looked for on the PATH and where pyenv keeps it.
+Node.js is installed once with npm and cached between runs. The installed Go downloads other Go versions.
+Python is searched on the PATH and in pyenv.
 """
 
 import contextlib
@@ -18,14 +18,14 @@ _TIMEOUT_SECONDS = 200
 
 
 class Missing(Exception):
-    """A version is not to be had here; the text says why."""
+    """A version is not available. The message says why."""
 
 
 def python(version: str) -> str:
     """Return the interpreter of a version such as 3.13. Raises Missing."""
     installed = Path(os.environ.get("PYENV_ROOT") or Path.home() / ".pyenv") / "versions"
-    kept = sorted(installed.glob(f"{version}.*/bin/python{version}"))
-    for path in (shutil.which(f"python{version}"), *kept):
+    pyenv_paths = sorted(installed.glob(f"{version}.*/bin/python{version}"))
+    for path in (shutil.which(f"python{version}"), *pyenv_paths):
         if path and subprocess.run([path, "-c", ""], capture_output=True, check=False).returncode == 0:
             return str(path)
     raise Missing(f"python{version} is neither on the PATH nor pyenv's")
@@ -33,9 +33,9 @@ def python(version: str) -> str:
 
 def node(version: str) -> str:
     """Return the program of a version such as 24. Raises Missing."""
-    here = shutil.which("node")
-    if here and _said([here, "--version"]).startswith(f"v{version}."):
-        return here
+    on_path = shutil.which("node")
+    if on_path and _output_of([on_path, "--version"]).startswith(f"v{version}."):
+        return on_path
     machine = {"x86_64": "x64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
     package = f"node-{platform.system().lower()}-{machine}"
     return str(packages(f"{package}@{version}") / "node_modules" / package / "bin" / "node")
@@ -45,14 +45,16 @@ def packages(*wanted: str) -> Path:
     """Return a folder with these packages of npm, such as esbuild@0.28.2. Raises Missing."""
     if not shutil.which("npm"):
         raise Missing("there is no npm on the PATH")
-    name = "-".join(re.sub("[@/]", "-", each) for each in wanted)
+    name = "-".join(re.sub("[@/]", "-", package) for package in wanted)
     folder = Path(tempfile.gettempdir()) / f"knative-lambda-{name}"
     if not folder.exists():
-        made = tempfile.mkdtemp(prefix=f"{folder.name}-")  # Others may install it at the same time.
-        _said(["npm", "install", "--no-save", "--no-audit", "--ignore-scripts", f"--prefix={made}", *wanted])
+        staging = tempfile.mkdtemp(prefix=f"{folder.name}-")  # Others may install it at the same time.
+        _output_of(
+            ["npm", "install", "--no-save", "--no-audit", "--ignore-scripts", f"--prefix={staging}", *wanted]
+        )
         with contextlib.suppress(OSError):
-            Path(made).rename(folder)
-        shutil.rmtree(made, ignore_errors=True)
+            Path(staging).rename(folder)
+        shutil.rmtree(staging, ignore_errors=True)
     return folder
 
 
@@ -60,13 +62,13 @@ def go(version: str) -> str:
     """Return the value of GOTOOLCHAIN for a version such as 1.27. Raises Missing."""
     if not shutil.which("go"):
         raise Missing("go is not on the PATH")
-    if re.search(rf"go{re.escape(version)}\b", _said(["go", "version"], GOTOOLCHAIN="local")):
+    if re.search(rf"go{re.escape(version)}\b", _output_of(["go", "version"], GOTOOLCHAIN="local")):
         return "local"
-    _said(["go", "version"], GOTOOLCHAIN=f"go{version}.0")
+    _output_of(["go", "version"], GOTOOLCHAIN=f"go{version}.0")
     return f"go{version}.0"
 
 
-def _said(command: Sequence[str], **env: str) -> str:
+def _output_of(command: Sequence[str], **env: str) -> str:
     """Return a command's output. Raises Missing if it fails."""
     try:
         done = subprocess.run(

@@ -1,4 +1,4 @@
-"""A client that hands requests to an application without a socket, and what it makes of the answers."""
+"""An in-process ASGI client, and helpers that parse its responses."""
 
 import asyncio
 from urllib.parse import quote
@@ -7,14 +7,14 @@ import httpx
 
 from service.app import AppSettings
 from service.rate_limits import Rate
-from tests.service.messages import headed
+from tests.service.messages import with_headers
 
-ERROR = {"error", "error_type", "details", "correlation_id", "trace_id", "timestamp", "retry_after"}
+ERROR_FIELDS = {"error", "error_type", "details", "correlation_id", "trace_id", "timestamp", "retry_after"}
 
 
 def settings_of_app(**changes):
     """Return the settings of an application without tokens and rates."""
-    usual = {
+    defaults = {
         "source": "io.knative.lambda/builder/knative-lambda-local",
         "max_body_bytes": 4096,
         "body_timeout_seconds": 5.0,
@@ -25,19 +25,19 @@ def settings_of_app(**changes):
         "third_party_build_rate": Rate(0, 1),
         "read_rate": Rate(0, 1),
     }
-    return AppSettings(**usual | changes)
+    return AppSettings(**defaults | changes)
 
 
 class Client(httpx.AsyncClient):
-    """A client of an application; it holds nothing that has to be closed."""
+    """A client of an application. It does not need to be closed."""
 
     def __init__(self, app, headers=None, base_url="http://service", address="127.0.0.1", **options):
         transport = httpx.ASGITransport(app, client=(address, 40000))
         super().__init__(transport=transport, base_url=base_url, headers=headers, **options)
         self.app = app
 
-    async def tell(self, message, path="/", **headers):
-        return await self.post(path, **(headed(message, **headers) if headers else message))
+    async def post_event(self, message, path="/", **headers):
+        return await self.post(path, **(with_headers(message, **headers) if headers else message))
 
     async def json(self, path, **query):
         return (await self.get(path, params=query or None)).json()
@@ -56,8 +56,8 @@ class Client(httpx.AsyncClient):
         return self.app.router.lifespan_context(self.app)
 
 
-async def ask(app, headers, chunks, method="POST", path="/", query=b"", port=80):
-    """Call an application as a server does, with bytes that no client sends; return status, headers, body."""
+async def call_asgi(app, headers, chunks, method="POST", path="/", query=b"", port=80):
+    """Call an application with raw ASGI input, and return the status, headers and body."""
     waiting, sent = asyncio.Queue(), []
     for chunk in (*chunks, None):
         waiting.put_nowait({"type": "http.request", "body": chunk or b"", "more_body": chunk is not None})
@@ -69,15 +69,15 @@ async def ask(app, headers, chunks, method="POST", path="/", query=b"", port=80)
     scope |= {"method": method, "path": path, "raw_path": quote(path).encode(), "query_string": query}
     scope |= {"headers": headers, "server": ("service", port), "client": ("127.0.0.1", 1)}
     await app(scope, waiting.get, send)
-    answered = {name.decode("ascii"): value.decode("ascii") for name, value in sent[0]["headers"]}
-    return sent[0]["status"], answered, b"".join(each.get("body", b"") for each in sent[1:])
+    response_headers = {name.decode("ascii"): value.decode("ascii") for name, value in sent[0]["headers"]}
+    return sent[0]["status"], response_headers, b"".join(part.get("body", b"") for part in sent[1:])
 
 
-def refusal(response, status):
-    """Return what an error says, once it has this status and the form that the contract gives all errors."""
+def error_text(response, status):
+    """Assert the status and the standard error format, and return the error's text."""
     assert response.status_code == status, response.text
     body, headers = response.json(), response.headers
-    assert body.keys() == ERROR
+    assert body.keys() == ERROR_FIELDS
     assert body["correlation_id"] == headers["x-correlation-id"]
     assert (body["retry_after"] is not None) == ("retry-after" in headers)
     assert ("ce-type" in headers, "Traceback" in response.text, body["error"] == "") == (False, False, False)
@@ -92,7 +92,7 @@ async def eventually(condition):
 
 
 class Clock:
-    """Tells the seconds that the test says."""
+    """A clock that returns the time that the test sets."""
 
     now = 1000.0
 
@@ -113,12 +113,12 @@ async def pages_of(client, path, **query):
     pages = []
     while not pages or query["continue"]:
         body = await client.json(path, **query)
-        pages.append([f"{one['third_party_id']}/{one['parser_id']}" for one in body[path.strip("/")]])
+        pages.append([f"{item['third_party_id']}/{item['parser_id']}" for item in body[path.strip("/")]])
         assert body["count"] == len(pages[-1]) <= query.get("limit", 30)
         query["continue"] = body["continue"]
     return pages
 
 
-async def listed(client, path, **query):
+async def listed_names(client, path, **query):
     """Return the names of the functions on all pages of a list."""
     return [name for page in await pages_of(client, path, **query) for name in page]

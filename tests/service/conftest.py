@@ -1,4 +1,4 @@
-"""The application: around a recorder of events for what HTTP alone decides, and over whole worlds."""
+"""Fixtures for the application, over either a recording fake or the real automation."""
 
 import asyncio
 import contextlib
@@ -17,16 +17,16 @@ from service.app import create_app
 from service.event_signatures import SignatureSettings
 from tests.service.clients import Client, settings_of_app
 from tests.service.console_world import browser_of, signed_in
-from tests.service.durable_world import deploy_refunds, waiting
+from tests.service.durable_world import deploy_refunds, start_waiting_run
 from tests.service.issuer import Issuer
-from tests.service.letters_world import keeping
+from tests.service.letters_world import running_dead_letter_service
 from tests.service.messages import KEY
-from tests.service.rest_world import LINES, TOKEN, RestWorld, client_of, serving
+from tests.service.rest_world import TOKEN, TOKEN_LINES, RestHarness, client_of, serving
 from tests.tinyserver import TinyServer
 
 
 class Recorder:
-    """Records events; answers with `reply`, or raises it when it is an error, once `gate` is open."""
+    """Records events. Once `gate` is set, it returns `reply`, or raises it if it is an error."""
 
     def __init__(self):
         self.events = []
@@ -80,10 +80,10 @@ def client(serve):
 
 @pytest.fixture
 async def make(tmp_path):
-    """Return a world with these settings, which ends with the test."""
+    """Creates a test platform with the given settings, and closes it after the test."""
     worlds = []
 
-    def make(kind=RestWorld, **settings):
+    def make(kind=RestHarness, **settings):
         worlds.append(kind(tmp_path, **settings))
         return worlds[-1]
 
@@ -94,8 +94,8 @@ async def make(tmp_path):
 
 @pytest.fixture
 def tokens(tmp_path):
-    """The file of tokens, which worlds have too."""
-    (tmp_path / "tokens").write_text("# tokens and their rights\n" + "\n".join(LINES.values()))
+    """The token file, which test platforms use too."""
+    (tmp_path / "tokens").write_text("# tokens and their rights\n" + "\n".join(TOKEN_LINES.values()))
     return tmp_path / "tokens"
 
 
@@ -108,7 +108,7 @@ def signatures(tmp_path):
 
 @pytest.fixture
 def logged():
-    """Return the JSON log lines so far, all or those with a message; logging is as the service has it."""
+    """Returns the JSON log lines so far, optionally filtered by message."""
     root, stream = logging.getLogger(), io.StringIO()
     before = root.handlers[:], root.level
     logs.configure("debug", stream)
@@ -124,7 +124,7 @@ def logged():
 
 @pytest.fixture
 def other_program():
-    """A server that answers as the test says."""
+    """A scripted HTTP server."""
     with TinyServer() as server:
         yield server
 
@@ -138,7 +138,7 @@ def issuer(other_program):
 
 @pytest.fixture
 def empty(make):
-    """A world without functions, which is there at once."""
+    """A platform without functions, which starts quickly."""
     return make(console=True)
 
 
@@ -154,10 +154,10 @@ async def reader(empty):
 
 @pytest.fixture
 async def refunds(make):
-    """A world with a durable function that waits for answers."""
+    """A platform with a durable function that waits for callbacks."""
     refunds = make(console=True)
     refunds.handler = await deploy_refunds(refunds)
-    refunds.give("name=ann rights=deploy", LINES["reader"])
+    refunds.write_tokens("name=ann rights=deploy", TOKEN_LINES["reader"])
     return refunds
 
 
@@ -169,19 +169,19 @@ def caller(refunds):
 @pytest.fixture
 async def run(caller):
     """Return the id of a run that waits for finance."""
-    return await waiting(caller)
+    return await start_waiting_run(caller)
 
 
 @pytest.fixture
 async def program(tmp_path):
-    """The dead letters' own program, for the tokens that worlds have."""
-    async with keeping(tmp_path / "letters", tmp_path / "tokens") as program:
+    """The dead-letter service, with the same token file as the test platforms."""
+    async with running_dead_letter_service(tmp_path / "letters", tmp_path / "tokens") as program:
         yield program
 
 
 @pytest.fixture
 async def terminal(monkeypatch, capsys, tmp_path):
-    """Return `kn-lambda` for a world: it returns the exit status, what it prints and what it says beside."""
+    """Returns a `kn-lambda` runner for a platform. It returns the status, stdout and stderr."""
 
     async def kn(*words):
         return await asyncio.to_thread(main, list(words)), *capsys.readouterr()

@@ -1,34 +1,36 @@
-"""A world whose console is on: functions in several phases, a plan that waits, and hostile texts."""
+"""Helpers for console tests: a populated platform, browsers and page assertions."""
 
 import html
 import re
 
 from tests.service.clients import Client
 from tests.service.messages import DELETE, structured
-from tests.service.rest_world import GATES, TOKEN, RestWorld
+from tests.service.rest_world import GATES, TOKEN, RestHarness
 
-OWN = {"sec-fetch-site": "same-origin"}
+SAME_ORIGIN = {"sec-fetch-site": "same-origin"}
 HOSTILE = "<b id=injected>bold</b><script>document.title='injected'</script>"
 LOG = f"INFO[0000] one\n{HOSTILE}\nERROR three\n".encode()
 PAGES = ["/console", "/console/functions/acme/hello", "/console/functions/acme/resize", "/console/plans"]
 
 
-async def populated(folder, **changes):
-    """Return a world with a function that runs, one that failed, one being built, and a plan that waits."""
-    world = RestWorld(folder, console=True, gates=GATES, **changes)
-    world.turn_to("acme/hello")
+async def populated_platform(folder, **changes):
+    """Return a platform with a running, a failed and a building function, and a pending plan."""
+    world = RestHarness(folder, console=True, gates=GATES, **changes)
+    world.select_function("acme/hello")
     await world.deploy()
-    world.turn_to("acme/resize")
+    world.select_function("acme/resize")
     started = await world.send(world.build_start())
     world.logs.logs[started.fields["job_name"]] = LOG
     await world.send(world.build_failed(started, message=HOSTILE, exit_code=1))
     world.failed_build = started.fields["build_id"]
-    world.turn_to("acme/invoice")
+    world.select_function("acme/invoice")
     await world.send(world.build_start())
-    world.turn_to("globex/reports")
+    world.select_function("globex/reports")
     await world.deploy()
-    # Over HTTP, so that it is kept with its plan until somebody approves it.
-    world.plan_id = (await Client(world.app).tell(deletion("globex/reports"), "/events")).json()["plan_id"]
+    # Send it over HTTP, so that the message is stored with its plan until approval.
+    world.plan_id = (await Client(world.app).post_event(deletion("globex/reports"), "/events")).json()[
+        "plan_id"
+    ]
     return world
 
 
@@ -37,8 +39,8 @@ def deletion(subject):
 
 
 def browser_of(world, **headers):
-    """Return a browser at an address that it trusts; it sends what forms of our own pages do."""
-    return Client(world.app, OWN | headers, "https://service")
+    """Return a browser on a secure origin that sends same-origin headers."""
+    return Client(world.app, SAME_ORIGIN | headers, "https://service")
 
 
 async def sign_in(client, token=TOKEN, **fields):
@@ -46,29 +48,29 @@ async def sign_in(client, token=TOKEN, **fields):
 
 
 async def signed_in(world, holder=None):
-    """Return a browser with a session, of another holder of the token if one is given."""
+    """Return a signed-in browser. `holder` first changes the token's name and permissions."""
     if holder:
-        world.give(holder)
+        world.write_tokens(holder)
     await sign_in(browser := browser_of(world))
     browser.follow_redirects = True
     return browser
 
 
-def words(response):
-    """Return a page's text as it is read."""
+def page_text(response):
+    """Return a page's visible text."""
     body = response.text.partition("<main")[2]
     return " ".join(re.sub(r"<[^>]+>", " ", body).split())
 
 
-def shows(page, *texts, status=200):
-    """Check that a page says these texts, in its words or its markup, and that HOSTILE is no markup."""
-    assert (page.status_code, HOSTILE in page.text) == (status, False), words(page)
-    said = html.unescape(f"{words(page)}\n{page.text}")
-    assert not [text for text in texts if text not in said], words(page)
+def assert_shows(page, *texts, status=200):
+    """Assert that a page's text or markup has these strings, and that HOSTILE is escaped."""
+    assert (page.status_code, HOSTILE in page.text) == (status, False), page_text(page)
+    content = html.unescape(f"{page_text(page)}\n{page.text}")
+    assert not [text for text in texts if text not in content], page_text(page)
 
 
 async def follow(client, page, *links):
-    """Return the page that links lead to, one after the other, from a page or its address."""
+    """Follow these links in order from a page or URL, and return the last page."""
     page = await client.get(page) if isinstance(page, str) else page
     for text in links:
         page = await client.get(re.search(rf'href="([^"]+)">{text}<', html.unescape(page.text))[1])
@@ -82,7 +84,7 @@ def form_of(page, action):
     return {name: html.unescape(text) for name, text in fields}
 
 
-async def press(client, page, **changes):
-    """Send the form by which a page asks for a decision."""
+async def submit_confirmation(client, page, **changes):
+    """Submit the page's confirmation form."""
     action = re.search(r'<form class="decide"[^>]* action="([^"]+)"', page.text)[1]
     return await client.post(action, data=form_of(page, action) | changes)

@@ -1,4 +1,4 @@
-"""A shop with a durable function: it asks finance before it pays money back."""
+"""A fake durable function that asks finance for approval before it pays a refund."""
 
 import asyncio
 import contextlib
@@ -25,26 +25,26 @@ def step(id, action, name="", kind="STEP", parent="", **more):
 
 
 class Refunds:
-    """The function's handler, as the platform sees it: what it records, and what it returns."""
+    """Simulates the handler's checkpoints and responses."""
 
     def __init__(self, world):
         self._world = world
         self.bank = "paid"
-        """What the bank says; empty: it fails."""
+        """The bank's response. If it is empty, the payment fails."""
 
     def call(self, name, message, seconds, most_bytes=0):
-        given = json.loads(message.body)["data"]
-        if "DurableExecutionArn" not in given:  # of another function, which is not durable
+        data = json.loads(message.body)["data"]
+        if "DurableExecutionArn" not in data:  # of another function, which is not durable
             return FunctionResponse(status=200, headers={}, body=b"null")
-        run, token = given["DurableExecutionArn"].rpartition("/")[2], given["CheckpointToken"]
-        known = {each["Id"]: each for each in given["InitialExecutionState"]["Operations"]}
-        updates, returned = self._go_on(known)
+        run, token = data["DurableExecutionArn"].rpartition("/")[2], data["CheckpointToken"]
+        operations = {operation["Id"]: operation for operation in data["InitialExecutionState"]["Operations"]}
+        updates, returned = self._resume(operations)
         with contextlib.suppress(RequestRejected):  # it was cancelled meanwhile
             self._world.automation.durable_functions.executions.checkpoint(run, token, updates)
         return FunctionResponse(status=200, headers={}, body=json.dumps({"result": returned}).encode())
 
-    def _go_on(self, known):
-        if "2wait" not in known:
+    def _resume(self, operations):
+        if "2wait" not in operations:
             order = '{"t":"m","v":{"order":{"t":"i","v":7}}}'
             return [
                 step("1read", "START", "read"),
@@ -54,20 +54,20 @@ class Refunds:
                 step("ask", "START", "", "STEP", "2wait"),
                 step("ask", "SUCCEED", "", "STEP", "2wait", Payload=json.dumps(QUESTION)),
             ], {"Status": "PENDING"}
-        if known["2wait"]["Status"] == "SUCCEEDED":  # in a run that begins behind it
-            return self._pay([], known["2wait"]["ContextDetails"]["Result"])
-        answer = known["callback"]["CallbackDetails"]
-        if error := answer.get("Error"):
+        if operations["2wait"]["Status"] == "SUCCEEDED":  # in a run that is retried from a later step
+            return self._pay([], operations["2wait"]["ContextDetails"]["Result"])
+        callback = operations["callback"]["CallbackDetails"]
+        if error := callback.get("Error"):
             wait = step("2wait", "FAIL", "finance", "CONTEXT", Error=error)
             return [wait], {"Status": "FAILED", "Error": error}
-        wait = step("2wait", "SUCCEED", "finance", "CONTEXT", Payload=answer["Result"])
-        return self._pay([wait], answer["Result"])
+        wait = step("2wait", "SUCCEED", "finance", "CONTEXT", Payload=callback["Result"])
+        return self._pay([wait], callback["Result"])
 
-    def _pay(self, before, answer):
+    def _pay(self, before, result):
         begun = [*before, step("3pay", "START", "pay")]
         if self.bank:
             paid = step("3pay", "SUCCEED", "pay", Payload=json.dumps(self.bank))
-            return [*begun, paid], {"Status": "SUCCEEDED", "Result": answer}
+            return [*begun, paid], {"Status": "SUCCEEDED", "Result": result}
         error = {"ErrorType": "my.bank.Closed", "ErrorMessage": "the bank says no"}
         return [*begun, step("3pay", "FAIL", "pay", Error=error)], {"Status": "FAILED", "Error": error}
 
@@ -85,16 +85,16 @@ async def deploy_refunds(world):
 async def begin(client, id="order-7", order=7):
     data = {"payload": {"order": order}}
     call = structured(f"{NEWER}invoke.async", data, id=id, source="shop", subject=str(REFUNDS))
-    return (await client.tell(call, "/events")).json()["run_id"]
+    return (await client.post_event(call, "/events")).json()["run_id"]
 
 
-async def waiting(client, id="order-7"):
+async def start_waiting_run(client, id="order-7"):
     """Return the id of a new run, once it waits for finance."""
-    return (await until(client, await begin(client, id), "waiting"))["id"]
+    return (await wait_for_state(client, await begin(client, id), "waiting"))["id"]
 
 
-async def until(client, run, state):
+async def wait_for_state(client, run, state):
     """Return a run as soon as it is in a state."""
-    while (found := (await client.get(f"/runs/{run}")).json())["state"] != state:
+    while (record := (await client.get(f"/runs/{run}")).json())["state"] != state:
         await asyncio.sleep(0.01)
-    return found
+    return record

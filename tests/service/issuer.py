@@ -1,4 +1,4 @@
-"""An identity provider of the tests' own, on loopback: its discovery document, its keys, tokens by them."""
+"""A fake OIDC provider on loopback, with a discovery document, keys and tokens."""
 
 import threading
 import time
@@ -7,7 +7,7 @@ from joserfc import jwt
 from joserfc.jwk import ECKey, KeySet, RSAKey
 
 from service.http_settings import IdentitySettings
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 
 AUDIENCE = "console"
 RIGHTS = {
@@ -20,7 +20,7 @@ EC, OTHER = (ECKey.generate_key("P-256", {"kid": name}) for name in ("ec", "othe
 
 
 class Issuer:
-    """What it tells can be changed; `asked` are the paths of all requests, `gate` holds answers back."""
+    """A configurable issuer. `asked` has the requested paths, and responses wait for `gate`."""
 
     def __init__(self, server):
         self.keys = [RSA, EC]
@@ -28,15 +28,15 @@ class Issuer:
         self.status = 200
         self.gate = threading.Event()
         self.gate.set()
-        self.url, server.handler = server.url, self._answer
+        self.url, server.handler = server.url, self._respond
         self.about = {"issuer": self.url, "jwks_uri": f"{self.url}/keys"}
 
-    def _answer(self, request):
+    def _respond(self, request):
         self.asked.append(request.path)
         self.gate.wait(30)
         keys = KeySet(self.keys).as_dict(private=False)
         documents = {"/.well-known/openid-configuration": self.about, "/keys": keys}
-        return Answer(self.status, documents[request.path])
+        return Response(self.status, documents[request.path])
 
     def settings(self, **changes):
         values = {"issuer": self.url, "audience": AUDIENCE, "rights": RIGHTS}
@@ -45,9 +45,9 @@ class Issuer:
     def token(self, key=RSA, header=None, **claims):
         """Return a token of Ann's; a claim that is None is left out."""
         algorithm = {"RSA": "RS256", "EC": "ES256"}[key.key_type]
-        usual = {"iss": self.url, "aud": AUDIENCE, "sub": "user-1", "exp": int(time.time()) + 300}
-        usual |= {"email": "ann@example.com", "email_verified": True}
-        claims = {name: claim for name, claim in {**usual, **claims}.items() if claim is not None}
+        defaults = {"iss": self.url, "aud": AUDIENCE, "sub": "user-1", "exp": int(time.time()) + 300}
+        defaults |= {"email": "ann@example.com", "email_verified": True}
+        claims = {name: claim for name, claim in {**defaults, **claims}.items() if claim is not None}
         head = {"alg": algorithm, "kid": key.kid, **(header or {})}
         return jwt.encode(head, claims, key, algorithms=[algorithm])
 

@@ -1,4 +1,4 @@
-"""The dead letters' own program over a folder, on loopback, and a broker that takes the replayed events."""
+"""Runs the dead-letter service over a folder, with a fake Broker for replayed events."""
 
 import contextlib
 import json
@@ -16,20 +16,20 @@ TYPE = "io.knative.lambda.invoke.async"
 QUICK = {"MAX_BODY_BYTES": "65536", "PATIENCE_SECONDS": "0", "REPLAY_DELAY_MS": "0"}
 
 
-class Program:
-    """The program's `app` at a `url`."""
+class DeadLetterService:
+    """The dead-letter service's `app` and its `url`."""
 
     def __init__(self, folder):
         self.folder = folder
         self.sent = []
         """Events that the broker was sent."""
         self.asked = []
-        """What the program was asked, by method and path."""
+        """The service's requests, as method and path."""
         self.refusing = False
-        """Whether the broker takes nothing."""
+        """Whether the Broker rejects all events."""
         folder.mkdir()
 
-    async def take(self, scope, receive, send):
+    async def route(self, scope, receive, send):
         if scope["path"] != "/broker":
             self.asked.append(f"{scope['method']} {scope['path']}")
             return await self.app(scope, receive, send)
@@ -38,18 +38,18 @@ class Program:
             self.sent.append(replayed)
         return await Response(status_code=503 if self.refusing else 202)(scope, receive, send)
 
-    def keep(self, event_id, *, code="503", at="2026-01-31T12:00:00+00:00", **attributes):
-        """Have a letter there, as the local broker writes it."""
-        usual = event(TYPE, {"name": event_id}, id=event_id, subject="acme/hello", knativeerrorcode=code)
-        letter = {"received": at, "event": usual | attributes}
-        (self.folder / f"{event_id}.json").write_text(json.dumps(letter))
+    def store_dead_letter(self, event_id, *, code="503", at="2026-01-31T12:00:00+00:00", **attributes):
+        """Write a dead letter as the local Broker does."""
+        defaults = event(TYPE, {"name": event_id}, id=event_id, subject="acme/hello", knativeerrorcode=code)
+        record = {"received": at, "event": defaults | attributes}
+        (self.folder / f"{event_id}.json").write_text(json.dumps(record))
 
 
 @contextlib.asynccontextmanager
-async def keeping(folder, tokens, **variables):
-    """Run the program over a new folder, for holders of the tokens in a file."""
-    program = Program(folder)
-    async with serving(SimpleNamespace(app=program.take)) as server:
+async def running_dead_letter_service(folder, tokens, **variables):
+    """Run the service over a new folder, with the given token file."""
+    program = DeadLetterService(folder)
+    async with serving(SimpleNamespace(app=program.route)) as server:
         program.url = server.address
         files = {"DLQ_FOLDER": str(folder), "API_TOKENS_FILE": str(tokens)}
         program.app = create_app(read({**QUICK, **files, "TARGET_URL": f"{program.url}/broker", **variables}))

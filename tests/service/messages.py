@@ -1,4 +1,4 @@
-"""Events as senders write them."""
+"""Builders for CloudEvents in binary, structured and batch mode."""
 
 import base64
 import hmac
@@ -22,9 +22,11 @@ KEY = "whsec_" + base64.b64encode(b"k" * 32).decode()
 
 
 def event(type=START, data=DATA, **attributes):
-    """Return an event as a document; None takes an attribute away."""
-    usual = {"specversion": "1.0", "id": "event-1", "source": "network.notifi.acme", "type": type}
-    return {name: value for name, value in {**usual, "data": data, **attributes}.items() if value is not None}
+    """Return an event as a JSON document. None removes an attribute."""
+    defaults = {"specversion": "1.0", "id": "event-1", "source": "network.notifi.acme", "type": type}
+    return {
+        name: value for name, value in {**defaults, "data": data, **attributes}.items() if value is not None
+    }
 
 
 def binary(type=START, data=DATA, body=None, **attributes):
@@ -50,13 +52,13 @@ def raw(content_type, body):
     return {"headers": {"content-type": content_type}, "content": body}
 
 
-def headed(message, **headers):
-    """Return a message with other headers, such as `content_type`; None takes one away."""
+def with_headers(message, **headers):
+    """Return a message with changed headers, such as `content_type`. None removes a header."""
     merged = message["headers"] | {name.replace("_", "-"): value for name, value in headers.items()}
     return {**message, "headers": {name: value for name, value in merged.items() if value is not None}}
 
 
-def twice(message, name, value):
+def with_duplicate_header(message, name, value):
     """Return a message with a header once more."""
     return {**message, "headers": [*message["headers"].items(), (name, value)]}
 
@@ -66,4 +68,6 @@ def sign(message, key=KEY, age=0, message_id="m-1"):
     at = str(int(time.time() - age))
     content = f"{message_id}.{at}.".encode() + signed_content(message["headers"].items(), message["content"])
     digest = base64.b64encode(hmac.digest(signature_key(key), content, "sha256")).decode()
-    return headed(message, webhook_id=message_id, webhook_timestamp=at, webhook_signature=f"v1,{digest}")
+    return with_headers(
+        message, webhook_id=message_id, webhook_timestamp=at, webhook_signature=f"v1,{digest}"
+    )

@@ -1,4 +1,4 @@
-"""A collector of the tests' own: takes OTLP over HTTP on a socket, and keeps the spans."""
+"""A fake OTLP/HTTP collector that records spans."""
 
 import base64
 import gzip
@@ -28,7 +28,7 @@ class Collector:
                 is_json = self.headers["content-type"] == "application/json"
                 read = from_json if is_json else ExportTraceServiceRequest.FromString
                 collector.headers = {name.lower(): value for name, value in self.headers.items()}
-                collector.take(self.path, read(body))
+                collector.record(self.path, read(body))
                 self.send_response(200)
                 self.send_header("content-length", "0")
                 self.end_headers()
@@ -41,7 +41,7 @@ class Collector:
         self._thread.start()
         self.endpoint = f"http://127.0.0.1:{self._server.server_port}"
 
-    def take(self, path, request):
+    def record(self, path, request):
         assert path == "/v1/traces"
         with self._arrived:
             for group in request.resource_spans:
@@ -62,11 +62,11 @@ class Collector:
 
     def tree(self, parent):
         """Return (name, children) of the spans below a span id, in the order of their beginnings."""
-        below = sorted(
+        children = sorted(
             (span for span in list(self.spans.values()) if span.parent_span_id.hex() == parent),
             key=lambda span: span.start_time_unix_nano,
         )
-        return [(span.name, self.tree(span.span_id.hex())) for span in below]
+        return [(span.name, self.tree(span.span_id.hex())) for span in children]
 
     def named(self, name):
         (span,) = (span for span in list(self.spans.values()) if span.name == name)
@@ -74,7 +74,7 @@ class Collector:
 
 
 def from_json(body):
-    """Read OTLP's JSON, which is protobuf's but for ids in hex; a field that it does not know is refused."""
+    """Parse OTLP JSON, which is protobuf JSON with hex ids. Unknown fields are rejected."""
 
     def in_base64(fields):
         ids = {"traceId", "spanId", "parentSpanId"} & fields.keys()
@@ -86,4 +86,7 @@ def from_json(body):
 
 def values(attributes):
     """Return attributes as a dict."""
-    return {each.key: getattr(each.value, each.value.WhichOneof("value")) for each in attributes}
+    return {
+        attribute.key: getattr(attribute.value, attribute.value.WhichOneof("value"))
+        for attribute in attributes
+    }

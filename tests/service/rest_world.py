@@ -1,4 +1,4 @@
-"""The real application over the real automation and engine; cluster, storage and pods' logs are in memory."""
+"""The real application, automation and engine over an in-memory cluster, storage and logs."""
 
 import asyncio
 import contextlib
@@ -12,7 +12,7 @@ from tests.automation.conftest import CODE, World
 from tests.service.clients import Client, eventually, settings_of_app
 
 TOKEN, OTHER = "0123456789abcdef", "fedcba9876543210"
-LINES = {
+TOKEN_LINES = {
     "bare": "0123456789abcdef",
     "named": "named-0123456789 name=nan",
     "reader": "reader-0123456789 name=rea rights=read",
@@ -20,17 +20,17 @@ LINES = {
     "deployer": "deployer-0123456789 name=ann rights=deploy",
     "approver": "approver-0123456789 rights=read, approve name=bob@example.com",
 }
-"""Lines of a file of tokens, by whom they are for."""
+"""Token file lines, by role."""
 NO_GATES = GateSettings()
 GATES = GateSettings(rules='[{"name": "no-deleting", "when": {"steps": ["delete"], "kinds": ["Service"]}}]')
 OTHER_CODE, OTHER_DIGEST = b"def handler(event):\n    return 2\n", "sha256:" + "e" * 64
 BEARER = {"Authorization": f"Bearer {TOKEN}"}
 
 
-class RestWorld(World):
-    """A world with its application, and TOKEN for a `holder`.
+class RestHarness(World):
+    """A test platform with its application, and TOKEN for a `holder`.
 
-    Its automation gets `gates`, `settings` and `parts`; all further keywords are settings of the application.
+    The automation gets `gates`, `settings` and `parts`. Other keywords are application settings.
     """
 
     def __init__(self, folder, *, holder="", gates=NO_GATES, settings=None, parts=None, **changes):
@@ -38,19 +38,19 @@ class RestWorld(World):
         super().__init__(folder / "state", gates=gates, **{"build_limit": 0, **(settings or {})})
         self.put()
         self.tokens = folder / "tokens"
-        self.give(holder)
-        usual = {"max_body_bytes": 65536, "request_timeout_seconds": 30, "api_tokens_file": self.tokens}
-        self.app = create_app(self.automation, settings_of_app(**usual | changes))
+        self.write_tokens(holder)
+        defaults = {"max_body_bytes": 65536, "request_timeout_seconds": 30, "api_tokens_file": self.tokens}
+        self.app = create_app(self.automation, settings_of_app(**defaults | changes))
 
     def connect(self, **others):
         return super().connect(**self._other_parts | others)
 
-    def give(self, holder, *others):
-        """Say whose TOKEN is, such as `name=ann rights=deploy`, and which other lines its file has."""
+    def write_tokens(self, holder, *others):
+        """Write the token file: TOKEN with attributes such as `name=ann rights=deploy`, and other lines."""
         self.tokens.write_text("\n".join([f"{TOKEN} {holder}", *others, ""]))
 
-    def turn_to(self, name, code=CODE):
-        """Have further events be about this function, such as `acme/hello`, and put its code in place."""
+    def select_function(self, name, code=CODE):
+        """Make later events refer to this function, such as `acme/hello`, and upload its code."""
         self.function = FunctionId(*name.split("/"))
         self.put(code, parser=self.function.parser_id)
 
@@ -68,9 +68,9 @@ def client_of(world, headers=BEARER):
     return Client(world.app, headers)
 
 
-def bearer(who):
-    """Return the header with a token, or with that of somebody in LINES."""
-    return {"authorization": f"Bearer {LINES.get(who, who).partition(' ')[0]}"}
+def bearer(role_or_token):
+    """Return the Authorization header for a token or for a role in TOKEN_LINES."""
+    return {"authorization": f"Bearer {TOKEN_LINES.get(role_or_token, role_or_token).partition(' ')[0]}"}
 
 
 class Server(uvicorn.Server):
@@ -81,7 +81,7 @@ class Server(uvicorn.Server):
         yield
 
     async def main_loop(self):
-        """Serve until the test ends it: uvicorn's own loop would look ten times a second."""
+        """Serve until the test ends. Uvicorn's own loop would poll ten times a second."""
         self.listening.set()
         await self.ending.wait()
 
@@ -98,7 +98,7 @@ class Server(uvicorn.Server):
 
 @contextlib.asynccontextmanager
 async def serving(world):
-    """Serve the `app` of a world, or of a client."""
+    """Serve the `app` of a test platform or a client."""
     server = Server(uvicorn.Config(world.app, interface="asgi3", port=0, lifespan="off", log_config=None))
     server.listening, server.ending = asyncio.Event(), asyncio.Event()
     task = asyncio.create_task(server.serve())

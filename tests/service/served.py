@@ -1,4 +1,4 @@
-"""The service over a stand-in for automation, as a process that forks from one with all imports."""
+"""Runs the control plane over a fake automation, forked from a preloaded process."""
 
 import asyncio
 import json
@@ -16,13 +16,13 @@ from service.variables import Variables
 from tests.service.clients import settings_of_app
 
 ROOT = Path(__file__).parents[2]
-LEAST = {
+REQUIRED_VARIABLES = {
     "PULUMI_BACKEND_URL": "file:///state",
     "ECR_REGISTRY": "registry.test",
     "KANIKO_IMAGE": "registry.test/kaniko:1",
     "MONITOR_IMAGE": "registry.test/monitor:1",
 }
-"""The variables without which the service does not start."""
+"""The variables that the control plane needs to start."""
 RABBITMQ = {
     "RABBITMQ_URL": "amqps://rabbitmq.test",
     "RABBITMQ_USERNAME_FILE": "/run/username",
@@ -51,15 +51,15 @@ class Automation:
         sys.stderr.write(f"closed {grace_seconds > 0}\n")
 
 
-def serve(outputs, port, drain_delay, grace, linger, kept):
+def serve(outputs, port, drain_delay, grace, linger, keep_alive):
     """Serve until a signal; write to these pipes instead of stdout and stderr."""
     for number, output in enumerate(outputs, start=1):
         os.dup2(output.fileno(), number)
         output.close()
     request_body.LINGER_IDLE_SECONDS = linger or request_body.LINGER_IDLE_SECONDS
-    server._KEEP_ALIVE_SECONDS = kept or server._KEEP_ALIVE_SECONDS
-    given = {"PORT": port, "DRAIN_DELAY_SECONDS": drain_delay, "SHUTDOWN_GRACE_SECONDS": grace}
-    http = read_http(Variables({name: str(value) for name, value in given.items()}), "local")
+    server._KEEP_ALIVE_SECONDS = keep_alive or server._KEEP_ALIVE_SECONDS
+    variables = {"PORT": port, "DRAIN_DELAY_SECONDS": drain_delay, "SHUTDOWN_GRACE_SECONDS": grace}
+    http = read_http(Variables({name: str(value) for name, value in variables.items()}), "local")
     limits = {"max_body_bytes": 100_000, "body_timeout_seconds": 0.3, "request_timeout_seconds": 20}
     app = create_app(Automation(), settings_of_app(shutdown_grace_seconds=grace, **limits))
     logs.configure("info")
@@ -69,11 +69,13 @@ def serve(outputs, port, drain_delay, grace, linger, kept):
 class Process:
     """The process, with what it writes."""
 
-    def __init__(self, port=0, drain_delay=0.0, grace=20.0, linger=None, kept=None):
+    def __init__(self, port=0, drain_delay=0.0, grace=20.0, linger=None, keep_alive=None):
         pipes = [FORKING.Pipe(duplex=False) for _ in range(2)]
         self.out, self.err = (os.fdopen(os.dup(reader.fileno())) for reader, _ in pipes)
         outputs = [writer for _, writer in pipes]
-        self._process = FORKING.Process(target=serve, args=(outputs, port, drain_delay, grace, linger, kept))
+        self._process = FORKING.Process(
+            target=serve, args=(outputs, port, drain_delay, grace, linger, keep_alive)
+        )
         self._process.start()
         for end in (end for pipe in pipes for end in pipe):
             end.close()

@@ -1,6 +1,6 @@
-"""A world as people have it: functions of a shop, deployed by several people, one of which fails since today.
+"""A realistic test platform: a shop's functions from several users, one of them failing.
 
-Times are real ones, because pages say how long ago something was.
+It uses real times, because pages show how long ago something happened.
 """
 
 import datetime
@@ -16,8 +16,8 @@ from automation.events.model import Commit, FunctionId, Sender
 from automation.events.types import NEWER
 from automation.functions.state import RolloutObserved
 from automation.runs.record import FAILED, Entry, TriggeringEvent
-from tests.automation.fakes import BEGAN, KNATIVE
-from tests.service.rest_world import RestWorld
+from tests.automation.fakes import KNATIVE, START_EPOCH
+from tests.service.rest_world import RestHarness
 
 PAGE = "/console/functions/shop/prices"
 PRICES = FunctionId("shop", "prices")
@@ -48,8 +48,8 @@ STACK = """Traceback (most recent call last):
 KeyError: 'vat'"""
 
 
-class Counted:
-    """Calls of each function in the last hour; a few failed at the end."""
+class FakeInvocationHistory:
+    """Each function's invocations in the last hour, with a few recent failures."""
 
     def history(self, function):
         calls = [round(42 + 9 * math.sin(minute / 6)) for minute in range(60)]
@@ -58,10 +58,10 @@ class Counted:
         return History(calls=calls, errors=errors, median=steady, slow=steady, instances=[2] * 60)
 
     def day(self):
-        """Calls as people make them: many by day, few at night; PRICES fails since the last hour."""
+        """Return a daily pattern with a daytime peak. PRICES has failures in the last hour."""
         functions = {}
-        for place, name in enumerate(("billing-invoices", "crm-greeting", "media-captions", "shop-prices")):
-            wave = [round((50 + 45 * math.sin((hour - 4) / 3.8)) * 10**place) for hour in range(24)]
+        for index, name in enumerate(("billing-invoices", "crm-greeting", "media-captions", "shop-prices")):
+            wave = [round((50 + 45 * math.sin((hour - 4) / 3.8)) * 10**index) for hour in range(24)]
             functions[f"lambda-{name}"] = HourlyCounts(calls=wave)
         functions["lambda-shop-prices"].errors[-1] = 3
         return DailyCounts(functions=functions)
@@ -70,11 +70,11 @@ class Counted:
         pass
 
 
-class ShopWorld(RestWorld):
-    """A world with people, commits and failed calls."""
+class ShopHarness(RestHarness):
+    """A test platform with users, commits and failed invocations."""
 
     async def roll_out(self, function, code, by="", commit=None, reason="", **ago):
-        """Deploy code as somebody did it some time ago, until it is ready."""
+        """Deploy code as a user did some time ago, and mark it ready."""
         self.function = function
         self.clock.now = datetime.datetime.now(datetime.UTC) - datetime.timedelta(**ago)
         files = {"parser.py": code.encode()}
@@ -90,7 +90,7 @@ class ShopWorld(RestWorld):
     def fail_call(
         self, function, order, revision, minutes_ago, message="KeyError: 'vat'", kept=True, **fields
     ):
-        """Record a failed call with the error of FAILS, as its log tells of it; return its run's id."""
+        """Record a failed invocation with the error of FAILS, and return its run id."""
         at = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes_ago)
         subject = fields.pop("subject", f"order {order}")
         cause = TriggeringEvent(id=f"e-{order}", source="shop", type="order.created", subject=subject)
@@ -116,12 +116,12 @@ class ShopWorld(RestWorld):
 
     def log(self, function, text, seconds_ago, revision=1):
         """Write a line into a function's log. All functions share their pods here."""
-        self.pods.write(f"pod-{revision}", time.time() - BEGAN - seconds_ago, text, revision, function)
+        self.pods.write(f"pod-{revision}", time.time() - START_EPOCH - seconds_ago, text, revision, function)
 
 
 async def shop(folder, others, **changes):
-    """Return a world with `shop/prices`, whose second revision fails, and other functions."""
-    world = ShopWorld(folder, console=True, parts={"calls": Counted()}, **changes)
+    """Return a platform with `shop/prices`, whose second revision fails, and other functions."""
+    world = ShopHarness(folder, console=True, parts={"calls": FakeInvocationHistory()}, **changes)
     for number, (name, by) in enumerate(OTHERS[:others]):
         code, reason = f"{WORKS}# {number}\n", f"change {number}"
         await world.roll_out(FunctionId(*name.split("/")), code, by, reason=reason, hours=5 * number)
@@ -137,9 +137,9 @@ async def shop(folder, others, **changes):
     return world
 
 
-def answering(world, status, **said):
-    headers = {"ce-type": f"{NEWER}response.{'error' if 'error' in said else 'success'}"}
-    body = json.dumps({"functionName": "prices", **said}).encode()
+def set_function_response(world, status, **fields):
+    headers = {"ce-type": f"{NEWER}response.{'error' if 'error' in fields else 'success'}"}
+    body = json.dumps({"functionName": "prices", **fields}).encode()
     world.functions.answer = FunctionResponse(status=status, headers=headers, body=body)
 
 

@@ -1,4 +1,4 @@
-"""Whatever is sent, nothing is answered 5xx, and the CloudEvents package can read every reply."""
+"""Property tests: no input causes a 5xx, and the CloudEvents SDK can read every reply."""
 
 import json
 
@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES
 from service.app import create_app
-from tests.service.clients import ask, settings_of_app
+from tests.service.clients import call_asgi, settings_of_app
 from tests.service.conftest import Recorder
 from tests.service.messages import STRUCTURED, binary, event
 
@@ -42,12 +42,12 @@ def app():
 
 
 async def check(app, headers, chunks):
-    status, answered, body = await ask(app, headers, chunks)
-    assert (status in (200, 400, 413, 415), bool(answered["x-correlation-id"])) == (True, True)
+    status, response_headers, body = await call_asgi(app, headers, chunks)
+    assert (status in (200, 400, 413, 415), bool(response_headers["x-correlation-id"])) == (True, True)
     if status == 200:
-        assert http.from_binary_event(http.HTTPMessage(answered, body)).get_data() == json.loads(body)
+        assert http.from_binary_event(http.HTTPMessage(response_headers, body)).get_data() == json.loads(body)
     else:
-        assert (bool(json.loads(body)["error"]), answered.get("ce-id")) == (True, None)
+        assert (bool(json.loads(body)["error"]), response_headers.get("ce-id")) == (True, None)
 
 
 @given(st.lists(headers, max_size=12), st.lists(bodies, max_size=3))
@@ -56,18 +56,18 @@ async def check(app, headers, chunks):
 @example([(b"traceparent", b"\xff"), (b"x-correlation-id", b"\xff\x00\r\n"), *VALID], [b"\xff"])
 @example([(b"content-length", "\u00b2".encode("latin-1")), *VALID], [])
 @example(AS_STRUCTURED, [b'{"time":"9999-12-31T23:59:59-23:59"}'])
-async def test_any_headers_and_bodies_are_answered(app, headers, chunks):
+async def test_any_headers_and_bodies_avoid_5xx(app, headers, chunks):
     await check(app, headers, chunks)
 
 
 @given(st.sampled_from(ACCEPTED_TYPES), anything, st.lists(headers, max_size=3), names)
-async def test_any_data_and_attributes_of_a_served_type_are_answered(app, type, value, more, name):
+async def test_any_data_and_attributes_avoid_5xx(app, type, value, more, name):
     await check(app, [*VALID, (b"ce-type", type.encode()), *more], [json.dumps(value).encode()])
     await check(app, AS_STRUCTURED, [json.dumps(event(type) | {name: value}).encode()])
 
 
 @given(st.text(), st.text(min_size=1))
-async def test_any_paths_and_methods_are_answered(app, path, method):
-    status, answered, _ = await ask(app, VALID, [], method, f"/{path}")
+async def test_any_path_and_method_avoid_5xx(app, path, method):
+    status, response_headers, _ = await call_asgi(app, VALID, [], method, f"/{path}")
 
-    assert (200 <= status < 500, bool(answered["x-correlation-id"])) == (True, True)
+    assert (200 <= status < 500, bool(response_headers["x-correlation-id"])) == (True, True)

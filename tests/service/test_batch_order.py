@@ -1,4 +1,4 @@
-"""An event of a batch that must be sent again holds back only the later events of its function."""
+"""A batch event that must be retried blocks only the later events of its function."""
 
 import pytest
 
@@ -11,11 +11,11 @@ from tests.service.clients import Client, settings_of_app
 @pytest.mark.parametrize(
     ("environment", "service"), [({}, {"third_party_build_rate": Rate(0.001, 3)}), ({"queue_limit": 3}, {})]
 )
-async def test_the_events_before_a_rejected_one_are_processed(make, environment, service):
+async def test_events_before_rejected_one_are_processed(make, environment, service):
     world = make(settings=environment)
     world.specify(image="registry.test/other:1")
     client = Client(create_app(world.automation, settings_of_app(**service)))
     update, subject = f"{messages.NEWER}command.service.update", str(world.function)
     events = [messages.event(update, {"spec": {"env": {"N": n}}}, id=n, subject=subject) for n in "1234"]
-    results = (await client.tell(messages.batch(*events))).json()["results"]
+    results = (await client.post_event(messages.batch(*events))).json()["results"]
     assert [result["http_status"] for result in results] == [200, 200, 200, 429]

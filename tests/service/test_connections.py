@@ -1,4 +1,4 @@
-"""Connections of clients that nobody has checked yet."""
+"""Tests the limits on connections from unauthenticated clients."""
 
 import asyncio
 import contextlib
@@ -21,19 +21,19 @@ CHUNKED = b"POST / HTTP/1.1\r\nhost: s\r\ntransfer-encoding: chunked\r\n\r\n1\r\
 
 
 class Server:
-    """Answers with a request's headers and length; at `/wait` once `resume` is set."""
+    """Echoes a request's header names and body length. `/wait` blocks until `resume` is set."""
 
     def __init__(self):
-        self.config = uvicorn.Config(self.answer, interface="asgi3", log_config=None, timeout_keep_alive=60)
-        self.state, self.go_on, self.waiting, self.closing = ServerState(), asyncio.Event(), False, []
+        self.config = uvicorn.Config(self.respond, interface="asgi3", log_config=None, timeout_keep_alive=60)
+        self.state, self.resume, self.waiting, self.closing = ServerState(), asyncio.Event(), False, []
         self.open_runs = self.state.connections
 
-    async def answer(self, scope, receive, send):
+    async def respond(self, scope, receive, send):
         request = Request(scope, receive)
         body = await request.body()
         if scope["path"] == "/wait":
             self.waiting = True
-            await self.go_on.wait()
+            await self.resume.wait()
         names, more = ",".join(request.headers.keys()[1:]), "." * int(request.headers.get("more", 0))
         await PlainTextResponse(f"{names} {len(body)}{more}")(scope, receive, send)
 
@@ -61,16 +61,16 @@ async def server():
     server = Server()
     server.port = await server.listen()
     yield server
-    for each in server.closing:
-        each.close()
-    for each in list(server.open_runs):
-        each.transport.abort()
+    for resource in server.closing:
+        resource.close()
+    for resource in list(server.open_runs):
+        resource.transport.abort()
     await eventually(lambda: not server.open_runs)
     await asyncio.sleep(0)
 
 
-async def answer(reader):
-    """Return the status of an answer and its body."""
+async def read_response(reader):
+    """Return a response's status and body."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode().lower()
     length = int(head.partition("content-length: ")[2].partition("\r\n")[0])
     return int(head.split()[1]), (await reader.readexactly(length)).decode()
@@ -90,13 +90,13 @@ async def answer(reader):
     trailers=([CHUNKED + b"ce-type: t\r\n\r\n"], 200, "transfer-encoding 1"),
     no_HTTP=([b"\x16\x03\x01\r\n\r\n"], 400, "Invalid HTTP request"),
 )
-async def test_a_head_has_a_limit(parts, status, text, server):
-    found, body = await answer((await server.client(*parts))[0])
+async def test_limits_request_head(parts, status, text, server):
+    actual_status, body = await read_response((await server.client(*parts))[0])
 
-    assert (found, text in body) == (status, True), body
+    assert (actual_status, text in body) == (status, True), body
 
 
-async def test_trailers_without_an_end_end_the_connection(server):
+async def test_endless_trailers_close_connection(server):
     _, writer = await server.client(CHUNKED + b"x: ")
     await eventually(lambda: server.state.tasks)
 
@@ -106,21 +106,21 @@ async def test_trailers_without_an_end_end_the_connection(server):
 
 
 @cases(first_request=b"", second_request=GET + b"\r\n")
-async def test_a_head_that_comes_slowly_has_a_time_limit(before, server, monkeypatch):
+async def test_slow_head_times_out(before, server, monkeypatch):
     monkeypatch.setattr(connections, "HEAD_SECONDS", 0.1)
     reader, writer = await server.client(before)
     if before:
-        await answer(reader)
+        await read_response(reader)
 
     writer.write(b"\r\nGET /")
-    answered = asyncio.create_task(answer(reader))
-    while not (await asyncio.wait([answered], timeout=0.02))[0]:
+    pending = asyncio.create_task(read_response(reader))
+    while not (await asyncio.wait([pending], timeout=0.02))[0]:
         writer.write(b"a")
 
-    assert answered.result()[0] == 408
+    assert pending.result()[0] == 408
 
 
-async def test_clients_that_say_nothing_or_do_not_take_their_answer_are_let_go(server):
+async def test_closes_idle_and_non_reading_clients(server):
     server.config.timeout_keep_alive = 0.3
     for sent in (b"", GET + b"connection: close\r\nmore: 20000000\r\n\r\n", GET + b"more: 20000000\r\n\r\n"):
         await server.client(sent)
@@ -129,7 +129,7 @@ async def test_clients_that_say_nothing_or_do_not_take_their_answer_are_let_go(s
     await eventually(lambda: not server.open)
 
 
-async def test_a_connection_that_is_reset_is_forgotten_at_once(server):
+async def test_reset_connection_is_released(server):
     _, writer = await server.client()
     await eventually(lambda: server.open)
     (connection,) = server.open
@@ -141,7 +141,7 @@ async def test_a_connection_that_is_reset_is_forgotten_at_once(server):
     assert connection.timeout_keep_alive_task is None
 
 
-async def test_beyond_the_limit_of_a_port_the_longest_idle_client_makes_room(server, monkeypatch):
+async def test_connection_limit_evicts_longest_idle(server, monkeypatch):
     monkeypatch.setattr(connections, "MAX_CONNECTIONS", 3)
     elsewhere, _ = await server.client(port=await server.listen())
     busy, _ = await server.client(b"GET /wait HTTP/1.1\r\nhost: s\r\n\r\n")
@@ -149,9 +149,9 @@ async def test_beyond_the_limit_of_a_port_the_longest_idle_client_makes_room(ser
 
     idle = [(await server.client())[0] for _ in range(8)]
 
-    for each in idle[:6]:
+    for reader in idle[:6]:
         with contextlib.suppress(ConnectionError):
-            assert await each.read() == b""
+            assert await reader.read() == b""
     server.go_on.set()
-    assert (await answer(busy), len(server.open)) == ((200, " 0"), 4)
-    assert not any(each.at_eof() for each in (elsewhere, *idle[6:]))
+    assert (await read_response(busy), len(server.open)) == ((200, " 0"), 4)
+    assert not any(reader.at_eof() for reader in (elsewhere, *idle[6:]))

@@ -1,4 +1,4 @@
-"""The consumer's program: events over HTTP, whether it consumes, its metrics and its settings."""
+"""Tests the consumer program: its ingress, probes, metrics and settings."""
 
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
@@ -13,22 +13,22 @@ from tests.service.clients import Client
 from tests.service.messages import binary
 from tests.service.served import RABBITMQ
 
-LEAST = RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"}
+REQUIRED_VARIABLES = RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"}
 
 
-async def test_an_event_is_in_rabbitmq_before_its_sender_is_answered(monkeypatch):
+async def test_event_is_queued_before_response(monkeypatch):
     take = AsyncMock(side_effect=[None, DependencyUnavailable("RabbitMQ did not take it")])
     monkeypatch.setattr(consumer.Ingress, "publish", take)
-    client = Client(consumer.create_app(read(LEAST)))
+    client = Client(consumer.create_app(read(REQUIRED_VARIABLES)))
 
-    assert [(await client.tell(binary())).status_code for _ in range(2)] == [202, 503]
+    assert [(await client.post_event(binary())).status_code for _ in range(2)] == [202, 503]
     assert take.await_args.args[0].attributes["id"] == "event-1"
 
 
-async def test_probes_and_metrics_read_the_dispatcher_and_deliveries_count_from_zero(monkeypatch):
-    dispatcher, given = SimpleNamespace(consuming=True, under_way=2), []
-    monkeypatch.setattr(consumer, "Dispatcher", lambda *parts: given.extend(parts) or dispatcher)
-    client, metrics = Client(consumer.create_app(read(LEAST))), given[-1]
+async def test_probes_and_metrics_follow_dispatcher(monkeypatch):
+    dispatcher, arguments = SimpleNamespace(consuming=True, under_way=2), []
+    monkeypatch.setattr(consumer, "Dispatcher", lambda *parts: arguments.extend(parts) or dispatcher)
+    client, metrics = Client(consumer.create_app(read(REQUIRED_VARIABLES))), arguments[-1]
     value, delivered = metrics.registry.get_sample_value, {"receiver": "service", "outcome": "delivered"}
     assert (await client.status("/ready"), value("knative_lambda_consuming")) == (200, 1)
     assert value("knative_lambda_deliveries_total", delivered) == 0
@@ -41,11 +41,11 @@ async def test_probes_and_metrics_read_the_dispatcher_and_deliveries_count_from_
     assert value("knative_lambda_deliveries_total", delivered) == 1
 
 
-def test_deliveries_have_their_promised_defaults_and_missing_settings_are_all_reported():
-    settings = read(LEAST)
+def test_defaults_and_missing_settings():
+    settings = read(REQUIRED_VARIABLES)
 
     assert (settings.route.prefetch, settings.route.retries, settings.exchange) == (10, 5, "cloud-events")
     assert settings.route.routes.namespace == "knative-lambda-dev"
-    with pytest.raises(SettingsError) as refused:
+    with pytest.raises(SettingsError) as raised:
         read({})
-    assert {problem.partition(":")[0] for problem in refused.value.problems} == set(LEAST)
+    assert {problem.partition(":")[0] for problem in raised.value.problems} == set(REQUIRED_VARIABLES)

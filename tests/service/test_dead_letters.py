@@ -1,4 +1,4 @@
-"""The dead letters' own program: it keeps what it is sent, and lists, replays and purges it for tokens."""
+"""Tests the dead-letter service: storing, listing, replaying and purging."""
 
 import asyncio
 import json
@@ -16,14 +16,14 @@ from service.dead_letters.app import REPLAY_OUTCOMES, Metrics
 from service.dead_letters.settings import read
 from service.variables import SettingsError
 from tests.automation.tables import cases
-from tests.service.clients import Client, refusal
-from tests.service.letters_world import keeping
+from tests.service.clients import Client, error_text
+from tests.service.letters_world import running_dead_letter_service
 from tests.service.messages import BATCH, DELETE, NEWER, PLAN, STRUCTURED, binary
 from tests.service.rest_world import BEARER, bearer
 from tests.service.served import RABBITMQ
 
 PATH = "/api/dlq"
-LETTER = binary("order.created", {"order": 1}, subject="acme/hello", knativeerrorcode="504")
+DEAD_LETTER = binary("order.created", {"order": 1}, subject="acme/hello", knativeerrorcode="504")
 
 
 @pytest.fixture
@@ -31,33 +31,36 @@ def client(program, tokens):
     return Client(program.app, BEARER)
 
 
-async def letters(client, **query):
+async def list_dead_letters(client, **query):
     return (await client.json(f"{PATH}/letters", **query))["letters"]
 
 
-async def test_a_letter_is_kept_counted_listed_and_purged(client, program):
-    response = await client.tell(LETTER)
+async def test_stores_counts_lists_and_purges(client, program):
+    response = await client.post_event(DEAD_LETTER)
 
-    (kept,) = program.folder.glob("*.json")
-    assert (response.status_code, response.content, "event-1" in kept.read_text()) == (202, b"", True)
+    (stored,) = program.folder.glob("*.json")
+    assert (response.status_code, response.content, "event-1" in stored.read_text()) == (202, b"", True)
     depths = {"dlq_depth_gauge 1.0", "dlq_poison_depth 0.0"}
     assert {*depths, 'dlq_messages_by_cause_total{cause="timeout"} 1.0'} <= await client.scrape()
-    assert ((await client.json(PATH))["waiting"], await letters(client, filter="type=other")) == (1, [])
-    (one,) = await letters(client, filter="type=order.created")
-    found = await client.json(f"{PATH}/letters/{one['id']}")
-    assert (found["subject"], json.loads(found["data"])["id"]) == ("acme/hello", "event-1")
-    assert refusal(await client.post(f"{PATH}/purge", json={"filter": "type=order.created"}), 400)
+    assert ((await client.json(PATH))["waiting"], await list_dead_letters(client, filter="type=other")) == (
+        1,
+        [],
+    )
+    (entry,) = await list_dead_letters(client, filter="type=order.created")
+    detail = await client.json(f"{PATH}/letters/{entry['id']}")
+    assert (detail["subject"], json.loads(detail["data"])["id"]) == ("acme/hello", "event-1")
+    assert error_text(await client.post(f"{PATH}/purge", json={"filter": "type=order.created"}), 400)
     purged = await client.post(f"{PATH}/purge", json={"filter": "type=order.created", "confirm": True})
-    assert (purged.json()["purged"], await letters(client)) == (1, [])
+    assert (purged.json()["purged"], await list_dead_letters(client)) == (1, [])
 
 
-async def test_wrong_requests_are_refused_and_only_readiness_needs_the_place_of_the_letters(client, program):
-    assert refusal(await client.post("/", content=b"{}"), 400)
-    assert refusal(await client.tell(LETTER | {"content": b" " * 65537}), 413)
-    assert refusal(await client.get(PATH, headers={"authorization": ""}), 401)
-    assert refusal(await client.get(f"{PATH}?place=attic"), 400)
-    assert refusal(await client.get(f"{PATH}/letters/{'0' * 32}"), 404)
-    assert (await letters(client), await client.status("/ready")) == ([], 200)
+async def test_rejects_bad_requests_and_reports_readiness(client, program):
+    assert error_text(await client.post("/", content=b"{}"), 400)
+    assert error_text(await client.post_event(DEAD_LETTER | {"content": b" " * 65537}), 413)
+    assert error_text(await client.get(PATH, headers={"authorization": ""}), 401)
+    assert error_text(await client.get(f"{PATH}?place=attic"), 400)
+    assert error_text(await client.get(f"{PATH}/letters/{'0' * 32}"), 404)
+    assert (await list_dead_letters(client), await client.status("/ready")) == ([], 200)
 
     shutil.rmtree(program.folder)
 
@@ -65,9 +68,9 @@ async def test_wrong_requests_are_refused_and_only_readiness_needs_the_place_of_
     assert "the dead-letter directory does not exist" in (await client.get("/ready")).text
 
 
-async def test_a_letter_is_sent_again_with_the_right_that_its_event_needs(client, program):
+async def test_replay_requires_permission_of_event(client, program):
     statuses = {"operate": [403, 200, 404], "deploy": [403, 403, 200], "approve": [403, 403, 403]}
-    for type, more, right in [
+    for type, more, permission in [
         (f"{NEWER}invoke.async", {}, "operate"),
         (f"{NEWER}lifecycle.function.ready", {}, "operate"),
         ("order.paid", {}, "operate"),
@@ -81,13 +84,15 @@ async def test_a_letter_is_sent_again_with_the_right_that_its_event_needs(client
     ]:
         program.sent = []
         program.keep("e-1", type=type, **more)
-        path = f"{PATH}/letters/{(await letters(client))[0]['id']}/replay"
+        path = f"{PATH}/letters/{(await list_dead_letters(client))[0]['id']}/replay"
 
-        answers = [await client.post(path, headers=bearer(who)) for who in ("reader", "named", "deployer")]
+        responses = [
+            await client.post(path, headers=bearer(role)) for role in ("reader", "named", "deployer")
+        ]
 
-        assert [answer.status_code for answer in answers] == statuses[right], (type, more)
-        assert len(program.sent) == (right != "approve")
-        assert right == "operate" or f"lacks the {right} permission" in answers[1].text
+        assert [response.status_code for response in responses] == statuses[permission], (type, more)
+        assert len(program.sent) == (permission != "approve")
+        assert permission == "operate" or f"lacks the {permission} permission" in responses[1].text
 
 
 @cases(
@@ -95,7 +100,7 @@ async def test_a_letter_is_sent_again_with_the_right_that_its_event_needs(client
     ("/dlq/process", {}, {}),
     (f"{PATH}/replay", {}, bearer("deployer") | {"x-sender-rights": "read,operate"}),  # a forwarded one
 )
-async def test_letters_that_one_may_not_send_stay_and_are_named(path, fields, headers, client, program):
+async def test_unauthorized_dead_letters_stay_and_are_reported(path, fields, headers, client, program):
     program.keep("e-1", type=DELETE)
     program.keep("e-2")
     replays = 'dlq_replay_success_total{category="transient"}'
@@ -105,24 +110,26 @@ async def test_letters_that_one_may_not_send_stay_and_are_named(path, fields, he
 
     assert (report["replayed"], report["failed"], [event["id"] for event in program.sent]) == (1, 1, ["e-2"])
     assert "lacks the deploy permission" in report["failures"][0]["error"]
-    assert [one["event_id"] for one in await letters(client)] == ["e-1"]
+    assert [entry["event_id"] for entry in await list_dead_letters(client)] == ["e-1"]
     assert f"{replays} 1.0" in await client.scrape()
 
 
 @cases(("10", 202, 4), ("0", 503, 1))
-async def test_a_letter_waits_for_room_for_some_seconds(seconds, status, tries, tmp_path, monkeypatch):
+async def test_waits_limited_time_for_capacity(seconds, status, tries, tmp_path, monkeypatch):
     monkeypatch.setattr(app, "INITIAL_BACKOFF_SECONDS", 0.001)
     put = AsyncMock(side_effect=[DeadLetterQueueFull("full")] * 3 + [None])
     monkeypatch.setattr(FolderDeadLetterStore, "put", put)
-    async with keeping(tmp_path / "letters", tmp_path, PATIENCE_SECONDS=seconds) as program:
-        answer = await Client(program.app).tell(LETTER, ce_time="2026-01-01T00:00:00Z")
+    async with running_dead_letter_service(
+        tmp_path / "letters", tmp_path, PATIENCE_SECONDS=seconds
+    ) as program:
+        response = await Client(program.app).post_event(DEAD_LETTER, ce_time="2026-01-01T00:00:00Z")
         metrics = await Client(program.app).scrape()
 
-    assert (answer.status_code, put.await_count) == (status, tries)
+    assert (response.status_code, put.await_count) == (status, tries)
     assert ("dlq_message_age_seconds_sum 0.0" in metrics) == (status == 503)
 
 
-async def test_scheduled_replays_go_on_after_errors_and_are_counted_by_outcome():
+async def test_scheduled_replays_survive_errors():
     failures = [DependencyUnavailable("RabbitMQ is away"), ZeroDivisionError(), QueueInUse("another replays")]
     passes = [
         *failures,
@@ -136,24 +143,24 @@ async def test_scheduled_replays_go_on_after_errors_and_are_counted_by_outcome()
         await app.run_replay_schedule(AsyncMock(**{"pass_schedule.side_effect": passes}), metrics, 0.001)
 
     value = metrics.registry.get_sample_value
-    counts = {one: value("dlq_replay_passes_total", {"outcome": one}) for one in REPLAY_OUTCOMES}
+    counts = {outcome: value("dlq_replay_passes_total", {"outcome": outcome}) for outcome in REPLAY_OUTCOMES}
     assert counts == {"done": 1, "held_back": 1, "taken": 1, "failed": 2}
 
 
-def test_letters_are_in_rabbitmq_or_in_a_folder_and_missing_settings_are_all_reported():
-    least = RABBITMQ | {"DLQ_NAME": "letters", "TARGET_QUEUE": "events"}
-    queue = read(least)
+def test_settings_select_rabbitmq_or_folder():
+    required = RABBITMQ | {"DLQ_NAME": "letters", "TARGET_QUEUE": "events"}
+    queue = read(required)
     folder = read({"DLQ_FOLDER": "/letters", "TARGET_URL": "http://broker.test", "REPLAY_MAX_REPLAYS": "5"})
 
     assert (queue.folder, queue.rabbitmq.poison_queue, queue.replay_seconds) == (None, "letters-poison", 0)
     assert (folder.rabbitmq, folder.folder.most_replays) == (None, 5)
-    assert read(least | {"REPLAY_INTERVAL_SECONDS": "300"}).replay_seconds == 300
-    with pytest.raises(SettingsError) as refused:
+    assert read(required | {"REPLAY_INTERVAL_SECONDS": "300"}).replay_seconds == 300
+    with pytest.raises(SettingsError) as raised:
         read({"RABBITMQ_CERT_FILE": "/run/cert"})
-    assert not [name for name in (*least, "RABBITMQ_KEY_FILE") if name not in str(refused.value)]
+    assert not [name for name in (*required, "RABBITMQ_KEY_FILE") if name not in str(raised.value)]
 
 
-async def test_depths_are_unknown_while_the_queue_does_not_answer(client, monkeypatch):
+async def test_depth_is_nan_while_queue_hangs(client, monkeypatch):
     monkeypatch.setattr(app, "DEPTH_TIMEOUT_SECONDS", 0)
     monkeypatch.setattr(FolderDeadLetterStore, "depth", lambda self: asyncio.Event().wait())
 

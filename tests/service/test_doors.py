@@ -1,4 +1,4 @@
-"""Every door of the platform's programs, asked by every kind of caller on every port."""
+"""Tests every route with every kind of caller on every port."""
 
 import functools
 import json
@@ -20,11 +20,11 @@ from tests.automation.tables import cases
 from tests.docs.generate import routes as route_reference
 from tests.service import clients, messages
 from tests.service.clients import Client
-from tests.service.console_world import OWN, browser_of, sign_in
+from tests.service.console_world import SAME_ORIGIN, browser_of, sign_in
 from tests.service.messages import NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
-from tests.service.rest_world import LINES, bearer
+from tests.service.rest_world import TOKEN_LINES, bearer
 
-WANTED = {
+REQUIRED_PERMISSIONS = {
     "nothing": """
         GET /health
         GET /healthz
@@ -105,16 +105,16 @@ WANTED = {
         POST /console/plans/{plan_id}/reject
     """,
 }
-"""What a gateway's clients need at each door, whatever the list of doors says. Any other GET: `read`."""
-SIGNING_IN = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POST /console/sign-out"}
-"""Doors that anybody may ask, and that answer 401 to a wrong token in their form."""
-OF_FUNCTIONS = {"POST /functions/{third_party_id}/{parser_id}"}
-"""See test_calls.py."""
-OF_THE_BROKER = {"POST /foreign-events", "POST /start-events"}
+"""The permission that each route requires, independent of the route table. Other GETs need `read`."""
+SIGN_IN_ROUTES = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POST /console/sign-out"}
+"""Public routes that return 401 for a wrong token in their form."""
+FUNCTION_ROUTES = {"POST /functions/{third_party_id}/{parser_id}"}
+"""See test_invocations.py."""
+BROKER_ROUTES = {"POST /foreign-events", "POST /start-events"}
 
 TOKENS = {"reader": "read", "operator": "read operate", "deployer": "read operate deploy"}
 TOKENS["approver"] = "read approve"
-"""What holders of the tokens in LINES may do."""
+"""The permissions of the tokens in TOKEN_LINES."""
 REMOVED = "removed-0123456789 name=gone rights=deploy,approve"
 BROWSERS = {
     "ID token of a reader": "read",
@@ -123,13 +123,13 @@ BROWSERS = {
     "session of an operator": "read operate",
     "session, from another site": "read operate deploy",
 }
-"""What people in browsers may do, in the console and where it reads logs of builds."""
-REFUSED = (
+"""The permissions of browser users, for the console and the build logs that it reads."""
+REJECTED_CALLERS = (
     *("no token", "unknown token", "removed token", "ID token that expired", "ID token for another program"),
     *("unsigned ID token", "ID token without rights", "a proxy's header", "session of a removed token"),
     "forged session",
 )
-FILLED = {
+PATH_PARAMETERS = {
     "third_party_id": "acme",
     "parser_id": "hello",
     "revision": "1",
@@ -148,34 +148,38 @@ FILLED = {
 }
 
 
-def wanted_at(served):
-    """Return what a gateway's clients need, by the names of these doors."""
-    listed = {line.strip(): right for right, text in WANTED.items() for line in text.strip().splitlines()}
-    reading = {name for name in served - SIGNING_IN if name.startswith("GET ")}
+def required_permissions(served):
+    """Return the required permission by route name."""
+    listed = {
+        line.strip(): permission
+        for permission, text in REQUIRED_PERMISSIONS.items()
+        for line in text.strip().splitlines()
+    }
+    reading = {name for name in served - SIGN_IN_ROUTES if name.startswith("GET ")}
     return dict.fromkeys(reading, "read") | listed
 
 
-def names_of(some):
-    return {f"{door.method} {door.path}" for door in some}
+def names_of(policies):
+    return {f"{route.method} {route.path}" for route in policies}
 
 
 def event(kind, data=None, **more):
-    """Return an event that is no repetition."""
-    usual = {"id": str(time.time_ns()), "source": "somebody", "subject": "acme/hello"}
-    return messages.event(kind, data or {}, **usual | more)
+    """Return an event with a unique id."""
+    defaults = {"id": str(time.time_ns()), "source": "somebody", "subject": "acme/hello"}
+    return messages.event(kind, data or {}, **defaults | more)
 
 
 @functools.cache
-def asked(name):
-    """Return method and address of a door."""
-    return re.sub("{(.+?)}", lambda parameter: FILLED[parameter[1]], name).split(" ")
+def method_and_url(name):
+    """Return a route's method and a URL that matches it."""
+    return re.sub("{(.+?)}", lambda parameter: PATH_PARAMETERS[parameter[1]], name).split(" ")
 
 
-async def ask(world, port, name, headers):
-    """Ask a door for something that changes nothing."""
-    (method, address), path, body = asked(name), name.partition(" ")[2], b""
+async def request_route(world, port, name, headers):
+    """Send a request that changes nothing to a route."""
+    (method, address), path, body = method_and_url(name), name.partition(" ")[2], b""
     kind = "application/x-www-form-urlencoded" if path.startswith("/console") else "application/json"
-    if method == "POST" and (path in EVENT_PATHS or name in OF_THE_BROKER):
+    if method == "POST" and (path in EVENT_PATHS or name in BROKER_ROUTES):
         kind, body = STRUCTURED, json.dumps(event(f"{NEWER}command.build.cancel")).encode()
     elif method == "POST" and not path.startswith("/console"):
         body = b"{}"
@@ -183,19 +187,19 @@ async def ask(world, port, name, headers):
 
 
 async def send(world, port, method, address, headers, body):
-    """Return status and text of an answer. A client would take longer."""
+    """Return a response's status and text. This is faster than a client."""
     fields = [(key.encode(), text.encode()) for key, text in headers.items()]
-    status, _, answer = await clients.ask(world.app, fields, [body], method, address, port=port)
-    return status, answer.decode()
+    status, _, content = await clients.call_asgi(world.app, fields, [body], method, address, port=port)
+    return status, content.decode()
 
 
 @pytest.fixture
 def signing(make, signatures):
-    """Return a world that knows TOKENS, and wants signatures at some paths."""
+    """Creates a platform that knows TOKENS and requires signatures on some paths."""
 
     def signing(paths=EVENT_PATHS[1:], **settings):
         world = make(signatures=replace(signatures, paths=paths), **settings)
-        world.tokens.write_text("\n".join(LINES[who] for who in TOKENS))
+        world.tokens.write_text("\n".join(TOKEN_LINES[who] for who in TOKENS))
         return world
 
     return signing
@@ -203,20 +207,20 @@ def signing(make, signatures):
 
 @pytest.fixture
 def world(signing, issuer):
-    """All that the service can have: console, identity provider, keys of signatures, ports of their own."""
+    """A platform with every option: console, OIDC provider, signature keys and separate ports."""
     ports = {"durable_port": 8081, "broker_port": 8082}
     return signing(console=True, identity=issuer.settings(), webhook_origins=("*",), **ports)
 
 
-def at(world, port, who=""):
+def at(world, port, role=""):
     """Return a client of one port, with the token of somebody."""
     scheme = "https" if port == 8443 else "http"
-    return Client(world.app, bearer(who) if who else {}, f"{scheme}://service:{port}")
+    return Client(world.app, bearer(role) if role else {}, f"{scheme}://service:{port}")
 
 
 async def cookie(world, line):
-    answer = await sign_in(browser_of(world), line.partition(" ")[0])
-    return {"cookie": answer.headers["set-cookie"].partition(";")[0]}
+    response = await sign_in(browser_of(world), line.partition(" ")[0])
+    return {"cookie": response.headers["set-cookie"].partition(";")[0]}
 
 
 async def callers(world, issuer, tokens):
@@ -225,7 +229,7 @@ async def callers(world, issuer, tokens):
     tokens.write_text(f"{known}\n{REMOVED}")
     gone = await cookie(world, REMOVED)
     tokens.write_text(known)
-    session = {who: await cookie(world, LINES[who]) for who in TOKENS}
+    session = {caller: await cookie(world, TOKEN_LINES[caller]) for caller in TOKENS}
     team = ["platform-team"]
     head, claims, _ = issuer.token(groups=team).split(".")
     elsewhere = {"sec-fetch-site": "cross-site", "origin": "https://elsewhere.example"}
@@ -240,90 +244,96 @@ async def callers(world, issuer, tokens):
         "a proxy's header": {"x-forwarded-user": "ann@example.com", "x-forwarded-groups": team[0]},
         "session of a removed token": gone,
         "forged session": {"cookie": f"{COOKIE}=9999999999.{'0' * 64}"},
-        **{who: bearer(who) for who in TOKENS},
+        **{caller: bearer(caller) for caller in TOKENS},
         "ID token of a reader": issuer.bearer(groups=["readers"], email=None),
         "ID token of the team": issuer.bearer(groups=team, email=None),
         "session of a reader": session["reader"],
         "session of an operator": session["operator"],
         "session, from another site": session["deployer"] | elsewhere,
     }
-    return {who: {**OWN, **each} for who, each in headers.items()}
+    return {caller: {**SAME_ORIGIN, **caller_headers} for caller, caller_headers in headers.items()}
 
 
-def may(who, name, wanted):
-    """Return whether a caller is let in."""
+def is_allowed(caller, name, required):
+    """Return whether a caller may use a route."""
     method, path = name.split(" ")
-    if wanted == "nothing":
+    if required == "nothing":
         return True
-    held = dict.fromkeys(REFUSED, "") | TOKENS
+    permissions = dict.fromkeys(REJECTED_CALLERS, "") | TOKENS
     if path.startswith("/console") or path == "/builds/{build_id}/logs":
-        held |= BROWSERS
-        if who == "session, from another site" and method != "GET":
+        permissions |= BROWSERS
+        if caller == "session, from another site" and method != "GET":
             return False
-    return ("operate" if wanted == "signature" else wanted) in held.get(who, "").split()
+    return ("operate" if required == "signature" else required) in permissions.get(caller, "").split()
 
 
-async def test_every_door_lets_in_who_has_the_right_and_nobody_else(world, issuer):
-    served = {f"{verb} {one.path}" for one in world.app.routes for verb in one.methods - {"HEAD"} or {"HEAD"}}
-    rights = wanted_at(served)
-    everybody, wrong = await callers(world, issuer, world.tokens), []
-    assert set(everybody) == {*REFUSED, *TOKENS, *BROWSERS}
-    for (name, wanted), (who, headers) in product(rights.items(), everybody.items()):
-        status, text = await ask(world, 8443, name, headers)
-        if (status not in (401, 403)) != may(who, name, wanted) or status == 500:
-            wrong.append((name, who, status, text[:80]))
+async def test_every_route_enforces_its_permission(world, issuer):
+    served = {
+        f"{verb} {route.path}" for route in world.app.routes for verb in route.methods - {"HEAD"} or {"HEAD"}
+    }
+    permissions = required_permissions(served)
+    all_callers, wrong = await callers(world, issuer, world.tokens), []
+    assert set(all_callers) == {*REJECTED_CALLERS, *TOKENS, *BROWSERS}
+    for (name, required), (caller, headers) in product(permissions.items(), all_callers.items()):
+        status, text = await request_route(world, 8443, name, headers)
+        if (status not in (401, 403)) != is_allowed(caller, name, required) or status == 500:
+            wrong.append((name, caller, status, text[:80]))
 
     assert wrong == []
     assert (
         served
         == names_of(doors.CONTROL_PLANE_ROUTES)
-        == {*SIGNING_IN, *OF_THE_BROKER, *OF_FUNCTIONS, *rights}
+        == {*SIGN_IN_ROUTES, *BROKER_ROUTES, *FUNCTION_ROUTES, *permissions}
     )
 
 
-async def test_each_port_has_its_own_doors(world):
-    names = names_of(door for door in doors.CONTROL_PLANE_ROUTES if door.method != "HEAD")
+async def test_each_port_serves_only_its_routes(world):
+    names = names_of(route for route in doors.CONTROL_PLANE_ROUTES if route.method != "HEAD")
     elsewhere = "on this port|this port serves only invocations between functions"
     token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
     for port, wanted in {
-        8080: names - OF_THE_BROKER - OF_FUNCTIONS,
-        8443: names - OF_THE_BROKER - OF_FUNCTIONS,
-        8081: OF_FUNCTIONS | {name for name in names if name.endswith(of_runs)},
-        8082: OF_THE_BROKER,
+        8080: names - BROKER_ROUTES - FUNCTION_ROUTES,
+        8443: names - BROKER_ROUTES - FUNCTION_ROUTES,
+        8081: FUNCTION_ROUTES | {name for name in names if name.endswith(of_runs)},
+        8082: BROKER_ROUTES,
     }.items():
-        found = [name for name in names if not re.search(elsewhere, (await ask(world, port, name, token))[1])]
-        assert set(found) == wanted, port
+        served = [
+            name
+            for name in names
+            if not re.search(elsewhere, (await request_route(world, port, name, token))[1])
+        ]
+        assert set(served) == wanted, port
 
 
 ORDER = {"type": "order.cancelled", "data": None, "source": "shop", "thirdpartyid": "shop"}
 
 
 @cases(False, True)
-async def test_only_the_broker_starts_functions_unsigned(taken, world):
+async def test_only_broker_may_send_unsigned_custom_events(taken, world):
     if taken:
         world.automation.subscribers.put(
             FunctionId("shop", "refund"), Subscription('[{"type": "order.cancelled"}]')
         )
     for port, address, status in [
         (8082, "/foreign-events", 202),
-        (8080, "/foreign-events", 404),  # the Broker delivers again: pods of an earlier version had it here
+        (8080, "/foreign-events", 404),  # the Broker retries: earlier versions served it on this port
         (8443, "/foreign-events", 404),
         (8081, "/foreign-events", 403),
         (8080, "/foreign-events%0A", 404),
         (8443, "/", 401),
         (8443, "/events", 401),
         (8080, "/events", 401),
-        (8080, "/", 202 if taken else 400),  # the sender waits for an answer
+        (8080, "/", 202 if taken else 400),  # the sender waits for a response
     ]:
         for mode in (binary, structured):
             world.starts.sent = []
-            answer = await at(world, port).tell(mode(**ORDER, id=str(time.time_ns())), address)
-            assert answer.status_code == status, (port, address)
+            response = await at(world, port).post_event(mode(**ORDER, id=str(time.time_ns())), address)
+            assert response.status_code == status, (port, address)
             assert bool(world.starts.sent) == (taken and status == 202), (port, address)
 
 
-async def test_paths_that_are_signed_where_the_broker_has_no_port_of_its_own(signing):
+async def test_signed_paths_without_broker_port(signing):
     worlds = functools.cache(signing)
     for signed, port, address, status in [
         (EVENT_PATHS, 8080, "/", 401),
@@ -337,8 +347,8 @@ async def test_paths_that_are_signed_where_the_broker_has_no_port_of_its_own(sig
     ]:
         client, message = at(worlds(signed), port), structured(**ORDER)
 
-        assert (await client.tell(message, address)).status_code == status, (signed, port, address)
-        assert (await client.tell(sign(message), address)).status_code != 401
+        assert (await client.post_event(message, address)).status_code == status, (signed, port, address)
+        assert (await client.post_event(sign(message), address)).status_code != 401
 
 
 PLANNED = {
@@ -350,7 +360,7 @@ PLANNED = {
 }
 """Types whose events have a plan, so that who may approve it may send them with its id."""
 OPERATING = {"io.knative.lambda.command.build.cancel", "io.knative.lambda.command.build.retry"}
-"""Types whose events need `operate` alone, with no more than ids."""
+"""Types whose events need only `operate` if they contain nothing but ids."""
 
 IMAGE = {"repository": "registry.test/knative-lambdas", "tag": "such"}
 ANY_DATA = {
@@ -360,31 +370,31 @@ ANY_DATA = {
     "payload": {},
     "spec": {"source": {"type": "image", "image": IMAGE}},
 }
-"""What the types need, so that none is refused for its data."""
+"""Data that satisfies every type, so that none is rejected as invalid."""
 
 
 @cases(structured, binary, alone_in_a_batch)
-async def test_events_want_the_right_for_what_they_do(mode, world):
-    let_in = {}
-    for kind, plan, who in product((*ACCEPTED_TYPES, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
+async def test_events_require_matching_permission(mode, world):
+    allowed = {}
+    for kind, plan, role in product((*ACCEPTED_TYPES, "order.paid"), (None, "plan-" + "0" * 32), TOKENS):
         data = ANY_DATA | ({"status": "success"} if kind.endswith("build.complete") else {})
         sent = mode(**event(kind, data, subject="none/such", planid=plan))
-        headers = sent["headers"] | bearer(who)
+        headers = sent["headers"] | bearer(role)
         if (await send(world, 8443, "POST", "/events", headers, sent["content"]))[0] not in (401, 403):
-            let_in.setdefault((kind, bool(plan)), set()).add(who)
+            allowed.setdefault((kind, bool(plan)), set()).add(role)
 
-    with_plan = {kind for (kind, planned), who in let_in.items() if planned and "approver" in who}
+    with_plan = {kind for (kind, planned), role in allowed.items() if planned and "approver" in role}
     assert with_plan == PLANNED
-    for (kind, planned), who in let_in.items():
-        assert planned or who == ({"operator", "deployer"} if kind in OPERATING else {"deployer"}), kind
-    assert len(let_in) == 2 * (len(ACCEPTED_TYPES) + 1), "who may deploy may send all of them"
+    for (kind, planned), role in allowed.items():
+        assert planned or role == ({"operator", "deployer"} if kind in OPERATING else {"deployer"}), kind
+    assert len(allowed) == 2 * (len(ACCEPTED_TYPES) + 1), "who may deploy may send all of them"
 
 
-async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_replay(signing, program):
+async def test_unauthorized_event_is_not_dead_lettered(signing, program):
     world, kind = signing(refused_events_url=program.url, broker_port=8082), f"{NEWER}command.function.deploy"
     world.automation.subscribers.put(FunctionId("acme", "spy"), Subscription(on=json.dumps([{"type": kind}])))
     spec = {"source": {"type": "inline", "inline": {"code": "x"}}, "runtime": {"language": "python"}}
-    for port, address, who, changes, status in [
+    for port, address, role, changes, status in [
         (8082, "/foreign-events", "", {"holdsevents": "true"}, 400),
         (8082, "/foreign-events", "", {"hops": "100"}, 400),
         (8080, "/", "approver", {}, 403),
@@ -393,22 +403,22 @@ async def test_what_a_sender_may_not_send_becomes_no_dead_letter_that_others_rep
         (8443, "/", "deployer", {"data": {"spec": {}}}, 400),
     ]:
         sent = structured(**event(kind, {"spec": spec}, thirdpartyid="acme") | changes)
-        answer = await at(world, port, who).tell(sent, address)
-        assert (answer.status_code, program.asked) == (status, []), answer.text
+        response = await at(world, port, role).post_event(sent, address)
+        assert (response.status_code, program.asked) == (status, []), response.text
 
 
-async def test_doors_of_the_dead_letter_service(signing, program):
+async def test_dead_letter_service_routes(signing, program):
     signing()
     probes = ("GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics")
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
     wanted |= {
-        name: right
-        for name, right in wanted_at(names_of(doors.CONTROL_PLANE_ROUTES)).items()
+        name: permission
+        for name, permission in required_permissions(names_of(doors.CONTROL_PLANE_ROUTES)).items()
         if "/dlq" in name
     }
-    for name, (who, held) in product(wanted, {"": "", **TOKENS}.items()):
-        status, _ = await ask(program, 8080, name, bearer(who) if who else {})
-        assert (status not in (401, 403)) == (wanted[name] in held), (name, who)
+    for name, (role, permissions) in product(wanted, {"": "", **TOKENS}.items()):
+        status, _ = await request_route(program, 8080, name, bearer(role) if role else {})
+        assert (status not in (401, 403)) == (wanted[name] in permissions), (name, role)
 
     assert set(wanted) == names_of(doors.DEAD_LETTER_ROUTES)
 
@@ -417,7 +427,7 @@ async def test_doors_of_the_dead_letter_service(signing, program):
     ("/secrets", "is not in the route table; add it to "),
     ("/functions", "requires authorization, but no `admit` function checks it"),
 )
-def test_a_route_that_is_not_on_the_list_or_not_checked_does_not_start(path, why):
+def test_unlisted_or_unchecked_route_fails_startup(path, why):
     with pytest.raises(MissingRoutePolicy, match=f"^GET {path} {why}"):
         build_routes(doors.CONTROL_PLANE_ROUTES, [Endpoint("GET", path, None)])
 
@@ -426,7 +436,7 @@ def test_route_reference_is_current():
     assert route_reference.PAGE.read_text() == route_reference.render(), "run `make docs`"
 
 
-def test_route_reference_is_written_to_a_new_or_outdated_page(tmp_path):
+def test_route_reference_creates_or_updates_page(tmp_path):
     page = tmp_path / "routes.md"
     doors.write_page(page)
     assert page.read_text() == doors.render_page()

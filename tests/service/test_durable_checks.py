@@ -1,4 +1,4 @@
-"""`runs check` and `runs move` in a terminal, for runs on earlier revisions."""
+"""Tests `runs check` and `runs move` for runs on earlier revisions."""
 
 import asyncio
 import contextlib
@@ -15,7 +15,7 @@ from kn_lambda.client import Service
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.output import Output
 from kn_lambda.settings import resolve_settings
-from tests.automation.durable.shop import Shop, newer, renamed
+from tests.automation.durable.shop import SampleFunction, newer, renamed
 from tests.automation.tables import cases
 
 FAILS = "fails later 1 1 a2 KeyError: 'price'"
@@ -35,7 +35,7 @@ def handler(event, context):
 @pytest.fixture
 async def shop(serve, automation, tokens, terminal):
     """A shop behind a server, whose address commands know."""
-    with contextlib.closing(Shop()) as shop:
+    with contextlib.closing(SampleFunction()) as shop:
         automation.durable_runs = DurableRuns(shop.executions, shop.functions, 1)
         automation.durable_checks = shop.checks
         shop.kn = await terminal(serve(api_tokens_file=tokens))
@@ -44,24 +44,24 @@ async def shop(serve, automation, tokens, terminal):
 
 @pytest.fixture
 def runs(shop):
-    """Run a command for acme/f; return the sorted rows of its table, with single spaces, and what it says."""
+    """Runs a command for acme/f. Returns its sorted, normalized table rows and its stderr."""
 
     async def runs(command, *flags, status=0):
-        ended, table, said = await shop.kn("runs", command, "acme/f", *flags)
-        assert ended == status
+        exit_status, table, stderr = await shop.kn("runs", command, "acme/f", *flags)
+        assert exit_status == status
         head, *rows = re.sub(" +", " ", table).splitlines() or [None]
         assert head in (None, "VERDICT RUNS REVISION EXAMPLE DETAILS")
-        return sorted(rows), said
+        return sorted(rows), stderr
 
     return runs
 
 
-async def test_runs_that_could_go_on_are_listed_and_moved(shop, runs):
+async def test_lists_and_moves_compatible_runs(shop, runs):
     assert await runs("check") == ([], "acme/f has no runs waiting on an earlier revision\n")
     shop.begin(a1={"price": 5}, a2={})
     shop.deploy(renamed)
-    rows, said = await runs("check")
-    assert (rows, "runs move" in said) == (['breaks 2 1 a1 step "charge" is now step "pay"'], False)
+    rows, stderr = await runs("check")
+    assert (rows, "runs move" in stderr) == (['breaks 2 1 a1 step "charge" is now step "pay"'], False)
     shop.deploy(newer)
 
     assert await runs("check") == (
@@ -75,7 +75,7 @@ async def test_runs_that_could_go_on_are_listed_and_moved(shop, runs):
     assert (shop.on("a1"), shop.on("a2")) == (2, 1)
 
 
-async def test_code_is_checked_before_it_is_deployed(shop, runs, tmp_path):
+async def test_checks_local_code_before_deploy(shop, runs, tmp_path):
     python = tmp_path / "f" / ".venv" / "bin" / "python"
     python.parent.mkdir(parents=True)
     python.write_text(f'#!/bin/sh\nexec "{sys.executable}" "$@"\n')
@@ -83,14 +83,14 @@ async def test_code_is_checked_before_it_is_deployed(shop, runs, tmp_path):
     shop.begin(a1={"price": 5}, a2={})
 
     (tmp_path / "f" / "parser.py").write_text(CODE)
-    rows, said = await runs("check", "--code", f"{tmp_path}/f")
+    rows, stderr = await runs("check", "--code", f"{tmp_path}/f")
     assert rows == ['continues 1 1 a1 next: step "dispatch"', FAILS]
-    assert f"2 runs are waiting; replayed with the code in {tmp_path}/f: 2" in said
+    assert f"2 runs are waiting; replayed with the code in {tmp_path}/f: 2" in stderr
     assert (shop.calls, list(tmp_path.rglob("effect"))) == ([], [])
 
     (tmp_path / "f" / "parser.py").write_text("def handler(event):\n    return event\n")
-    _, said = await runs("check", "--code", f"{tmp_path}/f", status=1)
-    assert "the function in f cannot replay runs: the handler itself must be decorated" in said
+    _, stderr = await runs("check", "--code", f"{tmp_path}/f", status=1)
+    assert "the function in f cannot replay runs: the handler itself must be decorated" in stderr
 
 
 @cases(
@@ -98,13 +98,13 @@ async def test_code_is_checked_before_it_is_deployed(shop, runs, tmp_path):
     ("runs", "registry.test/f:1", ""),
     ("code", "", ""),
 )
-def test_a_plan_with_runs_that_wait_suggests_a_check(about, image, said, capsys):
-    given = SimpleNamespace(image=image, folder="my f")
-    suggest_check({"summary": [{"about": about}]}, given, "acme/f", Output())
+def test_plan_with_waiting_runs_suggests_check(about, image, said, capsys):
+    arguments = SimpleNamespace(image=image, folder="my f")
+    suggest_check({"summary": [{"about": about}]}, arguments, "acme/f", Output())
     assert capsys.readouterr().err.partition("which waiting runs ")[2] == said
 
 
-async def test_a_deployment_says_that_runs_end_where_they_began(shop, capsys):
+async def test_deploy_reports_runs_on_earlier_revisions(shop, capsys):
     shop.begin(a1={})
 
     service = Service(resolve_settings({}, os.environ, Path()))

@@ -1,4 +1,4 @@
-"""Events over HTTP: what is taken and what refused, replies, batches, errors, and ids that are passed on."""
+"""Tests the event endpoint: validation, replies, batches, errors and id propagation."""
 
 import datetime
 import json
@@ -12,7 +12,7 @@ from automation import errors
 from automation.events.model import BuildStart, Reply
 from service.rate_limits import Rate
 from tests.automation.tables import cases
-from tests.service.clients import eventually, refusal
+from tests.service.clients import error_text, eventually
 from tests.service.messages import (
     BATCH,
     CALL,
@@ -26,19 +26,19 @@ from tests.service.messages import (
     batch,
     binary,
     event,
-    headed,
     raw,
     structured,
-    twice,
+    with_duplicate_header,
+    with_headers,
 )
 
 ENCODED = "eyJ0aGlyZF9wYXJ0eV9pZCI6ImFjbWUiLCJwYXJzZXJfaWQiOiJncmVldGVyIn0="
-MARK = "\ufeff".encode()  # as Notepad and PowerShell save a file, and curl sends it
-WRONG_IN_ALL = headed(raw("text/plain", b"{"), ce_subject="", ce_time="x")
+BOM = "\ufeff".encode()  # as Notepad and PowerShell save a file, and curl sends it
+WRONG_IN_ALL = with_headers(raw("text/plain", b"{"), ce_subject="", ce_time="x")
 
 
 def typed(content_type, mode=binary):
-    return headed(mode(), content_type=content_type)
+    return with_headers(mode(), content_type=content_type)
 
 
 def nested(depth, opening=b"[", closing=b"]"):
@@ -51,30 +51,30 @@ def as_event(response):
     return from_binary_event(HTTPMessage(dict(response.headers), response.content))
 
 
-TAKEN = {
+ACCEPTED = {
     "a charset": typed('Application/JSON;charset="UTF-8"'),
     "a type of a vendor": typed("application/vnd.acme+json"),
     "text/json": typed("text/json"),
     "no content type, as from RabbitMQ": typed(None),
     "structured, with a charset": typed("Application/CloudEvents+JSON; charset=utf-8", structured),
-    "structured, whatever its headers say": headed(structured(), ce_type="other", ce_id="other"),
+    "structured, whatever its headers say": with_headers(structured(), ce_type="other", ce_id="other"),
     "base64": structured(data=None, data_base64=ENCODED),
     "a time in nanoseconds": binary(time="2026-01-31T12:00:00.123456789Z"),
     "no dry run": binary(dryrun="false", planid=PLAN),
     "structured, no dry run": structured(dryrun=False),
-    "a byte order mark": binary(body=MARK + binary()["content"]),
-    "structured, with a byte order mark": raw(STRUCTURED, MARK + structured()["content"]),
+    "a byte order mark": binary(body=BOM + binary()["content"]),
+    "structured, with a byte order mark": raw(STRUCTURED, BOM + structured()["content"]),
     "64 levels of lists": nested(64),
     "64 levels of objects": nested(64, b'{"a":', b"}"),
 }
-REFUSED = [
+REJECTED = [
     (typed("text/plain"), "content-type: 'text/plain'"),
     (typed("application/jsonp"), "content-type"),
     (typed("application/cloudevents"), "content-type"),
     (typed("application/cloudevents+xml"), "content-type"),
     (typed("application/json; charset=utf-16"), "charset 'utf-16'"),
-    (twice(binary(), "ce-id", "2"), "ce-id: sent 2 times; send it once"),
-    (twice(binary(), "content-type", "application/json"), "content-type: sent 2 times"),
+    (with_duplicate_header(binary(), "ce-id", "2"), "ce-id: sent 2 times; send it once"),
+    (with_duplicate_header(binary(), "content-type", "application/json"), "content-type: sent 2 times"),
     (binary(dryrun="yes"), 'dryrun: "yes" is not allowed; allowed: true or false'),
     (binary(planid="42"), 'planid: "42" is not allowed; allowed: the plan_id'),
     (binary(dryrun="true", planid=PLAN), "send either dryrun or planid"),
@@ -86,8 +86,8 @@ REFUSED = [
     (binary(subject=""), "subject: must be a non-empty string"),
     (binary(time="yesterday"), "time: not valid; allowed: an RFC 3339"),
     (binary(time="2026-01-31T12:00:00"), "time: not valid"),
-    (headed(binary(), ce_bad_name="x"), "'bad-name': not valid"),
-    (headed(binary(), ce_data="x"), "'data': not valid"),
+    (with_headers(binary(), ce_bad_name="x"), "'bad-name': not valid"),
+    (with_headers(binary(), ce_data="x"), "'data': not valid"),
     (binary(body=b""), "third_party_id: missing"),
     (binary(f"{NEWER}command.function.deploy"), "spec: missing"),
     (binary(body=b"{'a':1}"), "data: malformed JSON at line 1 column 2"),
@@ -123,40 +123,44 @@ REFUSED = [
 ]
 
 
-async def test_an_event_is_taken_at_every_path_and_in_every_spelling(client, automation):
+async def test_accepts_every_path_and_encoding(client, automation):
     paths = ["/", "/events", "/cloud-events", "/cloudevents", "/build"]
-    for name, message in [*TAKEN.items(), *((path, binary()) for path in paths)]:
-        assert (await client.tell(message, name if name in paths else "/")).status_code == 200, name
-        taken = automation.events.pop()
-        assert (type(taken), taken.meta.id, str(taken.function)) == (BuildStart, "event-1", "acme/greeter")
-        assert not taken.meta.dry_run, name
+    for name, message in [*ACCEPTED.items(), *((path, binary()) for path in paths)]:
+        assert (await client.post_event(message, name if name in paths else "/")).status_code == 200, name
+        received = automation.events.pop()
+        assert (type(received), received.meta.id, str(received.function)) == (
+            BuildStart,
+            "event-1",
+            "acme/greeter",
+        )
+        assert not received.meta.dry_run, name
 
 
-async def test_a_malformed_message_is_refused_with_the_reason(serve, automation):
+async def test_rejects_malformed_message_with_reason(serve, automation):
     client = serve(max_body_bytes=16384)
-    for message, reason in REFUSED:
-        response = await client.tell(message)
-        assert reason in refusal(response, 400)
+    for message, reason in REJECTED:
+        response = await client.post_event(message)
+        assert reason in error_text(response, 400)
         assert (response.json()["error_type"], response.json()["retry_after"]) == ("validation_error", None)
 
-    named = {detail.partition(":")[0] for detail in (await client.tell(WRONG_IN_ALL)).json()["details"]}
+    named = {detail.partition(":")[0] for detail in (await client.post_event(WRONG_IN_ALL)).json()["details"]}
     assert named == {"content-type", "data", "id", "source", "type", "specversion", "subject", "time"}
     assert automation.events == []
 
 
-async def test_calls_that_go_by_may_have_any_data(client, automation):
-    """The Broker brings them to the service, too. A refusal would make a dead letter of each."""
-    await client.tell(binary(CALL, body=b"\xff"), content_type="image/png")
-    await client.tell(structured(CALL, None, datacontenttype="image/png", data_base64="/w=="))
+async def test_invocation_events_accept_any_data(client, automation):
+    """The Broker delivers them to the control plane too. Rejecting them would create dead letters."""
+    await client.post_event(binary(CALL, body=b"\xff"), content_type="image/png")
+    await client.post_event(structured(CALL, None, datacontenttype="image/png", data_base64="/w=="))
 
-    assert [each.kind for each in automation.events] == ["parser.start"] * 2
+    assert [received.kind for received in automation.events] == ["parser.start"] * 2
 
 
-async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(client, automation):
+async def test_reply_fields_cannot_override_envelope(client, automation):
     fields = {"status": "x", "event_id": "y", "url": "u"}
     automation.reply = Reply(status="deleted", message="gone", fields=fields)
 
-    response = await client.tell(binary(subject="greeter", traceparent=TRACE), x_correlation_id="c")
+    response = await client.post_event(binary(subject="greeter", traceparent=TRACE), x_correlation_id="c")
 
     body, reply = response.json(), as_event(response)
     assert reply.get_data() == body
@@ -169,59 +173,61 @@ async def test_the_reply_is_a_cloudevent_whose_envelope_no_field_replaces(client
     assert extensions == ["event-1", "c", TRACE]
 
 
-async def test_a_reply_has_the_same_id_for_the_same_event_and_plan_only(client, automation):
+async def test_reply_id_depends_on_event_and_plan(client, automation):
     ids = []
     for event_id, plan_id in [("a", "plan-1"), ("a", "plan-1"), ("b", "plan-1"), ("a", "plan-2")]:
         automation.reply = Reply(status="planned", message="", fields={"plan_id": plan_id}, kind="plan")
-        response = await client.tell(binary(id=event_id, dryrun="true"))
+        response = await client.post_event(binary(id=event_id, dryrun="true"))
         ids.append(response.headers["ce-id"])
 
-    assert [ids.index(each) for each in ids] == [0, 0, 2, 3]
+    assert [ids.index(reply_id) for reply_id in ids] == [0, 0, 2, 3]
     assert response.headers["ce-type"] == f"{START}.plan"
 
 
-async def test_odd_ids_survive_the_reply(client):
+async def test_unusual_ids_round_trip(client):
     """Encoded as the binding says, as Knative sends them, or in double quotes."""
     for sent in ("%C3%A4%20%22x", 'ä "x'.encode(), r'"%C3%A4 \"x"'):
-        response = await client.tell(binary(id=sent))
+        response = await client.post_event(binary(id=sent))
         assert as_event(response).get_extension("causationid") == response.json()["event_id"] == 'ä "x'
 
 
 @cases(0, 100)
-async def test_events_of_a_batch_are_carried_out_in_order(count, serve, automation):
+async def test_batch_is_processed_in_order(count, serve, automation):
     ids = [str(number) for number in range(count)]
     events = batch(*[event(id=id, correlationid=f"c-{id}") for id in ids])
 
-    response = await serve(max_body_bytes=10**6).tell(events, content_type=f"{BATCH}; charset=utf-8")
+    response = await serve(max_body_bytes=10**6).post_event(events, content_type=f"{BATCH}; charset=utf-8")
 
-    told = map(itemgetter("http_status", "status", "event_id", "correlation_id"), response.json()["results"])
-    assert (response.status_code, list(told)) == (200, [(200, "started", id, f"c-{id}") for id in ids])
-    assert [each.meta.id for each in automation.events] == ids
+    results = map(
+        itemgetter("http_status", "status", "event_id", "correlation_id"), response.json()["results"]
+    )
+    assert (response.status_code, list(results)) == (200, [(200, "started", id, f"c-{id}") for id in ids])
+    assert [received.meta.id for received in automation.events] == ids
 
 
-async def test_failures_in_a_batch_hold_up_no_others_and_decide_its_status(client, automation, logged):
+async def test_batch_continues_after_failure(client, automation, logged):
     good, failures = (
         automation.reply,
         [errors.SourceNotFound("no code"), errors.DependencyUnavailable("no storage")],
     )
     automation.handle = AsyncMock(side_effect=[good, good, good, *failures])
-    for events, statuses, status, said, retry_after in [
+    for events, statuses, status, expected, retry_after in [
         ([event(), event(None), "no event", event(id="c")], [200, 400, 400, 200], 400, "type: missing", None),
         ([event(), event(id="missing"), event(id="away")], [200, 422, 503], 503, "no code", "5"),
     ]:
-        response = await client.tell(batch(*events))
+        response = await client.post_event(batch(*events))
         assert (response.status_code, response.headers.get("retry-after")) == (status, retry_after)
-        assert [one["http_status"] for one in response.json()["results"]] == statuses
-        assert said in str(response.json()["results"][1])
+        assert [result["http_status"] for result in response.json()["results"]] == statuses
+        assert expected in str(response.json()["results"][1])
 
     line = logged("batch event processed")[-1]
     assert (line["level"], line["error"], line["event_id"]) == ("error", "no storage", "away")
 
 
-async def test_an_error_has_its_status_and_says_when_to_send_again(client, automation):
+async def test_errors_have_status_and_retry_after(client, automation):
     soon = errors.Saturated("full")
     soon.retry_after = 0.2
-    for automation.reply, status, said, seconds, header in [
+    for automation.reply, status, expected, seconds, header in [
         (errors.InvalidEvent("no", details=("a", "b")), 400, "validation_error: no\na\nb", None, None),
         (errors.SourceNotFound("no code"), 422, "not_found: no code", None, None),
         (errors.StackBusy("busy"), 409, "conflict: busy", 5, "5"),
@@ -230,40 +236,44 @@ async def test_an_error_has_its_status_and_says_when_to_send_again(client, autom
         (errors.DependencyUnavailable("away"), 503, "system_error: away", 5, "5"),
         (errors.DeployFailed("no", details=("urn: why",)), 500, "system_error: no\nurn: why", 5, "5"),
     ]:
-        response = await client.tell(binary(), x_correlation_id="abc", traceparent=TRACE)
+        response = await client.post_event(binary(), x_correlation_id="abc", traceparent=TRACE)
 
         body = response.json()
-        assert refusal(response, status) == said
+        assert error_text(response, status) == expected
         assert (body["retry_after"], response.headers.get("retry-after")) == (seconds, header)
         assert (body["correlation_id"], body["trace_id"]) == ("abc", TRACE_ID)
         assert response.headers["x-trace-id"] == TRACE_ID
 
 
-async def test_an_unexpected_error_is_detailed_in_the_log_only_and_ends_nothing(client, automation, logged):
+async def test_unexpected_error_details_are_only_logged(client, automation, logged):
     good, automation.reply = automation.reply, KeyError("inner-detail")
-    response = await client.tell(binary())
+    response = await client.post_event(binary())
     automation.reply = good
 
-    assert refusal(response, 500).startswith("unknown_error: ")
+    assert error_text(response, 500).startswith("unknown_error: ")
     assert ("inner-detail" in response.text, "KeyError" in response.text) == (False, False)
     (line,) = logged("unexpected error")
     assert "KeyError: 'inner-detail'" in line["stack"]
     assert line["correlation_id"] == response.json()["correlation_id"]
-    assert (await client.tell(binary())).status_code == 200
+    assert (await client.post_event(binary())).status_code == 200
 
 
-async def test_other_methods_and_paths_are_refused(client, automation):
+async def test_rejects_other_methods_and_paths(client, automation):
     for method in ("GET", "OPTIONS", "BREW"):
         response = await client.request(method, "/events", **binary())
-        assert ("allowed: POST" in refusal(response, 405), response.headers["allow"]) == (True, "POST")
+        assert ("allowed: POST" in error_text(response, 405), response.headers["allow"]) == (True, "POST")
     for path in ("/nowhere", "/events/", "/%2e%2e/", "/%2Fevents", "/metrics/x"):
-        assert refusal(await client.tell(binary(), path), 404).startswith("not_found: ")
+        assert error_text(await client.post_event(binary(), path), 404).startswith("not_found: ")
 
     assert automation.events == []
 
 
 async def test_every_response_has_the_security_headers(client):
-    for response in (await client.tell(binary()), await client.get("/nowhere"), await client.get("/health")):
+    for response in (
+        await client.post_event(binary()),
+        await client.get("/nowhere"),
+        await client.get("/health"),
+    ):
         assert response.headers["x-content-type-options"] == "nosniff"
         assert response.headers["x-frame-options"] == "DENY"
         assert response.headers["content-security-policy"] == "default-src 'self'"
@@ -272,13 +282,13 @@ async def test_every_response_has_the_security_headers(client):
 
 
 @cases(None, RuntimeError("broke late"))
-async def test_work_beyond_the_request_timeout_is_answered_503_and_goes_on(error, serve, automation, logged):
+async def test_timeout_returns_503_and_work_continues(error, serve, automation, logged):
     client, automation.reply = serve(request_timeout_seconds=0.01), error or automation.reply
     automation.gate.clear()
 
-    response = await client.tell(binary())
+    response = await client.post_event(binary())
 
-    assert "processing continues; resend" in refusal(response, 503)
+    assert "processing continues; resend" in error_text(response, 503)
     assert (response.json()["retry_after"], automation.finished) == (5, 0)
     assert client.metric("knative_lambda_event_timeouts_total", event_type=START) == 1
     assert client.metric("knative_lambda_events_total", event_type=START, outcome="failed") == 1
@@ -294,37 +304,41 @@ async def test_work_beyond_the_request_timeout_is_answered_503_and_goes_on(error
     assert ("broke late" in logged()[-1].get("stack", "")) == bool(error)
 
 
-async def test_a_correlation_id_is_that_of_the_header_or_of_the_event_or_a_new_one(client, automation):
-    made, unfit = set(), (None, "", "a b", "a" * 129, "a\tb", b"\xe4")
+async def test_correlation_id_precedence(client, automation):
+    seen, invalid = set(), (None, "", "a b", "a" * 129, "a\tb", b"\xe4")
     for message, wanted in [
-        (headed(binary(correlationid="event"), x_correlation_id="header"), "header"),
+        (with_headers(binary(correlationid="event"), x_correlation_id="header"), "header"),
         (binary(correlationid="event"), "event"),
         (structured(correlationid="event"), "event"),
-        *[(headed(binary(), x_correlation_id=each), None) for each in unfit],
+        *[(with_headers(binary(), x_correlation_id=value), None) for value in invalid],
     ]:
-        response = await client.tell(message)
-        found = response.headers["x-correlation-id"]
-        assert found == response.json()["correlation_id"] == automation.events.pop().meta.correlation_id
-        assert found == (wanted or str(uuid.UUID(found)))
-        made.add(found)
+        response = await client.post_event(message)
+        actual = response.headers["x-correlation-id"]
+        assert actual == response.json()["correlation_id"] == automation.events.pop().meta.correlation_id
+        assert actual == (wanted or str(uuid.UUID(actual)))
+        seen.add(actual)
 
-    assert len(made) == 2 + len(unfit)
+    assert len(seen) == 2 + len(invalid)
 
 
-async def test_a_valid_trace_is_passed_on_with_its_state(client, automation):
-    traced = headed(binary(), traceparent=TRACE)
+async def test_propagates_valid_trace_context(client, automation):
+    traced = with_headers(binary(), traceparent=TRACE)
     invalid = (None, "", "x", TRACE.upper(), TRACE[:-1], f"ff{TRACE[2:]}", TRACE.replace(TRACE_ID, "0" * 32))
     for message, parent, state in [
-        (headed(traced, tracestate="a=1 2"), TRACE, "a=1 2"),
+        (with_headers(traced, tracestate="a=1 2"), TRACE, "a=1 2"),
         (binary(traceparent=TRACE, tracestate="a=1%202"), TRACE, "a=1 2"),
         (structured(traceparent=TRACE), TRACE, ""),
-        (twice(headed(traced, tracestate="a=1"), "tracestate", "b=2"), TRACE, "a=1, b=2"),
-        (headed(traced, ce_tracestate="a=1"), TRACE, ""),  # of another trace
-        (headed(traced, tracestate="a" * 513), TRACE, ""),
-        (twice(headed(traced, tracestate="a=1"), "traceparent", TRACE), None, ""),
-        *[(headed(binary(), traceparent=each, tracestate="a=1"), None, "") for each in invalid],
+        (
+            with_duplicate_header(with_headers(traced, tracestate="a=1"), "tracestate", "b=2"),
+            TRACE,
+            "a=1, b=2",
+        ),
+        (with_headers(traced, ce_tracestate="a=1"), TRACE, ""),  # of another trace
+        (with_headers(traced, tracestate="a" * 513), TRACE, ""),
+        (with_duplicate_header(with_headers(traced, tracestate="a=1"), "traceparent", TRACE), None, ""),
+        *[(with_headers(binary(), traceparent=value, tracestate="a=1"), None, "") for value in invalid],
     ]:
-        response = await client.tell(message)
+        response = await client.post_event(message)
         meta = automation.events.pop().meta
         assert (meta.traceparent, meta.tracestate) == (parent, state), message
         assert response.headers.get("x-trace-id") == response.json().get("trace_id") == (parent and TRACE_ID)
@@ -339,11 +353,11 @@ async def test_a_valid_trace_is_passed_on_with_its_state(client, automation):
     ("grid.test.other", ("grid.test",), "/events", 0, None),
     (None, ("*",), "/events", 0, None),
 )
-async def test_webhooks_of_known_origins_may_send(origin, known, path, source_rate, allowed, serve):
+async def test_webhook_handshake_allows_known_origins(origin, known, path, source_rate, allowed, serve):
     client = serve(webhook_origins=known, source_rate=Rate(source_rate, 10))
 
-    answer = await client.options(path, headers=origin and {"WebHook-Request-Origin": origin})
+    response = await client.options(path, headers=origin and {"WebHook-Request-Origin": origin})
 
-    assert (answer.status_code, answer.headers["allow"]) == (200 if allowed else 405, "POST")
-    assert answer.headers.get("webhook-allowed-origin") == (allowed and origin)
-    assert answer.headers.get("webhook-allowed-rate") == allowed
+    assert (response.status_code, response.headers["allow"]) == (200 if allowed else 405, "POST")
+    assert response.headers.get("webhook-allowed-origin") == (allowed and origin)
+    assert response.headers.get("webhook-allowed-rate") == allowed

@@ -5,13 +5,13 @@ from unittest.mock import Mock
 from automation.errors import DependencyUnavailable
 from automation.periodic_tasks import PeriodicTask
 from tests.automation.worlds import at
-from tests.service.console_world import shows
+from tests.service.console_world import assert_shows
 from tests.service.rest_world import client_of
 
 ERROR = "failed to read a pod log: pod-a: no route to host"
 
 
-async def test_a_task_that_keeps_failing_is_a_condition_of_the_environment(make, terminal):
+async def test_failing_task_becomes_environment_condition(make, terminal):
     world, task = (
         make(console=True),
         PeriodicTask("logs", Mock(side_effect=DependencyUnavailable(ERROR)), 3600),
@@ -26,4 +26,4 @@ async def test_a_task_that_keeps_failing_is_a_condition_of_the_environment(make,
 
     assert (condition["reason"], condition["since"]) == ("BackgroundTaskFailing", at(0).isoformat())
     assert f'the background task "logs" keeps failing: {ERROR}' in "".join(printed)
-    shows(await client_of(world).get("/console"), '"logs" keeps failing')
+    assert_shows(await client_of(world).get("/console"), '"logs" keeps failing')

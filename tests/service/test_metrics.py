@@ -1,4 +1,4 @@
-"""What the service tells of itself: probes and metrics."""
+"""Tests the control plane's probes and metrics."""
 
 import datetime
 from itertools import product
@@ -19,7 +19,7 @@ from tests.service.clients import Clock
 from tests.service.messages import BUILT, COMPLETE, DATA, FAILED, NEWER, NOT_BUILT, START, binary, structured
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
-MINE, OTHER = FunctionId("acme", "mail"), FunctionId("acme", "shop")
+FUNCTION, OTHER_FUNCTION = FunctionId("acme", "mail"), FunctionId("acme", "shop")
 STARTED, PLANNED = Reply(status="started", message=""), Reply(status="planned", message="")
 FULL = Saturated("full")
 DRY_RUNS = [binary(*each, dryrun="true") for each in [(START, DATA), (COMPLETE, BUILT), (FAILED, NOT_BUILT)]]
@@ -27,17 +27,17 @@ CODE = {"type": "inline", "inline": {"code": "def handler(event): ..."}}
 IMAGE = {"type": "image", "image": {"repository": "registry.test/a"}}
 
 
-def specified(command, source=None):
+def spec_command(command, source=None):
     spec = {"source": source, "runtime": {"language": "python", "version": "3.12"}} if source else {}
     return binary(f"{NEWER}command.{command}", {"spec": {"timeoutSeconds": 9, **spec}}, subject="acme/mail")
 
 
-def missing(lines, text):
-    """Return those of some lines of metrics that a scrape does not have."""
+def missing_lines(lines, text):
+    """Return the expected metric lines that are absent from a scrape."""
     return {line.strip() for line in lines.strip().splitlines()} - set(text.splitlines())
 
 
-async def test_probes_name_every_dependency_and_only_readiness_needs_them(client, automation):
+async def test_only_readiness_depends_on_dependencies(client, automation):
     healthy = {"status": "healthy", "healthy": True, "version": VERSION}
     for automation.dependencies, status, word, up in [
         ({"storage": "ok", "state": "ok"}, 200, "ready", [1, 1]),
@@ -49,14 +49,17 @@ async def test_probes_name_every_dependency_and_only_readiness_needs_them(client
             ready, alive = await client.get(f"/ready{z}"), await client.get(f"/health{z}")
             assert (ready.status_code, ready.json()) == (status, body | {"version": VERSION})
             assert (alive.status_code, alive.json()) == (200, healthy)
-        told = [client.metric("knative_lambda_dependency_up", dependency=one) for one in ("storage", "state")]
-        assert told == up
+        gauges = [
+            client.metric("knative_lambda_dependency_up", dependency=name) for name in ("storage", "state")
+        ]
+        assert gauges == up
 
 
-COUNTED = {
+COUNTER_CASES = {
     "modes and outcomes": (
         [(binary(), STARTED), (binary(data={}), STARTED), (structured(), STARTED)]
-        + [(binary(id="full"), FULL), (binary(id="broken"), RuntimeError())] * 3,  # as the Broker tries again
+        # simulates retries by the Broker
+        + [(binary(id="full"), FULL), (binary(id="broken"), RuntimeError())] * 3,
         f"""
         cloudevents_received_total{{mode="binary",type="{START}"}} 8.0
         cloudevents_received_total{{mode="structured",type="{START}"}} 1.0
@@ -83,12 +86,12 @@ COUNTED = {
         """,
     ),
     "a specification with code": (
-        [(specified("function.deploy", CODE), STARTED)],
+        [(spec_command("function.deploy", CODE), STARTED)],
         'build_requests_total{status="success"} 1.0',
     ),
     "no builds: dry runs, images, settings and duplicates": (
         [(message, reply) for message in DRY_RUNS for reply in (PLANNED, FULL)]
-        + [(specified("function.deploy", IMAGE), STARTED), (specified("service.update"), STARTED)]
+        + [(spec_command("function.deploy", IMAGE), STARTED), (spec_command("service.update"), STARTED)]
         + [(binary(), Reply(status=status, message="", repeated=True)) for status in ("skipped", "started")]
         + [(binary(), Reply(status="skipped", message="in vain"))],
         f"""
@@ -105,22 +108,22 @@ COUNTED = {
 }
 
 
-@pytest.mark.parametrize(("events", "lines"), COUNTED.values(), ids=COUNTED)
+@pytest.mark.parametrize(("events", "lines"), COUNTER_CASES.values(), ids=COUNTER_CASES)
 async def test_events_are_counted(client, automation, events, lines):
     for message, automation.reply in events:
-        await client.tell(message)
+        await client.post_event(message)
 
-    assert not missing(lines, (await client.get("/metrics")).text)
+    assert not missing_lines(lines, (await client.get("/metrics")).text)
 
 
 @cases("", "application/openmetrics-text")
-async def test_series_that_alerts_need_exist_before_the_first_event_in_each_format(accept, client):
+async def test_alert_series_exist_before_first_event(accept, client):
     series = ['errors_total{error_type="rate_limit_exceeded"}']
     series += [f'build_failures_total{{reason="{reason}"}}' for reason in (*FAILURE_REASONS, "other")]
     for type, outcome in product(ACCEPTED_TYPES, ("success", "refused", "limited", "failed")):
         series.append(f'knative_lambda_events_total{{event_type="{type}",outcome="{outcome}"}}')
     lines = {"async_job_queue_depth 3.0", "async_jobs_active 2.0", "knative_lambda_queue_limit 100.0"}
-    lines |= {f'knative_lambda_build_info{{version="{VERSION}"}} 1.0', *(f"{one} 0.0" for one in series)}
+    lines |= {f'knative_lambda_build_info{{version="{VERSION}"}} 1.0', *(f"{name} 0.0" for name in series)}
 
     response = await client.get("/metrics", headers={"accept": accept})
 
@@ -129,10 +132,10 @@ async def test_series_that_alerts_need_exist_before_the_first_event_in_each_form
     assert "process_resident_memory_bytes" in response.text
 
 
-async def test_requests_are_counted_by_labels_that_never_come_from_senders(serve, client):
-    await client.tell(binary(), "/events")
-    await client.tell(binary("made.up"), "/events", ce_id=None)
-    await client.tell(binary("made.up"))
+async def test_request_labels_never_come_from_senders(serve, client):
+    await client.post_event(binary(), "/events")
+    await client.post_event(binary("made.up"), "/events", ce_id=None)
+    await client.post_event(binary("made.up"))
     await client.request("BREW", "/")
     for path in ("/events", "/made/up", "/schemas/made.up/v9", "/functions/made/up"):
         await client.get(path)
@@ -149,15 +152,15 @@ async def test_requests_are_counted_by_labels_that_never_come_from_senders(serve
     cloudevents_received_total{mode="binary",type="unknown"} 1.0
     errors_total{error_type="not_found"} 2.0
     """
-    assert (missing(lines, text), "made" in text, "BREW" in text) == (set(), False, False)
+    assert (missing_lines(lines, text), "made" in text, "BREW" in text) == (set(), False, False)
     assert serve().metric("http_requests_total", method="POST", path="/events", status="200") is None
 
 
-async def test_functions_are_named_inside_the_cluster_only(client, automation):
+async def test_function_names_appear_only_inside_cluster(client, automation):
     automation.reply = FULL
-    await client.tell(binary())
+    await client.post_event(binary())
 
-    for url, headers, is_told in [
+    for url, headers, is_exposed in [
         ("http://service/metrics", {}, True),
         ("https://service/metrics", {}, False),  # the gateways' port
         ("http://service/metrics", {"X-Forwarded-For": "192.0.2.1"}, False),
@@ -165,19 +168,21 @@ async def test_functions_are_named_inside_the_cluster_only(client, automation):
     ]:
         text = (await client.get(url, headers=headers)).text
         assert "knative_lambda_events_total" in text
-        assert ('name="acme/greeter"' in text, "greeter" in text) == (is_told, is_told)
+        assert ('name="acme/greeter"' in text, "greeter" in text) == (is_exposed, is_exposed)
 
 
-def test_senders_and_functions_in_trouble_cannot_make_series_without_end(client):
+def test_label_cardinality_is_bounded(client):
     metrics, many = client.app.state.metrics, {FunctionId("acme", f"f{number}") for number in range(300)}
     for number in range(300):
         metrics.count_withheld(f"type.{number}", has_third_party=False)
 
     others = {"event_type": "other", "third_party": "none"}
     assert metrics.named.get_sample_value("knative_lambda_withheld_events_total", others) == 100
-    troubles = SimpleNamespace(failed_calls={MINE: 7}, broken=(), unknown=many)
-    calls, broken, unknown = collectors.failing_function_metrics(troubles)
-    assert [one[1:3] for one in calls.samples] == [({"function": "lambda-acme-mail", "name": "acme/mail"}, 7)]
+    problems = SimpleNamespace(failed_calls={FUNCTION: 7}, broken=(), unknown=many)
+    calls, broken, unknown = collectors.failing_function_metrics(problems)
+    assert [sample[1:3] for sample in calls.samples] == [
+        ({"function": "lambda-acme-mail", "name": "acme/mail"}, 7)
+    ]
     assert (len(broken.samples), len(unknown.samples)) == (0, 200)
 
 
@@ -199,7 +204,7 @@ RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
     (collectors.outbox_metrics, WAITING, "outbox_functions 2.0"),
     (collectors.outbox_metrics, WAITING, "outbox_age_seconds 90.0"),
 )
-def test_numbers_of_the_automation_are_read_at_each_scrape(metrics, numbers, line, monkeypatch):
+def test_automation_statistics_are_read_on_scrape(metrics, numbers, line, monkeypatch):
     monkeypatch.setattr("service.collectors.time", SimpleNamespace(time=NOW.timestamp))
 
     assert f"knative_lambda_{line}\n" in generate_latest(CallbackCollector(metrics, lambda: numbers)).decode()
@@ -208,15 +213,15 @@ def test_numbers_of_the_automation_are_read_at_each_scrape(metrics, numbers, lin
 @cases(
     one_event_three_times=("aaa", None, 0, [1]),
     two_events=("aba", None, 299, [2]),
-    mended=("ab", MINE, 0, []),
-    another_function_s_succeed=("ab", OTHER, 0, [2]),
+    mended=("ab", FUNCTION, 0, []),
+    another_function_s_succeed=("ab", OTHER_FUNCTION, 0, [2]),
     not_tried_any_more=("ab", None, 300, []),
 )
-def test_events_are_failing_until_their_kind_succeeds_or_rests(failed, succeeded, seconds, told):
+def test_failing_events_clear_on_success_or_timeout(failed, succeeded, seconds, told):
     events = FailingEvents(clock := Clock())
-    firsts = [events.record_failure(("shop", name), EventKey("t", MINE)) for name in failed]
+    first_failures = [events.record_failure(("shop", name), EventKey("t", FUNCTION)) for name in failed]
     events.record_success(EventKey("t", succeeded))
     clock.now += seconds
 
     (family,) = events.collect()
-    assert (sum(firsts), [one.value for one in family.samples]) == (len(set(failed)), told)
+    assert (sum(first_failures), [sample.value for sample in family.samples]) == (len(set(failed)), told)

@@ -1,4 +1,7 @@
-"""The Broker drops events that no ready Trigger takes. So the service rejects them, and names the Trigger."""
+"""Tests that the control plane rejects events whose Trigger is not ready, and names the Trigger.
+
+The Broker would drop these events.
+"""
 
 import pytest
 
@@ -33,21 +36,21 @@ def use_triggers(world, changed):
 
 
 @pytest.mark.parametrize(("trigger", "why"), [(None, "does not exist"), (STARTING, "is not ready")])
-async def test_a_custom_event_is_rejected_until_the_platforms_trigger_is_ready(make, trigger, why):
+async def test_rejects_custom_event_until_trigger_is_ready(make, trigger, why):
     world, changed = make(), {naming.FOREIGN_EVENTS_TRIGGER: trigger}
     use_triggers(world, changed)
     world.automation.subscribers.replace({world.function: Subscription('[{"type": "order.paid"}]')})
     event = structured("order.paid", {}, thirdpartyid="tp1")
 
-    rejected = await client_of(world).tell(event)
+    rejected = await client_of(world).post_event(event)
     assert (rejected.status_code, world.starts.sent) == (503, [])
     assert f"the Trigger {naming.FOREIGN_EVENTS_TRIGGER} {why}" in rejected.json()["error"]
     changed.clear()
-    assert ((await client_of(world).tell(event)).status_code, len(world.starts.sent)) == (202, 1)
+    assert ((await client_of(world).post_event(event)).status_code, len(world.starts.sent)) == (202, 1)
 
 
 @pytest.mark.parametrize("name", [naming.FOREIGN_EVENTS_TRIGGER, BUILD_RESULTS])
-async def test_ls_and_the_doctor_name_a_missing_trigger_of_the_platform(make, terminal, name):
+async def test_ls_and_doctor_report_missing_trigger(make, terminal, name):
     world = make()
     use_triggers(world, {name: None})
     run = await terminal(world)
@@ -75,16 +78,16 @@ def has_trigger(world):
     return "Trigger" in world.cluster.kinds()
 
 
-async def test_after_a_change_from_amqp_invocations_are_rejected_until_the_stack_is_reconciled(switched):
+async def test_rejects_invocations_after_amqp_switch_until_reconciled(switched):
     event = structured(f"{NEWER}invoke.async", {"payload": 1}, subject=str(switched.function))
-    assert (await client_of(switched).tell(event)).status_code == 503
+    assert (await client_of(switched).post_event(event)).status_code == 503
 
     reconciler = Reconciler(switched.parts, switched.automation.apply)
     assert [reconciler.run_once() for _ in range(3)] == [0, 1, 0]
-    assert (await client_of(switched).tell(event)).status_code == 202
+    assert (await client_of(switched).post_event(event)).status_code == 202
 
 
-async def test_the_doctor_advises_a_restore_which_creates_the_trigger(switched, terminal):
+async def test_doctor_suggests_restore_that_creates_trigger(switched, terminal):
     _, *printed = await (await terminal(switched))("doctor")
     assert f"the Trigger {switched.function.name} does not exist\n      kn-lambda env restore" in printed[0]
 
@@ -92,19 +95,21 @@ async def test_the_doctor_advises_a_restore_which_creates_the_trigger(switched, 
     assert (restored.action, has_trigger(switched)) == (Action.HEAL, True)
 
 
-def test_a_deleted_trigger_is_noticed_within_seconds():
-    clock, found = Clock(), {worlds.FUNCTION.name: READY}
-    triggers = FunctionTriggers(found.get, clock)
+def test_detects_deleted_trigger_within_seconds():
+    clock, cluster_triggers = Clock(), {worlds.FUNCTION.name: READY}
+    triggers = FunctionTriggers(cluster_triggers.get, clock)
     triggers.require_ready(worlds.FUNCTION)
-    found.clear()
+    cluster_triggers.clear()
     clock.seconds += TRIGGER_CACHE_SECONDS
     with pytest.raises(DependencyUnavailable, match="does not exist"):
         triggers.require_ready(worlds.FUNCTION)
 
 
 @pytest.mark.parametrize(("last_seen", "is_held"), [(READY, False), (None, True)])
-def test_without_the_api_server_only_a_trigger_that_was_ready_gets_events(last_seen, is_held):
-    triggers = FunctionTriggers(lambda name: fakes.away() if clock.seconds else last_seen, clock := Clock())
+def test_uses_last_trigger_state_without_api_server(last_seen, is_held):
+    triggers = FunctionTriggers(
+        lambda name: fakes.raise_unavailable() if clock.seconds else last_seen, clock := Clock()
+    )
     triggers.check_delivery_cached(worlds.FUNCTION)
     clock.seconds += 3600
     assert bool(triggers.check_delivery_cached(worlds.FUNCTION)) == is_held

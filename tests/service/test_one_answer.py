@@ -1,4 +1,4 @@
-"""Each state of a function, a run and an environment, through all places that tell of it: one answer."""
+"""Tests that all interfaces report the same status for functions, runs and environments."""
 
 import asyncio
 import datetime
@@ -16,30 +16,32 @@ from automation.runs.record import REQUESTED, STARTED, Entry, TriggeringEvent
 from service.console_pages import responses
 from service.rest import environment
 from tests.automation.tables import cases
-from tests.service.console_world import deletion, signed_in, words
-from tests.service.durable_world import REFUNDS, begin, deploy_refunds, waiting
+from tests.service.console_world import deletion, page_text, signed_in
+from tests.service.durable_world import REFUNDS, begin, deploy_refunds, start_waiting_run
 from tests.service.rest_world import GATES, client_of
-from tests.service.shop_world import PRICES, WORKS, ShopWorld
+from tests.service.shop_world import PRICES, WORKS, ShopHarness
 
 NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu"}
 NOT_READY = {"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:00:00Z"}
 
 
-class Places:
-    """Terminal, console and REST, over one world in which shop/prices runs."""
+class Interfaces:
+    """The CLI, console and REST API of one environment in which shop/prices runs."""
 
     def __init__(self, world, kn, browser):
         self.world, self.kn, self.browser, self.rest = world, kn, browser, client_of(world)
         self.json = self.rest.json
 
-    async def typed(self, *said):
-        return " ".join("".join((await self.kn(*said))[1:]).split())
+    async def cli_output(self, *arguments):
+        return " ".join("".join((await self.kn(*arguments))[1:]).split())
 
     async def page(self, path=""):
-        return html.unescape(words(await self.browser.get(f"/console{path}"))).replace(" :", ":").casefold()
+        return (
+            html.unescape(page_text(await self.browser.get(f"/console{path}"))).replace(" :", ":").casefold()
+        )
 
-    async def until_asking(self, asks):
-        while bool(await self.world.automation.durable_runs.asking()) != asks:
+    async def wait_for_pending_callback(self, is_pending):
+        while bool(await self.world.automation.durable_runs.asking()) != is_pending:
             await asyncio.sleep(0.01)
 
 
@@ -48,18 +50,18 @@ async def places(make, terminal, monkeypatch):
     monkeypatch.setattr(environment, "CACHE_SECONDS", 0)
     monkeypatch.setattr(responses, "CACHE_SECONDS", 0)
     monkeypatch.setattr(run_list, "COUNT_CACHE_SECONDS", 0)
-    world = make(ShopWorld, console=True, gates=GATES, holder="name=Vera rights=deploy")
+    world = make(ShopHarness, console=True, gates=GATES, holder="name=Vera rights=deploy")
     await world.roll_out(PRICES, WORKS, "Ben", hours=1)
-    return Places(world, await terminal(world), await signed_in(world))
+    return Interfaces(world, await terminal(world), await signed_in(world))
 
 
-async def build(world, **fields):
+async def start_build(world, **fields):
     code = {"parser.py": b"def handler(e): 1"}
     return await world.send(world.function_deploy(code=code, language="python", **fields))
 
 
-async def new_revision(world, **fields):
-    await world.send(world.build_complete(await build(world, **fields)))
+async def deploy_new_revision(world, **fields):
+    await world.send(world.build_complete(await start_build(world, **fields)))
 
 
 async def calls_fail(places):
@@ -68,35 +70,35 @@ async def calls_fail(places):
 
 
 async def build_fails(places):
-    started = await build(places.world)
+    started = await start_build(places.world)
     await places.world.send(places.world.build_failed(started, message="no PIL", exit_code=1))
 
 
 async def build_has_no_node(places):
-    started = await build(places.world)
+    started = await start_build(places.world)
     places.world.jobs.pods[started.fields["job_name"]] = {"status": {"conditions": [NO_NODE]}}
     places.world.clock.forward(seconds=10)
 
 
 async def revision_has_no_node(places):
-    await new_revision(places.world)
+    await deploy_new_revision(places.world)
     places.world.parts.rollouts.look = lambda _: RolloutObserved(number=2, ready=False, message="no node")
     places.world.clock.forward(seconds=10)
 
 
 async def revision_fails(places):
-    await new_revision(places.world)
+    await deploy_new_revision(places.world)
     places.world.fail("exit code 1")
 
 
 async def canary_waits(places):
     policy = RolloutPolicy(steps=(10,), pause_seconds=0)
-    await new_revision(places.world, configuration=Configuration(rollout=policy))
+    await deploy_new_revision(places.world, configuration=Configuration(rollout=policy))
     places.world.ready()
 
 
 async def plan_waits(places):
-    await places.rest.tell(deletion(PRICES), "/events")
+    await places.rest.post_event(deletion(PRICES), "/events")
 
 
 async def trigger_fails(places):
@@ -106,12 +108,12 @@ async def trigger_fails(places):
 async def run_asks(places):
     await deploy_refunds(places.world)
     places.world.ready()
-    run = await waiting(places.rest)
-    await places.until_asking(True)
+    run = await start_waiting_run(places.rest)
+    await places.wait_for_pending_callback(True)
     return run
 
 
-ON_ITS_PAGE = {
+FUNCTION_PAGE_PATTERNS = {
     revision_fails: "revision 1 as revision 3: the previous revision failed",
     canary_waits: "traffic revision 1 90% revision 2 10% .*send all traffic to revision 2",
 }
@@ -132,88 +134,90 @@ ON_ITS_PAGE = {
     ),
     (run_asks, "ready", "a run is waiting for a callback: Pay 240.00 back?"),
 )
-async def test_a_function_is_the_same_wherever_one_looks(happens, state, line, places):
+async def test_function_status_matches_in_all_interfaces(happens, state, line, places):
     await happens(places)
     function = places.world.function
 
     status = (await places.json(f"/functions/{function}"))["status"]
     (listed,) = (await places.json(f"/functions?q={function}"))["functions"]
     worst = status["conditions"][0]
-    commands = [f"kn-lambda {one['command']}" for one in worst["remedies"] if one["command"]]
+    commands = [f"kn-lambda {remedy['command']}" for remedy in worst["remedies"] if remedy["command"]]
 
     assert (status["state"], worst["line"][: len(line)]) == (state, line)
     assert listed["status"] == status
-    rows = await places.typed("ls")
+    rows = await places.cli_output("ls")
     assert f"{function} {state}" in rows
-    for told in (rows, await places.typed("get", str(function))):
-        assert worst["line"] in told
-        assert worst["level"] == "waits" or commands[0] in told
+    for output in (rows, await places.cli_output("get", str(function))):
+        assert worst["line"] in output
+        assert worst["level"] == "waits" or commands[0] in output
     if worst["level"] != "waits":
         advice = commands[0].replace("kn-lambda doctor", "in the environment's project folder")
-        assert f"{worst['line']} {advice}" in await places.typed("doctor")
+        assert f"{worst['line']} {advice}" in await places.cli_output("doctor")
     assert worst["line"].casefold() in await places.page()
     headline = f"{worst['title']} {worst['headline']}".strip().casefold()
     page = await places.page(f"/functions/{function}")
     assert headline in page
-    assert re.search(ON_ITS_PAGE.get(happens, ""), page), page
+    assert re.search(FUNCTION_PAGE_PATTERNS.get(happens, ""), page), page
 
 
-async def test_runs_that_an_earlier_release_has_ended_hide_no_question(places):
-    ended, notes = await run_asks(places), places.world.parts.open_runs
-    await places.typed("runs", "cancel", ended)
-    await places.until_asking(False)
+async def test_stale_ended_runs_do_not_hide_pending_callback(places):
+    ended, open_runs = await run_asks(places), places.world.parts.open_runs
+    await places.cli_output("runs", "cancel", ended)
+    await places.wait_for_pending_callback(False)
     run = await begin(places.rest, "order-8")
-    await places.until_asking(True)
-    for left in (ended, *(f"{number:032}" for number in range(6))):
-        notes.set_awaiting_callback(REFUNDS, left, asks=True)
+    await places.wait_for_pending_callback(True)
+    for stale_run in (ended, *(f"{number:032}" for number in range(6))):
+        open_runs.set_awaiting_callback(REFUNDS, stale_run, asks=True)
 
-    assert "a run is waiting for a callback" in await places.typed("ls")
-    assert notes.asking() == {REFUNDS: [run]}
+    assert "a run is waiting for a callback" in await places.cli_output("ls")
+    assert open_runs.asking() == {REFUNDS: [run]}
 
 
-async def test_a_job_that_no_node_takes_waits_wherever_one_looks(places):
+async def test_unschedulable_job_is_waiting_in_all_interfaces(places):
     cause, now = TriggeringEvent(id="e", source="s", type="job.start"), datetime.datetime.now(datetime.UTC)
     entries = [
         Entry(kind=kind, function=PRICES, event=cause, at=now, pod="job") for kind in (REQUESTED, STARTED)
     ]
     places.world.parts.runs.add(entries)
     places.world.jobs.pods["job"] = {"status": {"conditions": [NO_NODE]}}
-    run, why = entries[0].run_id, "waiting for a node: 1 Insufficient cpu"
+    run, reason = entries[0].run_id, "waiting for a node: 1 Insufficient cpu"
 
-    found = [await places.json(f"/runs/{run}"), *(await places.json("/runs"))["runs"]]
-    assert [(one["state"], one["obstacle"]) for one in found] == [("waiting", why)] * 2
-    for said in (("ls", "--state", "waiting"), ("show", run)):
-        told = await places.typed("runs", *said)
-        assert why in told
-        assert "running" not in told
+    runs = [await places.json(f"/runs/{run}"), *(await places.json("/runs"))["runs"]]
+    assert [(run_details["state"], run_details["obstacle"]) for run_details in runs] == [
+        ("waiting", reason)
+    ] * 2
+    for arguments in (("ls", "--state", "waiting"), ("show", run)):
+        output = await places.cli_output("runs", *arguments)
+        assert reason in output
+        assert "running" not in output
     for path in (f"/runs/{run}", "/functions/shop/prices", "/functions/shop/prices/runs"):
-        assert why.casefold() in await places.page(path)
+        assert reason.casefold() in await places.page(path)
 
 
 @cases("it answers 500", "no response within 3 s")
-async def test_a_broker_that_fails_or_hangs_is_named_at_the_first_look_wherever(why, places, monkeypatch):
+async def test_broker_failure_is_reported_immediately(why, places, monkeypatch):
     released = threading.Event()
     places.world.starts.error = DependencyUnavailable(why)
     if why.startswith("no response"):
         monkeypatch.setattr(environment, "CHECK_TIMEOUT_SECONDS", 0.3)
         monkeypatch.setattr(places.world.starts, "send", lambda message: released.wait(60))
 
-    assert f"the Broker is not accepting events: {why}" in await places.typed("ls")
+    assert f"the Broker is not accepting events: {why}" in await places.cli_output("ls")
     for path in ("", "/platform"):
         assert f"the broker is not accepting events {why}" in await places.page(path)
     released.set()
 
 
-async def test_a_deleted_function_comes_back_by_the_command_that_is_advised(places):
+async def test_suggested_command_restores_deleted_function(places):
     world = places.world
     before = world.describe()["revisions"][0]
     world.parts.gates.rules = ()
     await world.send(world.delete())
 
-    assert "roll back to revision 1 to restore it" in await places.typed("rollback", "shop/prices")
-    assert "kn-lambda rollback shop/prices 1" in await places.typed("get", "shop/prices")
+    assert "roll back to revision 1 to restore it" in await places.cli_output("rollback", "shop/prices")
+    assert "kn-lambda rollback shop/prices 1" in await places.cli_output("get", "shop/prices")
     assert "the function can be restored" in await places.page("/functions/shop/prices")
-    assert "is being restored" in await places.typed("rollback", "shop/prices", "1", "--no-wait")
+    assert "is being restored" in await places.cli_output("rollback", "shop/prices", "1", "--no-wait")
 
     after = world.describe()["revisions"][0]
     assert (after["image_uri"], after["configuration"]) == (before["image_uri"], before["configuration"])

@@ -1,4 +1,4 @@
-"""Requests made from the OpenAPI document are answered as described."""
+"""Tests that responses to requests generated from the OpenAPI document conform to it."""
 
 import asyncio
 import io
@@ -15,30 +15,30 @@ from requests.adapters import BaseAdapter, HTTPAdapter
 
 from service import openapi
 from tests.searching import examples
-from tests.service.clients import ask
+from tests.service.clients import call_asgi
 from tests.service.durable_world import begin, deploy_refunds
 from tests.service.messages import PLAN, START
-from tests.service.rest_world import BEARER, RestWorld, client_of
+from tests.service.rest_world import BEARER, RestHarness, client_of
 
 pytest_plugins = ["schemathesis.pytest.plugin"]
 FAILED, DONE = "known-failed", "known-done"
 
 
-async def populated(folder):
-    """Return a world with two builds, a function and its durable run, and the id of that run."""
-    world = RestWorld(folder, holder="rights=deploy")
+async def create_populated_world(folder):
+    """Return an environment with two builds, a function and a durable run, and the run's ID."""
+    world = RestHarness(folder, holder="rights=deploy")
     started = await world.send(world.build_start(build_id=FAILED))
     world.logs.logs[started.fields["job_name"]] = b"one\ntwo\n"
     await world.send(world.build_failed(started))
     await world.send(world.build_complete(await world.send(world.build_start(build_id=DONE))))
     await deploy_refunds(world)
     run = await begin(client_of(world))
-    world.give("")
+    world.write_tokens("")
     return world, run
 
 
-class Direct(BaseAdapter):
-    """Hands requests to the application without a socket, which half of the time would go to."""
+class InProcessAdapter(BaseAdapter):
+    """Passes requests to the application directly, because a socket would double the test time."""
 
     def __init__(self, app, loop):
         super().__init__()
@@ -47,10 +47,15 @@ class Direct(BaseAdapter):
     def send(self, request, **_):
         url, body = urlsplit(request.url), request.body or b""
         body = body.encode() if isinstance(body, str) else body
-        given = {"host": url.netloc, **{name.lower(): value for name, value in request.headers.items()}}
-        fields = [(_bytes(name), _bytes(value)) for name, value in given.items()]
-        asking = ask(self.app, fields, [body], request.method, unquote(url.path), url.query.encode())
-        status, headers, body = self.loop.run_until_complete(asking)
+        request_headers = {
+            "host": url.netloc,
+            **{name.lower(): value for name, value in request.headers.items()},
+        }
+        fields = [(_to_bytes(name), _to_bytes(value)) for name, value in request_headers.items()]
+        pending_response = call_asgi(
+            self.app, fields, [body], request.method, unquote(url.path), url.query.encode()
+        )
+        status, headers, body = self.loop.run_until_complete(pending_response)
         content = io.BytesIO(body if request.method != "HEAD" else b"")
         raw = urllib3.HTTPResponse(
             content, headers, status, preload_content=False, request_method=request.method
@@ -58,26 +63,28 @@ class Direct(BaseAdapter):
         return HTTPAdapter().build_response(request, raw)
 
     def close(self):
-        """Leave the application as it is."""
+        """Leave the application running."""
 
 
-def _bytes(value):
+def _to_bytes(value):
     return value.encode("latin-1") if isinstance(value, str) else value
 
 
 @pytest.fixture(autouse=True)
 def node_id(request):
-    """What schemathesis 4.32 reads of a test, and pytest has had under another name since 9.2."""
+    """Set the attribute that schemathesis 4.32 reads and that pytest 9.2 renamed."""
     request.node._nodeid = request.node.nodeid
 
 
 @pytest.fixture(scope="module")
 def session(tmp_path_factory):
-    """A session whose requests the application answers, and the id of the durable run that it knows."""
+    """A session that is connected to the application, with the ID of its durable run."""
     with asyncio.Runner() as runner, pytest.MonkeyPatch.context() as patch:
-        world, run_id = runner.run(populated(tmp_path_factory.mktemp("rest")))
-        # Schemathesis has sessions of its own where it tries a request again without its token.
-        patch.setattr(requests.sessions, "HTTPAdapter", partial(Direct, world.app, runner.get_loop()))
+        world, run_id = runner.run(create_populated_world(tmp_path_factory.mktemp("rest")))
+        # Schemathesis creates its own sessions to retry a request without the token.
+        patch.setattr(
+            requests.sessions, "HTTPAdapter", partial(InProcessAdapter, world.app, runner.get_loop())
+        )
         with requests.Session() as session:
             session.trust_env, session.run_id = False, run_id
             yield session
@@ -86,7 +93,7 @@ def session(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def document_with_known_ids(session):
-    """The document, with ids of what there is among those that are tried."""
+    """The OpenAPI document, with the IDs of existing resources among the generated values."""
     document = json.loads(openapi.document_json())
     known = {"build_id": [FAILED, DONE], "third_party_id": ["tp1"], "parser_id": ["p1"]}
     known |= {"revision": [1], "sha256": ["0" * 64], "plan_id": [PLAN], "letter": ["x"]}
@@ -95,9 +102,9 @@ def document_with_known_ids(session):
         for parameter in path.get("parameters", ()):
             values = {"enum": known[parameter["name"]]}
             parameter["schema"] = {"anyOf": [values, parameter["schema"]]}
-    # A function's log that is followed has no end.
+    # A followed log stream never ends.
     logs = document["paths"]["/functions/{third_party_id}/{parser_id}/logs"]["get"]
-    logs["parameters"] = [one for one in logs["parameters"] if one["name"] != "follow"]
+    logs["parameters"] = [parameter for parameter in logs["parameters"] if parameter["name"] != "follow"]
     return schemathesis.openapi.from_dict(document)
 
 

@@ -14,7 +14,7 @@ IMAGE = {"type": "image", "image": {"repository": "registry.test/knative-lambdas
 
 
 class Replica(World):
-    """One of several services on one cluster and one state."""
+    """One of several control plane replicas that share a cluster and a state backend."""
 
     def __init__(self, folder, first=None):
         self._first = first
@@ -31,11 +31,11 @@ def command(id, name, spec):
 
 
 async def send(client, events):
-    """Send a batch until none of it has to be sent again, as the documentation says; return the statuses."""
-    while (answer := await client.tell(batch(*events))).status_code != 200:
-        assert answer.status_code in (409, 429, 503), answer.text[:1000]
+    """Resend a batch until it is fully processed, as documented, and return the statuses."""
+    while (response := await client.post_event(batch(*events))).status_code != 200:
+        assert response.status_code in (409, 429, 503), response.text[:1000]
         await asyncio.sleep(0.02)
-    return [one["status"] for one in answer.json()["results"]]
+    return [result["status"] for result in response.json()["results"]]
 
 
 @cases(
@@ -43,31 +43,40 @@ async def send(client, events):
     limited=(12, Rate(100, 3), 1),
     to_two_replicas_at_once=(6, Rate(500, 3), 2),
 )
-async def test_a_batch_is_carried_out_once_and_in_order_however_often_it_is_sent(count, rate, at_once, make):
-    """What was let in costs nothing any more, or the first of a batch would use up the rate for ever."""
-    given = settings_of_app(third_party_build_rate=rate, max_body_bytes=10**6, request_timeout_seconds=60)
+async def test_resent_batch_is_processed_once_in_order(count, rate, at_once, make):
+    """Admitted events are not counted again, or the start of a batch would always exhaust the rate."""
+    app_settings = settings_of_app(
+        third_party_build_rate=rate, max_body_bytes=10**6, request_timeout_seconds=60
+    )
     first = make(Replica)
-    clients = [Client(create_app(one.automation, given)) for one in (first, make(Replica, first=first))]
+    clients = [
+        Client(create_app(replica.automation, app_settings))
+        for replica in (first, make(Replica, first=first))
+    ]
     await send(clients[0], [command("first", "function.deploy", {"source": IMAGE})])
-    events = [command(f"e{at}", "service.update", {"env": {"VALUE": str(at)}}) for at in range(count)]
+    events = [
+        command(f"e{index}", "service.update", {"env": {"VALUE": str(index)}}) for index in range(count)
+    ]
 
-    told = await asyncio.gather(*(send(client, events) for client in clients[:at_once]))
+    statuses = await asyncio.gather(*(send(client, events) for client in clients[:at_once]))
 
-    assert rate.per_second or told == [["updated"] * count]
+    assert rate.per_second or statuses == [["updated"] * count]
     assert await send(clients[1], events) == ["skipped"] * count
     deployment = first.recorded.deployment
     assert (deployment.number, dict(deployment.configuration.env)["VALUE"]) == (count + 1, str(count - 1))
 
 
 @cases(later=(1, [429, 409]), earlier=(-1, [200, 429]))
-async def test_an_event_over_the_rate_holds_up_the_later_ones_of_its_function(order, statuses, make):
-    given = settings_of_app(third_party_build_rate=Rate(0.001, 1), request_timeout_seconds=60)
-    client = Client(create_app(make(Replica).automation, given))
+async def test_rate_limited_event_blocks_later_function_events(order, statuses, make):
+    app_settings = settings_of_app(third_party_build_rate=Rate(0.001, 1), request_timeout_seconds=60)
+    client = Client(create_app(make(Replica).automation, app_settings))
     first, second = (command(id, "function.deploy", {"source": IMAGE}) for id in "ab")
     await send(client, [first])
 
-    answer = await client.tell(batch(*[second, event(f"{NEWER}command.service.delete", FUNCTION)][::order]))
+    response = await client.post_event(
+        batch(*[second, event(f"{NEWER}command.service.delete", FUNCTION)][::order])
+    )
 
-    assert [one["http_status"] for one in answer.json()["results"]] == statuses
-    is_held = "another event for tp1/p1 in this batch was not processed; resend the batch" in answer.text
-    assert is_held == (409 in statuses)
+    assert [result["http_status"] for result in response.json()["results"]] == statuses
+    is_blocked = "another event for tp1/p1 in this batch was not processed; resend the batch" in response.text
+    assert is_blocked == (409 in statuses)

@@ -1,4 +1,4 @@
-"""The service as a process: its start, real sockets and certificates, real signals, and its end."""
+"""Tests the control plane process: startup, real sockets, certificates, signals and shutdown."""
 
 import asyncio
 import contextlib
@@ -23,7 +23,7 @@ from tests.authority import issue
 from tests.automation.tables import cases
 from tests.service.clients import eventually
 from tests.service.messages import CALL, binary
-from tests.service.served import LEAST, Process
+from tests.service.served import REQUIRED_VARIABLES, Process
 from tests.waiting import wait_for
 
 HEADERS = binary(CALL)["headers"]
@@ -40,36 +40,36 @@ def connect(address, timeout=20):
 
 
 def request(address, method="POST", path="/", body=b"", seconds=0):
-    """Return status, headers and body of the answer; an event keeps the service at work for some seconds."""
+    """Return the response's status, headers and body. An event takes `seconds` to process."""
     with connect(address) as connection:
         connection.request(method, path, body, {"ce-subject": seconds, **HEADERS})
-        answer = connection.getresponse()
-        return answer.status, answer.headers, json.loads(answer.read())
+        response = connection.getresponse()
+        return response.status, response.headers, json.loads(response.read())
 
 
-def test_clients_that_send_a_whole_body_before_reading_get_their_refusal(start):
-    """As most clients do; more bytes than the system's buffers of both ends hold."""
+def test_client_receives_rejection_after_sending_large_body(start):
+    """Most clients send the whole body before reading. This body exceeds both socket buffers."""
     address, body = start().address(), b" " * 20_000_000
     for path, status in {"/": 413, "/nowhere": 404, "/metrics": 405}.items():
         assert [request(address, path=path, body=body)[0] for _ in range(2)] == [status] * 2
 
 
 @cases((0.4, 20, 200, None), (60, 1, 503, "the server is shutting down; resend the event"))
-def test_requests_under_way_are_answered_before_the_end_with_status_0(seconds, grace, status, error, start):
+def test_shutdown_completes_in_flight_requests(seconds, grace, status, error, start):
     process = start(grace=grace, drain_delay=0.1)
     with ThreadPoolExecutor() as pool:
-        answer = pool.submit(request, process.address(), seconds=str(seconds))
+        pending_response = pool.submit(request, process.address(), seconds=str(seconds))
         process.wait_for_work()
         process.signal(signal.SIGTERM)
 
-    found, headers, body = answer.result()
-    assert (found, body.get("error"), headers["retry-after"]) == (status, error, error and "5")
+    actual_status, headers, body = pending_response.result()
+    assert (actual_status, body.get("error"), headers["retry-after"]) == (status, error, error and "5")
     assert "server" not in headers
-    ended, out, err = process.end()
-    assert (ended, err, json.loads(out.splitlines()[0])["msg"]) == (0, "closed True\n", "draining")
+    exit_status, out, err = process.end()
+    assert (exit_status, err, json.loads(out.splitlines()[0])["msg"]) == (0, "closed True\n", "draining")
 
 
-def test_a_draining_process_is_unready_and_takes_events_until_a_second_signal(start):
+def test_draining_process_accepts_events_until_second_signal(start):
     process = start(drain_delay=60)
     address = process.address()
     with connect(address) as busy:
@@ -87,11 +87,11 @@ def test_a_draining_process_is_unready_and_takes_events_until_a_second_signal(st
         process.end(seconds=10)
 
 
-def test_connections_end_after_a_refusal_or_when_they_were_idle_for_their_time(start):
+def test_closes_rejected_and_idle_connections(start):
     assert _KEEP_ALIVE_SECONDS > 90, "exceeds the limit of load balancers use them"
     address = start(linger=0.1, kept=0.2).address()
     post, chunk = b"POST / HTTP/1.1\r\nHost: s\r\n", b"ffff\r\n" + b" " * 0xFFFF + b"\r\n"
-    for sent, status, said in [
+    for sent, status, expected in [
         (
             post + b"Transfer-Encoding: chunked\r\n\r\n" + chunk * 2,
             b"413",
@@ -103,24 +103,24 @@ def test_connections_end_after_a_refusal_or_when_they_were_idle_for_their_time(s
     ]:
         with connect(address, timeout=4) as connection:  # uvicorn's own limit is 5 seconds
             connection.send(sent)
-            answer = b"".join(iter(lambda: connection.sock.recv(65536), b""))
-        assert (answer.split()[1], said in answer) == (status, True)
+            response = b"".join(iter(lambda: connection.sock.recv(65536), b""))
+        assert (response.split()[1], expected in response) == (status, True)
 
 
-def test_a_taken_port_is_a_clear_failure(start):
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        status, out, err = start(port=taken.getsockname()[1]).end()
+def test_port_in_use_fails_with_clear_error(start):
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        status, out, err = start(port=listener.getsockname()[1]).end()
 
     assert (status, "address already in use" in out, "Traceback" in err) == (3, True, False)
 
 
 @cases((5, True), (0.01, False))
-async def test_the_end_waits_for_late_work_within_its_grace_then_closes(grace, ends, serve, automation):
+async def test_shutdown_waits_for_work_within_grace_period(grace, ends, serve, automation):
     client = serve(request_timeout_seconds=0.01, shutdown_grace_seconds=grace)
     automation.gate.clear()
 
     async with client.lifespan():
-        await client.tell(binary())
+        await client.post_event(binary())
         if ends:
             asyncio.get_running_loop().call_later(0.02, automation.gate.set)
 
@@ -132,9 +132,9 @@ async def test_the_end_waits_for_late_work_within_its_grace_then_closes(grace, e
 
 @pytest.fixture
 def environ(monkeypatch, logged):
-    """The variables of `main`; logging and garbage collections stay as they were."""
+    """The environment of `main`. Logging and garbage collection settings are restored afterwards."""
     thresholds = gc.get_threshold()
-    monkeypatch.setattr(os, "environ", {**LEAST, "PATH": ""})
+    monkeypatch.setattr(os, "environ", {**REQUIRED_VARIABLES, "PATH": ""})
     yield os.environ
     gc.set_threshold(*thresholds)
 
@@ -144,14 +144,14 @@ def environ(monkeypatch, logged):
     ({"PULUMI_ENGINE": "automation-api"}, "but `pulumi` was not found on the PATH."),
     ({"PULUMI_BACKEND_URL": "s3://bucket?regoin=eu"}, "'regoin'"),
 )
-def test_settings_that_cannot_work_end_the_start_with_a_text_and_status_2(variables, said, environ, capsys):
+def test_invalid_settings_exit_with_status_2(variables, said, environ, capsys):
     environ.update(variables)
 
     assert program.main() == 2
     assert said in capsys.readouterr().err
 
 
-def test_a_start_freezes_its_objects_and_ends_at_an_unusable_certificate(environ, empty, capsys, monkeypatch):
+def test_startup_freezes_gc_and_rejects_unusable_certificate(environ, empty, capsys, monkeypatch):
     monkeypatch.setattr(program, "create", lambda settings, tracer: empty.automation)
     environ.update(TLS_CERT_FILE="/none.crt", TLS_KEY_FILE="/none.key")
     frozen = gc.get_freeze_count()
@@ -162,8 +162,8 @@ def test_a_start_freezes_its_objects_and_ends_at_an_unusable_certificate(environ
 
 
 @contextlib.asynccontextmanager
-async def serving(app, folder, **ports):
-    """Run a server on two free ports and on `ports`, by their variables."""
+async def run_server(app, folder, **ports):
+    """Run a server on two free ports and on `ports`, which are keyed by variable name."""
     files = {"TLS_CERT_FILE": str(folder / "tls.crt"), "TLS_KEY_FILE": str(folder / "tls.key")}
     variables = Variables({"PORT": "0", "TLS_PORT": "0", **files, **ports})
     server = Server(app, read_http(variables, "local"))
@@ -180,48 +180,51 @@ async def serving(app, folder, **ports):
 
 
 async def status_of(method, url, folder):
-    """Return the status of an answer as a client sees it that trusts this authority only."""
+    """Return the response status for a client that trusts only the CA in `folder`."""
     trust = ssl.create_default_context(cafile=folder / "ca.crt")
     async with httpx.AsyncClient(verify=trust, trust_env=False) as client:
         return (await client.request(method, url)).status_code
 
 
-async def test_all_ports_are_served_logged_and_told_apart(serve, automation, logged, tmp_path):
+async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged, tmp_path):
     issue(tmp_path)
-    with socket.create_server(("127.0.0.1", 0)) as one, socket.create_server(("127.0.0.1", 0)) as other:
-        functions, broker = one.getsockname()[1], other.getsockname()[1]
+    with (
+        socket.create_server(("127.0.0.1", 0)) as first_socket,
+        socket.create_server(("127.0.0.1", 0)) as second_socket,
+    ):
+        functions, broker = first_socket.getsockname()[1], second_socket.getsockname()[1]
     automation.foreign_events = None
     app = serve(durable_port=functions, broker_port=broker).app
-    async with serving(app, tmp_path, DURABLE_PORT=str(functions), BROKER_PORT=str(broker)) as server:
+    async with run_server(app, tmp_path, DURABLE_PORT=str(functions), BROKER_PORT=str(broker)) as server:
         (line,) = logged("listening")
         assert [line["address"], line["secure_address"]] == server.addresses
         assert [address.partition(":")[0] for address in server.addresses] == ["http", "https"]
         addresses = [*server.addresses, *(f"http://127.0.0.1:{port}" for port in (functions, broker))]
         for path, statuses in [("foreign-events", [404, 404, 403, 400]), ("events", [400, 400, 403, 404])]:
-            found = [await status_of("POST", f"{address}/{path}", tmp_path) for address in addresses]
-            assert found == statuses, "400 is said of an empty event"
+            actual = [await status_of("POST", f"{address}/{path}", tmp_path) for address in addresses]
+            assert actual == statuses, "400 is said of an empty event"
 
     assert automation.closed_with
 
 
-async def test_a_renewed_certificate_is_served_once_it_is_whole(client, tmp_path_factory):
+async def test_serves_renewed_certificate_once_complete(client, tmp_path_factory):
     issue(old := tmp_path_factory.mktemp("old"))
     issue(new := tmp_path_factory.mktemp("new"))
-    async with serving(client.app, old) as server:
+    async with run_server(client.app, old) as server:
         health = f"{server.addresses[1]}/health"
-        for change, believed, other in [
+        for change, trusted, untrusted in [
             (lambda: None, old, new),
             (lambda: shutil.copy(new / "tls.key", old), old, new),
             ((old / "tls.crt").unlink, old, new),
             (lambda: shutil.copy(new / "tls.crt", old), new, old),
         ]:
             change()
-            assert await status_of("GET", health, believed) == 200
+            assert await status_of("GET", health, trusted) == 200
             with pytest.raises(httpx.ConnectError, match="CERTIFICATE_VERIFY_FAILED"):
-                await status_of("GET", health, other)
+                await status_of("GET", health, untrusted)
 
 
-def test_old_protocols_and_a_key_of_another_certificate_are_refused(tmp_path):
+def test_rejects_old_tls_versions_and_mismatched_key(tmp_path):
     issue(tmp_path)
     files = TlsSettings(port=0, certificate=tmp_path / "tls.crt", key=tmp_path / "tls.key")
     assert Certificate(files).context.minimum_version is ssl.TLSVersion.TLSv1_2

@@ -1,4 +1,4 @@
-"""Settings: each variable with its default, and mistakes that are all reported at once."""
+"""Tests each setting's variable and default, and that all errors are reported together."""
 
 import dataclasses
 import re
@@ -14,7 +14,7 @@ from service.http_settings import IdentitySettings
 from service.settings import read
 from service.variables import SettingsError
 from tests.automation.tables import cases
-from tests.service.served import LEAST, ROOT
+from tests.service.served import REQUIRED_VARIABLES, ROOT
 
 BROKER = "http://knative-lambda-broker-dev-broker-ingress.knative-lambda-dev.svc.cluster.local"
 SERVICE = "http://knative-lambda-builder.knative-lambda-dev.svc.cluster.local"
@@ -30,7 +30,7 @@ IDENTITY = {
     "IDENTITY_SIGN_OUT": "/oauth2/sign_out",
 }
 VARIABLES = [
-    # The variable, its setting, the default, another value, and a text that is refused.
+    # Columns: variable, setting, default, another valid value, invalid text.
     ("ENVIRONMENT", "environment", "dev", "stg", "production"),
     ("HOST", "http.host", "", "::1", "a b"),
     ("PORT", "http.port", 8080, 0, "65536"),
@@ -51,7 +51,13 @@ VARIABLES = [
     ("AWS_REGION", "storage.region", "us-west-2", "eu-west-1", "us west"),
     ("S3_ENDPOINT", "storage.endpoint", "", "http://127.0.0.1:9000", "storage"),
     ("S3_FORCE_PATH_STYLE", "storage.path_style", True, False, None),
-    ("ECR_REGISTRY", "registry", LEAST["ECR_REGISTRY"], "localhost:5001", "https://registry.example"),
+    (
+        "ECR_REGISTRY",
+        "registry",
+        REQUIRED_VARIABLES["ECR_REGISTRY"],
+        "localhost:5001",
+        "https://registry.example",
+    ),
     ("ECR_REPOSITORY", "repository", "knative-lambdas", "team/functions", "Upper"),
     ("ECR_CACHE_REPOSITORY", "cache_repository", "kaniko-cache", "team/layers", None),
     ("ECR_TAGS_IMMUTABLE", "registry_options.immutable", True, False, "perhaps"),
@@ -87,13 +93,19 @@ VARIABLES = [
     ("REFUSED_EVENTS_URL", "refused_events_url", "", "http://b.test/refused", "nowhere"),
     ("FUNCTION_TRIGGERS", "triggers", True, False, "some"),
     ("FUNCTION_REPORT_REFUSED", "function_report_refused", False, True, "all"),
-    ("PULUMI_BACKEND_URL", "backend_url", LEAST["PULUMI_BACKEND_URL"], "s3://state", "https://api.example"),
+    (
+        "PULUMI_BACKEND_URL",
+        "backend_url",
+        REQUIRED_VARIABLES["PULUMI_BACKEND_URL"],
+        "s3://state",
+        "https://api.example",
+    ),
     ("PULUMI_CONFIG_PASSPHRASE", "passphrase", "", "open sesame", None),
     ("PULUMI_ENGINE", "engine", "embedded", "automation-api", "other"),
     ("KUBECONFIG", "kubeconfig", "", "/home/me/kube config", "a\nb"),
-    ("KANIKO_IMAGE", "build.executor_image", LEAST["KANIKO_IMAGE"], "kaniko", "Upper:tag:tag"),
+    ("KANIKO_IMAGE", "build.executor_image", REQUIRED_VARIABLES["KANIKO_IMAGE"], "kaniko", "Upper:tag:tag"),
     ("FUNCTION_ARCHITECTURE", "functions.architecture", "", "arm64", None),
-    ("MONITOR_IMAGE", "monitor_image", LEAST["MONITOR_IMAGE"], "monitor:1", "a b"),
+    ("MONITOR_IMAGE", "monitor_image", REQUIRED_VARIABLES["MONITOR_IMAGE"], "monitor:1", "a b"),
     ("PYTHON_BASE_IMAGE", "build.python_image", "", "python:3.11", "python:"),
     ("NODE_BASE_IMAGE", "build.nodejs_image", "", "node:20", None),
     ("GO_BASE_IMAGE", "build.go_image", "", "golang:1.24", None),
@@ -155,57 +167,67 @@ VARIABLES = [
 ]
 
 
-def setting(settings, name):
-    """Return a setting of the service, or else of its automation."""
+def get_setting(settings, name):
+    """Return a setting of the control plane, falling back to its automation settings."""
     return attrgetter(name)(settings if hasattr(settings, name.partition(".")[0]) else settings.automation)
 
 
-def written(value):
+def format_value(value):
     return ",".join(map(str, value)) if type(value) is tuple else str(value)
 
 
-def problems(environ):
-    with pytest.raises(SettingsError) as refused:
+def read_problems(environ):
+    with pytest.raises(SettingsError) as rejected:
         read(environ)
-    assert str(refused.value).count("\n- ") == len(refused.value.problems)
-    return refused.value.problems
+    assert str(rejected.value).count("\n- ") == len(rejected.value.problems)
+    return rejected.value.problems
 
 
-def test_every_setting_has_its_promised_default():
-    found = read(LEAST)
+def test_every_setting_has_documented_default():
+    settings = read(REQUIRED_VARIABLES)
 
-    assert {row[1]: setting(found, row[1]) for row in VARIABLES} == {row[1]: row[2] for row in VARIABLES}
-    assert (found.http.identity, found.http.tls, found.automation.rollout.failures) == (None, None, None)
-    assert found.http.source == "io.knative.lambda/builder/knative-lambda-dev"
+    assert {row[1]: get_setting(settings, row[1]) for row in VARIABLES} == {
+        row[1]: row[2] for row in VARIABLES
+    }
+    assert (settings.http.identity, settings.http.tls, settings.automation.rollout.failures) == (
+        None,
+        None,
+        None,
+    )
+    assert settings.http.source == "io.knative.lambda/builder/knative-lambda-dev"
     with pytest.raises(dataclasses.FrozenInstanceError):
-        found.log_level = "debug"
+        settings.log_level = "debug"
 
 
-def test_every_variable_reaches_its_setting_and_secrets_are_not_shown():
-    given = {name: written(value) for name, _, _, value, _ in VARIABLES}
+def test_variables_map_to_settings_and_hide_secrets():
+    environ = {name: format_value(value) for name, _, _, value, _ in VARIABLES}
 
-    found = read({**given, **IDENTITY, "STORAGE_USE_IAM": "false", "PATH": "ignored"})
+    settings = read({**environ, **IDENTITY, "STORAGE_USE_IAM": "false", "PATH": "ignored"})
 
-    assert {row[1]: setting(found, row[1]) for row in VARIABLES} == {row[1]: row[3] for row in VARIABLES}
-    assert found.automation.rollout.failures == FailureLimit(percent=5, min_calls=50, watch_seconds=0)
-    assert found.automation.call_seconds == 1.9
+    assert {row[1]: get_setting(settings, row[1]) for row in VARIABLES} == {
+        row[1]: row[3] for row in VARIABLES
+    }
+    assert settings.automation.rollout.failures == FailureLimit(percent=5, min_calls=50, watch_seconds=0)
+    assert settings.automation.call_seconds == 1.9
     rights = {"platform-team": {"deploy", "approve"}, "*": {"read"}}
     provider = {"issuer": "https://dex.test/", "audience": "console", "sign_out": "/oauth2/sign_out"}
-    assert found.http.identity == IdentitySettings(rights=rights, **provider)
+    assert settings.http.identity == IdentitySettings(rights=rights, **provider)
     assert set(identity.RIGHTS) == tokens.RIGHTS.keys()
-    assert ("hush-hush" in repr(found), "open sesame" in repr(found)) == (False, False)
+    assert ("hush-hush" in repr(settings), "open sesame" in repr(settings)) == (False, False)
 
 
-def test_wrong_and_missing_values_are_reported_together_with_the_allowed_ones_and_remedies():
+def test_reports_all_invalid_and_missing_values():
     wrong = {row[0]: row[4] for row in VARIABLES if row[4]}
     wrong |= {"STORAGE_USE_IAM": "maybe", "IDENTITY_ISSUER": "http://a.test", "IDENTITY_SIGN_OUT": "//a.test"}
     remedy = r"\w+: .+ is not allowed; (allowed: .+; correct or unset it|.*expected .+|set it to .+)"
 
-    found = problems(wrong)
+    reported = read_problems(wrong)
 
-    assert sorted(problem.partition(":")[0] for problem in found) == sorted(wrong)
-    assert [problem for problem in found if not re.fullmatch(remedy, problem)] == []
-    assert sorted(problem.partition(": not set; ")[0] for problem in problems({})) == sorted(LEAST)
+    assert sorted(problem.partition(":")[0] for problem in reported) == sorted(wrong)
+    assert [problem for problem in reported if not re.fullmatch(remedy, problem)] == []
+    assert sorted(problem.partition(": not set; ")[0] for problem in read_problems({})) == sorted(
+        REQUIRED_VARIABLES
+    )
 
 
 @cases(
@@ -214,14 +236,14 @@ def test_wrong_and_missing_values_are_reported_together_with_the_allowed_ones_an
     ("staging", "stg", (10, 5), "", 3),
     ("PRD", "prd", (20, 10), "", 3),
 )
-def test_an_environment_has_its_namespace_and_limits(said, meant, builds, host, drain_delay):
-    found = read({**LEAST, "ENVIRONMENT": said})
+def test_environment_sets_namespace_and_limits(said, meant, builds, host, drain_delay):
+    settings = read({**REQUIRED_VARIABLES, "ENVIRONMENT": said})
 
-    automation = found.automation
+    automation = settings.automation
     assert (automation.environment, automation.namespace) == (meant, f"knative-lambda-{meant}")
     assert (automation.build_limit, automation.third_party_build_limit) == builds
     assert automation.waiting_build_limit == 100
-    assert (found.http.host, found.http.drain_delay_seconds) == (host, drain_delay)
+    assert (settings.http.host, settings.http.drain_delay_seconds) == (host, drain_delay)
 
 
 @cases(
@@ -239,8 +261,8 @@ def test_an_environment_has_its_namespace_and_limits(said, meant, builds, host, 
     ("SOURCE_PLACE", "", "build.source_place", ""),
     ("SOURCE_MAX_FILES", "", "build.max_files", None),
 )
-def test_values_are_accepted_in_other_spellings(variable, text, name, value):
-    assert setting(read({**LEAST, variable: text}), name) == value
+def test_accepts_alternative_spellings(variable, text, name, value):
+    assert get_setting(read({**REQUIRED_VARIABLES, variable: text}), name) == value
 
 
 WRONG_GATE = {"GATE_RULES": '[{"name": "Big", "when": {"kind": "Job"}}]'}
@@ -265,8 +287,8 @@ CONDITIONS = (
     (WRONG_GATE, "; rule 1: name is 'Big': expected"),
     (WRONG_GATE, f"; rule 1: unknown field 'kind'; allowed: {CONDITIONS}"),
 )
-def test_a_mistake_is_one_problem_without_secrets(changes, said):
-    (problem,) = problems(LEAST | changes)
+def test_each_mistake_is_reported_once_without_secrets(changes, said):
+    (problem,) = read_problems(REQUIRED_VARIABLES | changes)
 
     assert (said in problem, "hush-hush" in problem) == (True, False), problem
 
@@ -277,6 +299,6 @@ def test_a_mistake_is_one_problem_without_secrets(changes, said):
     (variables.EVENT_TYPES, "order.created,price.set", "order.created, price.set"),
     (variables.WEB_URL, "http://collector:4318/v1", "collector:4318"),
 )
-def test_values_are_accepted_by_their_syntax(syntax, good, bad):
+def test_syntax_accepts_only_valid_values(syntax, good, bad):
     assert syntax.accepts(good)
     assert not syntax.accepts(bad)

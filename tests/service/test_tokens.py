@@ -1,4 +1,4 @@
-"""Tokens: their file, which events their holders may send, and what only they are told."""
+"""Tests API tokens: the token file, permissions for events and details that require a token."""
 
 import base64
 import contextlib
@@ -22,18 +22,18 @@ from service.event_signatures import SignatureSettings
 from service.rate_limits import Rate, ReadRate
 from service.sessions import COOKIE, Sessions
 from service.tokens import Tokens
-from tests.automation.fakes import BEGAN
+from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
-from tests.service.clients import Clock, refusal
-from tests.service.durable_world import REFUNDS, begin, waiting
+from tests.service.clients import Clock, error_text
+from tests.service.durable_world import REFUNDS, begin, start_waiting_run
 from tests.service.messages import (
     NEWER,
     PLAN,
     batch,
     binary,
     event,
-    headed,
     structured,
+    with_headers,
 )
 from tests.service.rest_world import GATES, OTHER, TOKEN, bearer, client_of
 
@@ -45,24 +45,26 @@ def client(serve, tokens, signatures):
     return serve(api_tokens_file=tokens, signatures=signatures)
 
 
-async def test_without_files_of_tokens_and_keys_rest_is_closed_and_events_are_open(serve):
-    assert "set API_TOKENS_FILE" in refusal(await serve().get("/whoami", headers=bearer(TOKEN)), 403)
+async def test_no_credential_files_closes_rest_but_not_events(serve):
+    assert "set API_TOKENS_FILE" in error_text(await serve().get("/whoami", headers=bearer(TOKEN)), 403)
     without_keys = serve(signatures=SignatureSettings(paths=("/events",)))
     for headers in ({}, bearer("deployer")):
-        assert (await without_keys.tell(binary(), "/events", **headers)).status_code == 200
+        assert (await without_keys.post_event(binary(), "/events", **headers)).status_code == 200
 
 
-async def test_a_request_without_a_known_token_is_refused(client, tokens):
+async def test_rejects_request_without_known_token(client, tokens):
     tokens.write_text(f"{TOKEN}\nshort\n\n")
-    for said in (None, TOKEN, f"Basic {TOKEN}", f"Bearer {OTHER}", "Bearer ", "Bearer short"):
-        response = await client.get("/async-jobs/stats", headers=said and {"authorization": said})
+    for authorization in (None, TOKEN, f"Basic {TOKEN}", f"Bearer {OTHER}", "Bearer ", "Bearer short"):
+        response = await client.get(
+            "/async-jobs/stats", headers=authorization and {"authorization": authorization}
+        )
 
-        assert refusal(response, 401).startswith("unauthorized: ")
+        assert error_text(response, 401).startswith("unauthorized: ")
         assert response.headers["www-authenticate"] == "Bearer"
 
 
-async def test_a_token_has_a_name_and_rights(client):
-    usual = {"environment": "dev", "namespace": "", "version": VERSION}
+async def test_token_has_name_and_permissions(client):
+    common_fields = {"environment": "dev", "namespace": "", "version": VERSION}
     for who, name, rights in [
         ("bare", None, ["read", "operate"]),
         ("named", "nan", ["read", "operate"]),
@@ -73,12 +75,12 @@ async def test_a_token_has_a_name_and_rights(client):
         assert (await client.get("/whoami", headers=bearer(who))).json() == {
             "name": name,
             "rights": rights,
-            **usual,
+            **common_fields,
         }
 
 
-async def test_the_file_is_read_again_after_a_change_whatever_editor_saved_it(client, tokens, logged):
-    for saved, statuses in [
+async def test_reloads_token_file_in_any_encoding(client, tokens, logged):
+    for content, statuses in [
         (f"{TOKEN}\n{OTHER}\n".encode(), [200, 200]),
         (f"{OTHER} \n".encode(), [401, 200]),
         (f"{TOKEN}\r\n{OTHER}\r\n".encode("utf-8-sig"), [200, 200]),
@@ -87,14 +89,16 @@ async def test_the_file_is_read_again_after_a_change_whatever_editor_saved_it(cl
         (f"# für Ada\n{TOKEN}\n".encode("cp1252"), [200, 401]),
         (None, [403, 403]),
     ]:
-        tokens.write_bytes(saved) if saved else tokens.unlink()
-        assert [await client.status("/whoami", **bearer(one)) for one in (TOKEN, OTHER)] == statuses, saved
+        tokens.write_bytes(content) if content else tokens.unlink()
+        assert [await client.status("/whoami", **bearer(token)) for token in (TOKEN, OTHER)] == statuses, (
+            content
+        )
 
-    told = [line["error"] for line in logged() if "unreadable lines" in line["msg"]]
-    assert told.count(f"{tokens} is not UTF-8 (byte 4); save it as UTF-8") == 1
+    errors = [line["error"] for line in logged() if "unreadable lines" in line["msg"]]
+    assert errors.count(f"{tokens} is not UTF-8 (byte 4); save it as UTF-8") == 1
 
 
-async def test_an_invalid_line_is_logged_by_its_number_without_the_token(client, tokens, logged):
+async def test_logs_invalid_line_number_without_token(client, tokens, logged):
     lines = {
         "short": "the token has 5 characters; expected at least 16",
         "secret-0123456789 rights=reed": "rights: expected one or more of read, operate, deploy, approve",
@@ -107,60 +111,66 @@ async def test_an_invalid_line_is_logged_by_its_number_without_the_token(client,
 
     assert await client.status("/whoami", **bearer(TOKEN)) == 200
     assert await client.status("/whoami", **bearer("secret-0123456789")) == 401
-    told = logged("ignoring an invalid line in a secrets file")
-    for number, (line, why) in enumerate(zip(told, lines.values(), strict=True), start=3):
-        assert (line["line"], line["file"], why in line["error"]) == (number, str(tokens), True)
+    records = logged("ignoring an invalid line in a secrets file")
+    for number, (line, reason) in enumerate(zip(records, lines.values(), strict=True), start=3):
+        assert (line["line"], line["file"], reason in line["error"]) == (number, str(tokens), True)
         assert "secret" not in line["error"]
 
 
-async def test_requests_need_a_token_where_the_openapi_document_says_so(client):
+async def test_token_requirements_match_openapi_document(client):
     for path, operations in json.loads(openapi.document_json())["paths"].items():
         for method in operations.keys() - {"parameters"}:
-            answer = await client.request(method, re.sub(r"\{\w+\}", "x", path))
-            refused = (answer.status_code, answer.headers.get("www-authenticate")) == (401, "Bearer")
-            assert refused == ("security" in operations[method]), (method, path)
+            response = await client.request(method, re.sub(r"\{\w+\}", "x", path))
+            is_rejected = (response.status_code, response.headers.get("www-authenticate")) == (401, "Bearer")
+            assert is_rejected == ("security" in operations[method]), (method, path)
 
 
-async def test_an_event_with_a_token_needs_no_signature_but_the_right(client, automation):
+async def test_event_with_token_needs_permission_not_signature(client, automation):
     approver = Sender(name="bob@example.com", deploys=False, operates=False, approves=True)
     for who, path, message, sender in [
         ("deployer", "/", binary(), Sender(name="ann")),
         ("deployer", "/events", binary(), Sender(name="ann")),
         ("approver", "/", binary(planid=PLAN), approver),
-        ("bare", "/", binary(), None),  # a token from before there were rights says nothing of senders
+        ("bare", "/", binary(), None),  # a token that predates permissions identifies no sender
     ]:
-        await client.tell(message, path, **bearer(who))
+        await client.post_event(message, path, **bearer(who))
         meta = automation.events.pop().meta
         assert (meta.sender, meta.source) == (sender, "network.notifi.acme")
         assert not sender or meta.user == sender.name
 
     for who, path in [("reader", "/"), ("reader", "/events"), ("approver", "/"), ("bare", "/events")]:
-        assert "lacks the deploy permission" in refusal(await client.tell(binary(), path, **bearer(who)), 403)
-    elsewhere = binary(f"{NEWER}command.build.retry", {"s3_prefix": "draft/"}, subject="acme/hello")
-    assert "lacks the deploy permission" in refusal(
-        await client.tell(elsewhere, "/events", **bearer("named")), 403
+        assert "lacks the deploy permission" in error_text(
+            await client.post_event(binary(), path, **bearer(who)), 403
+        )
+    retry_with_other_source = binary(
+        f"{NEWER}command.build.retry", {"s3_prefix": "draft/"}, subject="acme/hello"
     )
-    assert "invalid token" in refusal(await client.tell(binary(), **bearer("nobody-0123456789")), 401)
+    assert "lacks the deploy permission" in error_text(
+        await client.post_event(retry_with_other_source, "/events", **bearer("named")), 403
+    )
+    assert "invalid token" in error_text(
+        await client.post_event(binary(), **bearer("nobody-0123456789")), 401
+    )
     assert automation.events == []
 
 
-def test_a_message_is_kept_for_its_approval_without_the_senders_token():
+def test_message_stored_for_approval_omits_token():
     assert TOKEN.encode() not in serialize_message(
-        headed(binary(), **bearer(TOKEN))["headers"].items(), b"{}"
+        with_headers(binary(), **bearer(TOKEN))["headers"].items(), b"{}"
     )
 
 
-async def test_details_of_an_error_are_for_tokens_only(client, automation):
+async def test_error_details_require_token(client, automation):
     automation.reply = DeployFailed("no: it has A=1", details=("A=1",), public="no")
 
-    for headers, said in [({}, "no"), (bearer("deployer"), "no: it has A=1\nA=1")]:
-        assert refusal(await client.tell(binary(), **headers), 500) == f"system_error: {said}"
+    for headers, expected in [({}, "no"), (bearer("deployer"), "no: it has A=1\nA=1")]:
+        assert error_text(await client.post_event(binary(), **headers), 500) == f"system_error: {expected}"
 
 
-async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make):
+async def test_anonymous_senders_see_no_private_data(make):
     value, code, failure = "its-price-list", "its_own_code", "its last words"
     world = make(gates=GATES, holder="name=ann rights=deploy")
-    stranger, deployer = client_of(world, {}), client_of(world)
+    anonymous, deployer = client_of(world, {}), client_of(world)
 
     def command(name, data, **attributes):
         return event(f"{NEWER}command.{name}", data, id=f"{name} {data}", subject="tp1/p1", **attributes)
@@ -169,11 +179,11 @@ async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make
     await world.deploy()
     for env in ({"PRICES": value}, {"PRICES": value, "BROKEN": "1"}):
         world.ready()
-        await deployer.tell(structured(**command("service.update", {"spec": {"env": env}})))
+        await deployer.post_event(structured(**command("service.update", {"spec": {"env": env}})))
     world.fail(failure)
     world.put(b"def handler(event):\n    return 'new'\n", parser="draft")
 
-    for sent, known in [
+    for sent, detail in [
         (command("service.update", {"spec": {"env": {"PRICES": "none"}}}, dryrun=True), value),
         (command("build.start", {"s3_prefix": "global/parser/draft/"}, dryrun=True), code),
         (command("function.rollback", {"revision": 1}, dryrun=True), value),
@@ -181,21 +191,35 @@ async def test_senders_without_a_token_learn_nothing_that_they_did_not_send(make
         (command("build.retry", {"build_id": "build-0"}), "only the latest build"),
         (command("service.delete", {}), "revision 4"),
     ]:
-        told, in_a_batch = await stranger.tell(structured(**sent)), await stranger.tell(batch(sent))
-        read = await deployer.tell(structured(**sent))
+        anonymous_response, batch_response = (
+            await anonymous.post_event(structured(**sent)),
+            await anonymous.post_event(batch(sent)),
+        )
+        deployer_response = await deployer.post_event(structured(**sent))
 
-        assert known in read.text
-        assert (told.status_code, told.json().keys()) == (read.status_code, read.json().keys())
-        assert not [one for one in (value, code, failure, known) if one in told.text + in_a_batch.text]
+        assert detail in deployer_response.text
+        assert (anonymous_response.status_code, anonymous_response.json().keys()) == (
+            deployer_response.status_code,
+            deployer_response.json().keys(),
+        )
+        assert not [
+            secret
+            for secret in (value, code, failure, detail)
+            if secret in anonymous_response.text + batch_response.text
+        ]
 
 
-async def test_readers_and_the_log_see_placeholders_for_callbacks(caller, refunds, run, logged):
+async def test_callback_ids_are_hidden_from_readers_and_logs(caller, refunds, run, logged):
     events = (await caller.json(f"{AWS}/durable-executions/x/{run}/history"))["Events"]
-    (started,) = [one["CallbackStartedDetails"] for one in events if "CallbackStartedDetails" in one]
+    (started,) = [
+        history_event["CallbackStartedDetails"]
+        for history_event in events
+        if "CallbackStartedDetails" in history_event
+    ]
     callback = started["CallbackId"]
-    other = await begin(caller, "order-8", f"ask at\n{callback}")  # it was handed on
-    refunds.pods.write("pod-a", time.time() - BEGAN, f"asked {callback}", function=REFUNDS)
-    answer = f"{AWS}/durable-execution-callbacks/{{}}/succeed".format
+    other = await begin(caller, "order-8", f"ask at\n{callback}")  # the callback ID is passed to another run
+    refunds.pods.write("pod-a", time.time() - START_EPOCH, f"asked {callback}", function=REFUNDS)
+    callback_path = f"{AWS}/durable-execution-callbacks/{{}}/succeed".format
 
     for path in [
         f"{AWS}/durable-executions/x/{run}/history",
@@ -205,27 +229,32 @@ async def test_readers_and_the_log_see_placeholders_for_callbacks(caller, refund
         f"/runs/{other}",
         f"/console/runs/{other}",
     ]:
-        whole, shown = (await caller.get(path)).text, (await caller.get(path, headers=bearer("reader"))).text
-        assert callback in whole, path
-        assert callback.rstrip("=") not in shown, path
-        assert redact_keys(callback) in shown, path
+        full_text, reader_text = (
+            (await caller.get(path)).text,
+            (await caller.get(path, headers=bearer("reader"))).text,
+        )
+        assert callback in full_text, path
+        assert callback.rstrip("=") not in reader_text, path
+        assert redact_keys(callback) in reader_text, path
 
-    refused = await caller.post(answer(redact_keys(callback)), content=b"true", headers=bearer("reader"))
-    assert (refused.status_code, refused.json()["message"].split()[0]) == (400, redact_keys(callback))
-    assert (await caller.post(answer(callback), content=b"true")).status_code == 200
-    assert logged("request completed")[-1]["path"] == answer(redact_keys(callback))
+    rejected = await caller.post(
+        callback_path(redact_keys(callback)), content=b"true", headers=bearer("reader")
+    )
+    assert (rejected.status_code, rejected.json()["message"].split()[0]) == (400, redact_keys(callback))
+    assert (await caller.post(callback_path(callback), content=b"true")).status_code == 200
+    assert logged("request completed")[-1]["path"] == callback_path(redact_keys(callback))
     assert callback.rstrip("=") not in json.dumps(logged())
 
 
-async def test_functions_learn_of_a_call_nothing_but_its_token(caller, refunds):
-    """Their log lines, spans and answers have whatever else they are told."""
+async def test_function_receives_invocation_secret_only_in_token(caller, refunds):
+    """Anything else that a function receives can appear in its logs, spans and responses."""
     refunds.functions.call = call = Mock(wraps=refunds.functions.call)
 
-    await waiting(caller)
+    await start_waiting_run(caller)
 
-    told = call.call_args.args[1].body
-    _, secret, _ = base64.b64decode(json.loads(told)["data"]["CheckpointToken"]).split(b".")
-    assert secret not in told
+    body = call.call_args.args[1].body
+    _, secret, _ = base64.b64decode(json.loads(body)["data"]["CheckpointToken"]).split(b".")
+    assert secret not in body
 
 
 @pytest.mark.parametrize("streams", [True, False], ids=["stream", "wait"])
@@ -237,34 +266,36 @@ async def test_functions_learn_of_a_call_nothing_but_its_token(caller, refunds):
     session_over=(True, f"{TOKEN} rights=deploy", 13, True),
     tokens_have_no_end=(False, f"{TOKEN} rights=deploy", 13, False),
 )
-async def test_a_long_answer_is_for_who_may_still_read(
+async def test_long_response_stops_when_access_is_revoked(
     by_session, line, hours, ends, tokens, monkeypatch, streams
 ):
     monkeypatch.setattr(routing, "RECHECK_AFTER_SECONDS", -1)
     tokens.write_text(f"{TOKEN} rights=deploy ")
-    sessions = Sessions(known := Tokens(tokens), clock := Clock())
+    sessions = Sessions(token_store := Tokens(tokens), clock := Clock())
     name, value = ("cookie", f"{COOKIE}={sessions.create(TOKEN)}") if by_session else bearer(TOKEN).popitem()
 
-    async def pieces():
+    async def chunks():
         yield "before"
         tokens.write_text(line)
         clock.now += hours * 3600
         yield "after"
 
     async def handle(request):
-        return StreamingResponse(pieces()) if streams else Response("".join([one async for one in pieces()]))
+        return (
+            StreamingResponse(chunks()) if streams else Response("".join([chunk async for chunk in chunks()]))
+        )
 
-    guard = RequestAuthenticator(known, ReadRate(Rate(0, 1), clock), sessions)
-    door = RoutePolicy(method="GET", path="/x", wants="deploy", in_browsers=True)
-    (route,) = routing.build_routes([door], [routing.Endpoint("GET", "/x", handle)], guard.admit)
+    guard = RequestAuthenticator(token_store, ReadRate(Rate(0, 1), clock), sessions)
+    policy = RoutePolicy(method="GET", path="/x", wants="deploy", in_browsers=True)
+    (route,) = routing.build_routes([policy], [routing.Endpoint("GET", "/x", handle)], guard.admit)
     scope = {"type": "http", "method": "GET", "headers": [(name.encode(), value.encode())]}
-    got = []
+    received = []
 
     with pytest.raises(PlatformError) if ends else contextlib.nullcontext():
         response = await route.endpoint(
             Request({**scope, "state": {"context": request_context.create_request_context({})}})
         )
         for _ in range(2 * streams):
-            got += [await anext(response.body_iterator)]
+            received += [await anext(response.body_iterator)]
 
-    assert got == (["before", "after"][: 2 - ends] if streams else [])
+    assert received == (["before", "after"][: 2 - ends] if streams else [])

@@ -1,4 +1,4 @@
-"""Spans over OTLP: one trace from an event to the end of its build, and what tracing must not cost."""
+"""Tests OTLP tracing: one trace from an event to the end of its build, and tracing overhead."""
 
 import asyncio
 import contextlib
@@ -22,7 +22,7 @@ from tests.automation.tables import cases
 from tests.service.clients import Client, settings_of_app
 from tests.service.messages import COMPLETE, NOTICE, SPAN_ID, START, TRACE, TRACE_ID, binary
 from tests.service.otlp import Collector, values
-from tests.service.served import LEAST
+from tests.service.served import REQUIRED_VARIABLES
 
 IDS = {"third_party_id": "tp1", "parser_id": "p1"}
 UNSAMPLED = TRACE.removesuffix("01") + "00"
@@ -41,30 +41,32 @@ def world(tmp_path):
 
 
 @contextlib.asynccontextmanager
-async def traced(world, endpoint, protocol="http/protobuf"):
-    """Yield a client of the whole service; at the end all spans are sent."""
+async def traced_client(world, endpoint, protocol="http/protobuf"):
+    """Yield a client of the complete control plane, and flush all spans on exit."""
     variables = {"OTEL_EXPORTER_OTLP_ENDPOINT": endpoint, "OTEL_EXPORTER_OTLP_PROTOCOL": protocol}
-    tracer = create_tracer(read(LEAST | variables).tracing)
+    tracer = create_tracer(read(REQUIRED_VARIABLES | variables).tracing)
     automation = assemble(world.connect(clock=utc_now, tracer=tracer))
     client = Client(app.create_app(automation, settings_of_app(), tracer))
     async with client.lifespan():
         yield client
 
 
-def handed_on(world):
-    """Return the trace context that the build's Job has."""
+def job_traceparent(world):
+    """Return the trace context of the build Job."""
     containers = world.observer.jobs()[0]["spec"]["template"]["spec"]["containers"]
-    variables = [one for each in containers for one in each.get("env", [])]
-    return next(one["value"] for one in variables if one["name"] == "TRACEPARENT")
+    variables = [variable for container in containers for variable in container.get("env", [])]
+    return next(variable["value"] for variable in variables if variable["name"] == "TRACEPARENT")
 
 
-async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(world, collector):
-    async with traced(world, collector.endpoint) as client:
-        started = (await client.tell(binary(START, IDS), traceparent=TRACE)).json()
+async def test_one_trace_spans_event_to_rollout(world, collector):
+    async with traced_client(world, collector.endpoint) as client:
+        started = (await client.post_event(binary(START, IDS), traceparent=TRACE)).json()
         data = {name: started[name] for name in ("job_name", "image_uri", "content_hash")}
         data |= {**IDS, "image_digest": DIGEST, "status": "success", "duration_ms": 1}
-        result = binary(COMPLETE, data, id="2", time=utc_now().isoformat(), traceparent=handed_on(world))
-        await client.tell(result)
+        result = binary(
+            COMPLETE, data, id="2", time=utc_now().isoformat(), traceparent=job_traceparent(world)
+        )
+        await client.post_event(result)
 
     def steps(*names):
         return [(name, []) for name in names]
@@ -76,69 +78,75 @@ async def test_the_life_of_an_event_is_one_trace_from_its_sender_to_the_rollout(
     rollout = (f"CloudEvents Process {COMPLETE}", [queued, update])
     assert collector.tree(SPAN_ID) == [(start.name, [queued, work, build, rollout])]
     assert {span.trace_id.hex() for span in collector.spans.values()} == {TRACE_ID}
-    assert handed_on(world) == f"00-{TRACE_ID}-{start.span_id.hex()}-01"
+    assert job_traceparent(world) == f"00-{TRACE_ID}-{start.span_id.hex()}-01"
     assert start.kind == Span.SPAN_KIND_SERVER
-    told = values(start.attributes)
-    attributes = [told[f"cloudevents.event_{name}"] for name in ("id", "source", "type")]
+    span_attributes = values(start.attributes)
+    attributes = [span_attributes[f"cloudevents.event_{name}"] for name in ("id", "source", "type")]
     assert attributes == ["event-1", "network.notifi.acme", START]
-    assert (told["lambda.function"], told["build.job_name"]) == ("tp1/p1", started["job_name"])
+    assert (span_attributes["lambda.function"], span_attributes["build.job_name"]) == (
+        "tp1/p1",
+        started["job_name"],
+    )
 
 
 @cases(({}, 400, Status.STATUS_CODE_UNSET), (IDS, 503, Status.STATUS_CODE_ERROR))
-async def test_spans_fail_by_our_own_failures_only(data, status, code, world, collector):
+async def test_only_server_errors_mark_spans_failed(data, status, code, world, collector):
     def unreachable(stack):
         raise DependencyUnavailable("the state cannot be reached")
 
     world.engine.outputs = unreachable
-    async with traced(world, collector.endpoint) as client:
-        answer = await client.tell(binary(START, data))
+    async with traced_client(world, collector.endpoint) as client:
+        response = await client.post_event(binary(START, data))
 
     span = collector.named(f"CloudEvents Process {START}")
-    assert (answer.status_code, span.status.code) == (status, code)
-    assert values(span.attributes)["error.type"] == answer.json()["error_type"]
+    assert (response.status_code, span.status.code) == (status, code)
+    assert values(span.attributes)["error.type"] == response.json()["error_type"]
 
 
-async def test_an_event_without_a_trace_begins_one_which_changes_no_id_of_a_plan(world, collector):
-    async with traced(world, collector.endpoint) as client:
-        plans = [await client.tell(binary(START, IDS, dryrun="true")) for _ in range(2)]
+async def test_new_trace_does_not_change_plan_id(world, collector):
+    async with traced_client(world, collector.endpoint) as client:
+        plans = [await client.post_event(binary(START, IDS, dryrun="true")) for _ in range(2)]
         (plan_id,) = {plan.json()["plan_id"] for plan in plans}
-        done = await client.tell(binary(START, IDS, planid=plan_id))
+        done = await client.post_event(binary(START, IDS, planid=plan_id))
 
     traces = {span.trace_id.hex() for span in collector.spans.values()}
-    assert (done.status_code, traces) == (200, {answer.headers["x-trace-id"] for answer in (*plans, done)})
+    assert (done.status_code, traces) == (
+        200,
+        {response.headers["x-trace-id"] for response in (*plans, done)},
+    )
 
 
-async def test_a_trace_that_the_sender_does_not_sample_is_passed_on_and_not_sent(world, collector):
-    async with traced(world, collector.endpoint) as client:
-        answer = await client.tell(binary(START, IDS), traceparent=UNSAMPLED)
+async def test_unsampled_trace_is_propagated_not_exported(world, collector):
+    async with traced_client(world, collector.endpoint) as client:
+        response = await client.post_event(binary(START, IDS), traceparent=UNSAMPLED)
 
-    assert (answer.headers["x-trace-id"], collector.spans) == (TRACE_ID, {})
-    assert handed_on(world).split("-")[1::2] == [TRACE_ID, "00"]
+    assert (response.headers["x-trace-id"], collector.spans) == (TRACE_ID, {})
+    assert job_traceparent(world).split("-")[1::2] == [TRACE_ID, "00"]
 
 
-async def test_a_collector_that_is_away_costs_no_event_and_little_time(world, unused_tcp_port, monkeypatch):
+async def test_unavailable_collector_does_not_block_events(world, unused_tcp_port, monkeypatch):
     assert app.MAX_FLUSH_SECONDS < 8
     monkeypatch.setattr(app, "MAX_FLUSH_SECONDS", 0.1)
-    async with traced(world, f"http://127.0.0.1:{unused_tcp_port}") as client:
-        assert (await client.tell(binary(START, IDS))).status_code == 200
-        began = time.monotonic()
+    async with traced_client(world, f"http://127.0.0.1:{unused_tcp_port}") as client:
+        assert (await client.post_event(binary(START, IDS))).status_code == 200
+        started_at = time.monotonic()
 
-    assert time.monotonic() - began < 3
+    assert time.monotonic() - started_at < 3
 
 
-async def test_notices_have_spans_in_sampled_traces_only_and_up_to_a_rate(world, collector, monkeypatch):
+async def test_notification_spans_are_sampled_and_rate_limited(world, collector, monkeypatch):
     monkeypatch.setattr(tracing, "MINOR_SPANS", Rate(per_second=0.001, burst=3))
-    async with traced(world, collector.endpoint) as client:
+    async with traced_client(world, collector.endpoint) as client:
         for number, trace in enumerate([None, UNSAMPLED, TRACE] * 5):
-            await client.tell(binary(NOTICE, IDS, id=str(number)), traceparent=trace)
-        await client.tell(binary(START, IDS), traceparent=TRACE)
+            await client.post_event(binary(NOTICE, IDS, id=str(number)), traceparent=trace)
+        await client.post_event(binary(START, IDS), traceparent=TRACE)
 
     spans = [span for span in collector.spans.values() if span.name.startswith("CloudEvents")]
     ids = sorted(values(span.attributes)["cloudevents.event_id"] for span in spans)
     assert ids == ["2", "5", "8", "event-1"]
 
 
-async def test_spans_go_over_grpc_as_well(world, collector):
+async def test_exports_spans_over_grpc(world, collector):
     class Servicer(trace_service_pb2_grpc.TraceServiceServicer):
         def Export(self, request, context):
             collector.take("/v1/traces", request)
@@ -148,8 +156,8 @@ async def test_spans_go_over_grpc_as_well(world, collector):
     trace_service_pb2_grpc.add_TraceServiceServicer_to_server(Servicer(), server)
     port = server.add_insecure_port("127.0.0.1:0")
     server.start()
-    async with traced(world, f"http://127.0.0.1:{port}", "grpc") as client:
-        await client.tell(binary(START, IDS))
+    async with traced_client(world, f"http://127.0.0.1:{port}", "grpc") as client:
+        await client.post_event(binary(START, IDS))
     await asyncio.to_thread(server.stop(None).wait)
 
     assert collector.named(f"CloudEvents Process {START}")

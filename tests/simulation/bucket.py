@@ -85,7 +85,11 @@ class BucketClient:
     def _files(self, folder):
         start = folder.rstrip("/") + "/"
         stored = sorted(self._bucket.objects.items())
-        return [(key.removeprefix(start), one.etag) for key, one in stored if key.startswith(start)]
+        return [
+            (key.removeprefix(start), stored_object.etag)
+            for key, stored_object in stored
+            if key.startswith(start)
+        ]
 
     def modified(self, *keys):
         objects = self._bucket.objects

@@ -1,7 +1,7 @@
-"""One run of the simulation of deployments: random events and faults, then quiet.
+"""Simulates deployments: random events and faults, followed by a quiet period.
 
-Senders deploy images, code and settings, promote, restart, roll back, approve and delete, some at the same
-time. They give up after a random time, so the platform has to finish what they began.
+Senders deploy images, code and settings, promote, restart, roll back, approve and delete, sometimes
+concurrently. They give up after a random time, so the platform must finish what they started.
 """
 
 import contextlib
@@ -19,7 +19,7 @@ from tests.simulation.replicas import BROKEN, FUNCTION, Platform
 from tests.simulation.scheduler import Scheduler
 
 BUSY_SECONDS = (40, 80, 150)
-"""Durations of the part with events and faults."""
+"""Durations of the phase with events and faults."""
 SETTLE_SECONDS = 300
 """Time after the last fault in which the objects must match the record."""
 
@@ -34,7 +34,7 @@ _HOURLY = Schedule(name="hourly", cron="0 * * * *")
 
 def simulate(seed):
     """Return the trace of a run. Raises AssertionError, with the end of the trace, for a broken invariant."""
-    with Scheduler(seed) as scheduler, _unexpected_errors() as errors:
+    with Scheduler(seed) as scheduler, _collect_unexpected_errors() as errors:
         try:
             Run(scheduler).play()
             assert not errors, f"a background task hit a defect: {errors[0]}"
@@ -46,7 +46,7 @@ def simulate(seed):
 
 
 @contextlib.contextmanager
-def _unexpected_errors():
+def _collect_unexpected_errors():
     """Collect the exceptions that the automation logs instead of raising them, and print nothing."""
     errors, logger, handler = [], logging.getLogger("automation"), logging.Handler()
     handler.emit = lambda record: record.exc_info and errors.append(repr(record.exc_info[1]))
@@ -91,15 +91,17 @@ class Run:
         return self.invariants.check_emitted()
 
     def _interrupt_last_event(self):
-        """Later events finish what earlier ones left undone. So the last one is certain to meet a fault."""
+        """Inject a fault into the last event, because later events would finish its incomplete work."""
         network, outside = self.platform.network, self.platform.outside
         network.kinds = (faults.KILL, faults.KILL, faults.FREEZE, faults.ERROR)
         network.rate, network.countdown = 0.0, self.random.randrange(1, 8)
-        self._senders.append(outside.spawn(lambda: self._deliver(self._any_event(), patience=0)))
+        self._senders.append(outside.spawn(lambda: self._deliver(self._random_event(), patience=0)))
         self._wait(5)
 
     def _is_disturbed(self):
-        is_paused = any(one.process.paused_until > self.scheduler.now for one in self.platform.replicas)
+        is_paused = any(
+            replica.process.paused_until > self.scheduler.now for replica in self.platform.replicas
+        )
         return is_paused or any(sender.is_alive() for sender in self._senders)
 
     def _wait(self, seconds):
@@ -122,10 +124,10 @@ class Run:
                 self.platform.outside.spawn(lambda job=job: self._build(job["metadata"]))
 
     def _build(self, job):
-        """Report a Job's success. The service reports it again for as long as the record waits for it."""
+        """Report a Job's success. The control plane repeats the report while the record waits for it."""
         platform, is_first = self.platform, True
         platform.outside.sleep(self.random.uniform(5, 40))
-        while any(one["metadata"]["uid"] == job["uid"] for one in platform.knative.all("Job")):
+        while any(candidate["metadata"]["uid"] == job["uid"] for candidate in platform.knative.all("Job")):
             build = platform.state.build
             is_awaited = build and build.job_name == job["name"] and build.is_live
             if is_awaited:
@@ -147,15 +149,15 @@ class Run:
             for _ in range(random.choice((1, 1, 2, 3))):
                 self._senders.append(outside.spawn(self._send_one))
             for replica in random.choices(self.platform.replicas, k=3):
-                self._later(replica.process, random.uniform(0, 0.6), replica.read)
+                self._run_later(replica.process, random.uniform(0, 0.6), replica.read)
             outside.sleep(random.expovariate(1 / 20))
 
-    def _later(self, process, seconds, work):
+    def _run_later(self, process, seconds, work):
         process.spawn(lambda: (process.sleep(seconds), work()))
 
     def _send_one(self):
         self.platform.outside.sleep(self.random.uniform(0, 0.4))
-        event, patience = self._any_event(), self.random.choice((0, 0, 30, 60))
+        event, patience = self._random_event(), self.random.choice((0, 0, 30, 60))
         reply = self._deliver(event, patience)
         if reply and reply.status == "held" and BROKEN in event.meta.type:
             self.invariants.failed_values.add(dict(event.configuration.env)[BROKEN])
@@ -194,7 +196,7 @@ class Run:
                 and response.fault is Fault.PLATFORM
                 and response.status == 500
             ):
-                # Only the object of a late request is in the way, until the next attempt has deleted it.
+                # The only valid cause is an object left by a late request. The next attempt deletes it.
                 assert "already exists" in response.message, (
                     f"a fault was reported as 500: {response.message}"
                 )
@@ -210,7 +212,7 @@ class Run:
             id=id, source="sim", type=kind, time=self.platform.outside.now(), correlation_id=id
         )
 
-    def _any_event(self):
+    def _random_event(self):
         choice, number, state = self.random.choice, next(self._ids), self.platform.state
         settings = Configuration(**choice(self.access), schedules=choice(((), (), (_HOURLY,))))
         variables = {"has_source": False, "said": frozenset({"env"}), "tries": True}

@@ -28,7 +28,7 @@ TRACE_LINES = 60
 def simulate(seed):
     """Return the trace of one simulation. Raises AssertionError if an invariant is broken."""
     with Scheduler(seed) as scheduler:
-        world = World(scheduler)
+        world = Simulation(scheduler)
         with _capture_errors(world.invariants):
             try:
                 world.run()
@@ -97,7 +97,7 @@ class Replica(Server):
         self.kill()
 
 
-class World:
+class Simulation:
     """Replicas, function instances, senders and faults over one bucket."""
 
     def __init__(self, scheduler):
@@ -108,7 +108,7 @@ class World:
         self._replicas, self.instances = [], []
         self._has_faults = True
         self.reports_long_calls = self.random.random() < 0.6
-        """False for images with an older wrapper, whose calls depend on their replica's heartbeats."""
+        """False for images with an older wrapper, whose invocations depend on their replica's heartbeats."""
         # Each seed leaves some kinds of faults out, so that frequent faults do not hide the rare ones.
         self._rates = {
             "error": self.random.choice([0, 0.005, 0.03]),
@@ -117,17 +117,17 @@ class World:
             "incident": self.random.choice([0, 0.003, 0.02]),
         }
         self._resumed = set()
-        """Threads that were paused, and that are more likely to be killed for that."""
+        """Threads that were paused. They are more likely to be killed afterwards."""
 
     def run(self):
         senders = [self._clients.spawn(partial(self._start_run, f"r{number}")) for number in range(RUNS)]
 
         def is_done():
             is_paused = any(
-                one.paused_until + 1 > self.scheduler.now for one in self._replicas + self.instances
+                process.paused_until + 1 > self.scheduler.now for process in self._replicas + self.instances
             )
             return not (
-                is_paused or any(one.is_alive() for one in senders) or self.invariants.find_unfinished()
+                is_paused or any(sender.is_alive() for sender in senders) or self.invariants.find_unfinished()
             )
 
         self._clients.spawn(self._inject_timed_faults)
@@ -140,7 +140,7 @@ class World:
 
     def send(self, work, timeout):
         """Send a request to any replica. A paused replica still gets requests."""
-        ready = [one for one in self._replicas if one.is_ready] or self._replicas
+        ready = [candidate for candidate in self._replicas if candidate.is_ready] or self._replicas
         replica = self.random.choice(ready)
         return replica.serve(lambda: work(replica.executions), timeout)
 
@@ -182,8 +182,8 @@ class World:
             assert not self.invariants.violations, self.invariants.violations[0]
 
     def _replace_processes(self):
-        self._replicas = [one for one in self._replicas if one.is_alive]
-        self.instances = [one for one in self.instances if one.is_alive]
+        self._replicas = [replica for replica in self._replicas if replica.is_alive]
+        self.instances = [instance for instance in self.instances if instance.is_alive]
         while len(self._replicas) < 3:
             self._replicas.append(Replica(self, self._name_process("svc")))
         while len(self.instances) < 2:
@@ -199,7 +199,7 @@ class World:
             lambda: self.random.choice(self._replicas).pause(self._draw_pause()),
             lambda: self.random.choice(self.instances).kill(),
             lambda: self.random.choice(self.instances).pause(self._draw_pause()),
-            lambda: [one.kill() for one in self._replicas],
+            lambda: [replica.kill() for replica in self._replicas],
             self._shut_down_replica,
             self._start_incident,
         ]

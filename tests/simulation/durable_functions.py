@@ -69,13 +69,15 @@ class Platform:
 
 
 class Handler:
-    """One call on a function instance. It sends the requests of the wrapper and of AWS's SDK."""
+    """One invocation on a function instance. It sends the requests of the wrapper and the AWS SDK."""
 
     def __init__(self, world, instance, request, call):
         self._world, self._instance, self._invariants = world, instance, world.invariants
         self._arn = request["DurableExecutionArn"]
         self._first_token = self._token = request["CheckpointToken"]
-        self._operations = {one["Id"]: one for one in request["InitialExecutionState"]["Operations"]}
+        self._operations = {
+            operation["Id"]: operation for operation in request["InitialExecutionState"]["Operations"]
+        }
         self._run = self._arn.rpartition("/")[2]
         self._invocation = Invocation(self._run, call, instance, world.scheduler.now + TIME_LIMIT_SECONDS)
         self._invariants.add_invocation(self._invocation)
@@ -150,7 +152,9 @@ class Handler:
             with suppress(DependencyUnavailable):
                 response = self._send("result", record, CHECKPOINT_TIMEOUT_SECONDS)
                 self._token = response["CheckpointToken"]
-                self._operations |= {one["Id"]: one for one in response["NewExecutionState"]["Operations"]}
+                self._operations |= {
+                    operation["Id"]: operation for operation in response["NewExecutionState"]["Operations"]
+                }
                 return
             self._instance.sleep(1)
         raise TimeoutError
@@ -174,7 +178,7 @@ class Handler:
         while not is_late():
             try:
                 self._world.send(
-                    lambda one: one.report(self._run, self._first_token, output), TIMEOUT_SECONDS
+                    lambda replica: replica.report(self._run, self._first_token, output), TIMEOUT_SECONDS
                 )
                 return True
             except RequestRejected:

@@ -14,14 +14,14 @@ from tests.simulation.scheduler import Process
 CLOCK_SKEW = 1.0
 """Largest difference between the clocks of two replicas."""
 RENEWED_SECONDS = HEARTBEAT_TIMEOUT_SECONDS * 2 / 3 - 2 * CLOCK_SKEW
-"""Least time for which a call keeps its lease after the service has accepted one of its requests."""
+"""Minimum time that an invocation keeps its lease after the control plane accepts one of its requests."""
 HEARTBEAT_GAP_SECONDS = HEARTBEAT_TIMEOUT_SECONDS / 2
-"""Least gap in a replica's heartbeats that can cost it its leases. Storage incidents do not count."""
+"""Minimum gap in a replica's heartbeats that can expire its leases. Storage incidents do not count."""
 
 
 @dataclass
 class Invocation:
-    """One call of a handler, as its function instance knows it."""
+    """One handler invocation, as seen by its function instance."""
 
     run: str
     call: str
@@ -29,7 +29,7 @@ class Invocation:
     deadline: float
     has_ended: bool = False
     accepted_at: float | None = None
-    """When it sent the last request that the service accepted."""
+    """Send time of the last request that the control plane accepted."""
     has_lost_lease: bool = False
 
     @property
@@ -62,7 +62,7 @@ class Invariants:
         self._invocations[invocation.call].append(invocation)
 
     def check_acceptance(self, invocation, sent_at, request):
-        """The service accepts no request that was sent after its call was replaced."""
+        """Check that no request is accepted if it was sent after its invocation was replaced."""
         invocation.accepted_at = sent_at
         is_late = self._replaced_at.get(invocation.call, sent_at) < sent_at
         self.require(not is_late, f"a late {request} of {invocation.run} was accepted")
@@ -98,7 +98,7 @@ class Invariants:
         self.require(not self.find_unfinished(), f"runs never ended: {self.find_unfinished()}")
         for name in sorted(self.reported_ends):
             run = self.runs[name]
-            results = json.dumps([one.payload for one in list(run.operations.values())[1:]])
+            results = json.dumps([operation.payload for operation in list(run.operations.values())[1:]])
             is_correct = run.result == results or run.failures >= MAX_FAILURES
             self.require(is_correct, f"{name} ended as {run.status} with {run.result}, not {results}")
 

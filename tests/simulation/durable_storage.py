@@ -40,7 +40,11 @@ class Bucket:
     def count_available_seconds(self, since):
         """Return for how long the storage has accepted writes since a time."""
         now = self.scheduler.now
-        return now - since - sum(max(0, min(one.end, now) - max(one.start, since)) for one in self.incidents)
+        return (
+            now
+            - since
+            - sum(max(0, min(incident.end, now) - max(incident.start, since)) for incident in self.incidents)
+        )
 
     def apply_later(self, apply):
         def wait_and_apply():

@@ -13,7 +13,7 @@ class Network:
         self.scheduler = scheduler
         self.kinds, self.rate = (), 0.0
         self.countdown = None
-        """Number of chances for a fault at a write that pass before one is certain to hit."""
+        """Number of fault opportunities on writes to skip before a fault is certain."""
         self.after_write = lambda: None
         """Called after each request that may have changed something, to check invariants."""
         self.background = None
@@ -75,7 +75,7 @@ class Network:
                 self._write(f"{name}, late", effect)
             except AssertionError:
                 raise
-            except Exception:  # nobody gets the error
+            except Exception:  # no caller receives the error
                 return
 
         self.background.spawn(arrive)

@@ -1,4 +1,4 @@
-"""What the platform promises about a function, checked after every write and once faults have stopped."""
+"""Invariants of a function, checked after every write and after faults have stopped."""
 
 from automation.function_stacks.objects import differences, uid_of
 from automation.functions import access
@@ -6,11 +6,11 @@ from automation.functions.program import function_program
 from tests.simulation.knative import container_of, variables_of
 from tests.simulation.replicas import BROKEN
 
-LONGEST_BLOCK_SECONDS = 20
+MAX_BLOCK_SECONDS = 20
 
 
 class Invariants:
-    """Each method raises AssertionError for a broken promise."""
+    """Each method raises AssertionError if an invariant is violated."""
 
     def __init__(self, platform):
         self._platform = platform
@@ -46,7 +46,7 @@ class Invariants:
         # A request that arrives after its sender has lost the lease can create one. `check_settled` sees that
         # it is deleted again.
         recorded = set(map(uid_of, checkpoint.objects.values()))
-        if not any(one["metadata"]["uid"] in recorded for one in mappings):
+        if not any(mapping["metadata"]["uid"] in recorded for mapping in mappings):
             return
         policy = access.current_policy(state)
         assert policy.public, "the address of a private function is open"
@@ -63,7 +63,7 @@ class Invariants:
     def check_conflict(self, began_at):
         """Check that an event that began at this time was not rejected because of a lease that is too old."""
         stored = self._platform.bucket.objects.get(self._platform.stack.checkpoint_key)
-        assert stored is None or began_at - stored.at < LONGEST_BLOCK_SECONDS, (
+        assert stored is None or began_at - stored.at < MAX_BLOCK_SECONDS, (
             "a dead replica blocks the function"
         )
 
@@ -72,19 +72,21 @@ class Invariants:
         platform = self._platform
         state, knative = platform.state, platform.knative
         components = function_program(state, platform.settings).components
-        wanted = {_key(one.inputs): one.inputs for part in components for one in part.resources}
-        live = {_key(one): one for one in knative.cluster.objects.values()}
-        assert not live.keys() - wanted.keys(), (
-            f"the record does not have {sorted(live.keys() - wanted.keys())}"
+        desired = {
+            _key(resource.inputs): resource.inputs for part in components for resource in part.resources
+        }
+        live = {_key(live_object): live_object for live_object in knative.cluster.objects.values()}
+        assert not live.keys() - desired.keys(), (
+            f"the record does not have {sorted(live.keys() - desired.keys())}"
         )
-        missing = {key for key in wanted.keys() - live.keys() if key[0] != "Job" or state.build.is_live}
+        missing = {key for key in desired.keys() - live.keys() if key[0] != "Job" or state.build.is_live}
         assert not missing, f"the cluster does not have {sorted(missing)}"
-        for key in (key for key in wanted if key[0] != "Job"):
-            assert not list(differences(wanted[key], live[key], wanted[key])), (
+        for key in (key for key in desired if key[0] != "Job"):
+            assert not list(differences(desired[key], live[key], desired[key])), (
                 f"{key} differs from the record"
             )
-            assert wanted[key].get("spec") == live[key].get("spec"), f"{key} has fields of another update"
-        for deployment in (one for one in state.deployments if one.revision):
+            assert desired[key].get("spec") == live[key].get("spec"), f"{key} has fields of another update"
+        for deployment in (candidate for candidate in state.deployments if candidate.revision):
             image = container_of(knative.template(deployment.revision))["image"]
             assert image == deployment.image, (
                 f"revision {deployment.number} names the revision of another one"

@@ -16,7 +16,7 @@ def container_of(template):
 
 
 def variables_of(template):
-    return {one["name"]: one.get("value") for one in container_of(template).get("env", ())}
+    return {variable["name"]: variable.get("value") for variable in container_of(template).get("env", ())}
 
 
 class Knative:
@@ -34,7 +34,9 @@ class Knative:
         self._seen = None, None, 0
 
     def all(self, kind):
-        return [one for (its_kind, _), one in self.cluster.objects.items() if its_kind == kind]
+        return [
+            resource for (resource_kind, _), resource in self.cluster.objects.items() if resource_kind == kind
+        ]
 
     def template(self, revision):
         return self.revisions[revision][0]
@@ -49,12 +51,12 @@ class Knative:
         self.on_change()
 
     def _make_revision(self, service):
-        uid, known, generation = self._seen
+        uid, previous_spec, generation = self._seen
         if uid != service["metadata"]["uid"]:
-            self.revisions, self.routed, self.tagged, known, generation = {}, [], {}, None, 0
-        if known == service["spec"]:
+            self.revisions, self.routed, self.tagged, previous_spec, generation = {}, [], {}, None, 0
+        if previous_spec == service["spec"]:
             return
-        if known is None or known["template"] != service["spec"]["template"]:
+        if previous_spec is None or previous_spec["template"] != service["spec"]["template"]:
             seconds = self._process.random.uniform(2, 8)
             name = f"revision-{len(self.revisions) + 1:05}"
             self.revisions[name] = service["spec"]["template"], self._process.time() + seconds
@@ -70,12 +72,12 @@ class Knative:
         }
         latest = max((name for name in is_ready if is_ready[name]), default="")
         traffic = service["spec"].get("traffic", [{"percent": 100}])
-        targets = [(one.get("revisionName", latest), one) for one in traffic]
+        targets = [(target.get("revisionName", latest), target) for target in traffic]
         # Knative leaves a Route as it is while any revision that it names is not ready.
         is_routed = all(is_ready.get(name) for name, _ in targets)
         if is_routed:
-            self.routed = [name for name, one in targets if one.get("percent")]
-            self.tagged = {one["tag"]: name for name, one in targets if "tag" in one}
+            self.routed = [name for name, target in targets if target.get("percent")]
+            self.tagged = {target["tag"]: name for name, target in targets if "tag" in target}
         created = {True: "True", False: "False", None: "Unknown"}[is_ready.get(newest)]
         since = datetime.datetime.fromtimestamp(self.revisions[newest][1], datetime.UTC).isoformat()
         status = {
@@ -136,7 +138,7 @@ class ApiClient(fakes.Services):
         services = self._knative.all
         return self._read(
             "LIST services",
-            lambda: [one for one in services("Service") if ROLLOUT in one["metadata"]["labels"]],
+            lambda: [service for service in services("Service") if ROLLOUT in service["metadata"]["labels"]],
         )
 
     def service(self, function):
@@ -149,7 +151,7 @@ class ApiClient(fakes.Services):
         return self._read("LIST jobs", lambda: self._knative.all("Job"))
 
     def job_names(self):
-        return frozenset(one["metadata"]["name"] for one in self.jobs())
+        return frozenset(job["metadata"]["name"] for job in self.jobs())
 
     def admissions(self):
         return Admissions()
@@ -159,7 +161,7 @@ class ApiClient(fakes.Services):
 
 
 class Gateway(fakes.Functions):
-    """Responds to probes as the revision does. Images whose name has `bare` have no wrapper."""
+    """Responds to probes like the routed revision. Images with `bare` in their name have no wrapper."""
 
     def __init__(self, knative):
         super().__init__()

@@ -39,7 +39,7 @@ _UNAVAILABLE = DependencyUnavailable("it is unavailable")
 
 
 class Platform:
-    """All that outlives a replica. A killed replica is replaced after some seconds."""
+    """The state that outlives a replica. A killed replica is replaced after a few seconds."""
 
     def __init__(self, scheduler, gate_rules=()):
         self.scheduler = scheduler
@@ -66,7 +66,9 @@ class Platform:
     def _replace_killed_replicas(self):
         while True:
             self.outside.sleep(5)
-            self.replicas = [one if one.process.is_alive else self._start_replica() for one in self.replicas]
+            self.replicas = [
+                replica if replica.process.is_alive else self._start_replica() for replica in self.replicas
+            ]
 
     @property
     def checkpoint(self):
@@ -109,7 +111,7 @@ class Replica:
         self.process.spawn(run)
 
     def handle(self, event):
-        """Return the reply or the error. As in the service, one function's events wait for each other."""
+        """Return the reply or the error. As in the control plane, a function's events are serialized."""
         with self._queue:
             try:
                 return self.automation.process_event(event)
@@ -188,7 +190,7 @@ class Broker(fakes.Fake):
 
 
 class ReplayTests(fakes.JobCluster):
-    """Jobs of replay tests. One ends as soon as it has begun."""
+    """Replay test Jobs. Each one finishes as soon as it starts."""
 
     def __init__(self, process):
         super().__init__()
@@ -209,8 +211,10 @@ class ReplayTests(fakes.JobCluster):
         if pod not in self.all:
             return None
         (new,) = (
-            one for one in self.all[pod]["spec"]["template"]["spec"]["containers"] if one["name"] == NEW
+            container
+            for container in self.all[pod]["spec"]["template"]["spec"]["containers"]
+            if container["name"] == NEW
         )
-        fails = any(one["name"] == BROKEN for one in new["env"])
+        fails = any(variable["name"] == BROKEN for variable in new["env"])
         call = {"kind": "fails" if fails else "same", "what": "", "stack": "", "is_doubted": False}
         return {"calls": [call], "slower": ""}

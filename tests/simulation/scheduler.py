@@ -67,7 +67,7 @@ class Scheduler:
         self.now = until
 
     def stop(self):
-        """Run no thread any more, so that the trace ends here."""
+        """Stop running threads, so that the trace ends here."""
         self._is_stopped = True
 
     def start(self, process, work):

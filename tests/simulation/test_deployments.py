@@ -1,4 +1,4 @@
-"""Fixed seeds of the simulation of deployments. `make simulate` searches further ones."""
+"""Runs the deployment simulation with fixed seeds. `make simulate` tries more seeds."""
 
 import pytest
 

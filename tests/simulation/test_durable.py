@@ -26,7 +26,7 @@ def test_no_invariant_is_broken(seed):
     assert any("journal: called" in line for line in simulate(seed))
 
 
-def test_a_seed_replays_exactly_with_another_hash_seed(pytestconfig):
+def test_seed_is_independent_of_hash_seed(pytestconfig):
     environment = {**os.environ, "PYTHONHASHSEED": "12345"}
     command = [sys.executable, "-c", PRINT_TRACE]
     output = subprocess.check_output(command, cwd=pytestconfig.rootpath, env=environment, text=True)

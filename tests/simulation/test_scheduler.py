@@ -1,4 +1,4 @@
-"""The simulated system behaves as threads do, and a seed repeats a run."""
+"""Tests that simulated threads behave like real ones and that a seed reproduces a run."""
 
 import pytest
 
@@ -27,14 +27,14 @@ def interleaving(seed):
         return order
 
 
-def test_a_lock_excludes_other_threads_in_an_order_that_the_seed_decides():
+def test_lock_is_exclusive_with_seeded_order():
     order = interleaving(1)
     assert order[::2] == order[1::2]
     assert (sorted(order[::2]), order) == (list(range(8)), interleaving(1))
     assert order != interleaving(2)
 
 
-def test_a_wait_ends_with_a_notification_or_its_timeout(process):
+def test_wait_ends_on_notification_or_timeout(process):
     condition, results = process.condition(), []
 
     def wait():
@@ -52,7 +52,7 @@ def test_a_wait_ends_with_a_notification_or_its_timeout(process):
     assert results == [(False, 2), (True, 3)]
 
 
-def test_a_paused_process_continues_later_and_a_killed_one_does_nothing_more(process):
+def test_paused_process_resumes_and_killed_process_stops(process):
     steps = []
 
     def work():
@@ -68,7 +68,7 @@ def test_a_paused_process_continues_later_and_a_killed_one_does_nothing_more(pro
     assert steps == [30]
 
 
-def test_an_exception_in_a_thread_ends_the_run(process):
+def test_thread_exception_ends_run(process):
     process.spawn(lambda: 1 / 0)
     with pytest.raises(ZeroDivisionError):
         process.scheduler.run(1)

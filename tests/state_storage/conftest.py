@@ -1,4 +1,4 @@
-"""Folders, buckets, and a backend of each kind."""
+"""Fixtures for folders, buckets and each kind of backend."""
 
 from collections.abc import Iterator
 from pathlib import Path
@@ -11,14 +11,14 @@ from tests import emulated_aws, minio, s3server
 
 @pytest.fixture(scope="session")
 def s3_server() -> Iterator[str]:
-    """Return the address of a server that speaks S3."""
+    """Return the address of an S3-compatible server."""
     with emulated_aws.running() as address:
         yield address
 
 
 @pytest.fixture
 def s3_credentials(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let boto3 find credentials, and no configuration of this machine's user."""
+    """Give boto3 test credentials, and hide the local user's AWS configuration."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", minio.USER)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", minio.SECRET)
     for name in ("AWS_PROFILE", "AWS_REGION", "AWS_DEFAULT_REGION", "AWS_SESSION_TOKEN"):
@@ -30,8 +30,8 @@ def s3_credentials(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def s3_url(s3_server: str, s3_credentials: None) -> str:
-    """Return the address of a prefix in a bucket of its own."""
-    return s3server.fresh(s3_server, "some/prefix")
+    """Return the URL of a prefix in a new bucket."""
+    return s3server.create_bucket_url(s3_server, "some/prefix")
 
 
 @pytest.fixture
@@ -46,7 +46,7 @@ def url(request: pytest.FixtureRequest, tmp_path: Path) -> str:
     if request.param == "bucket":
         return str(request.getfixturevalue("s3_url"))
     request.getfixturevalue("s3_credentials")
-    # A bucket of its own takes longer than most tests.
+    # Creating a bucket would take longer than most tests.
     return s3server.url(request.getfixturevalue("minio_server"), "states", f"{tmp_path.name}/prefix")
 
 

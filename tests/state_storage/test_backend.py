@@ -1,4 +1,4 @@
-"""What every backend has to do, whether a folder or a bucket."""
+"""Tests the behavior that folder and bucket backends have in common."""
 
 import contextlib
 import time
@@ -13,7 +13,7 @@ from state_storage.folder import FileBackend
 from tests import s3server
 
 
-def test_files_are_read_as_they_were_written(backend: Backend) -> None:
+def test_reads_back_written_files(backend: Backend) -> None:
     backend.write("a/b/file.json", b"one")
     backend.write("a/b/file.json", b"two")
     backend.write("a/b/empty", b"", durable=False)
@@ -35,7 +35,7 @@ def test_files_are_read_as_they_were_written(backend: Backend) -> None:
         pytest.param(None, b"old", None, id="deleted meanwhile"),
     ],
 )
-def test_only_the_file_that_is_known_is_replaced(
+def test_replace_requires_expected_content(
     url: str, backend: Backend, there: bytes | None, known: bytes | None, stored: bytes | None
 ) -> None:
     if known is not None:
@@ -55,14 +55,14 @@ def test_only_the_file_that_is_known_is_replaced(
     assert backend.read("a/file") == stored
 
 
-def test_of_many_that_know_the_same_file_one_is_first(
+def test_only_one_concurrent_replace_succeeds(
     request: pytest.FixtureRequest, url: str, backend: Backend
 ) -> None:
     if request.node.callspec.id == "bucket":
         pytest.skip("the emulated S3 compares and writes in two steps")
     backends = backend, open_backend(url)
 
-    def replaces(number: int, known: bytes | None) -> bytes:
+    def try_replace(number: int, known: bytes | None) -> bytes:
         try:
             backends[number % 2].replace("a/file", b"%d" % number, known)
         except Replaced:
@@ -70,14 +70,14 @@ def test_of_many_that_know_the_same_file_one_is_first(
         return b"%d" % number
 
     known = None
-    for begin in (0, 32, 64):
+    for offset in (0, 32, 64):
         with ThreadPoolExecutor(16) as pool:
-            [first] = filter(None, pool.map(replaces, range(begin, begin + 32), [known] * 32))
-        assert backend.read("a/file") == first
-        known = first
+            [winner] = filter(None, pool.map(try_replace, range(offset, offset + 32), [known] * 32))
+        assert backend.read("a/file") == winner
+        known = winner
 
 
-def test_a_file_is_created_deleted_and_deleted_again(backend: Backend) -> None:
+def test_delete_is_idempotent(backend: Backend) -> None:
     backend.create("locks/1.json", b"mine")
     assert backend.read("locks/1.json") == b"mine"
 
@@ -88,7 +88,7 @@ def test_a_file_is_created_deleted_and_deleted_again(backend: Backend) -> None:
     assert backend.read("locks/1.json") is None
 
 
-def test_a_copy_keeps_what_was_there_when_it_was_made(backend: Backend) -> None:
+def test_copy_is_independent_of_source(backend: Backend) -> None:
     backend.write("a/file", b"one")
     backend.copy("a/file", "a/file.bak")
     backend.copy("a/file", "elsewhere/file")
@@ -100,7 +100,7 @@ def test_a_copy_keeps_what_was_there_when_it_was_made(backend: Backend) -> None:
     assert backend.read("a/file.bak") == b"two"
 
 
-def test_a_copy_of_nothing_changes_nothing(backend: Backend) -> None:
+def test_copy_of_missing_file_does_nothing(backend: Backend) -> None:
     backend.write("a/file.bak", b"old")
 
     backend.copy("a/file", "a/file.bak")
@@ -110,7 +110,7 @@ def test_a_copy_of_nothing_changes_nothing(backend: Backend) -> None:
     assert backend.list("new") == []
 
 
-def test_a_folder_lists_what_is_directly_in_it(backend: Backend) -> None:
+def test_lists_only_direct_children(backend: Backend) -> None:
     for key in ("top/b", "top/a", "top/folder/x", "top/folder/y", "topper/z", "top-"):
         backend.write(key, b"")
 
@@ -120,8 +120,8 @@ def test_a_folder_lists_what_is_directly_in_it(backend: Backend) -> None:
     assert backend.list("top/a") == []
 
 
-def test_long_folders_are_listed_completely(backend: Backend, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also where one answer does not hold all names."""
+def test_lists_all_pages(backend: Backend, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The names do not fit in one response."""
     monkeypatch.setattr("state_storage.s3.PAGE_SIZE", 7)
     names = [f"{number:02d}" for number in range(30)]
     with ThreadPoolExecutor(8) as pool:
@@ -130,20 +130,20 @@ def test_long_folders_are_listed_completely(backend: Backend, monkeypatch: pytes
     assert backend.list("long") == names
 
 
-def test_files_tell_when_they_were_written(backend: Backend) -> None:
+def test_reports_modification_times(backend: Backend) -> None:
     backend.write("a/stack.json", b"")
     backend.write("a/stack.json.bak", b"")
     backend.write("other", b"")
 
-    found = backend.modified("a/stack.json", "a/stack.json.gz")
+    times = backend.modified("a/stack.json", "a/stack.json.gz")
 
-    assert set(found) == {"a/stack.json"}
-    assert abs(found["a/stack.json"] - time.time()) < 60
+    assert set(times) == {"a/stack.json"}
+    assert abs(times["a/stack.json"] - time.time()) < 60
     assert set(backend.modified("a/stack.json", "other")) == {"a/stack.json", "other"}
     assert backend.modified("nowhere") == {}
 
 
-def test_threads_share_a_backend(backend: Backend) -> None:
+def test_backend_is_thread_safe(backend: Backend) -> None:
     def work(number: int) -> bytes | None:
         backend.write(f"t/{number}", str(number).encode(), durable=False)
         return backend.read(f"t/{number}")
@@ -153,12 +153,12 @@ def test_threads_share_a_backend(backend: Backend) -> None:
 
 
 @pytest.mark.parametrize("url", ["azblob://states", "gs://states", "postgres://host/db", "https://x"])
-def test_schemes_that_are_not_supported_are_refused_by_name(url: str) -> None:
+def test_rejects_unsupported_schemes(url: str) -> None:
     with pytest.raises(BackendError, match=f"{url.partition(':')[0]}:// backends are not supported"):
         open_backend(url)
 
 
-def test_a_name_that_is_taken_is_not_created_again(tmp_path: Path) -> None:
+def test_create_rejects_existing_file(tmp_path: Path) -> None:
     backend = FileBackend(tmp_path)
     backend.create("locks/1.json", b"mine")
 
@@ -168,11 +168,9 @@ def test_a_name_that_is_taken_is_not_created_again(tmp_path: Path) -> None:
     assert backend.read("locks/1.json") == b"mine"
 
 
-def test_a_server_out_of_reach_is_an_error_that_names_the_place(
-    s3_credentials: None, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_unreachable_server_error_names_url(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("state_storage.s3.ATTEMPTS", 1)
-    backend = s3server.opened(s3server.url("http://127.0.0.1:9", "bucket", "pre"))
+    backend = s3server.open_s3_backend(s3server.url("http://127.0.0.1:9", "bucket", "pre"))
 
     with pytest.raises(BackendError, match=r"cannot read s3://bucket/pre/a: Could not connect"):
         backend.read("a")

@@ -1,4 +1,4 @@
-"""Compressed files of every kind that Pulumi writes."""
+"""Tests every compression format that Pulumi writes."""
 
 from typing import Literal
 
@@ -15,7 +15,7 @@ MAGIC: dict[Kind, bytes] = {"none": b"{", "gzip": b"\x1f\x8b", "zstd": b"\x28\xb
 
 
 @given(data=st.binary(max_size=2000))
-def test_packing_is_undone_by_unpacking(data: bytes) -> None:
+def test_compression_round_trip(data: bytes) -> None:
     for kind in MAGIC:
         if kind != "none" or not data.startswith((MAGIC["gzip"], MAGIC["zstd"])):
             assert compression.decompress(compression.compress(data, kind), "x") == data
@@ -23,14 +23,14 @@ def test_packing_is_undone_by_unpacking(data: bytes) -> None:
 
 @pytest.mark.parametrize("kind", ["gzip", "zstd"])
 @pytest.mark.parametrize("cut", [5, 20, -1])
-def test_a_damaged_file_is_refused_and_named(kind: Kind, cut: int) -> None:
-    packed = compression.compress(b'{"version":3}' * 100, kind)
+def test_rejects_corrupt_file_by_name(kind: Kind, cut: int) -> None:
+    compressed = compression.compress(b'{"version":3}' * 100, kind)
 
     with pytest.raises(CheckpointRefused, match=f"place: the {kind}-compressed file is (corrupt|truncated)"):
-        compression.decompress(packed[:cut], "place")
+        compression.decompress(compressed[:cut], "place")
 
 
-def test_zstd_of_other_writers_is_read() -> None:
-    """Some say how much there is and some do not."""
+def test_reads_zstd_from_other_writers() -> None:
+    """Only some writers record the content size."""
     for writer in (zstandard.ZstdCompressor(), zstandard.ZstdCompressor(write_content_size=False)):
         assert compression.decompress(writer.compress(b"state" * 1000), "x") == b"state" * 1000

@@ -1,4 +1,4 @@
-"""States in a folder: whole files, or none."""
+"""Tests the folder backend, whose writes are atomic."""
 
 import os
 import stat
@@ -12,32 +12,30 @@ from state_storage.errors import BackendError
 from state_storage.folder import FileBackend
 
 
-def test_addresses_of_folders(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_resolves_folder_urls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("HOME", str(tmp_path / "home"))
     monkeypatch.chdir(tmp_path)
 
-    found = [
+    urls = [
         open_backend(text).url
         for text in ("state", "file://state", "file://./state?no_tmp_dir=true", "~/s", "file://~/s")
     ]
 
-    assert found == [f"file://{tmp_path}/state"] * 3 + [f"file://{tmp_path}/home/s"] * 2
+    assert urls == [f"file://{tmp_path}/state"] * 3 + [f"file://{tmp_path}/home/s"] * 2
 
 
 @pytest.mark.parametrize("call", ["write", "replace", "copy", "create"])
-def test_a_failed_write_leaves_nothing_behind(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str
-) -> None:
-    """In the folder of locks, whatever is left would lock the stack."""
+def test_failed_write_leaves_no_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, call: str) -> None:
+    """Any leftover file in the locks folder would lock the stack."""
     backend = FileBackend(tmp_path)
     backend.write("folder/file", b"old")
     backend.write("folder/kept", b"older")
 
-    def full(*_: object, **__: object) -> None:
+    def raise_disk_full(*_: object, **__: object) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("state_storage.folder.os.replace", full)
-    monkeypatch.setattr("state_storage.folder.os.fdopen", full)
+    monkeypatch.setattr("state_storage.folder.os.replace", raise_disk_full)
+    monkeypatch.setattr("state_storage.folder.os.fdopen", raise_disk_full)
     actions: dict[str, Callable[[], None]] = {
         "write": lambda: backend.write("folder/file", b"new"),
         "replace": lambda: backend.replace("folder/file", b"new", b"old"),
@@ -52,13 +50,11 @@ def test_a_failed_write_leaves_nothing_behind(
 
 
 @pytest.mark.parametrize("step", ["fdopen", "replace"])
-def test_a_kill_between_two_steps_leaves_no_half_file(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str
-) -> None:
-    """A half lock would lock the stack, and name no owner."""
+def test_kill_leaves_no_partial_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str) -> None:
+    """A partial lock file would lock the stack without naming an owner."""
 
     class Killed(BaseException):
-        """Ends a call without its handlers of errors, as a kill does."""
+        """Bypasses error handlers, as a kill does."""
 
     def kill(*_: object, **__: object) -> None:
         raise Killed
@@ -84,14 +80,15 @@ def test_a_kill_between_two_steps_leaves_no_half_file(
         (lambda folder: folder.replace("a/file", b"one", None, forced=False), ["file"]),
     ],
 )
-def test_a_folder_forces_to_the_disk_what_it_promises_and_no_more(
+def test_fsyncs_only_when_required(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, write: Callable[[FileBackend], None], synced: list[str]
 ) -> None:
-    seen: list[str] = []
+    actual: list[str] = []
     monkeypatch.setattr(
-        "os.fsync", lambda number: seen.append("folder" if stat.S_ISDIR(os.fstat(number).st_mode) else "file")
+        "os.fsync",
+        lambda number: actual.append("folder" if stat.S_ISDIR(os.fstat(number).st_mode) else "file"),
     )
 
     write(FileBackend(tmp_path))
 
-    assert seen == synced
+    assert actual == synced

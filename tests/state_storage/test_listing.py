@@ -1,4 +1,4 @@
-"""Stacks are listed in the order of their names, as far as somebody reads, whatever the storage's order."""
+"""Tests that stacks are listed lazily in name order, regardless of the storage's key order."""
 
 import itertools
 from pathlib import Path
@@ -19,8 +19,8 @@ FOLDER = ".pulumi/stacks/p"
 NAMES = ["a", "a-b", "a-b-1", "a-b-2", "a-c", "a.b", "a0", "b", "b-1", "b-1-x", "b-2", "c"]
 
 
-class Sorted(FileBackend):
-    """Has files of these names, and gives so many at a time."""
+class PagedBackend(FileBackend):
+    """Lists the given file names in pages of `size`."""
 
     def __init__(self, names: set[str], size: int) -> None:
         super().__init__("/nowhere")
@@ -28,9 +28,9 @@ class Sorted(FileBackend):
 
     def pages(self, folder: str, prefix: str = "", after: str = "") -> itertools.chain[Part]:
         names = [(name, name) for name in self._names if name.startswith(prefix) and name > after]
-        begins = range(0, len(names), self._size)
+        offsets = range(0, len(names), self._size)
         return itertools.chain(
-            Part(names[at : at + self._size], at + self._size < len(names)) for at in begins
+            Part(names[offset : offset + self._size], offset + self._size < len(names)) for offset in offsets
         )
 
     def modified(self, *keys: str) -> dict[str, float]:
@@ -43,18 +43,20 @@ names = st.text("ab-.", min_size=1, max_size=5).filter(lambda name: name not in 
 @given(
     st.sets(names), st.sets(names), st.integers(1, 7), st.sampled_from(["", "a", "a-"]), st.just("") | names
 )
-def test_any_names_come_once_and_in_order(
+def test_lists_each_name_once_in_order(
     stacks: set[str], packed: set[str], size: int, prefix: str, after: str
 ) -> None:
     files = {f"{name}{end}" for name in stacks for end in (".json", ".json.bak")}
     files |= {f"{name}.json.gz" for name in packed}
-    found = [one.name for one in list_stacks(Sorted(files, size), "p", prefix, after)]
+    listed_names = [entry.name for entry in list_stacks(PagedBackend(files, size), "p", prefix, after)]
 
-    assert found == sorted(name for name in stacks | packed if name.startswith(prefix) and name > after)
+    assert listed_names == sorted(
+        name for name in stacks | packed if name.startswith(prefix) and name > after
+    )
 
 
 @pytest.mark.parametrize("kind", ["folder", "bucket"])
-def test_a_mark_changes_with_the_state_and_reading_what_is_listed_costs_one_look(
+def test_mark_tracks_state_and_load_skips_lookup(
     kind: str, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module in (folder, s3):
@@ -67,25 +69,27 @@ def test_a_mark_changes_with_the_state_and_reading_what_is_listed_costs_one_look
         backend.copy(f"{FOLDER}/{name}.json", f"{FOLDER}/{name}.json.bak")
 
     before = list(storage.iter_stacks("p"))
-    assert [one.name for one in before] == NAMES
-    assert [one.name for one in storage.iter_stacks("p", "a-", "a-b-1")] == ["a-b-2", "a-c"]
-    known = next(one for one in before if one.key)
-    backend.write(known.key, b"three")
+    assert [entry.name for entry in before] == NAMES
+    assert [entry.name for entry in storage.iter_stacks("p", "a-", "a-b-1")] == ["a-b-2", "a-c"]
+    changed_entry = next(entry for entry in before if entry.key)
+    backend.write(changed_entry.key, b"three")
     after = list(storage.iter_stacks("p"))
-    assert [one for one, other in zip(before, after, strict=True) if one.mark != other.mark] == [known]
+    assert [entry for entry, other in zip(before, after, strict=True) if entry.mark != other.mark] == [
+        changed_entry
+    ]
 
-    monkeypatch.setattr(backend, "modified", _refused)
-    assert storage.load(StackRef("p", known.name)) == b"three"
+    monkeypatch.setattr(backend, "modified", _fail_on_lookup)
+    assert storage.load(StackRef("p", changed_entry.name)) == b"three"
 
 
-def test_a_state_that_has_moved_since_it_was_listed_is_found(tmp_path: Path) -> None:
+def test_load_handles_state_deleted_after_listing(tmp_path: Path) -> None:
     storage = Storage(FileBackend(tmp_path))
     storage.backend.write(f"{FOLDER}/a.json", b"one")
-    assert [one.name for one in storage.iter_stacks("p")] == ["a"]
+    assert [entry.name for entry in storage.iter_stacks("p")] == ["a"]
 
     storage.backend.delete(f"{FOLDER}/a.json")
     assert storage.load(StackRef("p", "a")) is None
 
 
-def _refused(*keys: str) -> dict[str, float]:
+def _fail_on_lookup(*keys: str) -> dict[str, float]:
     raise AssertionError(f"looked for {keys}")

@@ -1,4 +1,4 @@
-"""Locks are touched while their holder is at work; a suspended one checks its lock before it writes again."""
+"""Tests lock renewal, and that a suspended holder checks its lock before it writes again."""
 
 import os
 import threading
@@ -20,12 +20,12 @@ STACK = StackRef("proj", "dev")
 
 @pytest.fixture
 def quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Have locks touched a thousand times as often."""
+    """Renew locks a thousand times as often."""
     monkeypatch.setattr(lock_leases, "_RENEW_SECONDS", 0.01)
 
 
-class Touched(FileBackend):
-    """Counts the touches; `late` is how long each one takes."""
+class TouchCountingBackend(FileBackend):
+    """Counts touches. Each touch blocks until `go_on` is set."""
 
     def __init__(self, root: Path) -> None:
         super().__init__(root)
@@ -41,13 +41,13 @@ class Touched(FileBackend):
         return super().touch(key, durable=durable)
 
 
-def stood_still(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
-    """Have this process's clock say that so much time has passed."""
+def simulate_suspension(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
+    """Advance this process's monotonic clock by `seconds`."""
     now = REAL.monotonic()
     monkeypatch.setattr(REAL, "monotonic", lambda: now + seconds)
 
 
-def test_a_touched_file_is_as_young_as_the_storage_says(url: str) -> None:
+def test_storage_reports_age_of_touched_file(url: str) -> None:
     backend = open_backend(url)
     assert backend.age("a.json") is None
     assert backend.touch("a.json") is False
@@ -62,7 +62,7 @@ def test_a_touched_file_is_as_young_as_the_storage_says(url: str) -> None:
     assert backend.read("a.json") == b"1"
 
 
-def test_the_age_is_counted_from_the_last_touch(tmp_path: Path) -> None:
+def test_age_counts_from_last_touch(tmp_path: Path) -> None:
     backend = FileBackend(tmp_path)
     backend.create(".pulumi/a.json", b"1")
     path = tmp_path / ".pulumi/a.json"
@@ -71,12 +71,12 @@ def test_the_age_is_counted_from_the_last_touch(tmp_path: Path) -> None:
     assert (backend.age(".pulumi/a.json") or 0) > 1e8
     backend.touch(".pulumi/a.json")
     assert (backend.age(".pulumi/a.json") or 0) < 5
-    assert [found.name for found in path.parent.iterdir()] == ["a.json"]
+    assert [file.name for file in path.parent.iterdir()] == ["a.json"]
 
 
 @pytest.mark.usefixtures("quick")
 def test_a_lock_that_is_held_for_long_is_touched_until_it_is_given_back(tmp_path: Path) -> None:
-    backend = Touched(tmp_path)
+    backend = TouchCountingBackend(tmp_path)
 
     with locks.acquire_lock(backend, STACK):
         wait_for(lambda: backend.touches >= 3)
@@ -89,48 +89,44 @@ def test_a_lock_that_is_held_for_long_is_touched_until_it_is_given_back(tmp_path
 
 @pytest.mark.usefixtures("quick")
 def test_a_lock_is_not_given_back_while_it_is_being_touched(tmp_path: Path) -> None:
-    """A touch that comes after the deletion would bring the lock back, where the storage copies."""
-    backend = Touched(tmp_path)
-    over = threading.Event()
+    """If the storage touches by copying, a touch after the deletion would recreate the lock."""
+    backend = TouchCountingBackend(tmp_path)
+    released = threading.Event()
 
     def hold() -> None:
         with locks.acquire_lock(backend, STACK):
             backend.go_on.clear()
             assert backend.going.wait(20)
-        over.set()
+        released.set()
 
     holder = threading.Thread(target=hold)
     backend.going.clear()
     holder.start()
     assert backend.going.wait(20)
-    assert not over.wait(0.1)
+    assert not released.wait(0.1)
     backend.go_on.set()
     holder.join(20)
 
-    assert over.is_set()
+    assert released.is_set()
     assert backend.list(STACK.locks_folder) == []
 
 
-def test_suspended_processes_go_on_if_their_lock_is_still_there(
-    url: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_suspended_process_continues_if_lock_exists(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     storage = Storage(open_backend(url))
 
     with storage.locked(STACK):
-        stood_still(monkeypatch, 100)
+        simulate_suspension(monkeypatch, 100)
         storage.save(STACK, b"{}")
 
     assert storage.load(STACK) == b"{}"
 
 
-def test_suspended_processes_write_no_more_if_their_lock_was_deleted(
-    url: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_suspended_process_stops_if_lock_was_deleted(url: str, monkeypatch: pytest.MonkeyPatch) -> None:
     storage = Storage(open_backend(url))
     with storage.locked(STACK):
         storage.save(STACK, b'"before"')
         locks.break_all(storage.backend, STACK)
-        stood_still(monkeypatch, 100)
+        simulate_suspension(monkeypatch, 100)
 
         with pytest.raises(BackendError, match=r"was deleted while this process was suspended for 1\d\d s"):
             storage.save(STACK, b'"after"')
@@ -142,24 +138,26 @@ def test_suspended_processes_write_no_more_if_their_lock_was_deleted(
 def test_a_person_who_breaks_a_lock_stops_nobody_who_is_at_work(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    backend = Touched(tmp_path)
+    backend = TouchCountingBackend(tmp_path)
     storage = Storage(backend)
 
     with storage.locked(STACK):
         storage.cancel(STACK)
-        seen = backend.touches
-        wait_for(lambda: backend.touches > seen + 1)
-        stood_still(monkeypatch, 100)
+        touches_before = backend.touches
+        wait_for(lambda: backend.touches > touches_before + 1)
+        simulate_suspension(monkeypatch, 100)
         storage.save(STACK, b"{}")
 
     assert storage.load(STACK) == b"{}"
 
 
-def test_the_renewing_thread_ends_with_its_lock(tmp_path: Path) -> None:
+def test_renewal_thread_ends_with_lock(tmp_path: Path) -> None:
     before = set(threading.enumerate())
 
     with locks.acquire_lock(FileBackend(tmp_path), STACK):
-        (renewing,) = (one for one in set(threading.enumerate()) - before if one.name == "engine-lease")
+        (renewing,) = (
+            thread for thread in set(threading.enumerate()) - before if thread.name == "engine-lease"
+        )
 
     renewing.join(5)
     assert not renewing.is_alive()

@@ -1,4 +1,4 @@
-"""Locks: reported with their owner, waited for with a limit, and broken by nobody unasked."""
+"""Tests locks: errors name the owner, waits time out, and locks are broken only on request."""
 
 import json
 import os
@@ -21,24 +21,24 @@ from state_storage.stack_names import StackRef
 STACK = StackRef("proj", "dev")
 
 
-def left_by_somebody(backend: Backend, name: str = "1.json") -> str:
-    """Put a lock of Pulumi's own there, and return its key."""
+def create_foreign_lock(backend: Backend, name: str = "1.json") -> str:
+    """Create a lock in the Pulumi CLI's format, and return its key."""
     key = f"{STACK.locks_folder}/{name}"
     owner = {"pid": 7, "username": "ann", "hostname": "vm", "timestamp": "2026-01-01T00:00:00.5Z"}
     backend.create(key, json.dumps(owner).encode())
     return key
 
 
-def test_a_held_lock_is_refused_at_once_with_its_owner(url: str) -> None:
+def test_held_lock_fails_immediately_naming_owner(url: str) -> None:
     backend = open_backend(url)
-    key = left_by_somebody(backend)
+    key = create_foreign_lock(backend)
     started = time.monotonic()
 
-    with pytest.raises(ConcurrentUpdateError) as refusal, locks.acquire_lock(backend, STACK):
+    with pytest.raises(ConcurrentUpdateError) as error, locks.acquire_lock(backend, STACK):
         raise AssertionError
 
     assert time.monotonic() - started < 5
-    assert str(refusal.value) == (
+    assert str(error.value) == (
         "the stack is currently locked by 1 lock(s). Either wait for the other process(es) to end or delete "
         f"the lock file with the command `cancel`.\n  {backend.url}/{key}: created by ann@vm (pid 7) at "
         "2026-01-01T00:00:00.5Z"
@@ -46,31 +46,31 @@ def test_a_held_lock_is_refused_at_once_with_its_owner(url: str) -> None:
     assert backend.list(STACK.locks_folder) == ["1.json"]
 
 
-def test_a_lock_that_is_given_back_in_time_is_taken(url: str) -> None:
+def test_acquires_lock_released_before_timeout(url: str) -> None:
     backend = open_backend(url)
-    key = left_by_somebody(backend)
-    looked = threading.Event()
+    key = create_foreign_lock(backend)
+    polled = threading.Event()
 
-    def give_back() -> None:
-        assert looked.wait(20)
+    def release() -> None:
+        assert polled.wait(20)
         backend.delete(key)
 
-    helper = threading.Thread(target=give_back)
+    helper = threading.Thread(target=release)
     helper.start()
 
-    def note() -> bool:
-        looked.set()
+    def record_poll() -> bool:
+        polled.set()
         return False
 
-    with locks.acquire_lock(backend, STACK, timeout=30, given_up=note):
+    with locks.acquire_lock(backend, STACK, timeout=30, given_up=record_poll):
         assert len(backend.list(STACK.locks_folder)) == 1
     helper.join()
     assert backend.list(STACK.locks_folder) == []
 
 
-def test_waiting_ends_with_the_owner_when_its_time_is_over(url: str) -> None:
+def test_wait_timeout_names_owner(url: str) -> None:
     backend = open_backend(url)
-    left_by_somebody(backend)
+    create_foreign_lock(backend)
     started = time.monotonic()
 
     with (
@@ -82,51 +82,51 @@ def test_waiting_ends_with_the_owner_when_its_time_is_over(url: str) -> None:
     assert time.monotonic() - started >= 0.3
 
 
-def test_waiting_for_a_lock_ends_when_the_operation_is_cancelled(tmp_path: Path) -> None:
+def test_cancellation_ends_wait_for_lock(tmp_path: Path) -> None:
     backend = FileBackend(tmp_path)
-    left_by_somebody(backend)
+    create_foreign_lock(backend)
 
     with pytest.raises(WaitCanceled), locks.acquire_lock(backend, STACK, 1000, given_up=lambda: True):
         raise AssertionError
-    turns = StackMutexes()
-    with turns.acquire(STACK), pytest.raises(WaitCanceled), turns.acquire(STACK, 1000, lambda: True):
+    mutexes = StackMutexes()
+    with mutexes.acquire(STACK), pytest.raises(WaitCanceled), mutexes.acquire(STACK, 1000, lambda: True):
         raise AssertionError
 
 
-def test_locks_are_given_to_one_waiting_process_after_the_other(tmp_path: Path) -> None:
-    """Each with a backend of its own, as if they were processes."""
-    inside: list[int] = []
-    most: list[int] = []
+def test_lock_is_exclusive_across_processes(tmp_path: Path) -> None:
+    """Each thread has its own backend, to simulate separate processes."""
+    holders: list[int] = []
+    holder_counts: list[int] = []
 
     def work(number: int) -> None:
         with locks.acquire_lock(FileBackend(tmp_path), STACK, timeout=60):
-            inside.append(number)
-            most.append(len(inside))
-            inside.remove(number)
+            holders.append(number)
+            holder_counts.append(len(holders))
+            holders.remove(number)
 
     with ThreadPoolExecutor(6) as pool:
         list(pool.map(work, range(6)))
 
-    assert most == [1] * 6
+    assert holder_counts == [1] * 6
     assert list((tmp_path / STACK.locks_folder).iterdir()) == []
 
 
-def test_threads_of_one_process_take_turns() -> None:
-    turns = StackMutexes()
-    inside: list[int] = []
+def test_lock_is_exclusive_across_threads() -> None:
+    mutexes = StackMutexes()
+    holders: list[int] = []
 
     def work(number: int) -> int:
-        with turns.acquire(STACK, timeout=60):
-            inside.append(number)
-            together = len(inside)
-            inside.remove(number)
-            return together
+        with mutexes.acquire(STACK, timeout=60):
+            holders.append(number)
+            holder_count = len(holders)
+            holders.remove(number)
+            return holder_count
 
     with ThreadPoolExecutor(8) as pool:
         assert list(pool.map(work, range(100))) == [1] * 100
 
 
-def test_another_process_is_waited_for(tmp_path: Path) -> None:
+def test_waits_for_another_process(tmp_path: Path) -> None:
     code = (
         "import sys\n"
         "from state_storage import locks\n"
@@ -157,35 +157,41 @@ def test_another_process_is_waited_for(tmp_path: Path) -> None:
             assert len(list((tmp_path / STACK.locks_folder).iterdir())) == 1
 
 
-def test_a_lock_that_cannot_be_given_back_does_not_hide_why_an_operation_failed(tmp_path: Path) -> None:
-    class Stuck(FileBackend):
+def test_release_failure_does_not_hide_operation_error(tmp_path: Path) -> None:
+    class UndeletableBackend(FileBackend):
         def delete(self, key: str) -> None:
             raise BackendError("cannot delete")
 
-    with pytest.raises(RuntimeError, match="the reason"), locks.acquire_lock(Stuck(tmp_path), STACK):
+    with (
+        pytest.raises(RuntimeError, match="the reason"),
+        locks.acquire_lock(UndeletableBackend(tmp_path), STACK),
+    ):
         raise RuntimeError("the reason")
-    with pytest.raises(BackendError, match="cannot delete"), locks.acquire_lock(Stuck(tmp_path / "2"), STACK):
+    with (
+        pytest.raises(BackendError, match="cannot delete"),
+        locks.acquire_lock(UndeletableBackend(tmp_path / "2"), STACK),
+    ):
         pass
 
 
-def test_cancelling_breaks_every_lock(url: str) -> None:
+def test_cancel_breaks_all_locks(url: str) -> None:
     backend = open_backend(url)
-    left_by_somebody(backend, "1.json")
-    left_by_somebody(backend, "2.json")
+    create_foreign_lock(backend, "1.json")
+    create_foreign_lock(backend, "2.json")
 
     assert locks.break_all(backend, STACK) == 2
     with locks.acquire_lock(backend, STACK):
         pass
 
 
-HALF = json.dumps({"pid": 7, "username": "ann", "hostname": "vm"}).encode()[:20]
+PARTIAL_LOCK = json.dumps({"pid": 7, "username": "ann", "hostname": "vm"}).encode()[:20]
 
 
-@pytest.mark.parametrize("content", [b"", HALF, b"\0" * 100], ids=["empty", "half", "zeros"])
-def test_a_half_written_lock_is_abandoned_after_a_minute(
+@pytest.mark.parametrize("content", [b"", PARTIAL_LOCK, b"\0" * 100], ids=["empty", "half", "zeros"])
+def test_partial_lock_is_abandoned_after_one_minute(
     url: str, monkeypatch: pytest.MonkeyPatch, content: bytes
 ) -> None:
-    """Its writer was killed, or the machine lost power. A younger one may still be written."""
+    """Its writer was killed or lost power. A newer partial lock may still be in progress."""
     backend = open_backend(url)
     backend.write(f"{STACK.locks_folder}/1.json", content)
 
@@ -203,9 +209,9 @@ def test_a_half_written_lock_is_abandoned_after_a_minute(
         pass
 
 
-def test_attributes_that_the_cli_writes_beside_a_lock_are_no_lock(root: Path):
+def test_ignores_cli_attrs_file_next_to_lock(root: Path):
     backend = FileBackend(root)
-    key = left_by_somebody(backend)
+    key = create_foreign_lock(backend)
     backend.create(f"{key}.attrs", b'{"md5":"..."}')
 
     with (

@@ -1,4 +1,4 @@
-"""Requests that are sent together: all are carried out, whatever happens to one of them or to the program."""
+"""Tests that all parallel requests complete, even if one fails or the interpreter exits."""
 
 import subprocess
 import sys
@@ -8,7 +8,7 @@ import pytest
 
 from state_storage.parallel_requests import ParallelRequests
 
-ENDING = """
+SHUTDOWN_SCRIPT = """
 import concurrent.futures.thread as threads, sys, threading, time
 from state_storage.parallel_requests import ParallelRequests
 
@@ -23,13 +23,13 @@ threading.Thread(target=late).start()
 """
 
 
-def test_requests_are_sent_at_the_same_time() -> None:
-    meeting = threading.Barrier(3, timeout=30)
+def test_sends_requests_concurrently() -> None:
+    barrier = threading.Barrier(3, timeout=30)
 
-    ParallelRequests(is_parallel=True)(*[meeting.wait] * 3)
+    ParallelRequests(is_parallel=True)(*[barrier.wait] * 3)
 
 
-def test_requests_without_threads_are_sent_in_order() -> None:
+def test_sends_sequential_requests_in_order() -> None:
     done: list[int] = []
 
     ParallelRequests(is_parallel=False)(*(lambda number=number: done.append(number) for number in range(5)))
@@ -38,7 +38,7 @@ def test_requests_without_threads_are_sent_in_order() -> None:
 
 
 @pytest.mark.parametrize("failing", range(3))
-def test_an_error_is_raised_when_the_others_have_ended(failing: int) -> None:
+def test_raises_error_after_other_requests_finish(failing: int) -> None:
     done: set[int] = set()
 
     def request(number: int) -> None:
@@ -52,7 +52,9 @@ def test_an_error_is_raised_when_the_others_have_ended(failing: int) -> None:
     assert done == {0, 1, 2} - {failing}
 
 
-def test_an_operation_at_the_end_of_the_program_is_finished() -> None:
-    ended = subprocess.run([sys.executable, "-c", ENDING], capture_output=True, text=True, timeout=60)
+def test_completes_requests_during_interpreter_shutdown() -> None:
+    result = subprocess.run(
+        [sys.executable, "-c", SHUTDOWN_SCRIPT], capture_output=True, text=True, timeout=60
+    )
 
-    assert (sorted(ended.stdout.split()), ended.stderr) == (["0", "1", "2"], "")
+    assert (sorted(result.stdout.split()), result.stderr) == (["0", "1", "2"], "")

@@ -1,4 +1,4 @@
-"""States in a bucket: addresses and errors."""
+"""Tests the S3 backend's addressing and errors."""
 
 import pytest
 
@@ -16,13 +16,13 @@ from tests import s3server
         ("&s3ForcePathStyle=false", "https://states.s3.test/k"),
     ],
 )
-def test_a_bucket_is_part_of_the_path_or_of_the_host(style: str, asked: str) -> None:
+def test_path_and_virtual_hosted_addressing(style: str, asked: str) -> None:
     backend = s3.S3Backend(f"s3://states?endpoint=s3.test&region=auto&anonymous=true{style}")
 
     assert backend.client.generate_presigned_url("get_object", {"Bucket": "states", "Key": "k"}) == asked
 
 
-def test_a_missing_bucket_is_an_error_that_says_so(s3_server: str, s3_credentials: None) -> None:
+def test_missing_bucket_error_suggests_creating_it(s3_server: str, s3_credentials: None) -> None:
     backend = open_backend(s3server.url(s3_server, "nobody-made-it", "pre"))
 
     for attempt in (
@@ -37,7 +37,7 @@ def test_a_missing_bucket_is_an_error_that_says_so(s3_server: str, s3_credential
             attempt()
 
 
-def test_missing_credentials_are_an_error_that_says_what_to_set(
+def test_missing_credentials_error_names_variables(
     s3_server: str, s3_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")

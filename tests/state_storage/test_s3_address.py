@@ -1,4 +1,4 @@
-"""Addresses of buckets, as Pulumi reads them."""
+"""Tests that S3 backend URLs are parsed as Pulumi parses them."""
 
 import pytest
 
@@ -35,7 +35,7 @@ from state_storage.s3_address import S3Address
         ),
     ],
 )
-def test_addresses_are_read_as_pulumi_reads_them(url: str, address: S3Address) -> None:
+def test_parses_urls_like_pulumi(url: str, address: S3Address) -> None:
     assert s3_address.parse(url) == address
 
 
@@ -51,10 +51,10 @@ def test_addresses_are_read_as_pulumi_reads_them(url: str, address: S3Address) -
         ("s3://b?endpoint=http://:::", "cannot open s3://b: "),
     ],
 )
-def test_addresses_that_make_no_sense_are_refused(s3_credentials: None, url: str, text: str) -> None:
+def test_rejects_invalid_urls(s3_credentials: None, url: str, text: str) -> None:
     with pytest.raises(BackendError, match=text):
         open_backend(url)
 
 
-def test_addresses_in_errors_show_no_credentials(s3_credentials: None) -> None:
+def test_displayed_url_omits_credentials(s3_credentials: None) -> None:
     assert open_backend("s3://bucket/pre?endpoint=http://user:word@minio:9000").url == "s3://bucket/pre"

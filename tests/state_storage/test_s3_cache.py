@@ -1,12 +1,12 @@
-"""Objects that are not requested again."""
+"""Tests the cache of S3 objects."""
 
 from state_storage.stack_files import Storage
 from state_storage.stack_names import StackRef
 from tests import s3server
 
 
-def test_states_of_another_process_are_read_whatever_is_cached(s3_url: str) -> None:
-    ours, theirs = (Storage(s3server.opened(s3_url)) for _ in range(2))
+def test_cache_never_hides_writes_by_other_process(s3_url: str) -> None:
+    ours, theirs = (Storage(s3server.open_s3_backend(s3_url)) for _ in range(2))
     stack, before = StackRef("proj", "dev"), None
     for number in range(3):
         for writer, reader in ((ours, theirs), (theirs, ours)):

@@ -1,4 +1,4 @@
-"""Small objects over obstore: address, credentials and proxy; and requests that are left to the client."""
+"""Tests the obstore client for small objects: endpoint, credentials, proxy and botocore fallback."""
 
 import datetime
 import json
@@ -16,20 +16,20 @@ from components.settings.storage import StorageSettings
 from state_storage import s3_client, s3_retries
 from state_storage.system import REAL
 from tests import s3server
-from tests.automation.storage import CONTEXTS, over_s3
+from tests.automation.storage import CONTEXTS, s3_settings
 from tests.certificates import Certificate
-from tests.servers import answering
+from tests.servers import serve_in_thread
 
-KEYS = {"access_key_id": "", "secret_access_key": ""}
+EMPTY_KEYS = {"access_key_id": "", "secret_access_key": ""}
 
 
-def keys(name, **more):
+def credentials_document(name, **extra_fields):
     return {
         "AccessKeyId": name,
         "SecretAccessKey": "secret",
         "Token": "token",
         "Expiration": in_an_hour(),
-        **more,
+        **extra_fields,
     }
 
 
@@ -38,7 +38,7 @@ def in_an_hour():
 
 
 class Server(ThreadingHTTPServer):
-    """A bucket with one object under any key, a proxy, and the services that give pods their credentials."""
+    """Mocks a bucket that has an object at every key, a proxy, and the pod credential endpoints."""
 
     daemon_threads = True
 
@@ -46,7 +46,7 @@ class Server(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.url = f"http://127.0.0.1:{self.server_port}"
         self.requests = []
-        """Method, path and key id of those to storage."""
+        """Method, path and access key ID of each storage request."""
 
 
 class Handler(BaseHTTPRequestHandler):
@@ -54,16 +54,16 @@ class Handler(BaseHTTPRequestHandler):
 
     def answer(self):
         self.rfile.read(int(self.headers.get("Content-Length") or 0))
-        if self.path in GIVEN:
-            return self.say(GIVEN[self.path]())
-        login = self.headers.get("Authorization") or ""
-        key = login.partition("Credential=")[2].partition("/")[0]
+        if self.path in CREDENTIAL_RESPONSES:
+            return self.respond(CREDENTIAL_RESPONSES[self.path]())
+        authorization = self.headers.get("Authorization") or ""
+        key = authorization.partition("Credential=")[2].partition("/")[0]
         self.server.requests.append((self.command, self.path, key))
-        if absent := next((code for code in ("NoSuchKey", "NoSuchBucket") if code in self.path), ""):
-            return self.say(f"<Error><Code>{absent}</Code></Error>", 404)
-        return self.say("data" if self.command == "GET" else "", 503 if "busy" in self.path else 200)
+        if error_code := next((code for code in ("NoSuchKey", "NoSuchBucket") if code in self.path), ""):
+            return self.respond(f"<Error><Code>{error_code}</Code></Error>", 404)
+        return self.respond("data" if self.command == "GET" else "", 503 if "busy" in self.path else 200)
 
-    def say(self, text, status=200):
+    def respond(self, text, status=200):
         self.send_response(status)
         self.send_header("ETag", '"v1"')
         self.send_header("Last-Modified", "Mon, 21 Dec 2026 00:00:00 GMT")
@@ -78,11 +78,11 @@ class Handler(BaseHTTPRequestHandler):
 
 
 ROLE = "/latest/meta-data/iam/security-credentials/"
-GIVEN = {
+CREDENTIAL_RESPONSES = {
     "/latest/api/token": lambda: "token",
     ROLE: lambda: "role",
-    f"{ROLE}role": lambda: json.dumps(keys("instance", Code="Success")),
-    "/pod": lambda: json.dumps(keys("pod-identity")),
+    f"{ROLE}role": lambda: json.dumps(credentials_document("instance", Code="Success")),
+    "/pod": lambda: json.dumps(credentials_document("pod-identity")),
     "/sts/": lambda: (
         "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>"
         "<AccessKeyId>web-identity</AccessKeyId><SecretAccessKey>secret</SecretAccessKey>"
@@ -94,43 +94,43 @@ GIVEN = {
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch):
-    """Spare the tests botocore's pauses, which are random and up to some seconds long."""
+    """Remove botocore's random retry delays, which can last several seconds."""
     monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
 
 
 @pytest.fixture
 def server():
-    with answering(Server()) as made:
-        yield made
+    with serve_in_thread(Server()) as running_server:
+        yield running_server
 
 
 @pytest.fixture
 def opened():
-    """Opens what sends small objects; the environment's variables are those that the test sets."""
-    made = []
+    """A factory of small-object clients, which use the environment variables that the test sets."""
+    clients = []
 
     def opener(endpoint, **values):
-        made.append(create_client(over_s3(endpoint, **values)))
-        return made[-1]
+        clients.append(create_client(s3_settings(endpoint, **values)))
+        return clients[-1]
 
     yield opener
-    for one in made:
-        one.client.close()
+    for opened_client in clients:
+        opened_client.client.close()
 
 
-def test_a_missing_object_takes_one_request(opened, server):
-    """The end of a durable run's journal is found so."""
+def test_missing_object_takes_one_request(opened, server):
+    """This is how the end of a durable run's journal is detected."""
     assert opened(server.url).get(CONTEXTS, "NoSuchKey") is None
     assert len(server.requests) == 1
 
 
-def test_a_missing_bucket_is_no_missing_object(opened, server):
+def test_missing_bucket_raises_error(opened, server):
     with pytest.raises(ClientError, match="NoSuchBucket"):
         opened(server.url).get(CONTEXTS, "NoSuchBucket")
 
 
-def left_to_the_client(objects):
-    """Return the requests that botocore's client sends from now on."""
+def record_botocore_requests(objects):
+    """Return a list that collects the URLs that the botocore client requests from now on."""
     sent = []
     objects.client.meta.events.register("before-send.s3", lambda request, **_: sent.append(request.url))
     return sent
@@ -148,7 +148,7 @@ def left_to_the_client(objects):
         ),
     ],
 )
-def test_a_bucket_has_the_address_and_region_of_its_storage(opened, monkeypatch, settings, address):
+def test_uses_endpoint_and_region_from_settings(opened, monkeypatch, settings, address):
     monkeypatch.setenv("AWS_REGION", "elsewhere")
 
     storage = StorageSettings(**{"endpoint": "https://s3.test", **settings})
@@ -161,7 +161,7 @@ def test_a_bucket_has_the_address_and_region_of_its_storage(opened, monkeypatch,
 @pytest.mark.parametrize(
     "source", ["settings", "environment", "profile", "web-identity", "pod-identity", "instance"]
 )
-def test_credentials_are_those_of_the_client(opened, server, monkeypatch, tmp_path, source):
+def test_uses_same_credentials_as_botocore(opened, server, monkeypatch, tmp_path, source):
     file = tmp_path / "file"
     file.write_text("[work]\naws_access_key_id = profile\naws_secret_access_key = secret\n")
     variables = {
@@ -177,44 +177,42 @@ def test_credentials_are_those_of_the_client(opened, server, monkeypatch, tmp_pa
     for name in list(os.environ):
         if name.startswith("AWS_"):
             monkeypatch.delenv(name)
-    # The one server is also where an instance's metadata would be looked for: no test asks a real one.
+    # The mock server also replaces the instance metadata service, so no test contacts a real one.
     monkeypatch.setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", server.url)
     for name, value in variables.get(source, {}).items():
         monkeypatch.setenv(name, value)
 
-    small = opened(server.url, **({"access_key_id": "settings"} if source == "settings" else KEYS))
+    objects = opened(server.url, **({"access_key_id": "settings"} if source == "settings" else EMPTY_KEYS))
 
-    assert small.get(CONTEXTS, "key") == b"data"
+    assert objects.get(CONTEXTS, "key") == b"data"
     assert server.requests == [("GET", f"/{CONTEXTS}/key", source)]
 
 
-def test_credentials_are_read_again_within_ten_minutes(opened, server):
-    small = opened(server.url)
-    given = small._store(CONTEXTS).credential_provider()
+def test_refreshes_credentials_within_ten_minutes(opened, server):
+    objects = opened(server.url)
+    credentials = objects._store(CONTEXTS).credential_provider()
 
-    left = given["expires_at"] - datetime.datetime.now(datetime.UTC)
+    remaining = credentials["expires_at"] - datetime.datetime.now(datetime.UTC)
 
-    # obstore asks 5 minutes before, botocore renews at the latest 10 minutes before the end.
-    assert datetime.timedelta(minutes=5) < left < datetime.timedelta(minutes=15)
+    # obstore refreshes 5 minutes before expiry. botocore refreshes at least 10 minutes before expiry.
+    assert datetime.timedelta(minutes=5) < remaining < datetime.timedelta(minutes=15)
 
 
 @pytest.mark.parametrize("spared", [False, True])
-def test_a_proxy_is_used_where_the_environment_says_so(opened, server, monkeypatch, spared):
+def test_honors_proxy_environment_variables(opened, server, monkeypatch, spared):
     for name in ("http_proxy", "no_proxy", "NO_PROXY"):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("HTTP_PROXY", "http://127.0.0.1:1" if spared else server.url)
     if spared:
         monkeypatch.setenv("NO_PROXY", "elsewhere.test,127.0.0.1")
-    place = server.url if spared else "http://s3.test"
+    endpoint = server.url if spared else "http://s3.test"
 
-    assert opened(place).get(CONTEXTS, "key") == b"data"
-    assert server.requests[0][1] == f"{'' if spared else place}/{CONTEXTS}/key"
+    assert opened(endpoint).get(CONTEXTS, "key") == b"data"
+    assert server.requests[0][1] == f"{'' if spared else endpoint}/{CONTEXTS}/key"
 
 
 @pytest.mark.parametrize("authority", [False, True])
-def test_storage_with_a_certificate_of_its_own_is_trusted_by_name(
-    server, opened, monkeypatch, tmp_path, authority
-):
+def test_trusts_certificate_from_ca_bundle(server, opened, monkeypatch, tmp_path, authority):
     trusted = Certificate(tmp_path, "localhost", authority=authority)
     server.socket = trusted.server().wrap_socket(server.socket, server_side=True)
     url = f"https://localhost:{server.server_port}"
@@ -223,43 +221,43 @@ def test_storage_with_a_certificate_of_its_own_is_trusted_by_name(
     monkeypatch.setenv("AWS_CA_BUNDLE", str(trusted.file))
 
     objects = opened(url)
-    left = left_to_the_client(objects)
+    botocore_requests = record_botocore_requests(objects)
 
     assert objects.get(CONTEXTS, "key") == b"data"
-    assert len(left) == authority
+    assert len(botocore_requests) == authority
 
 
-def test_objects_are_deleted_one_by_one(opened, server):
+def test_deletes_objects_individually(opened, server):
     opened(server.url).delete(CONTEXTS, "a b/c")
 
     assert server.requests == [("DELETE", f"/{CONTEXTS}/a%20b/c", "local")]
 
 
-def test_a_key_that_obstore_would_change_is_left_to_the_client(opened, server):
+def test_falls_back_for_keys_obstore_would_normalize(opened, server):
     objects = opened(server.url)
-    left = left_to_the_client(objects)
+    botocore_requests = record_botocore_requests(objects)
 
     assert [objects.get(CONTEXTS, key) for key in ("/key", "a//b", "../key", "Icon\r")] == [b"data"] * 4
-    assert len(left) == len(server.requests) == 4
+    assert len(botocore_requests) == len(server.requests) == 4
     assert objects.get(CONTEXTS, "key") == b"data"
-    assert len(left) == 4
+    assert len(botocore_requests) == 4
 
 
-def test_a_bucket_that_failed_is_left_to_the_client_for_a_while(opened, server, monkeypatch):
+def test_falls_back_temporarily_after_bucket_failure(opened, server, monkeypatch):
     objects = opened(server.url)
 
     with pytest.raises(ClientError):
         objects.get(CONTEXTS, "busy")
-    left = left_to_the_client(objects)
+    botocore_requests = record_botocore_requests(objects)
     assert objects.get(CONTEXTS, "key") == b"data"
     later = time.monotonic() + s3_client.FALLBACK_SECONDS
     monkeypatch.setattr(REAL, "monotonic", lambda: later)
     assert objects.get(CONTEXTS, "key") == b"data"
-    assert len(left) == 1
+    assert len(botocore_requests) == 1
 
 
-def test_a_forked_process_removes_contexts_without_its_parents_threads(server):
-    store = S3Store(over_s3(server.url))
+def test_forked_process_can_remove_contexts(server):
+    store = S3Store(s3_settings(server.url))
     store.remove_context("before")
 
     child = os.fork()
@@ -267,29 +265,29 @@ def test_a_forked_process_removes_contexts_without_its_parents_threads(server):
         store.remove_context("after")
         os._exit(0)
     deadline = time.monotonic() + 30
-    while (ended := os.waitpid(child, os.WNOHANG))[0] == 0 and time.monotonic() < deadline:
+    while (wait_result := os.waitpid(child, os.WNOHANG))[0] == 0 and time.monotonic() < deadline:
         time.sleep(0.01)
-    if not ended[0]:
+    if not wait_result[0]:
         os.kill(child, 9)
         os.waitpid(child, 0)
 
-    assert ended == (child, 0)
+    assert wait_result == (child, 0)
     assert [path for _, path, _ in server.requests] == [f"/{CONTEXTS}/before", f"/{CONTEXTS}/after"]
     store.close()
 
 
-def test_an_answer_that_breaks_off_is_asked_for_again(s3_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    backend = s3server.by_client(s3_url)
+def test_retries_truncated_response(s3_url: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    backend = s3server.open_with_boto3(s3_url)
     backend.write("a", b"data")
-    broken = iter([IncompleteReadError(actual_bytes=1, expected_bytes=4)] * (s3_retries.ATTEMPTS - 1))
+    errors = iter([IncompleteReadError(actual_bytes=1, expected_bytes=4)] * (s3_retries.ATTEMPTS - 1))
     read = StreamingBody.read
 
-    def breaks_off(body: StreamingBody, *args: Any) -> bytes:
-        for error in broken:
+    def truncated_read(body: StreamingBody, *args: Any) -> bytes:
+        for error in errors:
             raise error
         return bytes(read(body, *args))
 
-    monkeypatch.setattr(StreamingBody, "read", breaks_off)
+    monkeypatch.setattr(StreamingBody, "read", truncated_read)
 
     assert backend.read("a") == b"data"
 
@@ -301,9 +299,9 @@ def test_an_answer_that_breaks_off_is_asked_for_again(s3_url: str, monkeypatch: 
         pytest.param("&ssetype=AES256", ["PUT", "GET", "LIST", "COPY", "DELETE"], id="encrypted"),
     ],
 )
-def test_botocores_client_sends_only_what_needs_it(s3_url: str, option: str, sent: list[str]) -> None:
-    """It takes ten times as long for a request."""
-    backend = s3server.opened(s3_url + option)
+def test_uses_botocore_only_when_required(s3_url: str, option: str, sent: list[str]) -> None:
+    """A botocore request takes ten times as long."""
+    backend = s3server.open_s3_backend(s3_url + option)
     requests = s3server.Requests(backend)
 
     backend.write("folder/a", b"data")

@@ -1,4 +1,4 @@
-"""Writes under a condition, on storages that differ in what they make of it."""
+"""Tests conditional writes on storage services that support them to different degrees."""
 
 import logging
 import threading
@@ -10,14 +10,14 @@ from state_storage import s3_contention
 from state_storage.errors import BackendError, Replaced
 from state_storage.s3 import S3Backend
 from tests import s3server
-from tests.servers import answering
+from tests.servers import serve_in_thread
 from tests.waiting import wait_for
 
 KEY = "stack.json"
 
 
 class Storage(ThreadingHTTPServer):
-    """Keeps objects. An ETag is the number of the write, as if each object had a KMS key."""
+    """A mock object store. An ETag is the write's sequence number, as if objects were KMS-encrypted."""
 
     daemon_threads = True
 
@@ -33,13 +33,13 @@ class Storage(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True  # or each body waits 40 ms behind its headers
+    disable_nagle_algorithm = True  # otherwise each body is sent 40 ms after its headers
     server: Storage
 
     def do_GET(self) -> None:
         self.server.asked.append("GET")
-        tag, found = self.server.objects.get(self.path, ("", b"<Error><Code>NoSuchKey</Code></Error>"))
-        self._say(200 if tag else 404, found, tag)
+        tag, body = self.server.objects.get(self.path, ("", b"<Error><Code>NoSuchKey</Code></Error>"))
+        self._respond(200 if tag else 404, body, tag)
 
     def do_PUT(self) -> None:
         body = self.rfile.read(int(self.headers["Content-Length"]))
@@ -49,19 +49,19 @@ class _Handler(BaseHTTPRequestHandler):
     def _put(self, body: bytes) -> None:
         storage = self.server
         storage.asked.append("PUT")
-        match, none = self.headers["If-Match"], self.headers["If-None-Match"]
-        kind = storage.kind if match or none else ""
-        tag, _ = storage.objects.get(self.path, (match if kind == "forgets" else None, b""))
-        if kind == "unquoted":  # as Ceph's gateway
+        if_match, if_none_match = self.headers["If-Match"], self.headers["If-None-Match"]
+        kind = storage.kind if if_match or if_none_match else ""
+        tag, _ = storage.objects.get(self.path, (if_match if kind == "forgets" else None, b""))
+        if kind == "unquoted":  # like Ceph's gateway
             tag = tag and tag.strip('"')
-        if kind == "rejects" or (kind == "rejects matches" and match):
-            self._say(412, b"<Error><Code>PreconditionFailed</Code></Error>")
+        if kind == "rejects" or (kind == "rejects matches" and if_match):
+            self._respond(412, b"<Error><Code>PreconditionFailed</Code></Error>")
         elif kind in ("400", "501"):
-            self._say(int(kind), b"<Error><Code>NotImplemented</Code></Error>")
-        elif kind != "ignores" and (match not in (None, tag) or (none and tag)):
-            self._say(412, b"<Error><Code>PreconditionFailed</Code></Error>")
+            self._respond(int(kind), b"<Error><Code>NotImplemented</Code></Error>")
+        elif kind != "ignores" and (if_match not in (None, tag) or (if_none_match and tag)):
+            self._respond(412, b"<Error><Code>PreconditionFailed</Code></Error>")
         elif kind == "busy" and storage.asked.count("PUT") % 3:
-            self._say(409, b"<Error><Code>ConditionalRequestConflict</Code></Error>")
+            self._respond(409, b"<Error><Code>ConditionalRequestConflict</Code></Error>")
         else:
             if kind == "compares first" and body.isdigit():  # only the concurrent writers send numbers
                 storage.lock.release()
@@ -71,13 +71,13 @@ class _Handler(BaseHTTPRequestHandler):
             storage.objects[self.path] = f'"{storage.writes}"', body
             self.close_connection = kind == "breaks off"
             if not self.close_connection:
-                self._say(200, b"", storage.objects[self.path][0])
+                self._respond(200, b"", storage.objects[self.path][0])
 
     def do_DELETE(self) -> None:
         self.server.objects.pop(self.path, None)
-        self._say(204, b"")
+        self._respond(204, b"")
 
-    def _say(self, status: int, text: bytes, tag: str = "") -> None:
+    def _respond(self, status: int, text: bytes, tag: str = "") -> None:
         self.send_response(status)
         self.send_header("ETag", tag)
         self.send_header("Last-Modified", "Mon, 21 Dec 2026 00:00:00 GMT")
@@ -110,12 +110,12 @@ def no_pauses(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
         pytest.param("501", False, ["GET", "PUT"], id="does not know them: 501"),
     ],
 )
-def test_states_are_written_whatever_a_storage_makes_of_conditions(
+def test_writes_state_with_any_conditional_write_support(
     caplog: pytest.LogCaptureFixture, kind: str, heeds: bool, requests: list[str] | None
 ) -> None:
-    with answering(Storage(kind)) as storage, caplog.at_level(logging.WARNING, "state_storage"):
-        place = s3server.url(f"http://127.0.0.1:{storage.server_port}", "states")
-        ours, theirs = s3server.opened(place), s3server.opened(place)
+    with serve_in_thread(Storage(kind)) as storage, caplog.at_level(logging.WARNING, "state_storage"):
+        backend_url = s3server.url(f"http://127.0.0.1:{storage.server_port}", "states")
+        ours, theirs = s3server.open_s3_backend(backend_url), s3server.open_s3_backend(backend_url)
         known = None
         for data in (b"1", b"2", b"3", b"4"):
             storage.asked.clear()
@@ -125,20 +125,20 @@ def test_states_are_written_whatever_a_storage_makes_of_conditions(
         assert requests is None or storage.asked == [*requests, "GET"]
 
         theirs.write(KEY, b"theirs")
-        for left in (b"theirs", None):
+        for remaining in (b"theirs", None):
             with pytest.raises(Replaced):
                 ours.replace(KEY, b"5", known)
 
-            assert theirs.read(KEY) == left
+            assert theirs.read(KEY) == remaining
             theirs.delete(KEY)
-    said = [record.getMessage() for record in caplog.records if "do not work" in record.getMessage()]
-    assert len(said) == (not heeds)
+    warnings = [record.getMessage() for record in caplog.records if "do not work" in record.getMessage()]
+    assert len(warnings) == (not heeds)
     assert heeds or ours.is_ordered() is False
 
 
-def probed(storage: Storage) -> S3Backend:
-    """Return a backend that has finished its test of the storage."""
-    backend = s3server.opened(s3server.url(f"http://127.0.0.1:{storage.server_port}", "states"))
+def open_probed_backend(storage: Storage) -> S3Backend:
+    """Return a backend that has finished probing the storage."""
+    backend = s3server.open_s3_backend(s3server.url(f"http://127.0.0.1:{storage.server_port}", "states"))
     wait_for(lambda: backend.is_ordered() is not None)
     return backend
 
@@ -146,14 +146,14 @@ def probed(storage: Storage) -> S3Backend:
 @pytest.mark.parametrize(
     ("kind", "trusted"), [("unquoted", True), ("rejects matches", False), ("rejects", False)]
 )
-def test_storage_is_trusted_only_if_exactly_one_writer_wins(kind: str, trusted: bool) -> None:
-    with answering(Storage(kind)) as storage:
-        assert probed(storage).is_ordered() is trusted
+def test_trusts_storage_only_if_one_writer_wins(kind: str, trusted: bool) -> None:
+    with serve_in_thread(Storage(kind)) as storage:
+        assert open_probed_backend(storage).is_ordered() is trusted
 
 
-def test_a_write_without_a_lock_fails_when_conditions_stop_working() -> None:
-    with answering(Storage("heeds")) as storage:
-        backend = probed(storage)
+def test_lockless_write_fails_if_conditions_stop_working() -> None:
+    with serve_in_thread(Storage("heeds")) as storage:
+        backend = open_probed_backend(storage)
         backend.replace(KEY, b"1", None)
         storage.kind = "rejects matches"
 
@@ -166,9 +166,9 @@ def test_a_write_without_a_lock_fails_when_conditions_stop_working() -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [("heeds", "unquoted"), ("unquoted", "heeds")])
-def test_storage_stays_trusted_when_an_upgrade_changes_its_etag_format(before: str, after: str) -> None:
-    with answering(Storage(before)) as storage:
-        backend = probed(storage)
+def test_storage_stays_trusted_after_etag_format_change(before: str, after: str) -> None:
+    with serve_in_thread(Storage(before)) as storage:
+        backend = open_probed_backend(storage)
         backend.replace(KEY, b"1", None)
         backend.replace(KEY, b"2", b"1")
         storage.kind = after
@@ -192,16 +192,16 @@ def test_storage_stays_trusted_when_an_upgrade_changes_its_etag_format(before: s
         ("501", {"If-Match", "If-None-Match"}),
     ],
 )
-def test_several_writers_at_once_show_which_conditions_hold(kind: str, unheeded: set[str]) -> None:
-    with answering(Storage(kind)) as storage:
-        s3 = s3server.opened(s3server.url(f"http://127.0.0.1:{storage.server_port}", "any"))._s3
+def test_concurrent_writers_detect_unenforced_conditions(kind: str, unheeded: set[str]) -> None:
+    with serve_in_thread(Storage(kind)) as storage:
+        s3 = s3server.open_s3_backend(s3server.url(f"http://127.0.0.1:{storage.server_port}", "any"))._s3
 
         assert s3_contention.find_broken_conditions(s3, "states", "tried/") == unheeded
 
         assert not storage.objects
 
 
-def test_minio_has_one_of_several_writers_be_first(minio_server: str) -> None:
-    s3 = s3server.opened(s3server.url(minio_server, "any"))._s3
+def test_minio_enforces_conditional_writes(minio_server: str) -> None:
+    s3 = s3server.open_s3_backend(s3server.url(minio_server, "any"))._s3
 
     assert s3_contention.find_broken_conditions(s3, "states", "tried/") == set()

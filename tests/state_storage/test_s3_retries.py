@@ -1,4 +1,4 @@
-"""A server that is ill for a while, and one that refuses."""
+"""Tests retries after transient server errors, and that rejected requests are not retried."""
 
 import io
 from typing import Any
@@ -11,22 +11,22 @@ from state_storage.errors import BackendError
 from tests import s3server
 
 
-class Ill:
-    """Has a server answer every so manieth request with an error, so many times."""
+class FaultInjector:
+    """Returns an error for one in `every` requests, up to `times` times."""
 
     def __init__(self, backend: s3.S3Backend, status: int, code: str, times: int, every: int = 1) -> None:
         self.refused = 0
-        self._asked, self._every = 0, every
-        self._answer = (status, f"<Error><Code>{code}</Code><Message>no</Message></Error>".encode())
+        self._request_count, self._every = 0, every
+        self._response = (status, f"<Error><Code>{code}</Code><Message>no</Message></Error>".encode())
         self._times = times
-        backend.client.meta.events.register("before-send.s3", self._refuse)
+        backend.client.meta.events.register("before-send.s3", self._inject_error)
 
-    def _refuse(self, request: Any, **_: object) -> AWSResponse | None:
-        self._asked += 1
-        if self.refused >= self._times or self._asked % self._every:
+    def _inject_error(self, request: Any, **_: object) -> AWSResponse | None:
+        self._request_count += 1
+        if self.refused >= self._times or self._request_count % self._every:
             return None
         self.refused += 1
-        status, body = self._answer
+        status, body = self._response
         return AWSResponse(request.url, status, {}, _Raw(body))
 
 
@@ -37,49 +37,49 @@ class _Raw(io.BytesIO):
 
 @pytest.fixture
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Try as often as ever, but do not wait in between."""
+    """Keep the number of retries, but remove the delays."""
     monkeypatch.setattr("state_storage.s3_retries.DURABLE_DELAYS", (0.0,) * 10)
     monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
 
 
-def test_a_checkpoint_is_written_although_the_server_is_ill_for_a_while(s3_url: str, patient: None) -> None:
-    backend = s3server.by_client(s3_url)
-    ill = Ill(backend, 503, "SlowDown", times=20)
+def test_write_survives_transient_errors(s3_url: str, patient: None) -> None:
+    backend = s3server.open_with_boto3(s3_url)
+    injector = FaultInjector(backend, 503, "SlowDown", times=20)
 
     backend.write("a", b"data")
 
-    assert ill.refused == 20
+    assert injector.refused == 20
     assert backend.read("a") == b"data"
 
 
-def test_a_server_that_stays_ill_is_given_up(s3_url: str, patient: None) -> None:
-    backend = s3server.by_client(s3_url)
-    ill = Ill(backend, 500, "InternalError", times=10_000)
+def test_gives_up_after_persistent_errors(s3_url: str, patient: None) -> None:
+    backend = s3server.open_with_boto3(s3_url)
+    injector = FaultInjector(backend, 500, "InternalError", times=10_000)
 
     with pytest.raises(BackendError, match="InternalError"):
         backend.write("a", b"data")
-    tried = ill.refused
+    write_attempts = injector.refused
     with pytest.raises(BackendError, match="InternalError"):
         backend.read("a")
 
-    assert tried > 20
-    assert ill.refused - tried <= s3_retries.ATTEMPTS
+    assert write_attempts > 20
+    assert injector.refused - write_attempts <= s3_retries.ATTEMPTS
 
 
-def test_a_server_that_fails_every_third_request_for_long_is_no_error(s3_url: str, patient: None) -> None:
-    backend = s3server.by_client(s3_url)
-    ill = Ill(backend, 503, "SlowDown", times=10_000, every=3)
-    Ill(backend, 404, "NoSuchKey", times=10_000)  # the other requests need no server to answer them
+def test_tolerates_failure_of_every_third_request(s3_url: str, patient: None) -> None:
+    backend = s3server.open_with_boto3(s3_url)
+    injector = FaultInjector(backend, 503, "SlowDown", times=10_000, every=3)
+    FaultInjector(backend, 404, "NoSuchKey", times=10_000)  # the remaining requests then need no server
 
     assert [backend.read("nothing") for _ in range(500)] == [None] * 500
-    assert ill.refused > 200
+    assert injector.refused > 200
 
 
-def test_a_refusal_is_not_asked_for_twice(s3_url: str, patient: None) -> None:
-    backend = s3server.by_client(s3_url)
-    ill = Ill(backend, 403, "AccessDenied", times=10_000)
+def test_does_not_retry_access_denied(s3_url: str, patient: None) -> None:
+    backend = s3server.open_with_boto3(s3_url)
+    injector = FaultInjector(backend, 403, "AccessDenied", times=10_000)
 
     with pytest.raises(BackendError, match=r"AccessDenied: no \(the credentials need s3:ListBucket"):
         backend.write("a", b"data")
 
-    assert ill.refused == 1
+    assert injector.refused == 1

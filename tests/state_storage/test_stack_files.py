@@ -1,4 +1,4 @@
-"""Files of a stack: compressed or not, kept or not, and at what cost."""
+"""Tests a stack's files: compression, backups and conflicting writes."""
 
 import gzip
 import os
@@ -25,7 +25,7 @@ Kind = Literal["none", "gzip", "zstd"]
 
 @pytest.fixture
 def s3_url(s3_credentials: None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Iterator[str]:
-    """A bucket of the local platform: these tests make thousands of requests, and moto is slow."""
+    """A bucket in the local object store. These tests make thousands of requests, and moto is slow."""
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", ACCESS_KEY)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", SECRET_KEY)
     (tmp_path / "states").mkdir()
@@ -33,17 +33,17 @@ def s3_url(s3_credentials: None, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
         yield s3server.url(store.url, "states", "some/prefix")
 
 
-def test_the_newest_variant_counts_and_of_equals_the_packed_one(root: Path) -> None:
+def test_loads_newest_variant_preferring_compressed(root: Path) -> None:
     storage = Storage(FileBackend(root))
     plain = states.checkpoint_file(root, STACK)
     plain.parent.mkdir(parents=True)
-    for name, text, moment in (
+    for name, text, mtime in (
         ("dev.json", "plain", 9),
         ("dev.json.gz", "gzip", 5),
         ("dev.json.zst", "zstd", 3),
     ):
         (plain.parent / name).write_bytes(compression.compress(text.encode(), "gzip"))
-        os.utime(plain.parent / name, (moment, moment))
+        os.utime(plain.parent / name, (mtime, mtime))
     assert storage.load(STACK) == b"plain"
 
     os.utime(plain.with_name("dev.json.gz"), (9, 9))
@@ -52,18 +52,18 @@ def test_the_newest_variant_counts_and_of_equals_the_packed_one(root: Path) -> N
     assert storage.load(STACK) == b"zstd"
 
 
-def test_a_crash_while_packing_is_changed_loses_nothing(root: Path) -> None:
-    """Until the new variant is there the old one stays, and then the new one is the newest."""
+def test_crash_during_compression_change_loses_nothing(root: Path) -> None:
+    """The old variant remains until the new one is written. The new one is then the newest."""
     plain = Storage(FileBackend(root))
     plain.save(STACK, b"one")
     os.utime(states.checkpoint_file(root, STACK), (1, 1))
 
-    class Dying(FileBackend):
+    class CrashingBackend(FileBackend):
         def delete(self, key: str) -> None:
             raise KeyboardInterrupt
 
     with pytest.raises(KeyboardInterrupt):
-        Storage(Dying(root), StorageOptions(compression="gzip")).save(STACK, b"two")
+        Storage(CrashingBackend(root), StorageOptions(compression="gzip")).save(STACK, b"two")
 
     assert plain.load(STACK) == b"two"
     assert (
@@ -71,8 +71,8 @@ def test_a_crash_while_packing_is_changed_loses_nothing(root: Path) -> None:
     )
 
 
-def taken_over(storage: Storage, stack: StackRef, data: bytes) -> None:
-    """Break the lock of another process, and record something."""
+def take_over(storage: Storage, stack: StackRef, data: bytes) -> None:
+    """Break another process's lock, and save a state."""
     storage.cancel(stack)
     with storage.locked(stack):
         storage.load(stack)
@@ -90,48 +90,58 @@ def taken_over(storage: Storage, stack: StackRef, data: bytes) -> None:
         pytest.param("zstd", "none", "none", id="to be unpacked"),
     ],
 )
-def test_a_holder_that_was_cut_off_overwrites_nothing(
+def test_former_lock_holder_overwrites_nothing(
     url: str, first: Kind | None, ours: Kind, theirs: Kind
 ) -> None:
-    """However many writes it has made before others took over."""
-    backends = open_backend(url), open_backend(url)  # of two processes
+    """This applies regardless of how many writes it made before the takeover."""
+    backends = open_backend(url), open_backend(url)  # simulates two processes
     for written in (0, 1, 2):
         stack = StackRef(f"written-{written}", "dev")
         if first:
             Storage(backends[1], StorageOptions(compression=first)).save(stack, b"first")
-        we = Storage(backends[0], StorageOptions(compression=ours))
-        they = Storage(backends[1], StorageOptions(compression=theirs))
-        cut_off(
-            we, they, stack, written, exists=bool(first or written), suffix=compression.EXTENSIONS[theirs]
+        our_storage = Storage(backends[0], StorageOptions(compression=ours))
+        their_storage = Storage(backends[1], StorageOptions(compression=theirs))
+        check_takeover(
+            our_storage,
+            their_storage,
+            stack,
+            written,
+            exists=bool(first or written),
+            suffix=compression.EXTENSIONS[theirs],
         )
 
 
-def cut_off(we: Storage, they: Storage, stack: StackRef, written: int, *, exists: bool, suffix: str) -> None:
-    with we.locked(stack):
-        we.load(stack)
+def check_takeover(
+    our_storage: Storage, their_storage: Storage, stack: StackRef, written: int, *, exists: bool, suffix: str
+) -> None:
+    with our_storage.locked(stack):
+        our_storage.load(stack)
         for number in range(written):
-            we.save(stack, b"our %d" % number)
-        taken_over(they, stack, b"theirs")
-        they.load(stack)
-        taken_over(they, stack, b"their last")
-        we.load(stack)  # as readers do, in other threads of the process
+            our_storage.save(stack, b"our %d" % number)
+        take_over(their_storage, stack, b"theirs")
+        their_storage.load(stack)
+        take_over(their_storage, stack, b"their last")
+        our_storage.load(stack)  # like readers in other threads of the process
 
         for _ in range(2):
             with pytest.raises(Replaced, match=r"/dev\.json.* was modified by another process"):
-                we.save(stack, b"ours")
+                our_storage.save(stack, b"ours")
         with pytest.raises(Replaced if exists else StackNotFound):
-            we.remove(stack)
+            our_storage.remove(stack)
 
     key = f"{stack.checkpoint_key}{suffix}"
-    backup = they.backend.read(f"{key}.bak")
-    assert [they.load(stack), backup and compression.decompress(backup, "")] == [b"their last", b"theirs"]
-    taken_over(we, stack, b"ours, decided anew")
-    assert they.load(stack) == b"ours, decided anew"
+    backup = their_storage.backend.read(f"{key}.bak")
+    assert [their_storage.load(stack), backup and compression.decompress(backup, "")] == [
+        b"their last",
+        b"theirs",
+    ]
+    take_over(our_storage, stack, b"ours, decided anew")
+    assert their_storage.load(stack) == b"ours, decided anew"
 
 
 @pytest.mark.parametrize("first", [None, b"first"], ids=["new", "known"])
-def test_a_write_whose_answer_was_lost_for_good_is_our_own(root: Path, first: bytes | None) -> None:
-    class Silent(FileBackend):
+def test_write_with_lost_response_causes_no_conflict(root: Path, first: bytes | None) -> None:
+    class LostResponseBackend(FileBackend):
         answers = True
 
         def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
@@ -139,7 +149,7 @@ def test_a_write_whose_answer_was_lost_for_good_is_our_own(root: Path, first: by
             if not self.answers:
                 raise BackendError("no answer")
 
-    backend = Silent(root)
+    backend = LostResponseBackend(root)
     storage = Storage(backend)
     if first:
         storage.save(STACK, first)

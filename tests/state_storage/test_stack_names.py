@@ -1,4 +1,4 @@
-"""Names of stacks."""
+"""Tests the validation of stack names."""
 
 import pytest
 
@@ -7,6 +7,6 @@ from state_storage.stack_names import StackRef
 
 
 @pytest.mark.parametrize("name", ["", "a/b", "..", "x" * 101, "späti", "a b"])
-def test_names_that_are_no_file_names_are_refused(name: str) -> None:
+def test_rejects_invalid_stack_names(name: str) -> None:
     with pytest.raises(StackError, match="is not a valid stack name"):
         StackRef("proj", name)

@@ -1,4 +1,4 @@
-"""Texts as people save them: read as they were meant, or refused with the file's name."""
+"""Tests that text files are decoded correctly, or rejected with the file name."""
 
 import codecs
 
@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 
 import textfiles
 
-SAID = 'name: "Größe"\nnext: 東京\n'
-MARKED = {
+TEXT = 'name: "Größe"\nnext: 東京\n'
+BYTE_ORDER_MARKS = {
     "utf-8": codecs.BOM_UTF8,
     "utf-16-le": codecs.BOM_UTF16_LE,
     "utf-16-be": codecs.BOM_UTF16_BE,
@@ -18,23 +18,23 @@ MARKED = {
 }
 
 
-@pytest.mark.parametrize("encoding", MARKED)
+@pytest.mark.parametrize("encoding", BYTE_ORDER_MARKS)
 @pytest.mark.parametrize("mark", [True, False], ids=["with a mark", "without one"])
 @pytest.mark.parametrize("end", ["\n", "\r\n", "\r"], ids=["LF", "CRLF", "CR"])
-def test_files_with_a_byte_order_mark_or_declared_encoding_are_read(tmp_path, encoding, mark, end):
+def test_reads_unicode_encodings_and_line_endings(tmp_path, encoding, mark, end):
     file = tmp_path / "notes.yaml"
-    file.write_bytes((MARKED[encoding] if mark else b"") + SAID.replace("\n", end).encode(encoding))
+    file.write_bytes((BYTE_ORDER_MARKS[encoding] if mark else b"") + TEXT.replace("\n", end).encode(encoding))
 
-    assert textfiles.read(file) == SAID
+    assert textfiles.read(file) == TEXT
 
 
 @pytest.mark.parametrize("encoding", ["cp1252", "cp850", "mac_roman"])
-def test_a_legacy_code_page_is_refused_with_the_files_name_and_what_to_do(encoding):
+def test_rejects_legacy_code_page_with_advice(encoding):
     with pytest.raises(textfiles.UnreadableText, match=r"^notes\.yaml is not UTF-8.*save it as UTF-8"):
         textfiles.decode("Größe".encode(encoding), "notes.yaml")
 
 
-def test_bytes_that_are_no_text_are_refused():
+def test_rejects_binary_data():
     with pytest.raises(textfiles.UnreadableText, match="picture is binary"):
         textfiles.decode(b"abcd\0efg", "picture")
 
@@ -42,6 +42,6 @@ def test_bytes_that_are_no_text_are_refused():
 TEXTS = st.text(st.characters(exclude_characters="\0\r\ufeff", exclude_categories=["Cs"]))
 
 
-@given(TEXTS, st.sampled_from([*MARKED]))
-def test_every_text_comes_back_from_every_encoding_with_a_mark(text, encoding):
-    assert textfiles.decode(MARKED[encoding] + text.encode(encoding), "x") == text
+@given(TEXTS, st.sampled_from([*BYTE_ORDER_MARKS]))
+def test_text_with_bom_round_trips(text, encoding):
+    assert textfiles.decode(BYTE_ORDER_MARKS[encoding] + text.encode(encoding), "x") == text

@@ -1,4 +1,4 @@
-"""JSON as TypeScript's settings have it."""
+"""Tests JSON with comments, as used in tsconfig.json."""
 
 import pytest
 
@@ -12,5 +12,5 @@ from textfiles import json_comments
         ('{"url": "http://a/*.json", "quote": "\\"//"}', {"url": "http://a/*.json", "quote": '"//'}),
     ],
 )
-def test_comments_and_last_commas_are_left_out(text, value):
+def test_ignores_comments_and_trailing_commas(text, value):
     assert json_comments.loads(text) == value

@@ -1,4 +1,4 @@
-"""Every kind of file that people write for the product, as editors and shells save it."""
+"""Tests that each kind of user-written file is read in the encodings that editors and shells use."""
 
 from pathlib import Path
 
@@ -21,71 +21,71 @@ users: [{name: a, user: {token: t}}]
 """
 
 
-def manifest(path):
+def read_manifest(path):
     return [manifests.decode(text) for text in manifests.read([str(path)], patterns=False)]
 
 
-def package(path):
+def read_package_json(path):
     return read_json({"package.json": path.read_bytes()}, "package.json")
 
 
-def example(path):
+def read_example(path):
     return Example.load(path.parent).data
 
 
-def keys(path):
+def read_keys(path):
     return SecretLines(path, signature_key).current()
 
 
-def kubeconfig(path):
+def read_kubeconfig(path):
     return connect(Source(kubeconfig=str(path))).url
 
 
-def requirements(path):
+def read_requirements(path):
     return python.detect_dependencies({"requirements.txt": path.read_bytes()}, "python:3.12")
 
 
 READERS = {
-    "objects.yaml": (manifest, "kind: ConfigMap\ndata:\n  town: Köln\n"),
-    "package.json": (package, '{"name": "a",\n "description": "Größe"}\n'),
-    "event.json": (example, '{"town":\n "Köln"}\n'),
-    "keys": (keys, f"# für alle\nwhsec_{'a2tr' * 8}\n"),
-    "kubeconfig": (kubeconfig, KUBECONFIG),
-    "requirements.txt": (requirements, "# für alle\nrequests==2.32.3\n"),
+    "objects.yaml": (read_manifest, "kind: ConfigMap\ndata:\n  town: Köln\n"),
+    "package.json": (read_package_json, '{"name": "a",\n "description": "Größe"}\n'),
+    "event.json": (read_example, '{"town":\n "Köln"}\n'),
+    "keys": (read_keys, f"# für alle\nwhsec_{'a2tr' * 8}\n"),
+    "kubeconfig": (read_kubeconfig, KUBECONFIG),
+    "requirements.txt": (read_requirements, "# für alle\nrequests==2.32.3\n"),
 }
 ONLY_UTF_8 = ("package.json", "kubeconfig")
-"""What npm and kubectl read as well, and in nothing else."""
-REFUSED = (ProviderError, InvalidManifest, DeployFailed, ConfigError)
+"""Files that npm and kubectl also read. Those tools accept only UTF-8."""
+READ_ERRORS = (ProviderError, InvalidManifest, DeployFailed, ConfigError)
 
 
-def saved(folder: Path, name: str, content: bytes) -> Path:
+def write_file(folder: Path, name: str, content: bytes) -> Path:
     (folder / name).write_bytes(content)
     return folder / name
 
 
 @pytest.mark.parametrize("name", READERS)
-def test_a_file_means_the_same_however_it_was_saved(tmp_path, name):
+def test_content_is_independent_of_encoding(tmp_path, name):
     read, text = READERS[name]
-    plain = read(saved(tmp_path, name, text.encode()))
+    plain = read(write_file(tmp_path, name, text.encode()))
     windows = text.replace("\n", "\r\n")
 
     assert plain
-    assert read(saved(tmp_path, name, windows.encode("utf-8-sig"))) == plain
+    assert read(write_file(tmp_path, name, windows.encode("utf-8-sig"))) == plain
     if name not in ONLY_UTF_8:
-        assert read(saved(tmp_path, name, windows.encode("utf-16"))) == plain
+        assert read(write_file(tmp_path, name, windows.encode("utf-16"))) == plain
 
 
 @pytest.mark.parametrize(
     ("name", "encoding"),
     [*((name, "cp1252") for name in READERS if name != "keys"), *((name, "utf-16") for name in ONLY_UTF_8)],
 )
-def test_files_of_unclear_encoding_are_refused_by_name(tmp_path, name, encoding):
+def test_rejects_ambiguous_encoding_by_file_name(tmp_path, name, encoding):
     read, text = READERS[name]
 
-    with pytest.raises(REFUSED, match=f"{name}.* is not UTF-8.*save it as UTF-8"):
-        read(saved(tmp_path, name, text.encode(encoding)))
+    with pytest.raises(READ_ERRORS, match=f"{name}.* is not UTF-8.*save it as UTF-8"):
+        read(write_file(tmp_path, name, text.encode(encoding)))
 
 
-def test_a_kubeconfig_that_is_no_yaml_is_refused_as_such(tmp_path):
+def test_rejects_kubeconfig_with_invalid_yaml(tmp_path):
     with pytest.raises(ConfigError, match="invalid kubeconfig"):
-        connect(Source(kubeconfig=str(saved(tmp_path, "config", b"```yaml\na: b\n```\n"))))
+        connect(Source(kubeconfig=str(write_file(tmp_path, "config", b"```yaml\na: b\n```\n"))))

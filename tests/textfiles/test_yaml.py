@@ -1,4 +1,4 @@
-"""Values of YAML as Kubernetes' tools read them, where PyYAML has others."""
+"""Tests YAML values that Kubernetes tools and PyYAML parse differently."""
 
 import pytest
 import yaml
@@ -19,7 +19,7 @@ from textfiles.yaml import loader
         ("1.2.3", "1.2.3"),
     ],
 )
-def test_values_are_those_of_kubernetes_tools(text, value):
-    found = yaml.load(text, Loader=loader())
+def test_parses_values_like_kubernetes_tools(text, value):
+    parsed = yaml.load(text, Loader=loader())
 
-    assert (found, type(found)) == (value, type(value))
+    assert (parsed, type(parsed)) == (value, type(value))

@@ -14,5 +14,5 @@ def bank():
 
 @pytest.fixture(scope="session")
 def workbench(tmp_path_factory, bank):
-    with contextlib.closing(Workbench(tmp_path_factory.mktemp("trials"), bank.url)) as made:
-        yield made
+    with contextlib.closing(Workbench(tmp_path_factory.mktemp("trials"), bank.url)) as instance:
+        yield instance

@@ -1,4 +1,4 @@
-"""A trial from the command line, whose new code tries to have effects: on a laptop or in a cluster."""
+"""Runs a replay test of code that attempts side effects, from the CLI, locally or in a cluster."""
 
 import json
 from collections.abc import Callable
@@ -26,14 +26,17 @@ def handler(event):
     effects += ["had the Secret"] * (os.environ.get("KEY", "masked") != "masked")
     return {{"total": event["price"] * 2 + (event["price"] == 7), "effects": effects}}
 """
-Typing = Callable[..., tuple[int, str]]
-"""Runs `kn-lambda` with words; returns its exit status and what it prints."""
+CliRunner = Callable[..., tuple[int, str]]
+"""Runs `kn-lambda` with arguments, and returns its exit status and output."""
 
 
-def try_effects(
-    kn: Typing, folder: Path, server: tuple[str, int], file: str, until: Callable[..., object]
+def replay_code_with_side_effects(
+    kn: CliRunner, folder: Path, server: tuple[str, int], file: str, until: Callable[..., object]
 ) -> None:
-    """Deploy a folder, call it, and try code that reaches for a server and a file; it is left waiting."""
+    """Deploy and invoke a function, then replay test code that accesses a server and a file.
+
+    The change is left waiting.
+    """
     folder.mkdir()
     (folder / "parser.py").write_text(OLD)
     assert kn("deploy", folder.name)[0] == Exit.DONE
@@ -42,9 +45,9 @@ def try_effects(
     until(lambda: kn("runs", "ls", folder.name, "--grep", '"price": 9', "-o", "json")[1].count("succeeded"))
 
     (folder / "parser.py").write_text(NEW.format(host=server[0], port=server[1], file=file))
-    status, said = kn("deploy", folder.name, "--try")
+    status, output = kn("deploy", folder.name, "--try")
 
-    assert status == Exit.WAITS, said
-    assert "of the last 3 invocations, 2 return the same response, 1 differs (total)\n" in said
-    assert '{"price": 7}: total: 15 instead of 14\n' in said
+    assert status == Exit.WAITS, output
+    assert "of the last 3 invocations, 2 return the same response, 1 differs (total)\n" in output
+    assert '{"price": 7}: total: 15 instead of 14\n' in output
     assert json.loads(kn("get", folder.name, "-o", "json")[1])["revision"] == 1

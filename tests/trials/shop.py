@@ -1,4 +1,4 @@
-"""Orders as a shop sends them, and the bank that its functions ask."""
+"""Sample shop orders, and a mock bank that the shop's functions call."""
 
 import contextlib
 import json
@@ -10,44 +10,40 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
 NAMES = ("Ada Lovelace", "Jürgen Weiß", "Zoë Quinn", "山田 太郎", "Bob Smith", "Ed O'Neil", "Ana María")
-THINGS = ("red pen", "blue pen", "big desk", "small desk", "lamp", "chair", "Café crème", "sofa")
+PRODUCTS = ("red pen", "blue pen", "big desk", "small desk", "lamp", "chair", "Café crème", "sofa")
 
 
 def orders(count: int) -> list[dict[str, Any]]:
     """Return the same orders each time. A few are long or empty, in dollars, or without VAT."""
-    chance = random.Random(17)
-    return [_order(number, chance) for number in range(count)]
+    rng = random.Random(17)
+    return [_order(number, rng) for number in range(count)]
 
 
-def _order(number: int, chance: random.Random) -> dict[str, Any]:
-    names = (
-        [f"thing {n}" for n in range(300)] if number == 7 else chance.choices(THINGS, k=chance.randint(1, 6))
-    )
-    items = [
-        {"name": n, "count": chance.randint(1, 3), "price": chance.randint(100, 9999) / 100} for n in names
-    ]
-    zone = chance.choice(("+00:00", "+01:00", "-05:00"))
+def _order(number: int, rng: random.Random) -> dict[str, Any]:
+    names = [f"thing {n}" for n in range(300)] if number == 7 else rng.choices(PRODUCTS, k=rng.randint(1, 6))
+    items = [{"name": n, "count": rng.randint(1, 3), "price": rng.randint(100, 9999) / 100} for n in names]
+    zone = rng.choice(("+00:00", "+01:00", "-05:00"))
     return {
         "order": number,
-        "customer": {"name": chance.choice(NAMES)},
+        "customer": {"name": rng.choice(NAMES)},
         "items": [] if number % 40 == 3 else items,
-        "paid": f"2026-12-{chance.randint(1, 22):02d}T{chance.randint(0, 23):02d}:30:00{zone}",
-        "methods": dict.fromkeys(chance.sample(("card", "bank", "paypal"), chance.randint(1, 3)), True),
-        **({} if number % 33 == 5 else {"vat": chance.choice((7, 19))}),
+        "paid": f"2026-12-{rng.randint(1, 22):02d}T{rng.randint(0, 23):02d}:30:00{zone}",
+        "methods": dict.fromkeys(rng.sample(("card", "bank", "paypal"), rng.randint(1, 3)), True),
+        **({} if number % 33 == 5 else {"vat": rng.choice((7, 19))}),
         **({"currency": "USD"} if number % 10 == 1 else {}),
     }
 
 
 class _Bank(BaseHTTPRequestHandler):
     def do_GET(self):
-        self._answer({"rate": 1.08 if "USD" in self.path else 1})
+        self._respond({"rate": 1.08 if "USD" in self.path else 1})
 
     def do_POST(self):
 
         self.rfile.read(int(self.headers["Content-Length"]))
-        self._answer({"receipt": str(uuid.uuid4())})
+        self._respond({"receipt": str(uuid.uuid4())})
 
-    def _answer(self, value):
+    def _respond(self, value):
         self.server.asked.append(self.path)
         data = json.dumps(value).encode()
         self.send_response(200)
@@ -61,7 +57,7 @@ class _Bank(BaseHTTPRequestHandler):
 
 @contextlib.contextmanager
 def bank(host: str = "127.0.0.1") -> Iterator[ThreadingHTTPServer]:
-    """Serve rates and receipts; `url` is its address, and `asked` has the path of each request."""
+    """Serve rates and receipts. `url` is the address, and `asked` lists the requested paths."""
     with ThreadingHTTPServer((host, 0), _Bank) as server:
         server.asked, server.url = [], f"http://{host}:{server.server_port}"
         threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.02}, daemon=True).start()

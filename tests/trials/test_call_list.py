@@ -1,4 +1,4 @@
-"""One list of runs and kept calls: what it has, for whom, and what is never kept."""
+"""Tests the list of runs and recorded invocations: content, permissions and retention."""
 
 import base64
 import dataclasses
@@ -20,7 +20,7 @@ from tests.automation.conftest import World
 from tests.automation.tables import cases
 
 
-def call(world, number, **fields):
+def make_invocation(world, number, **fields):
     sample = {"headers": {}, "body": json.dumps({"order": number}), "answer": '"paid"', "mask": []}
     event = TriggeringEvent(id=f"e{number}", source="shop", type="order.paid")
     at = milliseconds(world.clock()) - 1000 + number
@@ -29,12 +29,14 @@ def call(world, number, **fields):
 
 @pytest.fixture
 async def world(tmp_path):
-    """Ten calls are kept; the fifth has failed, and has its run."""
+    """Ten recorded invocations. Number 5 failed and has a run."""
     world = World(tmp_path)
     world.put()
     await world.deploy()
-    failed = call(world, 5, code="RUNTIME_ERROR", message="KeyError: 'vat'")
-    world.parts.kept_calls.add(world.function, [*(call(world, n) for n in range(10) if n != 5), failed])
+    failed = make_invocation(world, 5, code="RUNTIME_ERROR", message="KeyError: 'vat'")
+    world.parts.kept_calls.add(
+        world.function, [*(make_invocation(world, n) for n in range(10) if n != 5), failed]
+    )
     at = datetime.datetime.fromtimestamp(failed.at / 1000, datetime.UTC)
     entry = Entry(
         kind=FAILED, function=world.function, event=failed.event, at=at, message=failed.message, stack="x"
@@ -44,14 +46,14 @@ async def world(tmp_path):
     await world.automation.close(5)
 
 
-def listed(world, query, **wanted):
-    """Return the numbers of the calls on all pages."""
-    found, page = [], None
+def list_order_numbers(world, query, **filters):
+    """Return the invocation numbers from all pages."""
+    numbers, page = [], None
     while page is None or page.after:
-        asked = dataclasses.replace(query, after=page.after if page else "")
-        page = world.parts.kept_calls.page(asked, RunFilter(**{"with_data": True} | wanted))
-        found += [int(run.entry.event.id[1:]) for run in page.runs]
-    return found
+        page_query = dataclasses.replace(query, after=page.after if page else "")
+        page = world.parts.kept_calls.page(page_query, RunFilter(**{"with_data": True} | filters))
+        numbers += [int(run.entry.event.id[1:]) for run in page.runs]
+    return numbers
 
 
 @cases(
@@ -64,14 +66,16 @@ def listed(world, query, **wanted):
     (30, {"text": '"order": 3', "with_data": False}, []),
     (30, {"text": "e3", "with_data": False}, [3]),
 )
-def test_the_list_has_each_call_once(limit, wanted, numbers, world):
+def test_lists_each_invocation_once(limit, wanted, numbers, world):
     for names in ({}, {"third_party_id": "tp1"}, {"third_party_id": "tp1", "parser_id": "p1"}):
-        assert listed(world, Query(**names, limit=limit), **wanted) == numbers
+        assert list_order_numbers(world, Query(**names, limit=limit), **wanted) == numbers
 
 
 @cases((True, '{"order": 3}', "paid"), (False, "", None))
-def test_a_call_is_found_by_its_id_with_data_for_those_who_may_see_it(with_data, data, result, world):
-    run = world.parts.kept_calls.find(call(world, 3).id_for(world.function)[:8], with_data=with_data)
+def test_lookup_by_id_respects_data_permission(with_data, data, result, world):
+    run = world.parts.kept_calls.find(
+        make_invocation(world, 3).id_for(world.function)[:8], with_data=with_data
+    )
     assert (run.data, run.as_json(whole=True)["result"], run.withholds_data) == (data, result, not with_data)
 
 
@@ -80,24 +84,27 @@ def test_a_call_is_found_by_its_id_with_data_for_those_who_may_see_it(with_data,
     [(HistorySettings(off=True), 0), (HistorySettings(mask=("order",)), 10), (None, 0)],
     ids=str,
 )
-async def test_what_may_not_be_kept_any_more_is_erased(world, keeping, count):
+async def test_erases_data_when_recording_settings_change(world, keeping, count):
     changed = world.function_deploy(has_source=False, configuration=Configuration(calls=keeping))
     await world.send(changed if keeping else world.delete())
     (key,) = world.objects.keys("runs/calls/")
     stored = calls.loads(world.objects.get(key))
-    assert (len(stored), [one for one in stored if one.sample]) == (count, [])
+    assert (len(stored), [invocation for invocation in stored if invocation.sample]) == (count, [])
 
 
-def test_calls_are_bounded_in_age_and_number_and_odd_ones_stay_longest(world):
-    odd = call(world, -5000, code="RUNTIME_ERROR")
-    many = [call(world, -number, **({"sample": None} if number % 2 else {})) for number in range(1, 2400)]
-    kept = calls.merge_invocations(
-        [odd, call(world, -8 * 86_400_000, code="X"), *many], HistorySettings(), world.clock()
+def test_retention_is_bounded_and_prefers_unusual_invocations(world):
+    unusual = make_invocation(world, -5000, code="RUNTIME_ERROR")
+    many = [
+        make_invocation(world, -number, **({"sample": None} if number % 2 else {}))
+        for number in range(1, 2400)
+    ]
+    retained = calls.merge_invocations(
+        [unusual, make_invocation(world, -8 * 86_400_000, code="X"), *many], HistorySettings(), world.clock()
     )
-    assert (len(kept), sum(bool(one.sample) for one in kept), kept[-1]) == (
+    assert (len(retained), sum(bool(invocation.sample) for invocation in retained), retained[-1]) == (
         2 * calls.MAX_INVOCATIONS,
         calls.MAX_INVOCATIONS,
-        odd,
+        unusual,
     )
 
 
@@ -111,13 +118,13 @@ GOOD = {"at": 1, "ms": 1, "event": {"id": "a"}, "subject": ""}
     ({"calls": [GOOD]}, 0),
     ([1], 0),
 )
-def test_whatever_a_function_writes_in_the_place_of_calls_harms_nobody(told, count):
-    found = PodInvocationBuffer(1)
-    found.feed((), ["no base64", base64.b64encode(zlib.compress(json.dumps(told).encode())).decode()])
-    assert len(found.invocations()) == count
+def test_ignores_malformed_invocation_records(told, count):
+    collector = PodInvocationBuffer(1)
+    collector.feed((), ["no base64", base64.b64encode(zlib.compress(json.dumps(told).encode())).decode()])
+    assert len(collector.invocations()) == count
 
 
-def test_calls_are_no_lines_of_the_log_and_do_not_count_among_its_last(world):
+def test_invocation_records_are_not_log_lines(world):
     for second, text in enumerate(["one", "two", '{"calls":"a', "three", '50 %{"calls":"b', '{"calls":"c']):
         world.pods.write("pod", second, text + INVOCATION_RECORD_SUFFIX * ("calls" in text))
     reader = PodReader(world.pods, "pod", 1, 0)

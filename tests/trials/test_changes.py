@@ -1,4 +1,4 @@
-"""Changes of functions in three languages, and what a trial has to say of each: `changes.jsonl`."""
+"""Tests the replay test verdict for each change in `changes.jsonl`, in three languages."""
 
 import dataclasses
 import functools
@@ -17,10 +17,10 @@ pytestmark = pytest.mark.long
 
 CHANGES = [json.loads(line) for line in Path(__file__).with_name("changes.jsonl").read_text().splitlines()]
 RARE = ("another limit for free postage", "heavy above 62", "the process ends at one order")
-"""Changes that the first 20 orders do not show."""
-BY_CHANCE = ("news", "session", "ticket")
-"""Functions whose changes are told from chance, which takes many calls."""
-MISSED = {
+"""Changes that the first 20 orders do not reveal."""
+NONDETERMINISTIC = ("news", "session", "ticket")
+"""Functions with random output. Distinguishing a change from randomness takes many invocations."""
+KNOWN_MISSES = {
     "seats from 0": pytest.mark.xfail(
         reason="one new value among 100 random ones is too rare to be told from chance",
         raises=AssertionError,
@@ -32,29 +32,34 @@ MISSED = {
 @pytest.fixture(scope="module")
 def calls_of(workbench):
     @functools.cache
-    def kept(name):
+    def record(name):
         calls = workbench.kept(name, orders(60), HistorySettings(requests=True))
-        # The mailer had no server here, and would have had one in its time.
-        return [dataclasses.replace(one, code="") for one in calls] if name == "mailer" else calls
+        # The mailer has no server here, but it would have had one when the invocations were recorded.
+        return (
+            [dataclasses.replace(invocation, code="") for invocation in calls] if name == "mailer" else calls
+        )
 
-    return kept
+    return record
 
 
-def row(name, what, expected, change):
-    count = 60 if expected == "same" or what in RARE or name in BY_CHANCE else 20
-    return pytest.param(name, count, expected, change, id=f"{name}: {what}", marks=MISSED.get(what, ()))
+def make_case(name, description, expected, change):
+    count = 60 if expected == "same" or description in RARE or name in NONDETERMINISTIC else 20
+    return pytest.param(
+        name, count, expected, change, id=f"{name}: {description}", marks=KNOWN_MISSES.get(description, ())
+    )
 
 
 @pytest.mark.parametrize(
-    ("name", "count", "expected", "change"), sorted(starmap(row, CHANGES), key=lambda one: one.values[:2])
+    ("name", "count", "expected", "change"),
+    sorted(starmap(make_case, CHANGES), key=lambda one: one.values[:2]),
 )
-def test_a_trial_says_what_a_change_does(
+def test_replay_test_gives_expected_verdict(
     workbench, calls_of, bank, monkeypatch, name, count, expected, change
 ):
     if missing := workbench.missing(name):
         pytest.skip(missing)
-    monkeypatch.setattr(caller, "START_SECONDS", 1)  # nobody starts a process again here
-    calls, asked = calls_of(name)[:count], len(bank.asked)
+    monkeypatch.setattr(caller, "START_SECONDS", 1)  # nothing restarts a process here
+    calls, request_count = calls_of(name)[:count], len(bank.asked)
     report = workbench.report(name, calls, change)
-    assert verdict(report) == expected, [one for one in report["calls"] if one["kind"] != "same"][:3]
-    assert bank.asked[asked:] == []
+    assert verdict(report) == expected, [result for result in report["calls"] if result["kind"] != "same"][:3]
+    assert bank.asked[request_count:] == []

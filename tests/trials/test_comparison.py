@@ -21,7 +21,7 @@ FALLBACK = Outcome({"rate": 0}, needs="a recorded response for GET /rate")
         (SUCCESS, NO_DATABASE, (FAILS, "ConnectionError: refused")),
     ],
 )
-def test_needs_of_the_new_code_excuse_only_invocations_that_failed_before(old, new, expected):
+def test_missing_dependency_excuses_only_previously_failing_invocations(old, new, expected):
     comparison = Comparison([bool(old.error)])
     comparison.add(0, Attempt(old, old, new))
     assert comparison.findings()[0][:2] == expected

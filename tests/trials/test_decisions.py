@@ -1,4 +1,4 @@
-"""What is tried before it is rolled out, and what becomes of it by its verdict."""
+"""Tests which changes get a replay test, and how the verdict decides the rollout."""
 
 import dataclasses
 import json
@@ -19,9 +19,9 @@ from tests.automation.conftest import World
 from tests.automation.tables import cases
 from tests.automation.worlds import dry
 
-NEW = b"def handler(event):\n    return 2\n"
+NEW_CODE = b"def handler(event):\n    return 2\n"
 IMAGE = "registry.test/other:1"
-OTHER = "sha256:" + "b" * 64
+OTHER_DIGEST = "sha256:" + "b" * 64
 GATE = json.dumps([{"name": "answers", "when": {"calls_differ_above": 1}}])
 SAME, DIFFERS = ("same", ""), ("differs", "total")
 VERDICTS = {
@@ -37,8 +37,8 @@ VERDICTS = {
 }
 
 
-class Trials(World):
-    """A function whose first revision runs."""
+class ReplayTestWorld(World):
+    """A function whose first revision is running."""
 
     async def begin(self, rules=""):
         self.put()
@@ -48,10 +48,10 @@ class Trials(World):
         return self
 
     async def change(self, **fields):
-        """Have other code built, and return the reply to the end of its build."""
-        self.put(NEW)
+        """Build different code, and return the reply to the build's completion event."""
+        self.put(NEW_CODE)
         started = await self.send(self.function_deploy(source_prefix="global/parser/p1/", **fields))
-        return await self.send(self.build_complete(started, image_digest=OTHER))
+        return await self.send(self.build_complete(started, image_digest=OTHER_DIGEST))
 
     def end(self, verdict):
         self.automation.process_observation(
@@ -66,13 +66,13 @@ class Trials(World):
 
     @property
     def stands(self):
-        found = self.describe()
-        return found["revision"], (found["trial"] or {}).get("status")
+        description = self.describe()
+        return description["revision"], (description["trial"] or {}).get("status")
 
 
 @pytest.fixture
 async def world(tmp_path):
-    world = Trials(tmp_path)
+    world = ReplayTestWorld(tmp_path)
     yield world
     await world.automation.close(5)
 
@@ -90,7 +90,7 @@ async def world(tmp_path):
     ],
 )
 @pytest.mark.parametrize("is_asked", [True, False])
-async def test_the_verdict_decides_which_revision_runs(world, is_asked, verdict, if_asked, at_a_gate):
+async def test_verdict_decides_which_revision_runs(world, is_asked, verdict, if_asked, at_a_gate):
     await world.begin("" if is_asked else GATE)
     assert (await world.change(tries=is_asked)).status == "held"
     assert (world.stands, len(world.jobs.all)) == ((1, "running"), 1)
@@ -105,7 +105,7 @@ async def test_the_verdict_decides_which_revision_runs(world, is_asked, verdict,
     ({"has_source": False, "configuration": Configuration(max_scale=3)}, "updated", (2, None)),
     ({"image": IMAGE, "configuration": Configuration(durable=Durable())}, "held", (1, "waiting")),
 )
-async def test_whatever_may_answer_otherwise_is_tried(fields, status, stands, world):
+async def test_replay_tests_changes_that_can_affect_responses(fields, status, stands, world):
     await world.begin()
     assert (await world.send(world.function_deploy(tries=True, **fields))).status == status
     assert world.stands == stands
@@ -116,12 +116,12 @@ async def test_whatever_may_answer_otherwise_is_tried(fields, status, stands, wo
     ({"has_source": False, "configuration": Configuration(max_scale=3)}, False),
     ({"image": IMAGE, "configuration": Configuration(durable=Durable())}, False),
 )
-async def test_a_plan_says_whether_a_trial_could_tell_anything(fields, can_be_tried, world):
+async def test_plan_reports_whether_replay_test_applies(fields, can_be_tried, world):
     await world.begin()
     assert (await world.send(dry(world.function_deploy(**fields)))).fields["can_be_tried"] is can_be_tried
 
 
-async def test_the_hint_for_a_durable_function_names_it(world):
+async def test_hint_for_durable_function_names_it(world):
     await world.begin()
     durable = Configuration(durable=Durable())
     await world.send(world.function_deploy(tries=True, image=IMAGE, configuration=durable))
@@ -129,26 +129,26 @@ async def test_the_hint_for_a_durable_function_names_it(world):
     assert f"`kn-lambda runs check {world.function}` to replay their runs" in condition.line
 
 
-async def test_nothing_is_tried_unless_somebody_wants_it_and_something_runs(world):
+async def test_replay_test_requires_request_and_running_revision(world):
     assert (await world.change(tries=True)).status == "service_created"
     assert (await world.send(world.function_deploy(image=IMAGE))).status == "service_created"
 
 
-async def test_what_waits_is_rolled_out_by_its_name_alone_and_stays_its_authors(world):
+async def test_promotion_requires_test_id_and_keeps_author(world):
     await world.begin()
-    world.put(NEW)
+    world.put(NEW_CODE)
     event = world.function_deploy(source_prefix="global/parser/p1/", tries=True, id="wanted", canary=(10,))
     started = await world.send(
         dataclasses.replace(event, meta=dataclasses.replace(event.meta, sender=Sender(name="bo")))
     )
-    await world.send(world.build_complete(started, image_digest=OTHER))
+    await world.send(world.build_complete(started, image_digest=OTHER_DIGEST))
     world.end(VERDICTS["one differs"])
     (condition,) = status_of(world.describe()).conditions
-    waits = (
+    expected_line = (
         "a change is blocked by its replay test: "
         "of the last 2 invocations, 1 returns the same response, 1 differs (total)"
     )
-    assert condition.line == waits
+    assert condition.line == expected_line
     await world.send(dataclasses.replace(world.promotion(), trial=""))
     with pytest.raises(
         InvalidEvent,
@@ -157,13 +157,13 @@ async def test_what_waits_is_rolled_out_by_its_name_alone_and_stays_its_authors(
         await world.send(world.promotion("00000000"))
     assert world.stands == (1, "waiting")
     await world.send(world.promotion())
-    found = world.describe()
-    assert (world.stands, found["revisions"][0]["by"]) == ((2, "rolled_out"), "bo")
-    assert found["rollout"]["percent"] == 10
+    description = world.describe()
+    assert (world.stands, description["revisions"][0]["by"]) == ((2, "rolled_out"), "bo")
+    assert description["rollout"]["percent"] == 10
 
 
 @cases("two are harmed", "does not start", None)
-async def test_at_a_gate_a_promotion_waits_for_approval(verdict, world):
+async def test_gated_promotion_waits_for_approval(verdict, world):
     await world.begin(GATE)
     await world.change()
     if verdict:
@@ -182,7 +182,7 @@ async def test_at_a_gate_a_promotion_waits_for_approval(verdict, world):
 
 
 @cases(lambda w: w.rollback("1"), lambda w: w.build_start(force=True))
-async def test_another_change_takes_the_place_of_a_trial_and_of_its_job(other, world):
+async def test_new_change_discards_replay_test_and_job(other, world):
     await world.begin()
     await world.change(tries=True)
     reply = await world.send(other(world))
@@ -196,11 +196,11 @@ def watcher(world):
     return ReplayTestWatcher(world.parts, world.automation.state, world.automation.apply)
 
 
-def ended(code, said=""):
-    return {"state": {"terminated": {"exitCode": code, "reason": "Error", "message": said}}}
+def terminated_status(code, message=""):
+    return {"state": {"terminated": {"exitCode": code, "reason": "Error", "message": message}}}
 
 
-CRITICAL = ended(78, '{"level":"critical","message":"no cgi","logger":"wrapper"}\n')
+CRITICAL = terminated_status(78, '{"level":"critical","message":"no cgi","logger":"wrapper"}\n')
 FAILED = {"kind": "fails", "what": "KeyError", "stack": '  File "/app/code/a.py", line 8, in f'}
 FAILED["is_doubted"] = False
 NO_START = "inconclusive: the current code does not start without network access and Secrets"
@@ -211,21 +211,29 @@ NO_START = "inconclusive: the current code does not start without network access
     ({"new": CRITICAL}, None, None),
     ({"old": {"ready": True}, "new": CRITICAL}, None, "the new code does not start: no cgi"),
     ({"old": CRITICAL, "new": CRITICAL}, None, f"{NO_START}: no cgi"),
-    ({"guard": ended(1, "it has a network")}, None, "the replay test could not run: it has a network"),
-    ({"caller": ended(0)}, None, "the replay test could not run: its report is missing"),
-    ({"caller": ended(0)}, {"silent": "new"}, "the new code does not start: it does not listen on its port"),
     (
-        {"caller": ended(0)},
+        {"guard": terminated_status(1, "it has a network")},
+        None,
+        "the replay test could not run: it has a network",
+    ),
+    ({"caller": terminated_status(0)}, None, "the replay test could not run: its report is missing"),
+    (
+        {"caller": terminated_status(0)},
+        {"silent": "new"},
+        "the new code does not start: it does not listen on its port",
+    ),
+    (
+        {"caller": terminated_status(0)},
         {"calls": [FAILED], "slower": ""},
         "the last invocation fails: KeyError in a.py, line 8",
     ),
     (
-        {"caller": ended(0)},
+        {"caller": terminated_status(0)},
         {"calls": [FAILED | {"stack": 5}], "slower": ""},
         "the replay test could not run: TypeError",
     ),
 )
-async def test_the_pod_of_a_trial_tells_its_verdict(containers, report, text, world):
+async def test_verdict_comes_from_pod_status_and_report(containers, report, text, world):
     await world.begin()
     sample = {"headers": {}, "body": "{}", "mask": []}
     call = InvocationRecord(
@@ -239,7 +247,7 @@ async def test_the_pod_of_a_trial_tells_its_verdict(containers, report, text, wo
     watcher(world).round()
     ((name, job),) = world.jobs.all.items()
     job["status"].clear()
-    statuses = [{"name": each, "state": {}, **status} for each, status in containers.items()]
+    statuses = [{"name": container, "state": {}, **status} for container, status in containers.items()]
     world.jobs.pods[name] = {"metadata": {"name": name}, "status": {"containerStatuses": statuses}}
     world.jobs.answers[name] = report and json.loads(json.dumps(report))
     watcher(world).round()

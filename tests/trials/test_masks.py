@@ -1,4 +1,4 @@
-"""Masks give the same result in all three runtimes, also for data that is made to be slow."""
+"""Tests that masks give the same result in all three runtimes, including for worst-case input."""
 
 import json
 import random
@@ -19,7 +19,7 @@ def mask(request, workbench):
         pytest.skip(missing)
 
     def stored(*values):
-        events = [{**ORDER, "extra": each} for each in values]
+        events = [{**ORDER, "extra": value} for value in values]
         calls = workbench.kept(request.param, events, HistorySettings(mask=("mail",)))
         return [json.loads(call.sample["body"])["extra"] for call in calls]
 
@@ -29,7 +29,7 @@ def mask(request, workbench):
 def replace_slowly(text, strings):
     """Do what Replacer does, by comparing every string at every position."""
     spans = sorted(
-        (at, at + len(each)) for each in strings for at in range(len(text)) if text.startswith(each, at)
+        (at, at + len(string)) for string in strings for at in range(len(text)) if text.startswith(string, at)
     )
     result, position = "", 0
     for start, end in spans:
@@ -40,15 +40,15 @@ def replace_slowly(text, strings):
 
 
 def random_cases(count):
-    chance = random.Random(1)
+    rng = random.Random(1)
 
     def word(shortest, longest):
-        return "".join(chance.choices("xy", k=chance.randint(shortest, longest)))
+        return "".join(rng.choices("xy", k=rng.randint(shortest, longest)))
 
-    return [([word(4, 9) for _ in range(chance.randint(1, 6))], word(0, 60)) for _ in range(count)]
+    return [([word(4, 9) for _ in range(rng.randint(1, 6))], word(0, 60)) for _ in range(count)]
 
 
-def test_the_replacer_finds_every_occurrence():
+def test_replacer_finds_every_occurrence():
     for strings, text in random_cases(2000):
         replacer = Replacer(strings, "masked")
         assert [replacer.replace(text), replacer.replace(text[::-1])] == [
@@ -59,11 +59,11 @@ def test_the_replacer_finds_every_occurrence():
 
 def test_all_runtimes_find_every_occurrence(mask):
     cases = random_cases(60)
-    found = mask(*({"text": text, "mail": strings} for strings, text in cases))
-    assert [each["text"] for each in found] == [replace_slowly(text, strings) for strings, text in cases]
+    masked = mask(*({"text": text, "mail": strings} for strings, text in cases))
+    assert [result["text"] for result in masked] == [replace_slowly(text, strings) for strings, text in cases]
 
 
-def test_masked_values_are_masked_in_keys_and_no_entry_is_lost(mask):
+def test_masks_keys_without_losing_entries(mask):
     keys = {MAIL: 1, OTHER: 2, "masked": 3, "masked-2": 4, f"to {MAIL}": 5}
     plain, nested, own_name = mask(
         {"orders": keys, "mail": [MAIL, OTHER]},
@@ -75,28 +75,32 @@ def test_masked_values_are_masked_in_keys_and_no_entry_is_lost(mask):
     assert own_name == {"mail": "masked", "__proto__": {"note": "masked"}}
 
 
-def test_masked_values_are_found_in_urls_and_as_json(mask):
+def test_masks_values_in_urls_and_json(mask):
     values = ["Ada L@ve", '{"key": 1}', "mask"]
-    (found,) = mask({"mail": values, "copies": ["/Ada%20L%40ve?q=Ada+L%40ve&MAIL=x", '{"key": 1}', "a mask"]})
-    assert found["copies"] == ["/masked?q=masked&MAIL=masked", "masked", "a masked"]
+    (masked,) = mask(
+        {"mail": values, "copies": ["/Ada%20L%40ve?q=Ada+L%40ve&MAIL=x", '{"key": 1}', "a mask"]}
+    )
+    assert masked["copies"] == ["/masked?q=masked&MAIL=masked", "masked", "a masked"]
 
 
-def test_many_values_in_many_keys_and_strings_are_all_masked(mask):
+def test_masks_many_values_in_keys_and_strings(mask):
     mails = [f"u{number}@ex.org" for number in range(480)]
-    (found,) = mask({"mail": mails, "notes": [f"to {each}" for each in mails], "by": dict.fromkeys(mails, 1)})
-    assert (set(found["notes"]), len(found["by"])) == ({"to masked"}, 480)
-    assert "@" not in json.dumps(found)
+    (masked,) = mask(
+        {"mail": mails, "notes": [f"to {address}" for address in mails], "by": dict.fromkeys(mails, 1)}
+    )
+    assert (set(masked["notes"]), len(masked["by"])) == ({"to masked"}, 480)
+    assert "@" not in json.dumps(masked)
 
 
 def test_deeply_nested_json_does_not_grow_exponentially(mask):
     text = json.dumps({"mail": MAIL})
     for _ in range(40):  # these escapes grow slowly; the usual ones double with each level
         text = '["' + text.replace("\\", "\\u005c").replace('"', "\\u0022") + '"]'
-    (found,) = mask(text)
-    assert len(found) < 200
-    assert "masked" in found
+    (masked,) = mask(text)
+    assert len(masked) < 200
+    assert "masked" in masked
 
 
-def test_half_a_surrogate_pair_is_masked_like_other_characters(mask):
-    (found,) = mask({"mail": "one\ud83d", "note": "to one\ud83d"})
-    assert found == {"mail": "masked", "note": "to masked"}
+def test_masks_lone_surrogate(mask):
+    (masked,) = mask({"mail": "one\ud83d", "note": "to one\ud83d"})
+    assert masked == {"mail": "masked", "note": "to masked"}

@@ -1,4 +1,4 @@
-"""Calls that real runtimes keep, and trials on them, without a platform around."""
+"""Records invocations in real runtimes and replays them, without a platform."""
 
 import contextlib
 import datetime
@@ -22,32 +22,32 @@ from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import toolchains
 
 FUNCTIONS = Path(__file__).with_name("functions")
-REMEMBER = ("cached", "ticket")
-"""Functions whose answers depend on earlier calls."""
+STATEFUL_FUNCTIONS = ("cached", "ticket")
+"""Functions whose responses depend on earlier invocations."""
 KEY = "a-key-of-the-bank"
 Change = Sequence[Sequence[str]] | Mapping[str, str]
-"""Texts of the code with what takes their place, or variables."""
+"""Pairs of source text and its replacement, or environment variables."""
 
 
 class Workbench:
-    """Functions by their names in FUNCTIONS; `shop-go` is `order-go` with a bank."""
+    """Runs the functions in FUNCTIONS by name. `shop-go` is `order-go` with a bank."""
 
     def __init__(self, folder: Path, bank: str) -> None:
         self._folder, self._bank, self._runtimes = folder, bank, toolchains(folder)
         self._closed_port = socket.socket()
         self._closed_port.bind(("127.0.0.1", 0))
         self.nobody = self._closed_port.getsockname()[1]
-        """A port at which no server answers."""
+        """A port on which no server listens."""
         self._old: dict[tuple[str, int], list[FunctionProcess]] = {}
 
     def close(self) -> None:
-        """End what still runs."""
+        """Stop all running functions."""
         self._closed_port.close()
-        for one in itertools.chain(*self._old.values()):
-            one.close()
+        for process in itertools.chain(*self._old.values()):
+            process.close()
 
     def missing(self, name: str) -> str:
-        """Return why a function cannot run here; empty if it can."""
+        """Return why a function cannot run here, or an empty string if it can."""
         return self._runtime(name).missing()
 
     def start(self, name: str, change: Change = (), **variables: str) -> FunctionProcess:
@@ -61,52 +61,62 @@ class Workbench:
             for before, after in change:
                 assert before in file.read_text(), before
                 file.write_text(file.read_text().replace(before, after))
-        usual = (
+        defaults = (
             {"BANK": self._bank, "KEY": KEY} if name.startswith("shop") else {"MAIL_PORT": str(self.nobody)}
         )
-        return self._runtime(name).start_folder(source, usual | variables)
+        return self._runtime(name).start_folder(source, defaults | variables)
 
     def kept(
         self, name: str, events: Sequence[Any], keeping: HistorySettings, **variables: str
     ) -> list[InvocationRecord]:
-        """Call a function with events, and return what it keeps of that, the oldest first."""
-        said = {"K_REVISION": "r", **keeping.variables(["KEY"]), **variables}
-        with contextlib.closing(self.start(name, **said)) as function:
+        """Invoke a function with events, and return the recorded invocations, oldest first."""
+        environment = {"K_REVISION": "r", **keeping.variables(["KEY"]), **variables}
+        with contextlib.closing(self.start(name, **environment)) as function:
             function.started()
             for number, event in enumerate(events):
                 function.send(event, ce_id=f"e{number}", ce_subject=f"order {number}")
             function.terminate()
             function.exit_status()
-        told, begin = PodInvocationBuffer(1), '{"calls":"'
-        told.feed(
+        collector, prefix = PodInvocationBuffer(1), '{"calls":"'
+        collector.feed(
             (),
             (
-                one[len(begin) : -len(INVOCATION_RECORD_SUFFIX)]
-                for one in function.lines
-                if one.endswith(INVOCATION_RECORD_SUFFIX)
+                line[len(prefix) : -len(INVOCATION_RECORD_SUFFIX)]
+                for line in function.lines
+                if line.endswith(INVOCATION_RECORD_SUFFIX)
             ),
         )
-        found = merge_invocations(told.invocations(), HistorySettings(), datetime.datetime.now(datetime.UTC))
-        return sorted(found, key=lambda call: int(call.event.id[1:]))
+        invocations = merge_invocations(
+            collector.invocations(), HistorySettings(), datetime.datetime.now(datetime.UTC)
+        )
+        return sorted(invocations, key=lambda call: int(call.event.id[1:]))
 
     def report(self, name: str, calls: Sequence[InvocationRecord], change: Change = ()) -> dict[str, Any]:
-        """Try a changed function on calls, with the variables that a trial's pod has.
+        """Replay invocations against a changed function, with the variables of a replay test pod.
 
-        The old code goes on running for the next trial of the same function and calls.
+        The old code keeps running for the next replay test of the same function and invocations.
         """
         requests, file = (
             [replay_request(call, FunctionId("a", "b")) for call in calls],
             self._folder / "calls.gz",
         )
         file.write_bytes(gzip.compress(json.dumps(requests).encode()))
-        said = {"KNATIVE_LAMBDA_TRIAL": str(file), VARIABLE: "false", "LOG_LEVEL": "debug", "KEY": MASKED}
-        if name in REMEMBER or (name, len(calls)) not in self._old:
-            for one in itertools.chain(*self._old.values()):
-                one.close()
-            self._old = {(name, len(calls)): [self.start(name, PYTHONHASHSEED=seed, **said) for seed in "12"]}
-        with contextlib.closing(self.start(name, change, PYTHONHASHSEED="1", **said)) as new:
+        environment = {
+            "KNATIVE_LAMBDA_TRIAL": str(file),
+            VARIABLE: "false",
+            "LOG_LEVEL": "debug",
+            "KEY": MASKED,
+        }
+        if name in STATEFUL_FUNCTIONS or (name, len(calls)) not in self._old:
+            for process in itertools.chain(*self._old.values()):
+                process.close()
+            self._old = {
+                (name, len(calls)): [self.start(name, PYTHONHASHSEED=seed, **environment) for seed in "12"]
+            }
+        with contextlib.closing(self.start(name, change, PYTHONHASHSEED="1", **environment)) as new:
             ports = [
-                getattr(one, "port", 0) or one.started().port for one in (*self._old[name, len(calls)], new)
+                getattr(process, "port", 0) or process.started().port
+                for process in (*self._old[name, len(calls)], new)
             ]
             return caller.run_replay_test(requests, [caller.Function("127.0.0.1", port) for port in ports])
 
@@ -115,7 +125,7 @@ class Workbench:
 
 
 def verdict(report: Mapping[str, Any]) -> str:
-    """Return the worst that a report says."""
+    """Return the most severe result in a report."""
     kinds = {call["kind"] for call in report["calls"]} | ({"slower"} if report["slower"] else set())
     return next(
         kind for kind in ("fails", "differs", "unjudged", "slower", "mended", "same") if kind in kinds

@@ -26,5 +26,5 @@ def _hang(_: str, __: Properties) -> None:
 
 
 if __name__ == "__main__":
-    salts.know()
+    salts.preload_known_keys()
     sys.exit(main(providers={"fake": world(os.environ).provider}))

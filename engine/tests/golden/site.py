@@ -30,7 +30,7 @@ _SERVER_FIELDS = ("uid", "resourceVersion", "creationTimestamp", "generation", "
 
 Json = dict[str, Any]
 
-salts.know()
+salts.preload_known_keys()
 
 
 def recorded(name: str) -> list[Json]:

@@ -1,11 +1,11 @@
 """Providers share connections."""
 
 from engine.kubernetes import KubernetesProviders
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 
 
 def test_same_kubeconfig_shares_connection(server):
-    server.handler = lambda request: Answer(200, {"kind": "ConfigMap", "metadata": {}})
+    server.handler = lambda request: Response(200, {"kind": "ConfigMap", "metadata": {}})
     providers = KubernetesProviders()
     for _ in range(3):
         provider = providers()

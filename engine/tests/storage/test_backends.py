@@ -50,10 +50,10 @@ def test_works_without_hard_links(tmp_path: Path, world: World, monkeypatch: pyt
 
 
 def test_keys_match_pulumi_backend(s3_server: str, s3_credentials: None, world: World) -> None:
-    url = s3server.fresh(s3_server, "pre/fix")
+    url = s3server.create_bucket_url(s3_server, "pre/fix")
     Engine(open_backend(url), {"fake": world.provider}).up(StackRef("proj", "dev"), lambda: Thing("a"))
 
-    client = s3server.opened(url).client
+    client = s3server.open_s3_backend(url).client
     [bucket] = [entry["Name"] for entry in client.list_buckets()["Buckets"] if f"/{entry['Name']}/" in url]
     keys = [entry["Key"] for entry in client.list_objects_v2(Bucket=bucket)["Contents"]]
     assert all(key.startswith("pre/fix/.pulumi/") for key in keys)
@@ -62,7 +62,7 @@ def test_keys_match_pulumi_backend(s3_server: str, s3_credentials: None, world: 
 
 def test_an_update_takes_few_requests(s3_url: str, world: World) -> None:
     """Pulumi's CLI needs some 17 PUTs and copies, 22 LISTs and 15 HEADs for the first of these."""
-    backend = s3server.by_client(s3_url)
+    backend = s3server.open_with_boto3(s3_url)
     engine = Engine(backend, {"fake": world.provider})
     stack = StackRef("proj", "dev")
     counts: list[dict[str, int]] = []

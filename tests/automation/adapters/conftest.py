@@ -1,4 +1,4 @@
-"""What adapters talk to: servers whose answers a test gives, and AWS's client without its pauses."""
+"""Mock servers for adapter tests, and botocore without retry delays."""
 
 import contextlib
 
@@ -10,24 +10,24 @@ from tests.tinyserver import TinyServer
 
 @pytest.fixture(autouse=True)
 def no_pauses(monkeypatch):
-    """Spare the tests botocore's pauses, which are random and up to some seconds long."""
+    """Disables botocore's random retry delays, which can last seconds."""
     monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
     monkeypatch.setattr("botocore.retries.standard.ExponentialBackoff.delay_amount", lambda *_: 0.0)
 
 
 @pytest.fixture
 def server():
-    """Answers with JSON."""
+    """A mock JSON server."""
     with TinyServer() as server:
         yield server
 
 
 @pytest.fixture
 def faults(nobody):
-    """A proxy without a server behind it: it answers with any bytes, breaks off or stalls."""
-    with proxy(nobody) as (made, url):
-        made.url, made.address = url, url.removeprefix("http://")
-        yield made
+    """A proxy without a backend that can return any bytes, drop the connection or stall."""
+    with proxy(nobody) as (failing, url):
+        failing.url, failing.address = url, url.removeprefix("http://")
+        yield failing
 
 
 @pytest.fixture

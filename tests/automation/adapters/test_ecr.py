@@ -1,4 +1,4 @@
-"""ECR: repositories are there before a build's Job, tags that stay are not pushed to, images have a size."""
+"""ECR: repositories are created before a build, immutable tags are not reused, images have sizes."""
 
 import json
 
@@ -15,7 +15,7 @@ from tests import emulated_aws
 from tests.automation.conftest import DIGEST
 from tests.automation.environments import settings
 from tests.automation.failing_proxy import proxy
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import approving, dry
 
 ACCOUNT, REGION = "123456789012", "eu-west-1"
@@ -32,12 +32,12 @@ def address():
 
 @pytest.fixture
 def between(address, monkeypatch):
-    """The proxy before the emulated ECR."""
-    with proxy(address) as (made, url):
+    """A proxy in front of the emulated ECR."""
+    with proxy(address) as (failing, url):
         monkeypatch.setenv("AWS_ENDPOINT_URL_ECR", url)
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", "key")
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "secret")
-        yield made
+        yield failing
 
 
 @pytest.fixture
@@ -50,7 +50,10 @@ def cloud(address, between, closed):
 
 
 def repositories(cloud):
-    return {one["repositoryName"]: one for one in cloud.describe_repositories()["repositories"]}
+    return {
+        repository["repositoryName"]: repository
+        for repository in cloud.describe_repositories()["repositories"]
+    }
 
 
 def ecr(**options):
@@ -69,9 +72,7 @@ def push(cloud, image):
     ({"access_key_id": "key"}, "key"),
     ({}, "key"),
 )
-def test_ecr_is_never_asked_with_another_storages_key(
-    storage, signer, between, closed, monkeypatch, tmp_path
-):
+def test_ecr_never_uses_other_storage_key(storage, signer, between, closed, monkeypatch, tmp_path):
     """A file has the credentials that come after the environment's, as a pod's role does."""
     (tmp_path / "role").write_text("[default]\naws_access_key_id = role\naws_secret_access_key = secret\n")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "role"))
@@ -81,7 +82,7 @@ def test_ecr_is_never_asked_with_another_storages_key(
     assert f"/{REGION}/ecr/" in between.credentials[0]
 
 
-def test_missing_repositories_are_made_with_the_environments_policies_and_keep_their_tags(cloud, closed):
+def test_creates_missing_repositories_with_policies(cloud, closed):
     destination, image = closed(ecr(retention_days=30)), f"{IMAGES}:t"
     for _ in ("without a repository", "without an image"):
         assert not destination.is_tag_taken(image)
@@ -92,9 +93,9 @@ def test_missing_repositories_are_made_with_the_environments_policies_and_keep_t
         False,
     )
     for name, tags, days in (("knative-lambdas", "IMMUTABLE", 30), ("kaniko-cache", "MUTABLE", 3)):
-        found = repositories(cloud)[name]
-        assert found["imageTagMutability"] == tags
-        assert found["imageScanningConfiguration"] == {"scanOnPush": True}
+        repository = repositories(cloud)[name]
+        assert repository["imageTagMutability"] == tags
+        assert repository["imageScanningConfiguration"] == {"scanOnPush": True}
         policy = cloud.get_lifecycle_policy(repositoryName=name)["lifecyclePolicyText"]
         assert f'"countNumber": {days}}}' in policy
 
@@ -108,13 +109,13 @@ def test_an_existing_repository_is_not_changed(cloud, closed):
 
 
 @cases("ghcr.io", "localhost:5001", f"{REGISTRY}.evil.test")
-def test_a_registry_other_than_ecr_needs_no_repository(registry, between):
+def test_other_registries_need_no_repository(registry, between):
     other = registries.create(settings(environment="local", registry=registry))
     other.ensure_repositories()
     assert (other.is_tag_taken(f"{registry}/knative-lambdas:t"), between.requests) == (False, [])
 
 
-def test_ecr_says_what_a_tag_stands_for_though_it_throttles_or_breaks_off_at_first(cloud, between, closed):
+def test_tag_lookup_retries_transient_errors(cloud, between, closed):
     (destination := closed(ecr())).ensure_repositories()
     push(cloud, "t")
     (image,) = cloud.describe_images(repositoryName="knative-lambdas")["imageDetails"]
@@ -130,21 +131,21 @@ def test_ecr_says_what_a_tag_stands_for_though_it_throttles_or_breaks_off_at_fir
 
 
 @cases((lambda it: it.say(400, THROTTLED), "ThrottlingException"), (lambda it: it.drop, "knative-lambdas"))
-def test_ecr_that_goes_on_failing_is_a_retryable_error_before_the_build(how, problem, between, closed):
+def test_persistent_failure_is_retryable(how, problem, between, closed):
     between.fail("POST", "/", how(between))
-    with refused(problem, DependencyUnavailable):
+    with expect_error(problem, DependencyUnavailable):
         closed(ecr()).ensure_repositories()
 
 
-def test_a_repository_that_may_not_be_made_is_an_error_about_that_right_alone(between, closed, caplog):
+def test_denied_create_names_missing_permission(between, closed, caplog):
     between.fail("POST", "/", between.say(400, b'{"__type": "RepositoryNotFoundException"}'), times=1)
     between.fail("POST", "/", between.say(400, DENIED))
-    with refused("grant ecr:CreateRepository to the control plane's role", DependencyUnavailable):
+    with expect_error("grant ecr:CreateRepository to the control plane's role", DependencyUnavailable):
         closed(ecr()).ensure_repositories()
     assert "registry lookup failed" not in caplog.messages
 
 
-async def test_a_plan_makes_no_repository_and_content_that_is_built_again_gets_a_new_tag(cloud, make_world):
+async def test_plan_creates_nothing_and_rebuild_gets_new_tag(cloud, make_world):
     world = make_world(environment="dev", registry=REGISTRY)
     world.destination = registries.create(world.settings)
     world.restart()

@@ -15,31 +15,34 @@ from automation.outbox.cloudevents import Message
 from automation.outbox.outbox import CircuitBreaker, EventRejected
 from components.settings.delivery import DeliverySettings
 from tests.automation.environments import settings
-from tests.automation.tables import cases, refused
-from tests.servers import answering
-from tests.tinyserver import Answer
+from tests.automation.tables import cases, expect_error
+from tests.servers import serve_in_thread
+from tests.tinyserver import Response
 
 MESSAGE = Message(body=b'{"id":"1"}', content_type="application/cloudevents+json")
 
 
 @cases(([301, 401, 404, 429, 500, 503], DependencyUnavailable), ([400, 413, 415, 422], EventRejected))
-def test_an_event_or_a_letter_is_refused_for_good_unless_a_retry_may_help(statuses, error, server, closed):
-    events, letters = closed(HttpSink(server.url, 5)), closed(HttpDeadLetterSink(server.url, connections=1))
-    server.answers = [*map(Answer, (202, *statuses, statuses[-1]))]
+def test_classifies_statuses_as_retryable_or_permanent(statuses, error, server, closed):
+    events, dead_letters = (
+        closed(HttpSink(server.url, 5)),
+        closed(HttpDeadLetterSink(server.url, connections=1)),
+    )
+    server.answers = [*map(Response, (202, *statuses, statuses[-1]))]
     events.send(MESSAGE)
     for status in statuses:
-        with refused(str(status), error):
+        with expect_error(str(status), error):
             events.send(MESSAGE)
     sent = server.requests[0]
     assert (sent.body, HTTPHeaderDict(sent.headers)["content-type"]) == ({"id": "1"}, MESSAGE.content_type)
     assert server.connections == 1
-    with refused(str(status), error):
-        letters.keep({}, b"")
+    with expect_error(str(status), error):
+        dead_letters.keep({}, b"")
 
 
-def test_a_scheduler_that_fails_five_times_is_left_alone_for_a_minute(server, closed, monkeypatch):
+def test_scheduler_breaker_opens_after_five_failures(server, closed, monkeypatch):
     monkeypatch.setattr(http, "CircuitBreaker", partial(CircuitBreaker, clock=lambda: times[len(tries)]))
-    times, tries, server.handler = (*[0.0] * 8, 59.9, 60.0), [], lambda _: Answer(503)
+    times, tries, server.handler = (*[0.0] * 8, 59.9, 60.0), [], lambda _: Response(503)
     webhook = http.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
     closed(webhook.sink)
     for _ in times:
@@ -49,21 +52,21 @@ def test_a_scheduler_that_fails_five_times_is_left_alone_for_a_minute(server, cl
     assert tries == [1, 2, 3, 4, 5, 5, 5, 5, 5, 6]
 
 
-def test_a_letter_is_kept_as_it_is_and_answers_about_letters_are_passed_on(server, closed):
-    server.answers = [Answer(200), Answer(409, {"error": "in use"})]
+def test_dead_letter_requests_are_passed_through(server, closed):
+    server.answers = [Response(200), Response(409, {"error": "in use"})]
     closed(HttpDeadLetterSink(server.url, connections=1)).keep({"ce-id": "1"}, b"body")
-    answer = closed(DeadLetterClient(f"{server.url}/", connections=1)).ask("GET", "/dead?count=1", {}, b"")
-    assert (answer.status, answer.body) == (409, b'{"error": "in use"}')
-    asked = [(one.method, one.path, one.query, one.body) for one in server.requests]
-    assert asked == [("POST", "/", {}, "body"), ("GET", "/dead", {"count": "1"}, None)]
+    response = closed(DeadLetterClient(f"{server.url}/", connections=1)).ask("GET", "/dead?count=1", {}, b"")
+    assert (response.status, response.body) == (409, b'{"error": "in use"}')
+    requests = [(request.method, request.path, request.query, request.body) for request in server.requests]
+    assert requests == [("POST", "/", {}, "body"), ("GET", "/dead", {"count": "1"}, None)]
 
 
 NAME = "lambda-acme-greeter"
 
 
 def gateway(url):
-    place = f"http://{{name}}.{{namespace}}.localhost:{url.rpartition(':')[2]}"
-    return HttpFunctions(settings(environment="local", function_url=place))
+    function_url = f"http://{{name}}.{{namespace}}.localhost:{url.rpartition(':')[2]}"
+    return HttpFunctions(settings(environment="local", function_url=function_url))
 
 
 @cases(
@@ -75,20 +78,20 @@ def gateway(url):
     ),
     (gateway, lambda functions: functions.call(NAME, MESSAGE, 5), "could not be reached"),
 )
-def test_a_server_that_is_away_is_worth_a_retry(adapter, ask, problem, nobody, closed):
-    with refused(problem, DependencyUnavailable):
+def test_unavailable_server_is_retryable(adapter, ask, problem, nobody, closed):
+    with expect_error(problem, DependencyUnavailable):
         ask(closed(adapter(nobody)))
 
 
 @cases(422, 502)
-def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(status, server, closed):
+def test_invokes_and_probes_by_host_name(status, server, closed):
     functions = closed(gateway(server.url))
-    server.answers = [Answer(status, "no", {"Ce-Type": "t"}), Answer(200)]
-    answered = functions.call(NAME, MESSAGE, 5)
-    assert (answered.status, answered.headers["ce-type"], answered.body) == (status, "t", b'"no"')
+    server.answers = [Response(status, "no", {"Ce-Type": "t"}), Response(200)]
+    response = functions.call(NAME, MESSAGE, 5)
+    assert (response.status, response.headers["ce-type"], response.body) == (status, "t", b'"no"')
     assert (functions.obstacle(NAME), server.requests[1].path) == ("", "/health")
     host = f"{NAME}.knative-lambda-local.localhost:{server.port}"
-    assert [one.headers["host"] for one in server.requests] == [host, host]
+    assert [request.headers["host"] for request in server.requests] == [host, host]
 
 
 @cases(
@@ -100,13 +103,13 @@ def test_a_function_is_called_and_looked_at_by_its_host_name_below_localhost(sta
         "exceeds the limit of 4194304",
     ),
 )
-def test_what_is_no_whole_answer_of_the_function_is_an_error_of_its_own(how, error, problem, faults, closed):
+def test_incomplete_response_raises_specific_error(how, error, problem, faults, closed):
     faults.fail("POST", "/", how(faults))
-    with refused(problem, error):
+    with expect_error(problem, error):
         closed(gateway(faults.url)).call(NAME, MESSAGE, 30)
 
 
-def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is_none(faults, closed):
+def test_slow_response_times_out(faults, closed):
     def drip(handler):
         handler.wfile.write(b"HTTP/1.1 200 OK\r\nCe-Type: t\r\nContent-Length: 100000\r\n\r\n")
         with contextlib.suppress(OSError):
@@ -125,11 +128,11 @@ def test_a_response_that_does_not_begin_or_does_not_end_within_the_time_limit_is
     is_closed=(lambda it: it.say(503, b"upstream connect error"), "returned 503: upstream connect error"),
     hangs_up=(lambda it: it.drop, "closed connection"),
 )
-def test_a_function_is_reached_if_its_gateway_passes_the_request_on(how, why, faults, closed, monkeypatch):
+def test_reachability_depends_on_gateway_response(how, why, faults, closed, monkeypatch):
     monkeypatch.setattr(http, "_PROBE_TIMEOUT", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
-    said = closed(gateway(faults.url)).obstacle(NAME)
-    assert (bool(said), why in said) == (bool(why), True)
+    obstacle = closed(gateway(faults.url)).obstacle(NAME)
+    assert (bool(obstacle), why in obstacle) == (bool(why), True)
 
 
 @cases(
@@ -139,27 +142,27 @@ def test_a_function_is_reached_if_its_gateway_passes_the_request_on(how, why, fa
     is_unavailable=(lambda it: it.say(503, b"upstream connect error"), None),
     hangs_up=(lambda it: it.drop, None),
 )
-def test_a_probe_returns_only_a_status_of_the_function_itself(how, status, faults, closed):
+def test_probe_ignores_gateway_statuses(how, status, faults, closed):
     faults.fail("GET", "/", how(faults))
     probe = partial(closed(gateway(faults.url)).probe, NAME, {"K-Original-Host": "shop.example.com"})
     if status:
         assert probe() == status
     else:
-        with refused("could not be reached", DependencyUnavailable):
+        with expect_error("could not be reached", DependencyUnavailable):
             probe()
 
 
-def test_keys_are_fetched_through_the_environments_proxy_unless_the_host_is_excepted(monkeypatch):
+def test_key_fetch_honours_proxy_settings(monkeypatch):
     class NoTunnel(BaseHTTPRequestHandler):
         def do_CONNECT(self):
-            asked.append((self.path, self.headers["Proxy-Authorization"]))
+            tunnels.append((self.path, self.headers["Proxy-Authorization"]))
             self.send_error(403)
 
-    asked = []
-    with answering(ThreadingHTTPServer(("127.0.0.1", 0), NoTunnel)) as proxy:
+    tunnels = []
+    with serve_in_thread(ThreadingHTTPServer(("127.0.0.1", 0), NoTunnel)) as proxy:
         monkeypatch.setenv("https_proxy", f"http://ann:pass@127.0.0.1:{proxy.server_port}")
         monkeypatch.setenv("no_proxy", "near.example.com")
-        with refused("403", DependencyUnavailable):
+        with expect_error("403", DependencyUnavailable):
             fetch_jwks("https://accounts.example.com")
     with http.proxied_pool("https://near.example.com") as pool:
-        assert (asked, pool.proxy) == ([("accounts.example.com:443", "Basic YW5uOnBhc3M=")], None)
+        assert (tunnels, pool.proxy) == ([("accounts.example.com:443", "Basic YW5uOnBhc3M=")], None)

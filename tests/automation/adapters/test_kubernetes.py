@@ -1,4 +1,4 @@
-"""What is read from a cluster and kept there, with the local platform's API server."""
+"""Kubernetes adapters against the emulator's API server."""
 
 import contextlib
 import json
@@ -25,10 +25,10 @@ from kubernetes_client.kubeconfig import Source, connect
 from kubernetes_client.rest import Client
 from monitor.events import Message
 from tests.automation.environments import settings
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import NOW
 from tests.emulator.objectstore.conftest import serving
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 
 POD = {"restartPolicy": "Never", "containers": [{"name": "kaniko", "image": "registry.test/x"}]}
 KINDS = {
@@ -59,9 +59,9 @@ class Cluster:
         return f"/{KINDS[kind][0]}/namespaces/{self.settings.namespace}/{kind.lower()}s"
 
     def put(self, kind, name, labels, notes=None, status=None, **fields):
-        made = self.client.create(self.path(kind), manifest(kind, name, labels, notes, **fields))
+        created = self.client.create(self.path(kind), manifest(kind, name, labels, notes, **fields))
         if status:
-            self.client.replace(f"{self.path(kind)}/{name}/status", made | {"status": status})
+            self.client.replace(f"{self.path(kind)}/{name}/status", created | {"status": status})
 
 
 @pytest.fixture
@@ -70,11 +70,11 @@ def cluster():
         yield Cluster(server, lambda adapter: adapters.enter_context(contextlib.closing(adapter)))
 
 
-def of(parser, component="function"):
+def labels_for(parser, component="function"):
     return function_labels("acme", parser, component)
 
 
-def test_domain_mappings_are_listed_for_exactly_the_given_functions(cluster):
+def test_lists_domain_mappings_of_given_functions(cluster):
     for tenant, name in (("acme", "a"), ("acme", "b"), ("acme", "c"), ("other", "a")):
         cluster.put(
             "DomainMapping", f"{tenant}-{name}.example.com", function_labels(tenant, name, "function")
@@ -82,12 +82,15 @@ def test_domain_mappings_are_listed_for_exactly_the_given_functions(cluster):
     cluster.put("DomainMapping", "foreign.example.com", {"parser-id": "a"})
     reader = cluster.adapter(kubernetes.KubernetesRollouts)
     mappings = reader.list_domain_mappings({FunctionId("acme", "a"), FunctionId("acme", "b")})
-    assert [one["metadata"]["name"] for one in mappings] == ["acme-a.example.com", "acme-b.example.com"]
+    assert [mapping["metadata"]["name"] for mapping in mappings] == [
+        "acme-a.example.com",
+        "acme-b.example.com",
+    ]
     with pytest.raises(DependencyUnavailable):  # this API server has no cert-manager
         reader.list_objects("acme.cert-manager.io/v1", "Challenge")
 
 
-def test_a_build_has_no_log_before_it_begins_and_the_clusters_refusal_of_its_pod_is_its_obstacle(cluster):
+def test_pending_build_reports_pod_rejection(cluster):
     logs = cluster.adapter(kubernetes.KubernetesBuildLogs)
     message = 'Error creating: pods "b-x" is forbidden: exceeded quota'
     cluster.put("Pod", "a-x", {"batch.kubernetes.io/job-name": "a"})
@@ -97,23 +100,25 @@ def test_a_build_has_no_log_before_it_begins_and_the_clusters_refusal_of_its_pod
     assert "exceeded quota" in logs.obstacle("b")
 
 
-def test_jobs_of_runs_are_created_once_and_listed_until_their_end_is_recorded(cluster):
+def test_run_jobs_are_idempotent_and_listed_until_settled(cluster):
     jobs = cluster.adapter(kubernetes.KubernetesJobRuns)
-    labels = of("sum", job_run.COMPONENT) | {job_run.RUN: "a"}
-    made = [jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"]
+    labels = labels_for("sum", job_run.COMPONENT) | {job_run.RUN: "a"}
+    created = [
+        jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"
+    ]
     jobs.begin("a")
     jobs.settle("b")
     for act in (jobs.begin, jobs.settle, jobs.delete):
         act("gone")
-    assert (made, jobs.pod("gone"), jobs.refusal("gone")) == ([True, False, True], None, "")
-    assert [(one["metadata"]["name"], one["spec"]["suspend"]) for one in jobs.jobs()] == [("a", False)]
+    assert (created, jobs.pod("gone"), jobs.refusal("gone")) == ([True, False, True], None, "")
+    assert [(job["metadata"]["name"], job["spec"]["suspend"]) for job in jobs.jobs()] == [("a", False)]
 
 
-def test_services_are_found_by_their_function_and_by_a_pending_rollout(cluster):
-    cluster.put("Service", "lambda-acme-new", of("new") | {ROLLOUT: PENDING})
-    cluster.put("Service", "lambda-acme-old", of("old"))
+def test_finds_services_by_function_and_rollout(cluster):
+    cluster.put("Service", "lambda-acme-new", labels_for("new") | {ROLLOUT: PENDING})
+    cluster.put("Service", "lambda-acme-old", labels_for("old"))
     functions = cluster.adapter(kubernetes.KubernetesRollouts)
-    assert [one["metadata"]["name"] for one in functions.pending()] == ["lambda-acme-new"]
+    assert [service["metadata"]["name"] for service in functions.pending()] == ["lambda-acme-new"]
     assert functions.service(FunctionId("acme", "old"))["metadata"]["name"] == "lambda-acme-old"
     assert functions.service(FunctionId("acme", "nobody")) is None
 
@@ -134,43 +139,50 @@ def test_lists_running_replicas_with_version_and_ports(cluster):
     }
 
 
-def test_revisions_at_rest_keep_no_pods(cluster):
-    for name, least in (("a", "2"), ("b", "2"), ("c", "0")):
-        cluster.put("Revision", name, of("sum"), {MIN_SCALE: least})
+def test_idle_revisions_scale_to_zero(cluster):
+    for name, min_scale in (("a", "2"), ("b", "2"), ("c", "0")):
+        cluster.put("Revision", name, labels_for("sum"), {MIN_SCALE: min_scale})
     cluster.adapter(kubernetes.KubernetesRollouts).rest(FunctionId("acme", "sum"), {"a", "c"})
-    found = [one["metadata"] for one in cluster.client.list(cluster.path("Revision"))["items"]]
-    assert {one["name"]: one["annotations"][MIN_SCALE] for one in found} == {"a": "0", "b": "2", "c": "0"}
+    revisions = [revision["metadata"] for revision in cluster.client.list(cluster.path("Revision"))["items"]]
+    assert {revision["name"]: revision["annotations"][MIN_SCALE] for revision in revisions} == {
+        "a": "0",
+        "b": "2",
+        "c": "0",
+    }
 
 
-def test_functions_that_take_events_are_listed_with_what_they_say_and_followed(cluster):
+def test_lists_and_watches_subscribers(cluster):
     subscriptions = cluster.adapter(kubernetes.KubernetesSubscriptions)
-    takes = {ON: '[{"type": "order.created"}]', ANSWERS: "{}"}
-    cluster.put("Service", "lambda-acme-first", of("first") | {ON: "true"}, takes)
-    cluster.put("Service", "lambda-acme-silent", of("silent"))
-    found, version = subscriptions.all()
-    cluster.put("Service", "lambda-acme-later", of("later") | {ON: "true"}, takes)
-    assert found == {FunctionId("acme", "first"): Subscription(*takes.values())}
+    annotations = {ON: '[{"type": "order.created"}]', ANSWERS: "{}"}
+    cluster.put("Service", "lambda-acme-first", labels_for("first") | {ON: "true"}, annotations)
+    cluster.put("Service", "lambda-acme-silent", labels_for("silent"))
+    subscribers, version = subscriptions.all()
+    cluster.put("Service", "lambda-acme-later", labels_for("later") | {ON: "true"}, annotations)
+    assert subscribers == {FunctionId("acme", "first"): Subscription(*annotations.values())}
     assert next(subscriptions.changes(version, 10)) == (
         FunctionId("acme", "later"),
-        Subscription(*takes.values()),
+        Subscription(*annotations.values()),
     )
 
 
-def test_each_task_has_a_position_that_all_replicas_know_and_the_slower_of_two_is_refused(cluster):
-    one, other = (cluster.adapter(kubernetes.KubernetesTaskCursor, "logs") for _ in range(2))
-    assert (one.place(), one.move(Position(last="fn-a", at=NOW))) == (Position(), True)
-    known = other.place()
+def test_task_cursor_is_shared_and_conditional(cluster):
+    first, second = (cluster.adapter(kubernetes.KubernetesTaskCursor, "logs") for _ in range(2))
+    assert (first.place(), first.move(Position(last="fn-a", at=NOW))) == (Position(), True)
+    known = second.place()
     assert (known.last, known.at) == ("fn-a", NOW)
     assert cluster.adapter(kubernetes.KubernetesTaskCursor).place() == Position()
-    assert (other.move(replace(known, last="fn-b")), one.move(replace(known, last="fn-c"))) == (True, False)
-    assert one.place().last == "fn-b"
+    assert (second.move(replace(known, last="fn-b")), first.move(replace(known, last="fn-c"))) == (
+        True,
+        False,
+    )
+    assert first.place().last == "fn-b"
 
 
-def test_objects_with_our_labels_and_without_ids_as_people_make_them_for_a_try_are_nobodys(cluster):
+def test_ignores_labelled_objects_without_ids(cluster):
     run = {"app.kubernetes.io/component": job_run.COMPONENT, job_run.RUN: "1"}
     cluster.put("Pod", "odd", {"app.kubernetes.io/component": "function"})
     cluster.put("Job", "odd", run)
-    cluster.put("Job", "never-asked-for", of("sum") | run)
+    cluster.put("Job", "never-asked-for", labels_for("sum") | run)
     cluster.put("Service", "odd", {ROLLOUT: PENDING, ON: "true"})
     assert cluster.adapter(kubernetes.KubernetesFunctionLogs).pods(None) == []
     assert list(cluster.adapter(PodMetrics).look()) == []
@@ -179,23 +191,25 @@ def test_objects_with_our_labels_and_without_ids_as_people_make_them_for_a_try_a
     assert cluster.adapter(kubernetes.KubernetesSubscriptions).all()[0] == {}
 
 
-def test_a_cluster_that_cannot_be_reached_or_breaks_off_is_unavailable(server, faults, closed, tmp_path):
+def test_unreachable_cluster_is_unavailable(server, faults, closed, tmp_path):
     with pytest.raises(DependencyUnavailable):
         closed(kubernetes.KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))).pending()
     faults.fail("GET", "/log", faults.break_off)
     breaking = settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url))
     logs = closed(kubernetes.KubernetesFunctionLogs(breaking))
-    with refused("cannot read the function's log", DependencyUnavailable):
+    with expect_error("cannot read the function's log", DependencyUnavailable):
         logs.read("pod", since=0, tail=0, limit=1000, previous=False)
 
 
-def test_what_rabbitmqs_operator_could_not_declare_is_tried_again(server, closed):
+def test_retries_failed_topology_objects(server, closed):
     ready, failed = ([{"type": "Ready", "status": status}] for status in ("True", "False"))
     states = {"new": [], "good": ready, "bad": failed}
     items = [{"metadata": {"name": name}, "status": {"conditions": states[name]}} for name in states]
-    server.handler = lambda it: Answer(200, {"metadata": {}, "items": items * it.path.endswith("/bindings")})
-    own = settings(namespace="own", kubeconfig=server.kubeconfig())
-    topology = closed(kubernetes.KubernetesTopology(own))
+    server.handler = lambda it: Response(
+        200, {"metadata": {}, "items": items * it.path.endswith("/bindings")}
+    )
+    config = settings(namespace="own", kubeconfig=server.kubeconfig())
+    topology = closed(kubernetes.KubernetesTopology(config))
     topology.declare(*topology.undeclared(ours=True))
     change = server.requests[-1]
     assert (change.method, change.path) == ("PATCH", "/apis/rabbitmq.com/v1beta1/namespaces/own/bindings/bad")
@@ -207,11 +221,11 @@ def test_what_rabbitmqs_operator_could_not_declare_is_tried_again(server, closed
     away=(lambda it: it.say(503, b""), False),
     refusing=(lambda it: it.say(400, b""), True),
 )
-def test_reports_of_builds_pause_after_one_that_the_broker_did_not_answer(how, goes_on, faults, closed):
+def test_build_reports_pause_after_broker_outage(how, goes_on, faults, closed):
     faults.fail("POST", "/", how(faults), times=1)
     faults.fail("POST", "/", faults.say(202, b""))
     builds = closed(kubernetes.KubernetesBuilds(settings(delivery=DeliverySettings(broker_uri=faults.url))))
     for problem in ("did not accept the report", "" if goes_on else "did not accept the previous report"):
-        with refused(problem, DependencyUnavailable):
+        with expect_error(problem, DependencyUnavailable):
             builds.report(Message(headers={}, body=b""))
     assert len(faults.requests) == 1 + goes_on

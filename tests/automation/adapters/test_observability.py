@@ -1,4 +1,4 @@
-"""Functions' lines as Loki answers them, and their calls as Prometheus does."""
+"""Function logs from Loki and invocation metrics from Prometheus."""
 
 import contextlib
 import hashlib
@@ -21,10 +21,10 @@ from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings
 from tests.automation.environments import settings
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import FUNCTION
 from tests.on_the_path import needs
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 from tests.waiting import wait_for
 
 POD = "lambda-tp1-parser1-00002-deployment-6c9f-x"
@@ -33,25 +33,30 @@ STATE = Mock(deployments=[Mock(revision=f"{LONG.name}-00040"), Mock(revision="")
 
 
 def result(*series):
-    return Answer(200, {"status": "success", "data": {"result": series}})
+    return Response(200, {"status": "success", "data": {"result": series}})
 
 
 @pytest.fixture
 def loki_with(server, closed, monkeypatch):
-    """Makes a reader of a server that answers queries for these lines as Loki documents them."""
+    """Creates a Loki client whose mock server serves these lines as Loki documents."""
 
     def make(lines, pod_is_a_label=True, login=None, **options):
-        def answer(request):
-            asked, query = request.query, request.query["query"]
+        def respond(request):
+            params, query = request.query, request.query["query"]
             (label, pods), text = re.findall('pod=~"([^"]*)"', query), re.search('[|]= "([^"]*)"|$', query)[1]
-            found = [one for one in lines if int(asked["start"]) <= one[0] < int(asked["end"])]
-            found = [one for one in found if re.fullmatch(label, one[1] * pod_is_a_label)]
-            found = [one for one in found if re.fullmatch(pods, one[1]) and (text or "") in one[2]]
-            found = sorted(found, reverse=asked["direction"] == "backward")[: int(asked["limit"])]
-            values = {pod: [[str(at), line] for at, own, line in found if own == pod] for _, pod, _ in found}
+            matches = [entry for entry in lines if int(params["start"]) <= entry[0] < int(params["end"])]
+            matches = [entry for entry in matches if re.fullmatch(label, entry[1] * pod_is_a_label)]
+            matches = [
+                entry for entry in matches if re.fullmatch(pods, entry[1]) and (text or "") in entry[2]
+            ]
+            matches = sorted(matches, reverse=params["direction"] == "backward")[: int(params["limit"])]
+            values = {
+                pod: [[str(at), line] for at, line_pod, line in matches if line_pod == pod]
+                for _, pod, _ in matches
+            }
             return result(*({"stream": {"pod": pod}, "values": values[pod]} for pod in values))
 
-        server.handler, functions = answer, FunctionSettings(loki_uri=server.url, **options)
+        server.handler, functions = respond, FunctionSettings(loki_uri=server.url, **options)
         return closed(Loki(settings(functions=functions, loki_login_file=login), lambda _: STATE))
 
     monkeypatch.setattr(time, "time_ns", lambda: HOUR)
@@ -59,13 +64,13 @@ def loki_with(server, closed, monkeypatch):
 
 
 @cases(True, False)
-def test_lines_are_in_order_over_pages_wherever_loki_has_their_pod(is_label, loki_with, server, monkeypatch):
+def test_paged_lines_are_ordered(is_label, loki_with, server, monkeypatch):
     monkeypatch.setattr(observability, "PAGE_SIZE", 4)
     lines = [(1 + number // 3, f"{POD}{number % 2}", f"line {number:02}") for number in range(20)]
     other = (5, "lambda-tp1-parser1-more-00001-deployment-a", "of another function")
-    found = list(loki_with([*lines, other], is_label).lines(FUNCTION, 2, 0))
-    assert sorted(line.text for line in found) == [text for *_, text in lines[6:]]
-    assert [line.at for line in found] == sorted(line.at for line in found)
+    results = list(loki_with([*lines, other], is_label).lines(FUNCTION, 2, 0))
+    assert sorted(line.text for line in results) == [text for *_, text in lines[6:]]
+    assert [line.at for line in results] == sorted(line.at for line in results)
     assert server.requests[0].path == "/loki/api/v1/query_range"
 
 
@@ -82,14 +87,14 @@ def pod_of(function, generation):
     (FunctionId("acme-and-son", "orders-and-more-of-them"), 1),
     (LONG, 30),
 )
-def test_a_function_has_its_own_lines_however_its_pods_names_are_cut(function, generation, loki_with):
+def test_matches_truncated_pod_names(function, generation, loki_with):
     sibling = FunctionId(function.third_party_id, f"{function.parser_id}2")
     lines = [(1, pod_of(function, generation), "own"), (2, pod_of(sibling, generation), "another's")]
     assert [line.text for line in loki_with(lines).lines(function, 0, 0)] == ["own"]
     assert re.fullmatch(FUNCTION_PODS, lines[0][1])
 
 
-def test_the_last_lines_are_found_and_with_a_text_those_of_the_minute_before(loki_with):
+def test_tail_and_search_with_context(loki_with):
     minutes = {10: "a", 19: "b", 20.5: "c", 21: "d order-42", 21.1: "e order-42", 40: "f"}
     source = loki_with([(int(at * MINUTE), POD, text) for at, text in minutes.items()])
     assert [line.text for line in source.lines(FUNCTION, 0, 2)] == ["e order-42", "f"]
@@ -98,10 +103,10 @@ def test_the_last_lines_are_found_and_with_a_text_those_of_the_minute_before(lok
 
 
 @cases(("ops:pass:word\n", "Basic b3BzOnBhc3M6d29yZA=="), ("glsa_1\n", "Bearer glsa_1"))
-def test_loki_gets_a_tenant_and_a_login_and_its_errors_are_told(login, sent, loki_with, server, tmp_path):
+def test_sends_loki_credentials_and_reports_errors(login, sent, loki_with, server, tmp_path):
     (tmp_path / "login").write_text(login)
-    server.answers = [Answer(400, "too many")]
-    with refused("too many", DependencyUnavailable):
+    server.answers = [Response(400, "too many")]
+    with expect_error("too many", DependencyUnavailable):
         list(loki_with([], login=tmp_path / "login", loki_tenant="ops").lines(FUNCTION, 0, 0))
     assert {"X-Scope-OrgID": "ops", "Authorization": sent}.items() <= server.requests[0].headers.items()
 
@@ -111,29 +116,29 @@ def test_loki_gets_a_tenant_and_a_login_and_its_errors_are_told(login, sent, lok
     ({"node.local/ports": '{"8080": 41}'}, "41/metrics"),
     ({METRICS_PATH: "/a"}, "8080/a"),
 )
-def test_metrics_are_read_at_the_port_and_path_in_a_pods_annotations(annotations, place):
+def test_metrics_address_comes_from_annotations(annotations, place):
     pod = {"metadata": {"annotations": annotations}, "status": {"podIP": "127.1.2.3"}}
     assert observability.metrics_url(pod) == f"http://127.1.2.3:{place}"
 
 
-def test_calls_of_a_revision_are_counted_with_the_failed_ones_or_the_error_is_told(server, nobody, closed):
+def test_counts_invocations_or_reports_error(server, nobody, closed):
     counts = [{"metric": {"status": kind}, "value": [0, n]} for kind, n in (("success", "7"), ("error", "3"))]
-    server.answers = [result(*counts), Answer(200, {"status": "error", "error": "too many samples"})]
+    server.answers = [result(*counts), Response(200, {"status": "error", "error": "too many samples"})]
     assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == InvocationCounts(total=10, failed=3)
     for url, problem in (
         (server.url, "too many samples"),
         (nobody, "cannot query Prometheus for the invocations of fn-00001"),
     ):
-        with refused(problem, DependencyUnavailable):
+        with expect_error(problem, DependencyUnavailable):
             closed(PrometheusCalls(url, "ns")).calls("fn-00001")
 
 
-def test_the_history_of_a_function_has_a_value_for_each_minute(server, closed, monkeypatch):
+def test_history_has_one_value_per_minute(server, closed, monkeypatch):
     now = 1_700_000_040.0
     monkeypatch.setattr(time, "time", lambda: now)
     server.answers = [result({"metric": {"series": "calls"}, "values": [[now - 60, "4"], [now, "5"]]})]
-    found = closed(PrometheusHistory(server.url, "ns")).history(FUNCTION)
-    assert (found.calls[-3:], sum(found.errors), math.isnan(found.median[-1])) == ([0, 4, 5], 0, True)
+    history = closed(PrometheusHistory(server.url, "ns")).history(FUNCTION)
+    assert (history.calls[-3:], sum(history.errors), math.isnan(history.median[-1])) == ([0, 4, 5], 0, True)
 
 
 EXPOSED = b"""# TYPE knative_lambda_function_invocations_total counter
@@ -164,7 +169,7 @@ def prometheus(faults, tmp_path):
 
 
 @needs("prometheus")
-def test_a_real_prometheus_tells_of_a_revisions_calls_and_of_triggers_with_many_events(prometheus, closed):
+def test_real_prometheus_reports_invocations_and_backlog(prometheus, closed):
     def has_scraped():
         with contextlib.suppress(DependencyUnavailable):
             return ours.calls("fn-00002") == InvocationCounts(total=20, failed=3)
@@ -174,5 +179,5 @@ def test_a_real_prometheus_tells_of_a_revisions_calls_and_of_triggers_with_many_
     assert ours.calls("fn-00001") == other.calls("fn-00002") == InvocationCounts(total=0, failed=0)
     wait_for(ours.backlog)  # of another target, which is scraped at another moment
     assert ours.backlog() == {"lambda-a-slow": 1400}
-    with refused("parse error", DependencyUnavailable):
+    with expect_error("parse error", DependencyUnavailable):
         wrong.calls("fn-00002")

@@ -1,6 +1,6 @@
-"""Registries other than ECR: logins, what they tell of images, pushes, and the compilers that they keep.
+"""Registries other than ECR: authentication, image lookups, pushes and the compiler cache.
 
-tests/emulator/builder/test_reused_images.py compiles with such a compiler, and compares the images.
+tests/emulator/builder/test_reused_images.py compiles with a cached compiler and compares the images.
 """
 
 import datetime
@@ -23,7 +23,7 @@ from components.settings.registry import RegistrySettings
 from tests import image_registry
 from tests.automation.environments import settings
 from tests.automation.source.projects import context
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.waiting import wait_for
 
 MANIFEST = json.dumps({"config": {"size": 100}, "layers": [{"size": 2000}, {"size": 30000}]}).encode()
@@ -45,21 +45,21 @@ def oci(faults, **values):
     (":t", 401, b"", None),
     (":t", 403, b"", None),
 )
-def test_a_registry_says_what_a_tag_or_a_digest_stands_for(name, status, said, found, faults):
+def test_resolves_tag_or_digest(name, status, said, found, faults):
     faults.fail("GET", f"/v2/functions/manifests/{name.partition('@')[2] or 't'}", faults.say(status, said))
     assert oci(faults).find(f"r.test/functions{name}") == found
     assert oci(faults).has(f"r.test/functions{name}") is (found and bool(found.digest))
 
 
-def test_only_the_environments_own_registry_is_queried_and_none_on_the_local_platform(faults):
+def test_queries_only_own_remote_registry(faults):
     assert oci(faults).find("other.test/functions:t") is None
     assert (oci(faults, environment="local").find("r.test/functions:t"), faults.requests) == (None, [])
 
 
 @cases((lambda it: it.say(429, b"", Retry_After="60"), "429"), (lambda it: it.drop, "did not respond"))
-def test_a_registry_that_fails_delays_no_event(how, problem, faults):
+def test_failing_registry_fails_fast(how, problem, faults):
     faults.fail("GET", "/manifests/t", how(faults))
-    with refused(problem, DependencyUnavailable):
+    with expect_error(problem, DependencyUnavailable):
         oci(faults).find("r.test/functions:t")
     assert len(faults.requests) <= 2
 
@@ -70,7 +70,7 @@ def logins(folder, **entries):
     return file
 
 
-def test_a_registry_is_queried_with_a_token_for_the_pull_secret(faults, tmp_path):
+def test_authenticates_with_pull_secret_token(faults, tmp_path):
     file = logins(tmp_path, **{f"https://{faults.address}/v1/": {"auth": ANN}})
     plain = RegistrySettings(insecure=True)
     challenge = f'Bearer realm="{faults.url}/token",service="images",scope="pull"'
@@ -87,18 +87,18 @@ def test_a_registry_is_queried_with_a_token_for_the_pull_secret(faults, tmp_path
     ("registry.test:5000", {"username": "ann", "password": "pass"}, "registry.test:5000"),
     ("https://index.docker.io/v1/", {"auth": ANN}, "docker.io"),
 )
-def test_a_login_is_found_by_the_registrys_host_in_a_file_that_has_to_be_there(place, entry, host, tmp_path):
+def test_finds_login_by_host(place, entry, host, tmp_path):
     file = logins(tmp_path, **{place: entry})
     assert read_docker_auth(file, "unknown.test", host) == {"Authorization": f"Basic {ANN}"}
     assert read_docker_auth(file, "unknown.test") == read_docker_auth(None, host) == {}
-    with refused("cannot read the registry credentials", DependencyUnavailable):
+    with expect_error("cannot read the registry credentials", DependencyUnavailable):
         read_docker_auth(tmp_path / "absent.json", host)
 
 
 @pytest.fixture
 def registry():
-    with image_registry.serving() as made:
-        yield made
+    with image_registry.serving() as server:
+        yield server
 
 
 @cases(
@@ -107,11 +107,11 @@ def registry():
     again_with_a_login=(202, "Basic eA==", b"layer", ""),
     other_content=(202, "", b"other", "the registry returned 400"),
 )
-def test_a_blob_is_pushed_or_the_status_is_told(status, login, content, problem, registry):
+def test_pushes_blob_or_reports_status(status, login, content, problem, registry):
     registry.written, registry.login = status, login or registry.login
     pool, headers = urllib3.PoolManager(), {"Authorization": login}
     repository = Repository(pool, registry.address, "functions", lambda: headers, insecure=True)
-    with refused(problem, DependencyUnavailable):
+    with expect_error(problem, DependencyUnavailable):
         repository.push_blob(digest_of(b"layer"), 5, content)
         assert registry.blobs == {digest_of(b"layer"): b"layer"}
 
@@ -120,7 +120,7 @@ def test_a_blob_is_pushed_or_the_status_is_told(status, login, content, problem,
     (["COPY code ./", "COPY --from=build /build/program ./program"], "sparc", DependencyUnavailable),
     (["COPY code ./code"], "amd64", NotReplaceable),
 )
-def test_a_program_replaces_only_one_of_its_kind(steps, architecture, error, registry, tmp_path):
+def test_binary_replaces_only_compatible_layer(steps, architecture, error, registry, tmp_path):
     (tmp_path / "program").write_bytes(b"new")
     config = {"history": [{"created_by": step} for step in steps], "rootfs": {"diff_ids": steps}}
     digest = registry.add([step.encode() for step in steps], {**config, "architecture": architecture}, "old")
@@ -136,35 +136,38 @@ NEEDLESS = """GOROOT/bin/gofmt GOROOT/pkg/tool/linux_amd64/vet GOROOT/src/fmt/fm
     GOROOT/src/cmd/go/main.go GOMODCACHE/cache/download/example.com/tea/@v/v1.0.0.zip"""
 
 
-def test_what_compiling_needs_is_kept_anew_after_half_a_day_and_used_for_a_day(registry, tmp_path):
-    def keep(output, ended):
+def test_compiler_cache_contents_and_expiry(registry, tmp_path):
+    def run_cache_writer(output, ended):
         (tmp_path / output).mkdir()
         compiler_cache.main(image, {**INSECURE, "BUILDER_OUTPUT": str(tmp_path / output)}, ended)
         return (tmp_path / output / COMPILER_ARCHIVES_FOLDER).exists()
 
-    image, packed = f"{registry.address}/functions:compiler", tmp_path / "first" / COMPILER_ARCHIVES_FOLDER
+    image, archive_folder = (
+        f"{registry.address}/functions:compiler",
+        tmp_path / "first" / COMPILER_ARCHIVES_FOLDER,
+    )
     for file in (tmp_path / path for path in f"{NEEDED} {NEEDLESS}".split()):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text("content")
     with ThreadPoolExecutor() as threads:
-        keeping = threads.submit(keep, "first", ended := threading.Event())
-        wait_for(packed.is_dir)
+        keeping = threads.submit(run_cache_writer, "first", ended := threading.Event())
+        wait_for(archive_folder.is_dir)
         for name in COMPILER_FOLDERS:  # as the last command of a build does
-            with tarfile.open(packed / name, "w") as archive:
+            with tarfile.open(archive_folder / name, "w") as archive:
                 archive.add(tmp_path / name, arcname=".")
-        (packed / COMPLETION_MARKER).touch()
+        (archive_folder / COMPLETION_MARKER).touch()
         keeping.result()
     (folder := tmp_path / "used").mkdir()
-    places = compiler_cache.download_compiler(image, folder, INSECURE)
+    folders = compiler_cache.download_compiler(image, folder, INSECURE)
     files = {str(path.relative_to(folder)) for path in folder.rglob("*") if path.is_file()}
-    assert (places, files) == ({name: str(folder / name) for name in COMPILER_FOLDERS}, {*NEEDED.split()})
+    assert (folders, files) == ({name: str(folder / name) for name in COMPILER_FOLDERS}, {*NEEDED.split()})
     ended.set()  # further builds fail before they pack anything
     layers, config = registry.image("compiler")
     for hours, is_wanted in ((11, False), (13, True), (25, True)):
         created = datetime.datetime.now(datetime.UTC) - datetime.timedelta(hours=hours)
         registry.add(layers, {**config, "created": created.isoformat()}, "compiler")
-        assert keep(f"after-{hours}", ended) == is_wanted
-    with refused("no compiler was cached in the last 24 hours", DependencyUnavailable):
+        assert run_cache_writer(f"after-{hours}", ended) == is_wanted
+    with expect_error("no compiler was cached in the last 24 hours", DependencyUnavailable):
         compiler_cache.download_compiler(image, folder, INSECURE)
 
 
@@ -173,12 +176,14 @@ def test_what_compiling_needs_is_kept_anew_after_half_a_day_and_used_for_a_day(r
     ("fatal error: out of memory", DependencyUnavailable),
     ("parser.go:4:2: module lookup disabled by GOPROXY=off", DependencyUnavailable),
 )
-def test_an_error_in_the_code_needs_no_build_and_any_other_leads_to_one(said, error, tmp_path, capfd):
+def test_only_code_errors_skip_fallback_build(said, error, tmp_path, capfd):
     (go := tmp_path / "go/bin/go").parent.mkdir(parents=True)
     go.write_text(f"#!/bin/sh\ncat <<'END'\n{said}\nEND\nexit 1\n")
     go.chmod(0o755)
-    made = context({"parser.go": "package parser\nfunc Handler(event any) {}\n"}, wrapper={"go.mod": b""})
-    (tmp_path / "context.tar.gz").write_bytes(made.archive)
+    build_context = context(
+        {"parser.go": "package parser\nfunc Handler(event any) {}\n"}, wrapper={"go.mod": b""}
+    )
+    (tmp_path / "context.tar.gz").write_bytes(build_context.archive)
     with pytest.raises(error) as failure:
         compiler_cache.compile_context(
             tmp_path / "context.tar.gz", tmp_path, {"GOROOT": str(tmp_path / "go")}

@@ -1,4 +1,4 @@
-"""Code, contexts and objects by the S3 API, as the stores in memory have them too; and its failures."""
+"""The S3 adapters and their in-memory fakes: code, build contexts, objects and failures."""
 
 import contextlib
 import io
@@ -20,8 +20,8 @@ from emulator.objectstore import ObjectStore
 from monitor.failures import Exit, Reason, classify
 from tests.automation.failing_proxy import proxy
 from tests.automation.memory import MemoryObjects, MemoryStore
-from tests.automation.storage import CONTEXTS, over_s3
-from tests.automation.tables import cases, refused
+from tests.automation.storage import CONTEXTS, s3_settings
+from tests.automation.tables import cases, expect_error
 from tests.emulator.objectstore.conftest import client as client_of
 from tests.emulator.objectstore.conftest import serving
 
@@ -57,8 +57,8 @@ def store_with(request, url, buckets, closed):
             (buckets / "code" / key).write_bytes(data)
             objects["code", key] = data
         if request.param == "s3":
-            return closed(S3Store(over_s3(url, **settings)))
-        store = MemoryStore(CONTEXTS, over_s3(url, **settings).source_limits)
+            return closed(S3Store(s3_settings(url, **settings)))
+        store = MemoryStore(CONTEXTS, s3_settings(url, **settings).source_limits)
         store.objects = objects
         return store
 
@@ -69,11 +69,11 @@ def source(key, bucket="code"):
     return ObjectLocation(bucket=bucket, key=key)
 
 
-def whole(code):
+def read_all(code):
     return {path: b"".join(pieces) for path, pieces in zip(sorted(code), code.stream(), strict=True)}
 
 
-def test_a_folder_is_read_as_files_without_leftovers_and_a_single_object_as_one(store_with):
+def test_reads_folder_or_single_object(store_with):
     folder = {"parser.py": b"code", "lib/a.py": b""}
     leftovers = (".DS_Store", "__pycache__/a.pyc", ".venv/pyvenv.cfg")
     files = {f"p1/{name}": data for name, data in (folder | dict.fromkeys(leftovers, b"x")).items()}
@@ -83,37 +83,37 @@ def test_a_folder_is_read_as_files_without_leftovers_and_a_single_object_as_one(
     assert store.read(source("p2/")) == store.read(source("p2")) == {"parser": b"one"}
     assert store.read(source("p12/main.py")) == {"main.py": b"main"}
     for missing in (source("none/"), source("none/", "no-such-bucket")):
-        with refused("none", SourceNotFound):
+        with expect_error("none", SourceNotFound):
             store.read(missing)
 
 
 @cases({"build": BuildSettings(max_files=2)}, {"source_max_total_bytes": 25}, {"source_max_file_bytes": 9})
-def test_code_beyond_the_limits_is_refused(limit, store_with):
+def test_rejects_code_over_limits(limit, store_with):
     with pytest.raises(InvalidEvent):
         store_with({f"p1/{name}.py": bytes(10) for name in "abc"}, **limit).read(source("p1/"))
 
 
-def test_files_of_any_size_and_number_are_read_only_when_they_are_streamed(store_with):
+def test_files_are_streamed_lazily(store_with):
     files = {f"f{number:03}": b"%d" % number * (number % 2) for number in range(120)}
     files["g"] = bytes(range(256)) * 12_000
     store = store_with({f"p1/{name}": data for name, data in files.items()})
     code = store.read(source("p1/"))
-    assert (code.sizes, whole(code), code.held) == ({name: len(files[name]) for name in files}, files, {})
-    assert whole(store.read(source("p1/g"))) == {"parser": files["g"]}
+    assert (code.sizes, read_all(code), code.held) == ({name: len(files[name]) for name in files}, files, {})
+    assert read_all(store.read(source("p1/g"))) == {"parser": files["g"]}
 
 
 @cases(10, 3_000_000)
-def test_a_file_that_is_replaced_while_it_is_read_is_a_retryable_error(size, url, buckets, closed):
+def test_file_replaced_during_read_is_retryable(size, url, buckets, closed):
     (buckets / "code/p1").mkdir()
     (buckets / "code/p1/other.py").write_bytes(b"x")
     (buckets / "code/p1/parser.py").write_bytes(bytes(size))
-    code = closed(S3Store(over_s3(url))).read(source("p1/"))
+    code = closed(S3Store(s3_settings(url))).read(source("p1/"))
     (buckets / "code/p1/parser.py").write_bytes(b"\x01" * (size + 1))
-    with refused("changed while it was being read", DependencyUnavailable):
-        whole(code)
+    with expect_error("changed while it was being read", DependencyUnavailable):
+        read_all(code)
 
 
-def test_contexts_are_stored_copied_and_removed_however_often(store_with):
+def test_context_operations_are_idempotent(store_with):
     store = store_with({"a": b"code"})
     for key in ("c/p12/a", "c/p12/a2", "c/p12/a2"):
         store.put_context(key, io.BytesIO(b"archive"))
@@ -126,22 +126,22 @@ def test_contexts_are_stored_copied_and_removed_however_often(store_with):
     assert store.read(source("c/", CONTEXTS)) == {"a b/2": b"code", "p12/a2": b"archive"}
 
 
-def test_storage_that_does_not_answer_or_lacks_its_bucket_is_a_retryable_error(nobody, url, closed):
-    store, objects = closed(S3Store(over_s3(nobody))), closed(S3Objects(over_s3(nobody)))
+def test_unavailable_storage_is_retryable(nobody, url, closed):
+    store, objects = closed(S3Store(s3_settings(nobody))), closed(S3Objects(s3_settings(nobody)))
     calls = {store.read: [source("x/")], store.put_context: ["k", io.BytesIO()], store.check: []}
     for call, arguments in (calls | {store.remove_context: ["k"]}).items():
         with pytest.raises(DependencyUnavailable):
             call(*arguments)
-    with refused("storage request for key", DependencyUnavailable):
+    with expect_error("storage request for key", DependencyUnavailable):
         objects.get("key")
-    with refused("missing", DependencyUnavailable):
-        closed(S3Store(over_s3(url, context_bucket="missing"))).put_context("k", io.BytesIO())
+    with expect_error("missing", DependencyUnavailable):
+        closed(S3Store(s3_settings(url, context_bucket="missing"))).put_context("k", io.BytesIO())
 
 
 @cases("memory", "s3", "minio")
-def test_a_key_has_its_last_body_and_keys_are_in_order_over_several_pages(kind, url, closed, request):
+def test_objects_overwrite_and_list_in_order(kind, url, closed, request):
     endpoint = request.getfixturevalue("minio_server") if kind == "minio" else url
-    settings = over_s3(endpoint, context_bucket="states")
+    settings = s3_settings(endpoint, context_bucket="states")
     objects = closed(MemoryObjects() if kind == "memory" else S3Objects(settings))
     names = [f"index/{number:04}" for number in range(FIRST_PAGE_SIZE + 5)]
     for key, body in (("a/b c", b"first"), ("a/b c", b"second"), *zip(names[::-1], itertools.repeat(b""))):
@@ -152,9 +152,9 @@ def test_a_key_has_its_last_body_and_keys_are_in_order_over_several_pages(kind, 
     assert [*objects.keys("index/", after=names[2])] == names[3:]
 
 
-def test_durable_runs_are_stored_beside_the_stacks(url, buckets, closed):
+def test_durable_runs_use_state_bucket(url, buckets, closed):
     backend = f"s3://states/dev?endpoint={url}&s3ForcePathStyle=true"
-    objects = closed(S3Objects(over_s3(url, backend_url=backend)))
+    objects = closed(S3Objects(s3_settings(url, backend_url=backend)))
     for key in ("runs/r1", "durable/r2"):
         objects.put(key, b"other", "text/plain")
     assert [objects.create("durable/r1", body) for body in (b"first", b"second")] == [True, False]
@@ -166,25 +166,25 @@ def test_durable_runs_are_stored_beside_the_stacks(url, buckets, closed):
     assert (buckets / CONTEXTS / "runs/r1").read_bytes() == b"other"
 
 
-def test_functions_may_be_durable_if_the_storage_creates_an_object_once(url, buckets, monkeypatch):
+def test_durable_functions_require_conditional_writes(url, buckets, monkeypatch):
     monkeypatch.setattr("state_storage.s3_contention.KEYS", 1)  # more are for faults that show at times only
-    with proxy(url) as (between, address):
-        between.fail("PUT", "durable", between.drop)
-        conditions = ConditionalWriteCheck(over_s3(address))
+    with proxy(url) as (failing_proxy, address):
+        failing_proxy.fail("PUT", "durable", failing_proxy.drop)
+        conditions = ConditionalWriteCheck(s3_settings(address))
         with pytest.raises(DependencyUnavailable):
             conditions.unsupported_reason()
-        between.mend()
+        failing_proxy.clear_faults()
         assert conditions.unsupported_reason() == ""
-        between.fail("PUT", "durable", between.say(200, b""))
+        failing_proxy.fail("PUT", "durable", failing_proxy.respond_with(200, b""))
         assert (
             "does not support conditional writes"
-            in ConditionalWriteCheck(over_s3(address)).unsupported_reason()
+            in ConditionalWriteCheck(s3_settings(address)).unsupported_reason()
         )
-    assert {request.split("/")[1] for request in between.requests} == {CONTEXTS}
+    assert {request.split("/")[1] for request in failing_proxy.requests} == {CONTEXTS}
     assert not [path for path in (buckets / CONTEXTS).rglob("*") if path.is_file()]
 
 
-def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_why_not(url, buckets, tmp_path):
+def test_context_download_succeeds_or_reports_reason(url, buckets, tmp_path):
     def download(key):
         keys = {"AWS_ACCESS_KEY_ID": "local", "AWS_SECRET_ACCESS_KEY": "local-secret", "AWS_REGION": "auto"}
         environment = patch.dict(os.environ, keys, S3_ENDPOINT=url, S3_FORCE_PATH_STYLE="true")
@@ -194,12 +194,14 @@ def test_the_context_is_downloaded_as_in_its_container_or_the_monitor_is_told_wh
     (buckets / CONTEXTS / "a b.tar.gz").write_bytes(b"content")
     download("a b.tar.gz")
     assert (tmp_path / "file").read_bytes() == b"content"
-    with refused("failed to download the build context s3://contexts/none.tar.gz: ", SystemExit) as ended:
+    with expect_error(
+        "failed to download the build context s3://contexts/none.tar.gz: ", SystemExit
+    ) as ended:
         download("none.tar.gz")
     assert classify("", Exit(1, "Error", ended.value.code)).reason == Reason.S3_ACCESS
 
 
-# Failures, by a proxy before the server.
+# Failures, injected by a proxy in front of the server.
 
 OURS, THEIRS, BUILDS, LIST = "our-code", "their-code", "build-contexts", "list-type=2"
 FILES = {"parser.py": b"def handler(event): ...\n", "lib/big.bin": bytes(range(256)) * (CHUNK_BYTES // 100)}
@@ -220,16 +222,16 @@ def client(request, running):
 
 @pytest.fixture
 def failing(client, closed, monkeypatch):
-    """Makes a store whose requests with a part in their path fail: by a status and a code, or as named."""
-    with proxy(client.meta.endpoint_url) as (between, url):
+    """Creates a store whose matching requests fail, with a status and code or with a named fault."""
+    with proxy(client.meta.endpoint_url) as (failing_proxy, url):
 
         def make(request, how, times=1_000_000):
             monkeypatch.setattr(s3, "_READ_SECONDS", 0.1 if how == "stall" else 30)  # five times
-            fault = getattr(between, how) if isinstance(how, str) else between.refuse(*how)
-            between.fail(*request.split(), fault, times)
-            return closed(S3Store(over_s3(url, source_bucket=OURS, context_bucket=BUILDS)))
+            fault = getattr(failing_proxy, how) if isinstance(how, str) else failing_proxy.s3_error(*how)
+            failing_proxy.fail(*request.split(), fault, times)
+            return closed(S3Store(s3_settings(url, source_bucket=OURS, context_bucket=BUILDS)))
 
-        make.requests = between.requests
+        make.requests = failing_proxy.requests
         yield make
 
 
@@ -241,8 +243,8 @@ def failing(client, closed, monkeypatch):
     ("big.bin", (503, "SlowDown"), 1),
     ("big.bin", "break_off", 1),
 )
-def test_an_error_that_passes_is_retried_and_a_small_file_takes_one_request(part, how, requests, failing):
-    assert whole(failing(f"GET {part}", how, times=2).read(source("p1/", OURS))) == FILES
+def test_transient_errors_are_retried(part, how, requests, failing):
+    assert read_all(failing(f"GET {part}", how, times=2).read(source("p1/", OURS))) == FILES
     assert failing.requests.count(f"GET /{OURS}/p1/parser.py") == requests
 
 
@@ -259,20 +261,20 @@ def test_an_error_that_passes_is_retried_and_a_small_file_takes_one_request(part
     (LIST, (404, "NoSuchBucket"), THEIRS, SourceNotFound, THEIRS),
     (LIST, (404, "NoSuchBucket"), OURS, DependencyUnavailable, "NoSuchBucket"),
 )
-def test_an_error_that_stays_is_the_senders_only_in_its_bucket(part, how, bucket, error, problem, failing):
-    with refused(problem, error) as failure:
-        whole(failing(f"GET {part}", how).read(source("p1/", bucket)))
+def test_persistent_error_type_depends_on_bucket_owner(part, how, bucket, error, problem, failing):
+    with expect_error(problem, error) as failure:
+        read_all(failing(f"GET {part}", how).read(source("p1/", bucket)))
     assert bool(failure.value.retry_after) == (bucket == OURS)
 
 
 @cases("drop", "stall")
-def test_a_context_is_stored_as_a_whole_or_not_at_all(how, failing, client):
+def test_context_upload_is_atomic(how, failing, client):
     with pytest.raises(DependencyUnavailable):
         failing(f"PUT {BUILDS}", how).put_context("never/c", io.BytesIO(bytes(3_000_000)))
     assert "Contents" not in client.list_objects_v2(Bucket=BUILDS, Prefix="never/")
 
 
-def test_a_context_is_sent_again_from_its_beginning(failing, client):
+def test_context_upload_retry_rewinds(failing, client):
     (archive := io.BytesIO(b"0123456789" * 1000)).seek(5)
     failing(f"PUT {BUILDS}", (503, "SlowDown"), times=2).put_context("again/c", archive)
     assert client.get_object(Bucket=BUILDS, Key="again/c")["Body"].read() == archive.getvalue()

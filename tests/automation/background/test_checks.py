@@ -1,4 +1,4 @@
-"""What is looked after: dependencies, network policies, RabbitMQ's objects, and functions in trouble."""
+"""Background checks of dependencies, network policies, RabbitMQ objects and function health."""
 
 import socket
 import threading
@@ -18,16 +18,16 @@ from tests.automation.tables import cases
 from tests.automation.worlds import FUNCTION, NOW, at
 
 
-async def test_a_storage_that_hangs_is_named_however_often_it_is_asked_and_others_are_not(monkeypatch):
+async def test_hanging_dependency_does_not_block_others(monkeypatch):
     dependencies = ReadinessChecks({"storage": (back := threading.Event()).wait, "state": lambda: None})
     try:
         for seconds in (*[0.001] * 40, 1):  # more often than the event loop has threads
             monkeypatch.setattr(checks, "READINESS_TIMEOUT_SECONDS", seconds)
-            away = await dependencies.states()
+            unavailable = await dependencies.states()
     finally:
         back.set()
     monkeypatch.setattr(checks, "READINESS_TIMEOUT_SECONDS", 20)
-    assert away == {"storage": "no response within 1 seconds", "state": "ok"}
+    assert unavailable == {"storage": "no response within 1 seconds", "state": "ok"}
     assert await dependencies.states() == {"storage": "ok", "state": "ok"}
     dependencies.close()
 
@@ -39,7 +39,7 @@ async def test_a_storage_that_hangs_is_named_however_often_it_is_asked_and_other
     no_such_name=(socket.gaierror, 10, ""),
     too_early=(None, 0, ""),
 )
-def test_policies_are_enforced_if_a_connection_fails_that_they_close(error, seconds, seen, monkeypatch):
+def test_detects_network_policy_enforcement(error, seconds, seen, monkeypatch):
     cursor, connect = MemoryScanCursor(), MagicMock(side_effect=error)
     check, began = NetworkPolicyCheck("http://rabbitmq.test:15672", cursor, Clock()), time.monotonic()
     monkeypatch.setattr(socket, "create_connection", connect)
@@ -54,10 +54,10 @@ def test_policies_are_enforced_if_a_connection_fails_that_they_close(error, seco
     at_the_start=(["theirs", ""], "all? theirs all?"),
     a_new_rabbitmq=(["", "ours theirs", "theirs", "", ""], "all? ours all? theirs all?"),
 )
-def test_what_rabbitmq_lacks_round_by_round_is_declared_again_our_own_first(rounds, done):
+def test_redeclares_own_topology_first(rounds, done):
     def undeclared(*, ours):
         did.extend([] if ours else ["all?"])
-        return [one for one in missing.split() if (one == "ours") == ours]
+        return [name for name in missing.split() if (name == "ours") == ours]
 
     retries = TopologyRetries(SimpleNamespace(undeclared=undeclared, declare=(did := []).append))
     for missing in rounds:  # noqa: B007 - `undeclared` reads it
@@ -68,9 +68,9 @@ def test_what_rabbitmq_lacks_round_by_round_is_declared_again_our_own_first(roun
 READY = {"third_party_id": "tp1", "parser_id": "parser1", "phase": "ready", "revision": 2, "desired_at": None}
 
 
-def surveyed(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
-    """Return the troubles where one function has this summary; None: it has no stack."""
-    summaries = [] if summary is None else [READY | judged() | summary]
+def run_survey(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
+    """Returns the survey result for one function with this summary. None means it has no stack."""
+    summaries = [] if summary is None else [READY | status_with() | summary]
     runs, ends = RunStore(MemoryObjects(), lambda: NOW), ProcessExits(lambda function: pods)
     runs.add(entries)
     ends.wait(FUNCTION, NOW, 0)
@@ -84,54 +84,66 @@ def surveyed(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
     return troubles
 
 
-def judged(*reasons):
+def status_with(*reasons):
     return {"status": {"conditions": [{"reason": reason} for reason in reasons]}}
 
 
-def call(event="a", kind=FAILED, minutes=1, **fields):
-    said = {"code": "TIMEOUT_ERROR", "revision": 2, "at": at(-60 * minutes), **fields}
-    return Entry(kind=kind, function=FUNCTION, event=TriggeringEvent(id=event, source="s", type="t"), **said)
+def invocation(event="a", kind=FAILED, minutes=1, **fields):
+    values = {"code": "TIMEOUT_ERROR", "revision": 2, "at": at(-60 * minutes), **fields}
+    return Entry(
+        kind=kind, function=FUNCTION, event=TriggeringEvent(id=event, source="s", type="t"), **values
+    )
 
 
-def ended(minutes):
+def terminated_pod(minutes):
     state = {"terminated": {"exitCode": 137, "finishedAt": at(-60 * minutes).isoformat()}}
     status = {"containerStatuses": [{"name": "function", "state": state}]}
     return {"metadata": {"labels": {"serving.knative.dev/service": FUNCTION.name}}, "status": status}
 
 
 @cases(
-    each_call=({}, [call(), call("b", more=5)], [], 7),
-    an_event_with_its_tries=({}, [call(minutes=3), call(minutes=2), call()], [], 1),
-    its_process_logged_nothing=({}, [call(kind=FAILURE_RESPONSE, revision=None)], [], 1),
-    ends_that_no_log_tells_of=({}, [call()], [ended(1), ended(2), ended(11)], 3),
-    newer_than_the_survey=({}, [call(revision=3)], [], 1),
-    about_to_be_tried_again=({}, [call(minutes=0)], [], 1),
-    since_a_change=({"desired_at": at(-300).isoformat()}, [call(minutes=6, more=9), call("b")], [], 1),
-    long_ago=({}, [call(minutes=11)], [], None),
-    mended_by_a_deployment=({}, [call(revision=1)], [], None),
-    handled_after_all=({}, [call(minutes=2), call(kind=SUCCEEDED)], [], None),
-    never_reached_the_handler=({}, [call(code="VALIDATION_ERROR")], [], None),
-    deleted=({"phase": "deleted", "revision": None}, [call()], [], None),
+    each_call=({}, [invocation(), invocation("b", more=5)], [], 7),
+    an_event_with_its_tries=({}, [invocation(minutes=3), invocation(minutes=2), invocation()], [], 1),
+    its_process_logged_nothing=({}, [invocation(kind=FAILURE_RESPONSE, revision=None)], [], 1),
+    ends_that_no_log_tells_of=(
+        {},
+        [invocation()],
+        [terminated_pod(1), terminated_pod(2), terminated_pod(11)],
+        3,
+    ),
+    newer_than_the_survey=({}, [invocation(revision=3)], [], 1),
+    about_to_be_tried_again=({}, [invocation(minutes=0)], [], 1),
+    since_a_change=(
+        {"desired_at": at(-300).isoformat()},
+        [invocation(minutes=6, more=9), invocation("b")],
+        [],
+        1,
+    ),
+    long_ago=({}, [invocation(minutes=11)], [], None),
+    mended_by_a_deployment=({}, [invocation(revision=1)], [], None),
+    handled_after_all=({}, [invocation(minutes=2), invocation(kind=SUCCEEDED)], [], None),
+    never_reached_the_handler=({}, [invocation(code="VALIDATION_ERROR")], [], None),
+    deleted=({"phase": "deleted", "revision": None}, [invocation()], [], None),
 )
-def test_failed_calls_count_while_their_cause_is_there(summary, entries, pods, count):
-    assert surveyed(summary, entries, pods).failed_calls.get(FUNCTION) == count
+def test_counts_failures_while_cause_persists(summary, entries, pods, count):
+    assert run_survey(summary, entries, pods).failed_calls.get(FUNCTION) == count
 
 
 @cases(
     it_runs=({}, {}, []),
-    it_does_not_start=(judged("RevisionFailed"), {}, ["broken"]),
-    a_later_build_failed=(judged("BuildFailed"), {}, []),
+    it_does_not_start=(status_with("RevisionFailed"), {}, ["broken"]),
+    a_later_build_failed=(status_with("BuildFailed"), {}, []),
     its_first_one_is_under_way=({"revision": None}, {"deployed": ()}, []),
     its_stack_is_lost=(None, {}, ["unknown"]),
     its_record_may_be_on_its_way=(None, {"rounds": 2}, []),
 )
-def test_functions_are_compared_with_their_records(summary, how, found):
-    troubles = surveyed(summary, **how)
+def test_detects_broken_and_unknown_functions(summary, how, found):
+    troubles = run_survey(summary, **how)
     assert [name for name in ("broken", "unknown") if FUNCTION in getattr(troubles, name)] == found
 
 
 @cases(built_again_in_an_empty_state=False, its_first_update_failed_behind_the_service=True)
-async def test_a_function_without_a_revision_is_known_by_the_service_in_its_stack(has_service, world):
+async def test_function_without_revision_is_known_by_stack(has_service, world):
     await (world.deploy() if has_service else world.send(world.build_start()))
     world.parts.function_list.summaries, world.services.functions = list, lambda: [world.function]
     troubles = world.automation.troubles

@@ -1,4 +1,4 @@
-"""Changes by others to a function's objects are found, emitted and repaired."""
+"""Drift in a function's objects is detected, reported and repaired."""
 
 import copy
 import datetime
@@ -12,15 +12,15 @@ from automation.events.model import Kind
 from automation.periodic_tasks import Position
 from components.settings.drift import DriftSettings
 from tests.automation import worlds
-from tests.automation.fakes import away
+from tests.automation.fakes import raise_unavailable
 from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases
-from tests.automation.telling import TellingWorld, valid
+from tests.automation.telling import EmittingWorld, validated_data
 
 
 @pytest.fixture
 async def world(make_world):
-    await (world := make_world(TellingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.ALERTS}))).deploy()
+    await (world := make_world(EmittingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.ALERTS}))).deploy()
     return world
 
 
@@ -30,7 +30,7 @@ def checker(world, *heals):
     return DriftChecker(parts, MemoryScanCursor(), world.automation.apply)
 
 
-def counted(checking):
+def nonzero_counts(checking):
     return {name: count for name, count in checking.counts().items() if count}
 
 
@@ -38,44 +38,46 @@ def remove(world, kind):
     del world.cluster.objects[next(key for key in world.cluster.objects if key[0] == kind)]
 
 
-def told(world, *words):
+def emitted(world, *words):
     """Return the data of each event whose type ends with one of these words."""
     world.told()
-    return [valid(one) for one in world.broker.events if one["type"].endswith(words)]
+    return [validated_data(event) for event in world.broker.events if event["type"].endswith(words)]
 
 
-async def test_a_function_whose_job_has_expired_is_clean_and_a_deleted_one_is_not_checked(world):
+async def test_ignores_expired_job_and_deleted_function(world):
     remove(world, "Job")
     before, checking = world.everything(), checker(world, "all")
     assert (checking.round(), checking.round()) == (0, 0), "the second one is not due"
-    assert (counted(checking), world.everything()) == ({"clean": 1}, before)
+    assert (nonzero_counts(checking), world.everything()) == ({"clean": 1}, before)
     await world.send(world.delete())
     (checking := checker(world)).check(world.function)
-    assert (checking.round(), counted(checking)) == (0, {})
+    assert (checking.round(), nonzero_counts(checking)) == (0, {})
 
 
-async def test_drift_is_recorded_and_emitted_when_it_begins_or_grows_until_others_restore_the_objects(world):
+async def test_drift_is_reported_until_restored(world):
     before, checking = copy.deepcopy(world.cluster.objects), checker(world, "Trigger")
     remove(world, "ConfigMap")
     for _ in range(3):
         checking.check(world.function)
         world.cluster.the("Trigger")["spec"]["broker"] = "another"
         world.clock.forward(minutes=1)
-    changes = [f"{one['kind']} {one['change']}" for one in world.describe()["drift"]["resources"]]
+    changes = [
+        f"{resource['kind']} {resource['change']}" for resource in world.describe()["drift"]["resources"]
+    ]
     assert (changes, "ConfigMap" in world.cluster.kinds()) == (["ConfigMap gone", "Trigger changed"], False)
     assert world.describe()["drift"]["found_at"] == worlds.NOW.isoformat()
     world.cluster.objects |= before
     checking.check(world.function)
-    _, grown, restored = told(world, "drifted", "restored")
+    _, grown, restored = emitted(world, "drifted", "restored")
     (changed,) = grown["drift"]["resources"][1]["properties"]
     assert (changed["path"], changed["found"]) == ("spec.broker", "another")
-    warning, _, over = told(world, "warning", "info")
+    warning, _, over = emitted(world, "warning", "info")
     assert (warning["alertName"], over["severity"]) == ("FunctionDrifted", "info")
     assert (world.describe()["drift"], restored["healed"]) == (None, False)
 
 
 @cases(["Trigger", "Service"], ["all"])
-async def test_drift_of_kinds_in_the_policy_is_repaired_and_emitted_and_no_job_is_made(heals, world):
+async def test_repairs_drift_of_configured_kinds(heals, world):
     world.cluster.the("Trigger")["spec"]["broker"] = "another"
     remove(world, "Service")
     remove(world, "Job")
@@ -84,12 +86,12 @@ async def test_drift_of_kinds_in_the_policy_is_repaired_and_emitted_and_no_job_i
     assert world.cluster.kinds() == ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
     assert world.cluster.the("Trigger")["spec"]["broker"] == world.settings.broker_name
     checking.check(world.function)
-    assert counted(checking) == {"drifted": 1, "healed": 1, "clean": 1}
+    assert nonzero_counts(checking) == {"drifted": 1, "healed": 1, "clean": 1}
     assert (world.recorded.drift, world.recorded.healed_at) == (None, world.clock.now)
-    assert [data.get("healed") for data in told(world, "drifted", "restored")] == [None, True]
+    assert [data.get("healed") for data in emitted(world, "drifted", "restored")] == [None, True]
 
 
-async def test_drift_that_cannot_be_repaired_is_counted_and_tried_at_the_next_turn(world):
+async def test_failed_repair_is_counted_and_retried(world):
     remove(world, "Trigger")
     world.cluster.refuse("create", "Trigger")
     checking = checker(world, "all")
@@ -108,31 +110,31 @@ async def test_drift_found_during_an_update_is_ignored(world):
     assert world.recorded.drift is None
 
 
-async def test_drift_found_by_two_replicas_is_emitted_once(world):
+async def test_two_replicas_emit_drift_once(world):
     remove(world, "Trigger")
     with ThreadPoolExecutor() as threads:
         list(threads.map(lambda _: checker(world, "all").check(world.function), range(2)))
     assert "Trigger" in world.cluster.kinds()
-    assert len(told(world, "drifted")) == 1
+    assert len(emitted(world, "drifted")) == 1
 
 
-def test_drift_checks_keep_their_rate_and_take_stacks_in_turn():
-    place, checked = Position(), []
+def test_checks_are_rate_limited_round_robin():
+    cursor, checked = Position(), []
     for seconds in (0, 29, 30, 60, 3600):
-        place, due = select_due_stacks(
-            place, lambda last: [one for one in "abcde" if one > last], 2, worlds.at(seconds)
+        cursor, due = select_due_stacks(
+            cursor, lambda last: [name for name in "abcde" if name > last], 2, worlds.at(seconds)
         )
         checked.append("".join(due))
     assert checked == ["ab", "", "c", "d", "ea"], "after a pause, those of one minute"
 
 
-async def test_a_restoration_applies_newer_settings_only_to_renew_and_needs_no_registry(world):
+async def test_restore_applies_new_settings_only_on_renew(world):
     world.ready()
-    world.destination.has = away
+    world.destination.has = raise_unavailable
     world.reconfigure(broker_name="newer")
     for renew in (False, True):
-        found = await world.automation.restore(world.function, worlds.meta(), renew=renew)
-        assert (found.action, found.has_image) == (Action.NONE, None)
+        restoration = await world.automation.restore(world.function, worlds.meta(), renew=renew)
+        assert (restoration.action, restoration.has_image) == (Action.NONE, None)
         assert (world.cluster.the("Trigger")["spec"]["broker"] == "newer") == renew
 
 
@@ -144,12 +146,16 @@ async def test_a_restoration_applies_newer_settings_only_to_renew_and_needs_no_r
     (None, 1, Action.WAIT, "no controller"),
     (None, 11, Action.IMPOSSIBLE, "no controller"),
 )
-async def test_a_function_is_back_when_events_reach_it(ready, minutes, action, why, world):
+async def test_restore_waits_for_trigger(ready, minutes, action, why, world):
     since = (datetime.datetime.now(datetime.UTC) - minutes * MINUTE).isoformat()
     conditions = ready and [{"type": "Ready", "lastTransitionTime": since, **ready}]
     status = {"status": {"conditions": conditions}} if ready else {}
     world.services.trigger = lambda name: {"metadata": {"creationTimestamp": since}, **status}
     world.restart()
     world.ready()
-    found = await world.automation.plan_restoration(world.function)
-    assert (found.action, why in found.why, "receives no events" in found.why) == (action, True, bool(why))
+    restoration = await world.automation.plan_restoration(world.function)
+    assert (restoration.action, why in restoration.why, "receives no events" in restoration.why) == (
+        action,
+        True,
+        bool(why),
+    )

@@ -1,4 +1,4 @@
-"""Images that run are scanned again each day, and new findings are alerts once."""
+"""Deployed images are rescanned daily, and each new finding alerts once."""
 
 import json
 import os
@@ -14,8 +14,8 @@ from components.manifests.containers import plain_values
 from components.settings.scan import ALLOW, ScanSettings
 from tests.automation.fakes import JobCluster
 from tests.automation.tables import cases
-from tests.automation.telling import TellingWorld, valid
-from tests.monitor.trivy_report import report, stand_in, vulnerability
+from tests.automation.telling import EmittingWorld, validated_data
+from tests.monitor.trivy_report import install_fake_trivy, report, vulnerability
 
 OPENSSL, CURL = vulnerability("CVE-1", "CRITICAL", "3.0.2"), vulnerability("CVE-2", "HIGH", package="curl")
 FIXED, UNFIXED = "CVE-1 in openssl 3.0.1 (fixed in 3.0.2)", "CVE-2 in curl 3.0.1 (no fix available)"
@@ -30,8 +30,8 @@ class Jobs(JobCluster):
         return job and job["spec"]["template"] | {"status": job["status"] or {"phase": "Running"}}
 
 
-class World(TellingWorld):
-    """Its policy refuses findings from HIGH on. Each round is that of a new replica."""
+class ScannerHarness(EmittingWorld):
+    """Rejects findings of severity HIGH and above. Each round runs on a new replica."""
 
     def __init__(self, folder, **scans):
         scans = ScanSettings(**{"image": "trivy", "severity": "HIGH", "missing": ALLOW, **scans})
@@ -52,9 +52,9 @@ class World(TellingWorld):
     def scanner(self):
         return self.jobs.all[rescan.NAME]["spec"]["template"]["spec"]["containers"][0]
 
-    def finish(self, *found, code=0):
+    def finish(self, *findings, code=0):
         """Run the Job's script with a scanner that finds this; return the alerts that follow."""
-        self.calls = stand_in(self.folder, report(*found), code)
+        self.calls = install_fake_trivy(self.folder, report(*findings), code)
         env = plain_values(self.scanner) | {"SCAN_FOLDER": str(self.folder)}
         env["PATH"] = f"{self.folder}:{os.environ['PATH']}"
         ran = subprocess.run(self.scanner["command"], env=env, capture_output=True, check=False)
@@ -63,19 +63,19 @@ class World(TellingWorld):
         self.round()
         return self.alerts()
 
-    def scan(self, *found, code=0):
+    def scan(self, *findings, code=0):
         assert self.round(hours=24) == 1
-        return self.finish(*found, code=code)
+        return self.finish(*findings, code=code)
 
     def alerts(self):
-        self.told()
+        self.flush_events()
         new, self.seen = self.broker.events[self.seen :], len(self.broker.events)
-        return [(event["type"].rpartition(".")[2], valid(event)["description"]) for event in new]
+        return [(event["type"].rpartition(".")[2], validated_data(event)["description"]) for event in new]
 
 
 @pytest.fixture
 def world(make_world):
-    (world := make_world(World)).run()
+    (world := make_world(ScannerHarness)).run()
     return world
 
 
@@ -83,7 +83,7 @@ def both(text):
     return [("warning", text), ("critical", text)]
 
 
-async def test_a_new_finding_is_one_warning_and_one_critical_alert_until_it_or_its_image_is_gone(world):
+async def test_new_finding_alerts_once_until_resolved(world):
     assert (world.scan(), world.scan(OPENSSL)) == ([], both(FIXED))
     warning, critical = (event["data"] for event in world.broker.events)
     assert (warning["alertName"], critical) == ("ImageVulnerable", {**warning, "severity": "critical"})
@@ -95,13 +95,13 @@ async def test_a_new_finding_is_one_warning_and_one_critical_alert_until_it_or_i
 
 
 @cases(({"ignore_unfixed": True}, [], []), ({"severity": ""}, [OPENSSL], both(FIXED)))
-async def test_findings_count_by_the_policy_or_else_if_critical_and_fixed(scans, more, alerts, make_world):
-    (world := make_world(World, **scans)).run()
+async def test_findings_are_filtered_by_policy(scans, more, alerts, make_world):
+    (world := make_world(ScannerHarness, **scans)).run()
     others = vulnerability("CVE-3", "CRITICAL"), vulnerability(severity="LOW", fixed="2")
     assert world.scan(CURL, *others, *more) == alerts
 
 
-async def test_only_images_with_traffic_are_scanned_by_digest_and_by_the_policys_severities(world):
+async def test_scans_only_images_with_traffic(world):
     world.run(OTHER, is_ready=False)
     world.run(OTHER, "p2", is_ready=False)
     assert (world.round(), plain_values(world.scanner)["IMAGES"]) == (1, IMAGE)
@@ -113,19 +113,19 @@ async def test_only_images_with_traffic_are_scanned_by_digest_and_by_the_policys
     assert (world.round(hours=24), world.jobs.all) == (0, {})
 
 
-async def test_a_scanner_that_cannot_be_pulled_or_fails_is_logged_and_tried_the_next_day(world, caplog):
+async def test_scanner_failure_is_logged_and_retried(world, caplog):
     world.round()
     waiting = {"reason": "ImagePullBackOff", "message": 'Back-off pulling image "trivy": not found'}
     container = {"name": "scanner", "image": "trivy", "state": {"waiting": waiting}}
     world.jobs.all[rescan.NAME]["status"] = {"phase": "Pending", "containerStatuses": [container]}
     assert (world.round(), world.jobs.all, world.round()) == (0, {}, 0)
     assert (world.scan(code=1), world.scan(OPENSSL)) == ([], both(FIXED))
-    logged = {one.message: getattr(one, "kl_error", "") for one in caplog.records}
+    logged = {record.message: getattr(record, "kl_error", "") for record in caplog.records}
     assert logged["daily scan of deployed images skipped"] == "the image trivy cannot be pulled: not found"
     assert logged["deployed image was not scanned"] == "FATAL unable to find the image"
 
 
-async def test_images_are_scanned_once_a_day_by_one_job_at_a_time(world, monkeypatch):
+async def test_scans_daily_one_job_at_a_time(world, monkeypatch):
     monkeypatch.setattr(image_scanner, "MAX_FUNCTIONS_PER_JOB", 2)
     world.run(parser="p2")
     world.run(parser="p3")
@@ -133,17 +133,17 @@ async def test_images_are_scanned_once_a_day_by_one_job_at_a_time(world, monkeyp
     assert (world.finish(), world.round(), world.round(hours=23), world.round(hours=1)) == ([], 0, 0, 2)
 
 
-async def test_new_images_are_scanned_within_an_hour_where_builds_have_no_scanner(make_world):
-    world = make_world(World, severity="", builds=False)
+async def test_unscanned_images_are_scanned_within_hour(make_world):
+    world = make_world(ScannerHarness, severity="", builds=False)
     assert world.round() == 0, "the pass of this day, without functions"
     world.run()
     assert (world.round(hours=1), world.finish(OPENSSL)) == (1, both(FIXED))
     assert [world.round(hours=1) for _ in range(23)] == [0] * 22 + [1]
 
 
-def test_reports_cannot_be_forged_by_names_of_packages_in_another_image():
+def test_package_names_cannot_forge_reports():
     forged = vulnerability(package="a\u0085image registry.test/other\u2028image x\nimage y")
     text = json.dumps(report(forged), indent=2, ensure_ascii=False)
-    found = parse_reports(f"image registry.test/one\n{text}\nimage registry.test/two\nerror image z\n")
-    assert list(found) == ["registry.test/one", "registry.test/two"]
-    assert found["registry.test/two"].message == "image z"
+    parsed = parse_reports(f"image registry.test/one\n{text}\nimage registry.test/two\nerror image z\n")
+    assert list(parsed) == ["registry.test/one", "registry.test/two"]
+    assert parsed["registry.test/two"].message == "image z"

@@ -1,4 +1,4 @@
-"""Lines of pods are kept by one replica at a time, each once, also after the end of pods and replicas."""
+"""One replica at a time stores each pod log line once, even after pods or replicas end."""
 
 import time
 from unittest.mock import Mock, patch
@@ -13,7 +13,7 @@ from automation.logs import sources
 from automation.logs.sources import BucketLogStore
 from automation.runs.list import Query, RunStore
 from tests.automation.conftest import Clock
-from tests.automation.fakes import BEGAN, Pods, stamp
+from tests.automation.fakes import START_EPOCH, Pods, stamp
 from tests.automation.logs.test_function_logs import state
 from tests.automation.logs.test_lines import failed
 from tests.automation.memory import MemoryObjects, MemoryScanCursor
@@ -21,8 +21,8 @@ from tests.automation.tables import cases
 from tests.automation.worlds import FUNCTION
 
 
-class World(Pods):
-    """Pods, a bucket, and a replica that collects; there may be more."""
+class CollectorHarness(Pods):
+    """Pods, a bucket and a collecting replica."""
 
     def __init__(self):
         super().__init__()
@@ -31,8 +31,8 @@ class World(Pods):
         self.metadata, self.fields, self.collector = {"creationTimestamp": stamp(0)}, {}, self.replica()
 
     def pods(self, function):
-        found = super().pods(function)
-        return [pod | self.fields | {"metadata": pod["metadata"] | self.metadata} for pod in found]
+        listed = super().pods(function)
+        return [pod | self.fields | {"metadata": pod["metadata"] | self.metadata} for pod in listed]
 
     def replica(self):
         return FunctionLogCollector(self, self.kept, self.runs.add, state, self.cursor, self.clock, Mock())
@@ -46,7 +46,7 @@ class World(Pods):
 
 @pytest.fixture
 def world():
-    yield (world := World())
+    yield (world := CollectorHarness())
     world.runs.close()
 
 
@@ -55,7 +55,7 @@ def world():
     its_container_ends=(lambda world: world.restart("a"), False),
     the_replica_ends=(lambda world: None, True),
 )
-def test_lines_wait_to_be_stored_together_until_an_end(end, closes, world, monkeypatch):
+def test_buffered_lines_are_flushed_on_termination(end, closes, world, monkeypatch):
     monkeypatch.setattr(log_collector, "FLUSH_SECONDS", 10**9)
     world.write("a", 1, "one")
     world.collector.round()
@@ -68,15 +68,15 @@ def test_lines_wait_to_be_stored_together_until_an_end(end, closes, world, monke
     assert world.lines() == ["one", "last words"]
 
 
-def test_lines_of_a_running_pod_are_stored_together_once_the_first_is_old_enough(world, monkeypatch):
-    for second, old, kept in ((60, time.time() - BEGAN - 50, []), (61, 0, ["at 60", "at 61"])):
+def test_buffered_lines_are_flushed_by_age(world, monkeypatch):
+    for second, old, stored in ((60, time.time() - START_EPOCH - 50, []), (61, 0, ["at 60", "at 61"])):
         monkeypatch.setattr(log_collector, "FLUSH_SECONDS", old)
         world.write("a", second, f"at {second}")
         world.collector.round()
-        assert (world.lines(), world.stored("logs/")) == (kept, bool(kept))
+        assert (world.lines(), world.stored("logs/")) == (stored, bool(stored))
 
 
-def test_lines_of_a_burst_are_all_stored_in_one_round(world, monkeypatch):
+def test_burst_is_stored_in_one_round(world, monkeypatch):
     monkeypatch.setattr(sources, "INITIAL_READ_BYTES", 200)
     monkeypatch.setattr(log_collector, "CHARACTERS_PER_POLL", 300)
     for number in range(200):
@@ -85,23 +85,23 @@ def test_lines_of_a_burst_are_all_stored_in_one_round(world, monkeypatch):
     assert world.lines() == [f"line {number}" for number in range(200)]
 
 
-def test_lines_are_read_by_one_replica_until_it_is_silent_then_by_another(world):
+def test_another_replica_takes_over_expired_lease(world):
     replicas = [world.collector, world.replica()]
     for second, text in enumerate(["one", "two"], 1):
         world.write("a", second, text)
-        assert [one.round() for one in replicas] == [1, 0]
+        assert [replica.round() for replica in replicas] == [1, 0]
         world.clock.now += 2 * LEASE_DURATION
         replicas.reverse()
     assert world.lines() == ["one", "two"]
 
 
 @cases(False, True)
-def test_lines_and_failed_calls_outlive_their_pod_and_a_storage_that_was_away(is_away, world):
+def test_logs_survive_pod_deletion_and_storage_outage(is_away, world):
     world.write("a", 4.5, "printed by it")
     world.write("a", 5, failed(5).text)
     if is_away:
-        away = DependencyUnavailable("the storage is away")
-        with patch.object(world.objects, "put", side_effect=away):
+        outage = DependencyUnavailable("the storage is away")
+        with patch.object(world.objects, "put", side_effect=outage):
             world.collector.round()
     else:
         world.collector.round()
@@ -113,7 +113,7 @@ def test_lines_and_failed_calls_outlive_their_pod_and_a_storage_that_was_away(is
     assert run.as_json(whole=True)["lines"][0]["text"] == world.lines()[0] == "printed by it"
 
 
-def test_failed_calls_of_durable_functions_are_left_to_their_runs(world):
+def test_skips_failures_of_durable_functions(world):
     container = {"name": "function", "env": [{"name": "DURABLE", "value": "true"}]}
     world.fields["spec"] = {"containers": [container]}
     world.write("a", 5, failed(5).text)
@@ -125,7 +125,7 @@ OTHER = FunctionId("other", "function")
 
 
 @cases("read", "put", "add", "keep", "find")
-def test_an_unexpected_error_with_one_function_costs_no_other_and_does_not_repeat(broken, world):
+def test_unexpected_error_is_isolated_to_function(broken, world):
     parts = {"read": world.read, "put": world.kept.put, "add": world.runs.add, "keep": Mock(), "find": state}
     intact, errors = parts[broken], []
 
@@ -153,7 +153,7 @@ def test_an_unexpected_error_with_one_function_costs_no_other_and_does_not_repea
 
 
 @cases(b"\r100%|##########| 1000/1000", b"\xff\xfe binary", b"2999-01-01T00:00:00Z looks like a time", b"")
-def test_the_rest_of_a_long_line_at_the_start_of_a_response_is_dropped(rest, world):
+def test_drops_partial_first_line(rest, world):
     read = world.read
     world.read = lambda pod, **options: rest + b"\n" + read(pod, **options)
     for second, text in enumerate(["one", "two"], 1):

@@ -1,4 +1,4 @@
-"""What is kept of builds: entries, lists, logs without their Jobs, spans, images, and revisions' code."""
+"""Build history: entries, listings, archived logs, spans, images and the code of revisions."""
 
 import json
 import tarfile
@@ -17,18 +17,18 @@ from components.settings.storage import StorageSettings
 from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST, World
 from tests.automation.environments import settings
-from tests.automation.fakes import away
+from tests.automation.fakes import raise_unavailable
 from tests.automation.memory import MemoryObjects
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import NOW, at, dry
 
 IMAGE, LOG = f"registry.test/knative-lambdas@{DIGEST}", b"INFO[0000] one\nERROR two\n"
 KILLED = {"message": "killed", "exit_code": 137}
 
 
-async def listed(world, **query):
-    found = await world.automation.builds.list(Query(**query))
-    return [f"{one.function} {one.status}" for one in found]
+async def list_builds(world, **query):
+    builds = await world.automation.builds.list(Query(**query))
+    return [f"{build.function} {build.status}" for build in builds]
 
 
 def superseding(world, _):
@@ -44,7 +44,7 @@ def superseding(world, _):
     (lambda world, _: world.delete(), {}, {"status": "failed", "reason": "deleted", "duration": 42}),
     (superseding, {}, {"status": "failed", "reason": "superseded", "duration": 42}),
 )
-async def test_a_build_is_found_from_its_start_and_with_end_and_log_without_its_job(end, said, kept, world):
+async def test_build_is_recorded_from_start_to_end(end, said, kept, world):
     started = world.start()
     running = await world.automation.builds.find(started.fields["build_id"])
     assert (running.status, running.ended_at, running.duration) == ("running", None, None)
@@ -52,16 +52,16 @@ async def test_a_build_is_found_from_its_start_and_with_end_and_log_without_its_
     world.clock.forward(seconds=42)
     world.do(end(world, started, **said))
     world.logs.logs.clear()
-    found = await world.automation.builds.find(running.build_id, preview=True)
+    entry = await world.automation.builds.find(running.build_id, preview=True)
     kept = {"third_party_id": "tp1", "parser_id": "p1", "cache_hits": None, **kept}
-    assert {name: getattr(found, name) for name in kept} == kept
-    assert (found.logs_preview, world.archive.open_log(found).read()) == (LOG.decode(), LOG)
-    assert (await listed(world))[-1] == f"tp1/p1 {found.status}"
+    assert {name: getattr(entry, name) for name in kept} == kept
+    assert (entry.logs_preview, world.archive.open_log(entry).read()) == (LOG.decode(), LOG)
+    assert (await list_builds(world))[-1] == f"tp1/p1 {entry.status}"
 
 
 @cases(({"pod_name": "pod-1"}, ["Failed: no image"]), ({"pod_name": "another"}, []), ({}, []))
-def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_they_are_known(pod, lines, world):
-    world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else away()
+def test_failed_build_includes_pod_events(pod, lines, world):
+    world.observer.pod_events = lambda name: ("Failed: no image",) if name == "pod-1" else raise_unavailable()
     world.fail_build(world.start(), **pod)
     assert (archive.entry_of(world.function, world.recorded.build).pod_events or []) == lines
     emitted = cloudevents.build_data(world.recorded, world.recorded.build, "failed", NOW)
@@ -69,20 +69,20 @@ def test_a_failed_build_is_recorded_and_emitted_with_its_pods_events_if_they_are
 
 
 @cases((World.build_complete, "succeeded"), (World.build_failed, "failed"))
-async def test_an_end_that_is_not_stored_is_told_by_the_record_and_stored_by_a_repetition(end, status, world):
+async def test_unarchived_result_is_served_and_archived_on_retry(end, status, world):
     started = world.start()
-    world.objects.put, id, event = away, started.fields["build_id"], end(world, started)
+    world.objects.put, id, event = raise_unavailable, started.fields["build_id"], end(world, started)
     world.do(event)
-    found = await world.automation.builds.find(id)
-    assert (found.status, found.image_uri == IMAGE) == (status, status == "succeeded")
-    assert await listed(world) == [f"tp1/p1 {status}"]
+    entry = await world.automation.builds.find(id)
+    assert (entry.status, entry.image_uri == IMAGE) == (status, status == "succeeded")
+    assert await list_builds(world) == [f"tp1/p1 {status}"]
     del world.objects.put
     assert (world.do(event).status, world.archive.find(id).status) == ("skipped", status)
     is_traced = bool(await world.evidence.by_digest(DIGEST))
-    assert is_traced == bool(await world.evidence.attestation(found)) == (status == "succeeded")
+    assert is_traced == bool(await world.evidence.attestation(entry)) == (status == "succeeded")
 
 
-async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds_under_way_only(world):
+async def test_lists_are_sorted_and_filtered(world):
     world.do(dry(world.build_start()))
     assert (world.objects.objects, (await world.automation.builds.find("nobody", preview=True))) == ({}, None)
     world.fail_build(world.start(build_id="b1"))
@@ -90,33 +90,33 @@ async def test_lists_are_newest_first_are_filtered_and_read_the_stacks_of_builds
         world.put(parser=function.parser_id)
         world.clock.forward(seconds=1)
         world.start("both", function=function, build_id="b1")
-    assert [one.status for one in world.archive.index()] == [None, None, "failed"]
+    assert [entry.status for entry in world.archive.index()] == [None, None, "failed"]
     third, second, first = "tp2/p3 running", "tp1/p2 running", "tp1/p1 failed"
     world.engine.outputs = reads = Mock(wraps=world.engine.outputs)
-    assert (await listed(world), reads.call_count) == ([third, second, first], 2)
-    assert await listed(world, third_party_id="tp1") == [second, first]
+    assert (await list_builds(world), reads.call_count) == ([third, second, first], 2)
+    assert await list_builds(world, third_party_id="tp1") == [second, first]
     for query in ({"status": "running"}, {"limit": 2}, {"correlation_id": "c-both"}):
-        assert await listed(world, **query) == [third, second]
-    for status, found in {"failed": [first], "succeeded": [], "pending": []}.items():
-        assert await listed(world, status=status) == found
+        assert await list_builds(world, **query) == [third, second]
+    for status, expected in {"failed": [first], "succeeded": [], "pending": []}.items():
+        assert await list_builds(world, status=status) == expected
     assert (await world.automation.builds.find("b1")).parser_id == "p3", "of builds with one id the latest"
 
 
-def test_entries_of_a_newer_release_are_read_and_other_texts_are_refused():
+def test_reads_newer_entries_and_rejects_invalid():
     entry = archive.entry_of(worlds.FUNCTION, worlds.broken().build)
     newer = json.dumps({**json.loads(archive.dump_entry(entry)), "weight": 1})
     assert archive.load_entry(newer.encode()) == entry
-    with refused("invalid build record", ValueError):
+    with expect_error("invalid build record", ValueError):
         archive.load_entry(b'{"build_id": "b1"}')
 
 
-def test_an_image_is_found_for_its_own_third_party_alone_and_while_the_bucket_answers():
+def test_image_lookup_is_tenant_scoped():
     objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, below_code="hash")
     images = archive.BuiltImages(objects)
     images.after(worlds.running(), replace(worlds.running(), built=built), None)
     assert images.find("tp1", "hash").image == IMAGE
     assert (images.find("other", "hash"), images.find("tp1", "another")) == (None, None)
-    objects.get = away
+    objects.get = raise_unavailable
     assert images.find("tp1", "hash") is None
 
 
@@ -142,9 +142,9 @@ STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
     cancelled=(WAITED, worlds.cancel(), {"wait for build slot": (-90, -60)}),
     never_ran=(RUNNING, worlds.failed(duration_seconds=5.0, reason="image_pull"), {}),
 )
-def test_spans_exist_for_steps_with_known_times(build, event, steps):
-    found = [(one.name, one.began, one.ended) for one in history.build_steps(build, event, NOW)]
-    assert found == [(name, *map(at, times)) for name, times in steps.items()]
+def test_spans_exist_for_timed_steps(build, event, steps):
+    spans = [(step.name, step.began, step.ended) for step in history.build_steps(build, event, NOW)]
+    assert spans == [(name, *map(at, times)) for name, times in steps.items()]
 
 
 @cases(
@@ -152,7 +152,7 @@ def test_spans_exist_for_steps_with_known_times(build, event, steps):
     (replace(RUNNING, job_name="another"), "superseded", ""),
     (None, "deleted", ""),
 )
-def test_a_build_has_a_span_at_any_end_and_not_before(end, status, failure):
+def test_build_span_is_recorded_at_end(end, status, failure):
     tracer, before = Mock(), replace(worlds.building(), build=RUNNING)
     for build in (RUNNING, end):
         history.record_spans(tracer, before, replace(before, build=build), None, NOW)
@@ -170,28 +170,28 @@ def deploy(world, *numbers):
         world.roll_out(digest=f"sha256:{number:064}")
 
 
-async def test_code_is_kept_once_beyond_its_context_while_a_revision_can_run_it(world):
+async def test_code_is_retained_for_live_revisions(world):
     deploy(world, *range(1, 13))
     world.complete(world.start(force=True))
     world.fail_build(world.do(superseding(world, None)))
     world.store.remove_contexts("build-context/")
     assert (world.kept_code(), len(world.kept_code())) == (world.recorded.content_hashes, 10)
     of_revision = partial(world.automation.code.of_revision, world.function)
-    with await of_revision(3) as made, tarfile.open(fileobj=made) as files:
+    with await of_revision(3) as code_archive, tarfile.open(fileobj=code_archive) as files:
         assert files.extractfile("parser.py").read() == CODE + b"###"
     world.specify(image="registry.test/mine:1")
-    with refused("runs a prebuilt image, so it has no stored code", RevisionNotFound):
+    with expect_error("runs a prebuilt image, so it has no stored code", RevisionNotFound):
         await of_revision(14)
 
 
-def test_code_that_could_not_be_kept_stops_no_rollout_and_is_kept_by_a_sweep(world):
-    world.store.copy = away
+def test_failed_code_copy_is_retried_by_sweep(world):
+    world.store.copy = raise_unavailable
     assert (world.roll_out().status, world.kept_code()) == ("service_created", set())
     del world.store.copy
     assert (world.cleanup.round(), world.kept_code()) == (0, world.recorded.content_hashes)
 
 
-def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world):
+def test_sweep_keeps_concurrently_stored_code(world):
     deploy(world, 1)
     before, listed = world.recorded, world.parts.kept_code.hashes("fn-tp1-p1")
     deploy(world, 2)
@@ -208,12 +208,14 @@ def test_code_that_was_kept_since_the_state_was_read_is_not_removed(world):
     ("file:///states", "", ("contexts", "")),
     ("/states", "http://minio:9000", ("contexts", "")),
 )
-def test_code_is_kept_beside_the_stacks_if_that_is_in_the_same_storage(backend, storage, place):
-    made = settings(backend_url=backend, storage=StorageSettings(endpoint=storage), context_bucket="contexts")
-    assert made.long_term_storage == place
+def test_code_uses_state_bucket_in_same_storage(backend, storage, place):
+    config = settings(
+        backend_url=backend, storage=StorageSettings(endpoint=storage), context_bucket="contexts"
+    )
+    assert config.long_term_storage == place
 
 
-def test_a_rollback_to_a_revision_without_its_image_builds_it_again(world):
+def test_rollback_rebuilds_missing_image(world):
     deploy(world, 1)
     world.ready()
     world.specify(has_source=False, configuration=Configuration(min_scale=1))

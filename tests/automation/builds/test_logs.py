@@ -1,4 +1,4 @@
-"""A build's log: the same numbered lines however it is read, what is kept, and a reader's way through it."""
+"""Build logs: stable line numbers, the stored tail, and following a live log."""
 
 from dataclasses import replace
 from itertools import pairwise
@@ -21,7 +21,7 @@ from automation.ports import LiveLog
 from state_storage.system import REAL
 from tests.automation import worlds
 from tests.automation.memory import MemoryLogs, MemoryObjects, MemoryStream
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 WORDS = st.lists(st.sampled_from([b"a", b"\r", b"\n", b"\r\n", b"step"]))
 TEXT = st.binary(max_size=200) | WORDS.map(b"".join)
@@ -34,18 +34,18 @@ def read(*pieces):
     return [line for piece in pieces for line in lines.feed(piece)] + list(lines.end())
 
 
-def kept(log, limit):
+def stored_tail(log, limit):
     (tail := Tail(limit=limit)).add(read(log))
     return tail.body()
 
 
 @given(TEXT, st.sets(st.integers(1, 200)), st.integers(1, 50))
-def test_lines_are_counted_from_one_and_are_the_same_in_any_pieces_and_in_the_kept_log(log, cuts, limit):
-    whole, end = read(log), read(kept(log, limit))
-    assert [line.number for line in whole] == list(range(1, len(whole) + 1))
-    assert read(*(log[start:stop] for start, stop in pairwise([0, *sorted(cuts), None]))) == whole
-    end = end[1:] if whole and end[0] != whole[0] else end
-    assert end == whole[len(whole) - len(end) :]
+def test_line_numbers_are_independent_of_chunking(log, cuts, limit):
+    all_lines, end = read(log), read(stored_tail(log, limit))
+    assert [line.number for line in all_lines] == list(range(1, len(all_lines) + 1))
+    assert read(*(log[start:stop] for start, stop in pairwise([0, *sorted(cuts), None]))) == all_lines
+    end = end[1:] if all_lines and end[0] != all_lines[0] else end
+    assert end == all_lines[len(all_lines) - len(end) :]
 
 
 @cases(
@@ -57,13 +57,13 @@ def test_lines_are_counted_from_one_and_are_the_same_in_any_pieces_and_in_the_ke
     a_longer_one=([b"x", FULL, b"\n"], [FULL.decode(), "x"]),
     one_without_an_end=([FULL * 3], [FULL.decode()] * 3),
 )
-def test_a_log_is_shown_as_short_lines_without_secrets_and_control_characters(pieces, texts):
+def test_lines_are_split_and_sanitized(pieces, texts):
     assert [line.text for line in read(*pieces)] == [line.text for line in read(b"".join(pieces))] == texts
 
 
-def test_a_long_log_is_kept_by_its_end_with_the_number_of_left_out_lines():
+def test_long_log_keeps_tail_and_omitted_count():
     log = b"".join(b"line %d\n" % number for number in range(1, 101))
-    assert kept(log, 20) == b"[98 earlier lines are left out]\nline 99\nline 100\n"
+    assert stored_tail(log, 20) == b"[98 earlier lines are left out]\nline 99\nline 100\n"
 
 
 RUNNING = entry_of(worlds.FUNCTION, worlds.build())
@@ -73,7 +73,7 @@ LOG, LINES = b"one\ntwo\nthree\n", ["1 one", "2 two", "3 three"]
 NO_LOGS, WAITING = [None] * 2 * POLLS_PER_DIAGNOSIS, [RUNNING] * (2 * POLLS_PER_DIAGNOSIS + 1)
 
 
-class Breaking(MemoryStream):
+class BreakingStream(MemoryStream):
     def load(self):
         if piece := super().load():
             return piece
@@ -84,19 +84,19 @@ def live(*pieces, ended=False, stream=MemoryStream):
     return LiveLog(stream(pieces), ended=ended)
 
 
-def follower(logs, looks, stored=None, after=0, obstacle=""):
-    """Return a reader that opens these logs, and sees the build like this, one after the other."""
-    pods, archive, looks = MemoryLogs(), Archive(MemoryObjects()), list(looks)
+def follower(logs, entries, stored=None, after=0, obstacle=""):
+    """Returns a follower that opens these logs and observes these build entries, in order."""
+    pods, archive, entries = MemoryLogs(), Archive(MemoryObjects()), list(entries)
     pods.open_runs = lambda job_name, follow: logs.pop(0) if logs else None
     pods.pending_reason = lambda job_name: obstacle
     if stored:
-        archive.put_log(looks[-1], stored)
+        archive.put_log(entries[-1], stored)
     archive.close()
-    look = lambda: looks.pop(0) if looks[1:] else looks[0]  # noqa: E731
-    return LogFollower(RUNNING, archive, pods, look, after=after, system=Mock(wraps=REAL, sleep=Mock()))
+    next_entry = lambda: entries.pop(0) if entries[1:] else entries[0]  # noqa: E731
+    return LogFollower(RUNNING, archive, pods, next_entry, after=after, system=Mock(wraps=REAL, sleep=Mock()))
 
 
-def told(reader):
+def follow(reader):
     while True:
         piece = reader.read()
         yield from filter(None, [piece.waits, *(f"{line.number} {line.text}" for line in piece.lines)])
@@ -105,36 +105,46 @@ def told(reader):
             return
 
 
-def whole():
+def complete_log():
     return live(LOG, ended=True)
 
 
 @cases(
     *(([], [FAILED], {"stored": LOG, "after": line}, LINES[line:]) for line in (0, 1, 3, 9)),
     no_log=([], [FAILED], {}, []),
-    followed=([None, live(b"one\ntw", b"o\n"), whole()], [*[RUNNING] * 6, FAILED], {}, LINES),
-    its_pod_deleted=([live(b"one\nhalf of tw", stream=Breaking)], [RUNNING, FAILED], {"stored": LOG}, LINES),
-    broken_off=([live(b"one\ntwo\nthr", stream=Breaking), whole()], [RUNNING, RUNNING, FAILED], {}, LINES),
-    no_node=([*NO_LOGS, whole()], [*WAITING, FAILED], {"obstacle": "full"}, ["full", *LINES]),
+    followed=([None, live(b"one\ntw", b"o\n"), complete_log()], [*[RUNNING] * 6, FAILED], {}, LINES),
+    its_pod_deleted=(
+        [live(b"one\nhalf of tw", stream=BreakingStream)],
+        [RUNNING, FAILED],
+        {"stored": LOG},
+        LINES,
+    ),
+    broken_off=(
+        [live(b"one\ntwo\nthr", stream=BreakingStream), complete_log()],
+        [RUNNING, RUNNING, FAILED],
+        {},
+        LINES,
+    ),
+    no_node=([*NO_LOGS, complete_log()], [*WAITING, FAILED], {"obstacle": "full"}, ["full", *LINES]),
     built_after_a_failed_reuse=(
-        [live(b"nothing is built\n", ended=True), whole()],
+        [live(b"nothing is built\n", ended=True), complete_log()],
         [RUNNING, AGAIN, replace(AGAIN, status="failed")],
         {"stored": LOG},
         ["1 nothing is built", *LINES],
     ),
 )
-def test_a_reader_gets_each_line_once_and_then_the_outcome(logs, looks, more, lines):
-    assert list(told(follower(logs, looks, **more))) == [*lines, "failed"]
+def test_follower_yields_each_line_once(logs, looks, more, lines):
+    assert list(follow(follower(logs, looks, **more))) == [*lines, "failed"]
 
 
-def test_a_log_that_cannot_be_read_for_long_is_an_unavailable_dependency():
-    with refused("the connection broke", DependencyUnavailable):
-        list(told(follower([live(stream=Breaking)] * MAX_FAILURES, [RUNNING])))
+def test_persistently_unreadable_log_is_unavailable():
+    with expect_error("the connection broke", DependencyUnavailable):
+        list(follow(follower([live(stream=BreakingStream)] * MAX_FAILURES, [RUNNING])))
 
 
-def test_a_log_that_is_closed_ends_its_stream():
+def test_close_ends_stream():
     stream = MemoryStream([b"one\n", b"two\n"])
     reader = follower([LiveLog(stream, ended=False)], [RUNNING])
-    assert next(told(reader)) == "1 one"
+    assert next(follow(reader)) == "1 one"
     reader.close()
     assert (stream.closed, reader.read().lines) == (True, ())

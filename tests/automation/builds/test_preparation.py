@@ -1,4 +1,4 @@
-"""From an event to what is built: the code's place, its version, its handler, its kind and its nodes."""
+"""Build preparation: source location, runtime version, handler, function kind and architecture."""
 
 import asyncio
 import itertools
@@ -18,7 +18,7 @@ from tests.automation import worlds
 from tests.automation.conftest import CODE, WRAPPERS
 from tests.automation.environments import settings
 from tests.automation.memory import MemoryStore
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 SHARED, OWN = "global/parser/parser1/", "third-party/tp1/parser/parser1/"
 
@@ -27,13 +27,13 @@ def environment(**build):
     return settings(source_bucket="code", context_bucket="contexts", build=BuildSettings(**build))
 
 
-def prepared(files, **build):
+def prepare_build(files, **build):
     """Return the build of an event, with these objects in the bucket."""
     store = MemoryStore()
     store.objects = {("code", key): data for key, data in files.items()}
-    made = prepare(CodeRequest(event=worlds.start()), store, environment(**build), WRAPPERS)
-    made.close()
-    return made.build
+    preparation = prepare(CodeRequest(event=worlds.start()), store, environment(**build), WRAPPERS)
+    preparation.close()
+    return preparation.build
 
 
 @cases(
@@ -44,10 +44,10 @@ def prepared(files, **build):
     ("own", [SHARED, OWN], OWN),
     ("own", [SHARED], None),
 )
-def test_the_place_of_code_follows_from_the_environments_setting(place, folders, chosen):
-    with refused("" if chosen else OWN, SourceNotFound):
+def test_source_location_follows_setting(place, folders, chosen):
+    with expect_error("" if chosen else OWN, SourceNotFound):
         files = {f"{folder}parser.py": CODE for folder in folders}
-        assert prepared(files, source_place=place).location == f"s3://code/{chosen}"
+        assert prepare_build(files, source_place=place).location == f"s3://code/{chosen}"
 
 
 @cases(
@@ -56,10 +56,10 @@ def test_the_place_of_code_follows_from_the_environments_setting(place, folders,
     (None, OWN.rstrip("/"), True),
     ("contexts", "build-context/parser1/tp1/code/0123", True),
 )
-def test_an_event_may_name_only_its_own_code_and_uploads_where_places_are_apart(bucket, key, is_own):
+def test_isolated_tenants_may_use_only_own_code(bucket, key, is_own):
     event = worlds.start(source_bucket=bucket, source_prefix=key)
     assert source_locations(event, environment(source_place="shared"))[0].key == key
-    with refused("" if is_own else f"allowed: {OWN}"):
+    with expect_error("" if is_own else f"allowed: {OWN}"):
         assert source_locations(event, environment(source_place="own"))[0].key == key
 
 
@@ -71,37 +71,37 @@ def test_an_event_may_name_only_its_own_code_and_uploads_where_places_are_apart(
     ("m.test/python:3.12-slim", b"system", None),
     ("m.test/our-base:7", b"3.13", None),
 )
-def test_the_base_image_of_the_stack_counts_unless_the_project_names_a_version(image, version, runtime):
+def test_project_version_overrides_base_image(image, version, runtime):
     files = {f"{SHARED}parser.py": CODE, f"{SHARED}.python-version": version}
-    assert prepared(files, python_image=image).event.runtime == runtime
+    assert prepare_build(files, python_image=image).event.runtime == runtime
 
 
 @cases(
     ("parser.py", b"", "parser.py … is empty"),
     (".python-version", b"2.7\n", ".python-version requires python 2.7; … 3.15; …python3.14"),
 )
-def test_code_that_cannot_be_built_is_refused_before_anything_is_made(name, data, problem, world):
+def test_rejects_unbuildable_code_early(name, data, problem, world):
     world.put(data, name)
-    with refused(problem):
+    with expect_error(problem):
         world.start()
     assert (world.contexts(), world.cluster.kinds()) == ([], [])
 
 
-def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(world):
+def test_runtime_version_is_sticky(world):
     def built(**fields):
         return world.start(force=True, **fields).fields["runtime"]
 
-    def as_by_releases_that_recorded_no_default():
+    def simulate_old_record():
         world.record(build=replace(world.recorded.build, runtime=""))
 
     assert built(language="python") == "python3.14"
     assert "takes the place" not in world.start(force=True, runtime="python3.11").message
-    as_by_releases_that_recorded_no_default()
+    simulate_old_record()
     assert built() == "python3.11"
     assert built(runtime="python3.13") == built() == "python3.13"
     world.put(b"3.12\n", ".python-version")
     assert built() == "python3.12"
-    as_by_releases_that_recorded_no_default()
+    simulate_old_record()
     assert built() == "python3.11", "it was built against its file, which says the same"
     assert (
         "python3.9 is no longer supported; using python3.11 instead"
@@ -115,7 +115,7 @@ def test_a_function_keeps_its_version_until_an_event_or_its_files_name_another(w
         )
 
 
-async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
+async def test_concurrent_equal_builds_create_one_job(world):
     def reading(source):
         if next(reads) < 2:
             both_read.wait(10)
@@ -124,7 +124,7 @@ async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
     both_read, reads, read = threading.Barrier(2), itertools.count(), world.store.read
     world.store.read, other = reading, world.replica()
     replies = await asyncio.gather(*(replica.send(replica.build_start()) for replica in (world, other)))
-    ((_, job),) = world.cluster.done_to("Job")
+    ((_, job),) = world.cluster.writes_to("Job")
     assert {(reply.status, reply.fields["job_name"]) for reply in replies} == {("started", job)}
     assert len(world.contexts()) == 1
 
@@ -134,7 +134,7 @@ async def test_equal_content_sent_to_two_replicas_at_once_makes_one_job(world):
     ("event.source", (("HANDLER_EVENT", "data"),), "data"),
     ("event['a']", (), "data"),
 )
-def test_a_new_function_whose_code_reads_the_events_attributes_gets_them(body, env, gets, world):
+def test_handler_event_mode_is_detected(body, env, gets, world):
     code = {"parser.py": f"def handler(event):\n    return {body}\n".encode()}
     reply = world.specify(code=code, configuration=Configuration(env=env))
     assert world.recorded.configuration.env == (("HANDLER_EVENT", gets),)
@@ -147,7 +147,7 @@ def test_a_new_function_whose_code_reads_the_events_attributes_gets_them(body, e
     nodejs={"code": {"index.js": b"exports.handler = () => 7\n"}},
     dockerfile={"code": {"Dockerfile": b"FROM scratch\n", "code/app": b"\x7fELF"}},
 )
-def test_retries_build_the_code_of_the_first_event(source, world):
+def test_retries_build_original_code(source, world):
     world.store.objects["elsewhere", "code/parser.py"] = CODE + b"# elsewhere"
     world.fail_build(first := world.specify(**source))
     second = world.start(retry=True, reason="the mirror is back")
@@ -155,22 +155,22 @@ def test_retries_build_the_code_of_the_first_event(source, world):
     for _ in range(2):
         world.do(world.cancel("repeated"))
     third = world.start(retry=True)
-    assert len({one.fields["content_hash"] for one in (first, second, third)}) == 1
-    assert len({one.fields["job_name"] for one in (first, second, third)}) == 3
+    assert len({reply.fields["content_hash"] for reply in (first, second, third)}) == 1
+    assert len({reply.fields["job_name"] for reply in (first, second, third)}) == 3
 
 
 @cases(({"language": "python"}, "parser.py", CODE), ({}, "Dockerfile", b"FROM scratch\n"))
-def test_a_retry_that_names_a_place_leaves_the_first_code_and_its_runtime_behind(fields, name, data, world):
+def test_retry_with_new_source_replaces_code(fields, name, data, world):
     world.fail_build(first := world.specify(code={"index.js": b"exports.handler = 7"}, runtime="nodejs24"))
     world.store.objects["elsewhere", f"code/{name}"] = data
     other = world.start(retry=True, source_bucket="elsewhere", source_prefix="code/", **fields)
     assert other.fields["content_hash"] != first.fields["content_hash"]
 
 
-def test_a_retry_of_deleted_inline_code_is_refused_with_the_remedy(world):
+def test_rejects_retry_of_deleted_inline_code(world):
     world.fail_build(world.specify(code={"parser.py": CODE}))
     world.store.remove_contexts("")
-    with refused("no longer stored; resend the spec with the code in spec.source", SourceNotFound):
+    with expect_error("no longer stored; resend the spec with the code in spec.source", SourceNotFound):
         world.start(retry=True)
 
 
@@ -181,57 +181,67 @@ def template(world, kind="Service"):
     return world.cluster.the(kind)["spec"]["template"]
 
 
-def called(world, event, **files):
-    """Send an event, with these files in place of the bucket's if any; return the handler that then runs."""
+def deployed_handler(world, event, **files):
+    """Sends an event, replacing the bucket's files if any are given. Returns the deployed handler."""
     for key in [key for key in world.store.objects if files and key[0] == world.settings.source_bucket]:
         del world.store.objects[key]
     for name, data in files.items():
         world.put(data, name.replace("_", "."))
     if (reply := world.do(event)).status == "started":
         world.complete(reply)
-    return next((each["value"] for each in world.container()["env"] if each["name"] == "HANDLER"), None)
+    return next(
+        (variable["value"] for variable in world.container()["env"] if variable["name"] == "HANDLER"), None
+    )
 
 
-def test_a_named_handler_stays_with_builds_retries_and_updates_and_returns_with_a_rollback(world):
+def test_explicit_handler_persists_and_rolls_back(world):
     deploy, start = world.function_deploy, world.build_start
-    assert called(world, deploy(handler="app.orders", language="python"), app_py=APP) == "app.orders"
+    assert (
+        deployed_handler(world, deploy(handler="app.orders", language="python"), app_py=APP) == "app.orders"
+    )
     update = deploy(handler=None, has_source=False, configuration=Configuration(min_scale=1))
     for event in (start(), start(retry=True, force=True), update, start(force=True)):
-        assert called(world, event, app_py=APP + b"# edited") == "app.orders"
+        assert deployed_handler(world, event, app_py=APP + b"# edited") == "app.orders"
     world.ready()
-    with refused("the handler is set to app.orders… source files: shop.py"):
-        called(world, start(), shop_py=APP)
-    assert called(world, deploy(handler="")) == "shop.handler"
-    assert called(world, start(), shop_py=APP, parser_py=APP) == "parser.handler", "it follows its file"
-    assert called(world, world.rollback()) == "app.orders"
-    assert called(world, start(), app_py=APP + b"# again") == "app.orders"
+    with expect_error("the handler is set to app.orders… source files: shop.py"):
+        deployed_handler(world, start(), shop_py=APP)
+    assert deployed_handler(world, deploy(handler="")) == "shop.handler"
+    assert deployed_handler(world, start(), shop_py=APP, parser_py=APP) == "parser.handler", (
+        "it follows its file"
+    )
+    assert deployed_handler(world, world.rollback()) == "app.orders"
+    assert deployed_handler(world, start(), app_py=APP + b"# again") == "app.orders"
 
 
-def test_a_handler_named_by_an_update_during_a_build_is_used_after_it(world):
+def test_handler_update_during_build_applies_afterwards(world):
     world.put(APP)
     started = world.start()
     world.specify(handler="parser.orders", has_source=False)
     for event in (world.build_complete(started), world.build_start(force=True)):
-        assert called(world, event) == "parser.orders"
+        assert deployed_handler(world, event) == "parser.orders"
 
 
 @cases(("app.orders", {"app_py": APP}, "app.orders"), ("", {}, "parser.handler"))
-def test_records_of_earlier_versions_have_a_named_handler_by_the_running_one(named, stays, kept, world):
-    called(world, world.function_deploy(handler=named), app_py=APP)
+def test_old_records_infer_handler_from_deployment(named, stays, kept, world):
+    deployed_handler(world, world.function_deploy(handler=named), app_py=APP)
     world.record(handler=None)
-    assert called(world, world.build_start(), parser_py=APP, **stays) == kept
+    assert deployed_handler(world, world.build_start(), parser_py=APP, **stays) == kept
 
 
-def test_a_folder_with_a_dockerfile_is_built_by_it_and_has_no_handler(world):
-    own = {"Dockerfile": b"FROM scratch\n"}
-    assert called(world, world.build_start(), **own, server_py=b"serve()\n") is None
+def test_dockerfile_build_has_no_handler(world):
+    dockerfile = {"Dockerfile": b"FROM scratch\n"}
+    assert deployed_handler(world, world.build_start(), **dockerfile, server_py=b"serve()\n") is None
     assert world.container()["readinessProbe"]["tcpSocket"] == {"port": 8080}
     assert world.container()["securityContext"]["runAsNonRoot"]
     assert "HANDLER" not in world.cluster.the("ConfigMap")["data"]
     for event in (world.build_start(), world.rollback("1"), world.build_start(retry=True, force=True)):
-        assert called(world, event, **own, server_py=b"serve(2)\n") is None
-    assert called(world, world.build_start(), **own, parser_py=CODE) == "parser.handler"
-    code = {**own, "go.mod": b"module shop\n", "orders/a.go": b"package orders\nfunc Handler(event any) {}\n"}
+        assert deployed_handler(world, event, **dockerfile, server_py=b"serve(2)\n") is None
+    assert deployed_handler(world, world.build_start(), **dockerfile, parser_py=CODE) == "parser.handler"
+    code = {
+        **dockerfile,
+        "go.mod": b"module shop\n",
+        "orders/a.go": b"package orders\nfunc Handler(event any) {}\n",
+    }
     assert (
         "project's Dockerfile, because no handler was specified or detected"
         in world.specify(code=code, handler=None).message
@@ -239,30 +249,30 @@ def test_a_folder_with_a_dockerfile_is_built_by_it_and_has_no_handler(world):
     assert "Dockerfile" not in world.specify(code=code, handler="orders.Handler").message
 
 
-def test_the_kind_and_the_platforms_paths_follow_each_revisions_code_and_specification(world):
+def test_kind_and_probe_paths_follow_revision(world):
     def kind(event, **files):
-        handler, notes = called(world, event, **files), template(world)["metadata"]["annotations"]
+        handler, notes = deployed_handler(world, event, **files), template(world)["metadata"]["annotations"]
         return handler, world.container()["readinessProbe"]["httpGet"]["path"], notes.get(METRICS_PATH)
 
     events, web = ("parser.handler", "/health", None), ("/_knative-lambda/health", "/_knative-lambda/metrics")
     assert kind(world.build_start()) == events
     world.ready()
     world.services.earlier = "knative-lambda-builder-1"
-    with refused("a web application: control plane pod", ReplicaOutdated):
+    with expect_error("a web application: control plane pod", ReplicaOutdated):
         kind(world.build_start(), parser_py=b"app = Flask(__name__)\n")
     world.services.earlier = ""  # the upgrade has ended
     assert kind(world.build_start()) == ("web:parser.app", *web)
     named = world.function_deploy(has_source=False, handler="parser.app")
     assert kind(named) == ("web:parser.app", *web)
     assert kind(world.rollback()) == events
-    answering = Configuration(http=True)
-    declared = world.function_deploy(has_source=False, configuration=answering)
+    http_config = Configuration(http=True)
+    declared = world.function_deploy(has_source=False, configuration=http_config)
     assert kind(declared) == ("web:parser.handler", *web)
-    with refused("a durable function cannot serve HTTP requests"):
-        world.specify(configuration=replace(answering, durable=Durable()))
+    with expect_error("a durable function cannot serve HTTP requests"):
+        world.specify(configuration=replace(http_config, durable=Durable()))
 
 
-def test_a_function_runs_on_nodes_of_the_architecture_of_its_build_or_for_an_image_the_present_one(world):
+def test_node_architecture_follows_build(world):
     def nodes(kind):
         return template(world, kind)["spec"].get("nodeSelector", {}).get("kubernetes.io/arch")
 
@@ -276,7 +286,7 @@ def test_a_function_runs_on_nodes_of_the_architecture_of_its_build_or_for_an_ima
     assert nodes("Job") == nodes("Service") == "arm64"
 
 
-def test_wrappers_are_read_without_leftovers_and_a_missing_folder_is_named(tmp_path):
+def test_reads_wrappers_and_reports_missing_folder(tmp_path):
     assert not [name for name in read_wrappers(Path(runtimes.__file__).parent)["python"] if ".pyc" in name]
-    with refused("set RUNTIMES_FOLDER", FileNotFoundError):
+    with expect_error("set RUNTIMES_FOLDER", FileNotFoundError):
         read_wrappers(tmp_path)

@@ -1,4 +1,4 @@
-"""Builds that wait: recorded, released in turn by any replica, given up, refused; nothing is left behind."""
+"""The build queue: admission by any replica, limits, cancellation and cleanup."""
 
 from itertools import chain, repeat
 from unittest.mock import DEFAULT, Mock
@@ -11,8 +11,8 @@ from automation.events.model import FunctionId
 from automation.ports import Admissions, Reservation
 from components.settings.builds import BuildSettings
 from tests.automation.conftest import CODE, World
-from tests.automation.fakes import away
-from tests.automation.tables import cases, refused
+from tests.automation.fakes import raise_unavailable
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import dry
 
 OTHER = FunctionId("tp2", "p1")
@@ -20,7 +20,7 @@ OTHER = FunctionId("tp2", "p1")
 
 @pytest.fixture
 def world(make_world):
-    """Every build waits at first. Two may run, one of a third party."""
+    """Every build is queued first. Two may run at once, one per tenant."""
     return make_world(build_limit=2, third_party_build_limit=1, waiting_build_limit=4)
 
 
@@ -45,7 +45,7 @@ def running(world):
     return sorted(str(FunctionId.from_labels(job)) for job in jobs)
 
 
-def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_from_its_turn(world):
+def test_queued_build_deadline_starts_on_admission(world):
     start(world, "tp1/p1")
     world.clock.forward(days=3)
     assert world.cleanup.round() == 0
@@ -56,20 +56,20 @@ def test_a_build_waits_for_days_keeps_its_settings_and_has_its_deadline_from_its
     build, pod = world.latest_build(), world.cluster.the("Job")["spec"]["template"]["spec"]
     assert (build.status, build.started_at, running(world)) == ("running", world.clock.now, ["tp1/p1"])
     assert (build.lost_at - build.started_at).total_seconds() == 1800 + 300
-    assert [verb for verb, _ in world.cluster.done_to("Job")] == ["create", "update"]
+    assert [verb for verb, _ in world.cluster.writes_to("Job")] == ["create", "update"]
     assert pod["containers"][0]["image"] == "registry.test/kaniko:1"
 
 
-async def test_builds_wait_at_a_visible_place_or_are_refused_until_the_end_of_one_makes_room(world):
+async def test_queue_reports_position_and_rejects_when_full(world):
     first = start(world, "tp1/p1")
     world.build_starter.round()
     third = start(world, "tp1/p2", "tp1/p3")
     world.clock.forward(seconds=10)
-    told = world.describe(FunctionId("tp1", "p3"))["build"]
-    assert (first.status, third.status, told["status"]) == ("started", "queued", "queued")
-    assert told["job_name"] == third.fields["job_name"]
-    assert told["queue"] == {"position": 2, "waiting": 2, "running": 1, "limit": 2}
-    with refused("of tenant tp1: 2 (limit 2)", Saturated) as error:
+    build = world.describe(FunctionId("tp1", "p3"))["build"]
+    assert (first.status, third.status, build["status"]) == ("started", "queued", "queued")
+    assert build["job_name"] == third.fields["job_name"]
+    assert build["queue"] == {"position": 2, "waiting": 2, "running": 1, "limit": 2}
+    with expect_error("of tenant tp1: 2 (limit 2)", Saturated) as error:
         start(world, "tp1/p9", id="again")
     assert error.value.retry_after
     assert not world.describe(FunctionId("tp1", "p9"))
@@ -78,7 +78,7 @@ async def test_builds_wait_at_a_visible_place_or_are_refused_until_the_end_of_on
     assert start(world, "tp1/p9", id="again").status == "queued"
 
 
-def test_no_build_starts_before_those_that_wait_for_a_node(world):
+def test_unschedulable_builds_block_admission(world):
     start(world, "tp1/p1")
     world.build_starter.round()
     start(world, "tp2/p1")
@@ -89,7 +89,7 @@ def test_no_build_starts_before_those_that_wait_for_a_node(world):
 
 
 @cases(World.cancel, World.delete)
-def test_newer_code_takes_the_place_of_a_waiting_build_and_one_that_is_given_up_leaves_nothing(end, world):
+def test_queued_build_is_superseded_and_cleaned_up(end, world):
     first = start(world, "tp1/p1")
     world.reconfigure(waiting_build_limit=1)  # now the queue is full
     since = world.latest_build().queued_at
@@ -103,7 +103,7 @@ def test_newer_code_takes_the_place_of_a_waiting_build_and_one_that_is_given_up_
     assert (world.observer.jobs(), world.contexts(), world.build_starter.round()) == ([], [], 0)
 
 
-def test_a_waiting_build_whose_job_is_gone_is_reported_as_lost(world):
+def test_queued_build_without_job_is_lost(world):
     start(world, "tp1/p1")
     world.cluster.objects.clear()
     world.clock.forward(minutes=16)
@@ -111,7 +111,7 @@ def test_a_waiting_build_whose_job_is_gone_is_reported_as_lost(world):
     assert (world.latest_build().status, world.latest_build().reason) == ("failed", "lost")
 
 
-def test_turns_that_a_killed_replica_gave_count_and_without_limits_all_builds_begin(world):
+def test_admissions_of_killed_replica_count(world):
     last = start(world, "tp1/p1", "tp2/p1", "tp3/p1")
     world.observer.record_admissions(Admissions(frozenset({last.fields["job_name"]})))
     assert (world.build_starter.round(), running(world)) == (2, ["tp1/p1", "tp3/p1"])
@@ -119,31 +119,31 @@ def test_turns_that_a_killed_replica_gave_count_and_without_limits_all_builds_be
 
 
 @cases("jobs", "admissions")
-def test_the_limit_holds_if_another_replica_gives_urgent_builds_the_turns_behind_a_look_at(what, world):
-    def look_and_be_overtaken():
-        seen = look()
-        setattr(world.observer, what, look)
+def test_limit_holds_when_replicas_race(what, world):
+    def read_then_race():
+        seen = original()
+        setattr(world.observer, what, original)
         for third_party in ("tp3", "tp4"):
             world.start(function=FunctionId(third_party, "p1"), priority="high")
         world.replica().build_starter.round()
         return seen
 
     start(world, "tp1/p1", "tp2/p1")
-    look = getattr(world.observer, what)
-    setattr(world.observer, what, look_and_be_overtaken)
+    original = getattr(world.observer, what)
+    setattr(world.observer, what, read_then_race)
     world.build_starter.round()
     assert running(world) == ["tp3/p1", "tp4/p1"]
 
 
-def test_a_job_that_a_killed_replica_began_is_recorded_as_running_once_the_state_answers(world):
+def test_recovers_job_started_by_killed_replica(world):
     world.observer.record_admissions(Admissions(frozenset({start(world, "tp1/p1").fields["job_name"]})))
     world.cluster.the("Job")["spec"]["suspend"] = False
-    BuildStarter(world.observer, world.parts.build_queue, away, world.clock).run_once()
+    BuildStarter(world.observer, world.parts.build_queue, raise_unavailable, world.clock).run_once()
     world.build_starter.round()
     assert (world.latest_build().status, world.observer.given.jobs) == ("running", frozenset())
 
 
-def test_a_job_without_a_record_does_not_delay_other_builds(world):
+def test_orphan_job_does_not_block_queue(world):
     """A process that died between making a Job and recording it leaves such a Job."""
     start(world, "tp1/p1")
     job, old = world.cluster.the("Job"), {"build.notifi.network/queued-at": "2020-01-01T00:00:00+00:00"}
@@ -152,14 +152,14 @@ def test_a_job_without_a_record_does_not_delay_other_builds(world):
     assert (world.build_starter.round(), stray["spec"]["suspend"]) == (1, True)
 
 
-def test_a_build_whose_function_is_busy_keeps_its_turn(world):
+def test_busy_function_keeps_its_admission(world):
     start(world, "tp1/p1", "tp2/p1")
     admit = Mock(wraps=world.automation.admit_build, side_effect=chain([StackBusy("x")], repeat(DEFAULT)))
     starter = BuildStarter(world.observer, world.parts.build_queue, admit, world.clock)
     assert (starter.run_once(), len(world.observer.given.jobs), starter.run_once()) == (1, 2, 1)
 
 
-def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
+def test_queue_cache_and_reservations_expire(world):
     counts = [len(world.parts.build_queue.read().jobs)]
     world.observer.given = Admissions(reserved=(Reservation("a", "tp1", world.clock.now),))
     for time in (0 * CACHE_TTL, CACHE_TTL, RESERVATION_TTL - CACHE_TTL):
@@ -172,29 +172,29 @@ def test_the_queue_is_read_again_after_some_seconds_and_reservations_end(world):
     ended=("status", {"conditions": [{"type": "Failed", "status": "True"}]}),
     deleted=("metadata", {"deletionTimestamp": "2026-01-31T12:00:00Z"}),
 )
-def test_a_job_that_is_over_makes_room(part, fields, one_slot):
+def test_finished_job_frees_slot(part, fields, one_slot):
     start(one_slot, "tp1/p1")
     one_slot.cluster.the("Job").setdefault(part, {}).update(fields)
     one_slot.clock.forward(seconds=5)
     assert one_slot.start(function=OTHER).status == "started"
 
 
-def test_a_build_with_a_free_slot_runs_by_one_update_and_the_next_one_waits(one_slot):
+def test_free_slot_starts_build_immediately(one_slot):
     event = one_slot.build_start()
     assert (one_slot.do(dry(event)).status, one_slot.observer.given) == ("planned", Admissions())
-    reply, build, taken = one_slot.do(event), one_slot.latest_build(), one_slot.observer.given
+    reply, build, admissions = one_slot.do(event), one_slot.latest_build(), one_slot.observer.given
     assert (reply.status, build.status) == ("started", "running")
     assert (build.queued_at, build.started_at) == (None, one_slot.clock.now)
-    assert one_slot.cluster.done_to("Job") == [("create", build.job_name)]
+    assert one_slot.cluster.writes_to("Job") == [("create", build.job_name)]
     for again in (event, one_slot.build_start()):
         one_slot.do(again)
-        assert one_slot.observer.given == taken, "only new builds take slots"
+        assert one_slot.observer.given == admissions, "only new builds take slots"
     assert one_slot.replica().parts.build_queue.read().running == {"tp1": 1}, "its slot and its Job are one"
     assert start(one_slot, "tp2/p1").status == "queued"
     assert (one_slot.build_starter.round(), running(one_slot)) == (0, ["tp1/p1"])
 
 
-def test_a_slot_counts_for_all_replicas_while_its_job_is_created(one_slot):
+def test_reservation_is_visible_to_all_replicas(one_slot):
     one_slot.parts.build_queue.read()
     other = one_slot.replica()
     with other.parts.build_slots.reserved(OTHER, "job-of-another") as queue:
@@ -204,14 +204,14 @@ def test_a_slot_counts_for_all_replicas_while_its_job_is_created(one_slot):
     assert other.build_starter.round() == 1, "its own replica knows at once that no Job came of it"
 
 
-def test_the_slot_of_a_replica_that_ended_is_free_after_some_seconds(one_slot):
+def test_dead_replica_reservation_expires(one_slot):
     (_never_left := one_slot.replica().parts.build_slots.reserved(OTHER, "job-of-another")).__enter__()
     assert (start(one_slot, "tp1/p1").status, one_slot.build_starter.round()) == ("queued", 0)
     one_slot.clock.forward(seconds=5)
     assert one_slot.build_starter.round() == 1
 
 
-def test_a_slot_is_free_again_when_the_cluster_refuses_its_job(one_slot):
+def test_rejected_job_frees_slot(one_slot):
     one_slot.cluster.refuse("create", "Job")
     with pytest.raises(DeployFailed) as failed:
         one_slot.start()

@@ -44,7 +44,7 @@ def condition(reason="", seconds=120, kind="Failed"):
 
 @dataclass
 class Observer:
-    """Shows one Job with a pod and a condition, and keeps what is reported."""
+    """Returns one Job with a pod and a condition, and records reports."""
 
     job: dict
     pod: dict | None
@@ -97,14 +97,14 @@ LOST = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
     begun_again_elsewhere=(ended(143, status={"phase": "Failed", **LOST}), None, ""),
     no_pod_yet=(None, None, ""),
 )
-def test_a_build_that_cannot_end_well_is_reported_as_failed_once_its_monitor_is_late(pod, condition, reason):
+def test_doomed_build_is_reported_after_grace_period(pod, condition, reason):
     observer = Observer(job(), pod, condition)
     assert finder(observer).round() == bool(reason)
-    assert [json.loads(one.body)["reason"] for one in observer.reports] == reason.split()
+    assert [json.loads(report.body)["reason"] for report in observer.reports] == reason.split()
 
 
 @cases((0, "service_created", DIGEST), (137, "build_failed", "unknown instruction"))
-def test_the_report_ends_the_build_and_has_one_id_however_often_it_is_made(code, status, detail, world):
+def test_report_ends_build_and_is_idempotent(code, status, detail, world):
     world.start()
     observer = Observer(world.cluster.the("Job"), ended(code), condition("BackoffLimitExceeded"))
     unreported = finder(observer, world.latest_build)
@@ -114,7 +114,7 @@ def test_the_report_ends_the_build_and_has_one_id_however_often_it_is_made(code,
     assert unreported.round() == 0
 
 
-def test_a_report_waits_for_the_builds_record_for_the_broker_and_for_a_process_that_goes_on():
+def test_report_waits_for_record_and_broker():
     """A process that stalls between applying and recording leaves a Job without a record."""
     observer, records = Observer(job(), ended(0)), iter([None])
     unreported = finder(observer, lambda function: next(records, worlds.build()))
@@ -135,5 +135,5 @@ FOREIGN = {"metadata": {"name": "j"}, "spec": {"template": {"spec": {"containers
     what_failed_is_not_scanned=(SCANNED, ended(1), True),
     without_our_labels=(FOREIGN, ended(1), False),
 )
-def test_a_build_is_left_to_its_monitor_during_the_scan_and_other_jobs_are_left_alone(job, pod, is_found):
+def test_skips_scanning_builds_and_unrelated_jobs(job, pod, is_found):
     assert (overdue_result(*Observer(job, pod).builds(), NOW) is not None) is is_found

@@ -1,4 +1,4 @@
-"""Calls of functions: their events, answers and refusals, why a process ended, and who is told of the end."""
+"""Function invocations: events, responses, rejections, exit reasons and scheduler callbacks."""
 
 import asyncio
 import datetime
@@ -34,14 +34,14 @@ from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejecte
 from components.manifests.function import START_EVENT
 from runtimes.python.wrapper.events import decode
 from tests.automation import worlds
-from tests.automation.calls.ended_pods import a_pod
-from tests.automation.fakes import ANSWER, Broker, Functions
+from tests.automation.calls.ended_pods import terminated_pod
+from tests.automation.fakes import SUCCESS_RESPONSE, Broker, Functions
 from tests.automation.memory import MemoryObjects
 from tests.automation.tables import cases
 from tests.automation.worlds import NOW, at
 
 NEWER, NAME, GREETER = "io.knative.lambda.", "lambda-acme-greeter", FunctionId("acme", "greeter")
-AWAY, SERVICE = DependencyUnavailable("it is away"), "serving.knative.dev/service"
+UNAVAILABLE, SERVICE = DependencyUnavailable("it is away"), "serving.knative.dev/service"
 MEMORY = "out of memory (limit 512Mi); raise spec.resources.limits.memory"
 
 
@@ -55,7 +55,7 @@ def response(status, body=b"", **headers):
     return FunctionResponse(status=status, headers={"content-type": "text/plain", **headers}, body=body)
 
 
-class World:
+class InvocationHarness:
     """One environment with the function acme/greeter, which runs."""
 
     def __init__(self):
@@ -74,12 +74,12 @@ class World:
 
 @pytest.fixture
 def world():
-    yield (world := World())
+    yield (world := InvocationHarness())
     world.caller.close()
 
 
 @cases("async", "scheduled", "retry")
-async def test_a_call_becomes_the_event_that_the_functions_trigger_wants_the_same_each_time(kind, world):
+async def test_async_invocation_publishes_deterministic_start_event(kind, world):
     reply, *_ = [await world.take(kind, {"id": id}) for id in ("e 1", "e 1", "e 2")]
     event, again, other = world.broker.sent
     assert event["type"] == START_EVENT
@@ -91,7 +91,7 @@ async def test_a_call_becomes_the_event_that_the_functions_trigger_wants_the_sam
     assert (await world.take(kind, invocationId="its-own")).fields["invocation_id"] == "its-own"
 
 
-def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
+def test_handler_sees_original_or_scheduled_event():
     original = json.loads(
         json.loads(messages.start_event(call("async"), subject="order 7").body)["invocation"]
     )
@@ -101,11 +101,11 @@ def test_the_handler_sees_the_original_event_and_a_schedule_as_such():
 
 
 @cases(
-    (AWAY, None, DependencyUnavailable, "away"),
-    (None, AWAY, DependencyUnavailable, "away"),
+    (UNAVAILABLE, None, DependencyUnavailable, "away"),
+    (None, UNAVAILABLE, DependencyUnavailable, "away"),
     (None, EventRejected("413"), InvalidEvent, "413"),
 )
-async def test_a_call_is_not_accepted_without_its_trigger_or_the_broker(trigger, broker, error, said, world):
+async def test_async_invocation_needs_trigger_and_broker(trigger, broker, error, said, world):
     world.trigger.side_effect, world.broker.error = trigger, broker
     with pytest.raises(error, match=said):
         await world.take("async")
@@ -113,7 +113,7 @@ async def test_a_call_is_not_accepted_without_its_trigger_or_the_broker(trigger,
 
 
 @cases("sync", "async")
-async def test_no_function_is_called_in_a_dry_run_nor_one_that_is_unknown_or_being_built(kind, world):
+async def test_skips_dry_run_and_rejects_undeployed(kind, world):
     planned = await world.take(kind, {"dryrun": True})
     with pytest.raises(errors.FunctionUnknown, match="no function acme/nobody"):
         await world.take(kind, functionName="nobody")
@@ -124,18 +124,18 @@ async def test_no_function_is_called_in_a_dry_run_nor_one_that_is_unknown_or_bei
     assert world.functions.called == []
 
 
-async def test_a_synchronous_call_of_a_function_that_never_started_fails_with_the_reason(world):
+async def test_sync_invocation_reports_startup_failure(world):
     failed = Rollout(policy=RolloutPolicy(), began_at=NOW, failure="no module named requests")
     world.state = replace(world.state, rollout=failed)
-    with pytest.raises(FunctionNotReady, match="acme/greeter is not healthy: no module named") as refused:
+    with pytest.raises(FunctionNotReady, match="acme/greeter is not healthy: no module named") as caught:
         await world.take()
-    assert refused.value.retry_after is None, "waiting alone mends nothing"
+    assert caught.value.retry_after is None, "waiting alone mends nothing"
     assert (await world.take("async")).status == "accepted", "it may work when its turn comes"
     world.state = replace(world.state, rollout=replace(failed, stable=1, stable_revision="fn-00001"))
     assert (await world.take()).status == "answered", "the one before it has the traffic"
 
 
-async def test_a_gateway_that_knows_no_ready_revision_does_not_answer_for_the_function(world):
+async def test_gateway_404_means_not_ready(world):
     world.functions.answer = response(404, b"no route")
     assert (await world.take()).answer.status == 404, "an image of others may say so itself"
     world.state = replace(world.state, deployment=replace(world.state.deployment, content_hash="c"))
@@ -148,14 +148,14 @@ async def test_a_gateway_that_knows_no_ready_revision_does_not_answer_for_the_fu
     the_senders_if_that_is_shorter=(at(5).isoformat(), at(5), 5.5),
     and_not_if_it_is_longer=(at(3600).isoformat(), at(19.5), 20),
 )
-async def test_a_synchronous_call_has_a_deadline_and_the_functions_answer(deadline, told, seconds, world):
-    headers = {**ANSWER.headers, "content-type": "a/b"}
-    world.functions.answer = replace(ANSWER, headers=headers | {"set-cookie": "a=1"})
-    answer = (await world.take(metadata={"deadlineAt": deadline, "retryCount": 1})).answer
+async def test_sync_invocation_has_deadline_and_response(deadline, told, seconds, world):
+    headers = {**SUCCESS_RESPONSE.headers, "content-type": "a/b"}
+    world.functions.answer = replace(SUCCESS_RESPONSE, headers=headers | {"set-cookie": "a=1"})
+    result = (await world.take(metadata={"deadlineAt": deadline, "retryCount": 1})).answer
     ((name, event, waited),) = world.functions.called
     assert (name, event["type"], event["source"], waited) == (NAME, f"{NEWER}invoke.sync", "ci", seconds)
     assert event["data"]["metadata"] == {"deadlineAt": told.isoformat(), "retryCount": 1}
-    assert answer == ResponseEvent(status=200, headers=headers, body=b"{}")
+    assert result == ResponseEvent(status=200, headers=headers, body=b"{}")
 
 
 @cases(
@@ -165,33 +165,38 @@ async def test_a_synchronous_call_has_a_deadline_and_the_functions_answer(deadli
     *[(status, b"oh", "error", "oh", "RUNTIME_ERROR", True) for status in (429, 500)],
     (504, b"", "timeout", None, "TIMEOUT_ERROR", True),
 )
-async def test_a_plain_answer_of_an_image_becomes_an_event(
-    status, body, kind, content, code, retryable, world
-):
+async def test_plain_response_becomes_event(status, body, kind, content, code, retryable, world):
     world.functions.answer = response(status, body)
-    answer = (await world.take()).answer
-    said = {"error": {}} | json.loads(answer.body)
-    assert (answer.status, answer.headers["ce-type"]) == (status, f"{NEWER}response.{kind}")
-    assert said["result"] == {"statusCode": status, "body": content}
-    assert (said["error"].get("code"), said["error"].get("retryable")) == (code, retryable)
+    result = (await world.take()).answer
+    data = {"error": {}} | json.loads(result.body)
+    assert (result.status, result.headers["ce-type"]) == (status, f"{NEWER}response.{kind}")
+    assert data["result"] == {"statusCode": status, "body": content}
+    assert (data["error"].get("code"), data["error"].get("retryable")) == (code, retryable)
 
 
 def ended_earlier(state):
-    pod = a_pod(3, at=at(-60).isoformat())
+    pod = terminated_pod(3, at=at(-60).isoformat())
     pod["status"]["containerStatuses"][1]["state"] = {state: {}}
     return pod
 
 
 LATE, KILLED = (
     "the function did not respond within 19.5 s",
-    a_pod(137, at=NOW.isoformat(), reason="OOMKilled"),
+    terminated_pod(137, at=NOW.isoformat(), reason="OOMKilled"),
 )
 
 
 @cases(
     (None, ended_earlier("running"), 30, 504, "TIMEOUT_ERROR", LATE),
     (None, ended_earlier("waiting"), 30, 504, "TIMEOUT_ERROR", "has not restarted yet: exit code 3"),
-    (ANSWER, KILLED, -1, 504, "TIMEOUT_ERROR", "deadlineAt passed before the function could be invoked"),
+    (
+        SUCCESS_RESPONSE,
+        KILLED,
+        -1,
+        504,
+        "TIMEOUT_ERROR",
+        "deadlineAt passed before the function could be invoked",
+    ),
     (ResponseWithheld("the answer is too long"), KILLED, 30, 500, "SYSTEM_ERROR", "the answer is too long"),
     (
         InvocationInterrupted("502"),
@@ -202,21 +207,21 @@ LATE, KILLED = (
         f"function exited during this invocation: {MEMORY}",
     ),
 )
-async def test_a_call_without_an_answer_is_told_the_reason(outcome, pod, left, status, code, message, world):
+async def test_missing_response_reports_reason(outcome, pod, left, status, code, message, world):
     world.functions.call, world.pods = Mock(side_effect=[outcome]), [pod]
-    answer = (await world.take(invocationId="i-1", metadata={"deadlineAt": at(left).isoformat()})).answer
-    said, kind = json.loads(answer.body), "error" if status == 500 else "timeout"
-    assert (answer.status, said["error"]["code"], said["invocationId"]) == (status, code, "i-1")
-    assert said["error"]["message"].endswith(message)
-    assert said["error"]["retryable"] is (outcome is None)
-    headers = [answer.headers[f"ce-{name}"] for name in ("type", "causationid", "correlationid")]
+    result = (await world.take(invocationId="i-1", metadata={"deadlineAt": at(left).isoformat()})).answer
+    data, kind = json.loads(result.body), "error" if status == 500 else "timeout"
+    assert (result.status, data["error"]["code"], data["invocationId"]) == (status, code, "i-1")
+    assert data["error"]["message"].endswith(message)
+    assert data["error"]["retryable"] is (outcome is None)
+    headers = [result.headers[f"ce-{name}"] for name in ("type", "causationid", "correlationid")]
     assert headers == [f"{NEWER}response.{kind}", "e%201", "c-1"]
 
 
-async def test_synchronous_calls_beyond_their_limit_are_refused(world):
+async def test_rejects_sync_invocations_over_limit(world):
     world.functions.held = threading.Event()
     waiting = asyncio.gather(*(world.take() for _ in range(MAX_CONCURRENT_INVOCATIONS)))
-    await asyncio.sleep(0)  # every task has its place by now
+    await asyncio.sleep(0)  # every task has its slot by now
     with pytest.raises(Saturated):
         await world.take()
     assert (await world.take("async")).status == "accepted"
@@ -225,7 +230,7 @@ async def test_synchronous_calls_beyond_their_limit_are_refused(world):
 
 
 @cases("sync", "async")
-async def test_a_payload_in_base64_reaches_the_handler_as_bytes(kind, world):
+async def test_base64_payload_arrives_as_bytes(kind, world):
     await world.take(kind, payload="AAH/", isBase64Encoded=True, invocationId="i-1")
     (sent,) = world.broker.sent or [message for _, message, _ in world.functions.called]
     got = decode({"content-type": "application/cloudevents+json"}, json.dumps(sent).encode(), new_id=str)
@@ -238,9 +243,9 @@ async def test_a_payload_in_base64_reaches_the_handler_as_bytes(kind, world):
     (422, b'{"error": {"code": "RUNTIME_ERROR", "message": "no"}}', ("answered", "RUNTIME_ERROR", "no")),
     (500, b"oh", ("answered", "", "the function returned 500")),
 )
-def test_an_answer_is_an_entry_of_its_run(status, body, entry):
-    found = messages.as_entry(call(), ResponseEvent(status=status, headers={}, body=body), NOW)
-    assert (found.kind, found.code, found.message) == entry
+def test_response_becomes_run_entry(status, body, entry):
+    actual = messages.as_entry(call(), ResponseEvent(status=status, headers={}, body=body), NOW)
+    assert (actual.kind, actual.code, actual.message) == entry
 
 
 @cases(
@@ -249,8 +254,10 @@ def test_an_answer_is_an_entry_of_its_run(status, body, entry):
     (502, b"EOF", InvocationInterrupted),
     (503, b"upstream connect error. reset reason: connection termination", InvocationInterrupted),
 )
-def test_an_error_of_the_gateway_tells_whether_the_function_was_called(status, body, error):
-    messages.raise_for_gateway_error(NAME, response(status, body, **ANSWER.headers))  # the function's own
+def test_gateway_error_shows_whether_function_ran(status, body, error):
+    messages.raise_for_gateway_error(
+        NAME, response(status, body, **SUCCESS_RESPONSE.headers)
+    )  # the function's own
     with pytest.raises(error, match=f"the gateway returned {status}"):
         messages.raise_for_gateway_error(NAME, response(status, body))
 
@@ -263,34 +270,37 @@ READY, SEGFAULT = logged("ready"), "Fatal Python error: Segmentation fault"
 
 
 @cases(
-    ([a_pod(137, READY, reason="OOMKilled")], MEMORY),
-    ([a_pod(134, f"{READY}\nFATAL ERROR: heap out of memory\n 1: 0x1")], MEMORY),
-    ([a_pod(2, "fatal error: runtime: out of memory\n\ngoroutine 1")], MEMORY),
-    ([a_pod(1, f"{READY}\n{logged('no tea', 'function')}")], "exit code 1: no tea"),
-    ([a_pod(2, f"{READY}\npanic: no tea\n\ngoroutine 7")], "exit code 2: panic: no tea"),
-    ([a_pod(139, f"{READY}\n{SEGFAULT}\n\nThread 0x1")], f"signal SIGSEGV: {SEGFAULT}"),
-    ([a_pod(3, READY)], "exit code 3"),
-    ([a_pod(3, f"no tea\n{logged('the event was not handled', level='error')}")], "exit code 3: no tea"),
-    ([a_pod(200)], "exit code 200"),
-    ([a_pod(1, "the password=hunter2 is wrong")], "exit code 1: the password=*** is wrong"),
-    ([a_pod(1, "[]\n7", where="state")], "exit code 1: 7"),
-    ([a_pod(number, at=at(number).isoformat()) for number in (1, 3, 2)], "exit code 3"),
-    ([a_pod(at=at(-1).isoformat())], None),
-    ([a_pod(code, deletionTimestamp=NOW.isoformat()) for code in (0, 143)], None),
+    ([terminated_pod(137, READY, reason="OOMKilled")], MEMORY),
+    ([terminated_pod(134, f"{READY}\nFATAL ERROR: heap out of memory\n 1: 0x1")], MEMORY),
+    ([terminated_pod(2, "fatal error: runtime: out of memory\n\ngoroutine 1")], MEMORY),
+    ([terminated_pod(1, f"{READY}\n{logged('no tea', 'function')}")], "exit code 1: no tea"),
+    ([terminated_pod(2, f"{READY}\npanic: no tea\n\ngoroutine 7")], "exit code 2: panic: no tea"),
+    ([terminated_pod(139, f"{READY}\n{SEGFAULT}\n\nThread 0x1")], f"signal SIGSEGV: {SEGFAULT}"),
+    ([terminated_pod(3, READY)], "exit code 3"),
+    (
+        [terminated_pod(3, f"no tea\n{logged('the event was not handled', level='error')}")],
+        "exit code 3: no tea",
+    ),
+    ([terminated_pod(200)], "exit code 200"),
+    ([terminated_pod(1, "the password=hunter2 is wrong")], "exit code 1: the password=*** is wrong"),
+    ([terminated_pod(1, "[]\n7", where="state")], "exit code 1: 7"),
+    ([terminated_pod(number, at=at(number).isoformat()) for number in (1, 3, 2)], "exit code 3"),
+    ([terminated_pod(at=at(-1).isoformat())], None),
+    ([terminated_pod(code, deletionTimestamp=NOW.isoformat()) for code in (0, 143)], None),
     ([{"metadata": {}, "spec": {"containers": []}, "status": {}}], None),
 )
-def test_the_reason_of_the_latest_end_is_one_line(pods, why):
+def test_last_exit_reason_is_one_line(pods, why):
     end = last_container_exit(pods, at(0.9))
     assert (end and end.why) == why
 
 
-def test_ends_are_known_for_a_day_although_their_pods_are_gone():
+def test_exits_are_remembered_for_a_day():
     now = datetime.datetime.now(datetime.UTC)
     old, new = now - datetime.timedelta(days=2), now - datetime.timedelta(seconds=5)
     labels = {SERVICE: NAME, "serving.knative.dev/revision": "greeter-00001"}
-    ours = a_pod(3, at=new.isoformat(), labels=labels)
+    ours = terminated_pod(3, at=new.isoformat(), labels=labels)
     ends = ProcessExits(
-        Mock(side_effect=[[ours], [], [a_pod(at=old.isoformat(), labels={SERVICE: "other"})]])
+        Mock(side_effect=[[ours], [], [terminated_pod(at=old.isoformat(), labels={SERVICE: "other"})]])
     )
     assert [ends.run_once(lambda: False) for _ in range(3)] == [1, 1, 1]
     assert ends.last_before(NAME, now).why == "exit code 3"
@@ -299,16 +309,20 @@ def test_ends_are_known_for_a_day_although_their_pods_are_gone():
     assert ends.last_before(NAME, old) is ends.last_before("other", now) is None
 
 
-def test_an_end_is_waited_for_until_kubernetes_knows_it(monkeypatch):
+def test_waits_for_kubernetes_to_report_exit(monkeypatch):
     monkeypatch.setattr(calls, "_PAUSE_SECONDS", 0)
-    ends = ProcessExits(pods := Mock(side_effect=[AWAY, [], [a_pod(3, labels={SERVICE: NAME})]]))
+    ends = ProcessExits(
+        pods := Mock(side_effect=[UNAVAILABLE, [], [terminated_pod(3, labels={SERVICE: NAME})]])
+    )
     assert ends.wait(GREETER, at(0.9), 30).why == ends.last_before(NAME, at(0.9)).why == "exit code 3"
     pods.assert_called_with(GREETER)
 
 
-def answered(status):
-    answer = ResponseEvent(status=status, headers={"content-type": "a/json"}, body=b'{"paid": 10}\n')
-    return Reply(status="answered", message="", answer=answer)
+def reply_with_status(status):
+    function_response = ResponseEvent(
+        status=status, headers={"content-type": "a/json"}, body=b'{"paid": 10}\n'
+    )
+    return Reply(status="answered", message="", answer=function_response)
 
 
 ACCEPTED = Reply(status="accepted", message="it runs", fields={"invocation_id": "i"})
@@ -328,23 +342,27 @@ class Replicas:
 
 
 @cases(
-    answered=(answered(200), {}, {}, 1),
+    answered=(reply_with_status(200), {}, {}, 1),
     accepted=(ACCEPTED, {}, {}, 1),
-    another_event_of_a_batch=(answered(200), {}, {"id": "2"}, 2),
-    another_message=(answered(200), {}, {"message_id": "m2"}, 2),
-    failed=(answered(500), {}, {}, 2),
+    another_event_of_a_batch=(reply_with_status(200), {}, {"id": "2"}, 2),
+    another_message=(reply_with_status(200), {}, {"message_id": "m2"}, 2),
+    failed=(reply_with_status(500), {}, {}, 2),
     a_run_which_knows_its_event=(replace(ACCEPTED, fields={"run_id": "r"}), {}, {}, 2),
     unsigned=(ACCEPTED, {"message_id": ""}, {}, 2),
     a_dry_run=(ACCEPTED, {"dry_run": True}, {}, 2),
 )
-async def test_a_signed_call_that_has_its_answer_is_not_carried_out_again(outcome, first, again, count):
+async def test_completed_signed_invocation_is_deduplicated(outcome, first, again, count):
     replicas = Replicas(outcome, outcome)
-    one, other = await replicas.send(**first), await replicas.send(**first, **again)
-    assert (replicas.function.await_count, other.answer, other.fields) == (count, one.answer, one.fields)
+    original, repeated = await replicas.send(**first), await replicas.send(**first, **again)
+    assert (replicas.function.await_count, repeated.answer, repeated.fields) == (
+        count,
+        original.answer,
+        original.fields,
+    )
     assert bool(replicas.objects.objects) == (not first), "others leave nothing behind"
 
 
-async def test_a_repetition_before_the_answer_is_to_come_again_until_the_calls_time_is_over():
+async def test_in_flight_duplicate_is_rejected_until_timeout():
     replicas = Replicas(KeyError("the replica ends"), ACCEPTED)
     for error in (KeyError, InvocationInProgress):
         with pytest.raises(error):
@@ -353,21 +371,21 @@ async def test_a_repetition_before_the_answer_is_to_come_again_until_the_calls_t
     assert await replicas.send() == ACCEPTED
 
 
-async def test_a_signed_call_that_fails_is_tried_again_at_once_and_not_for_ever(monkeypatch):
+async def test_failed_signed_invocation_has_limited_retries(monkeypatch):
     monkeypatch.setattr(calls, "MAX_ATTEMPTS", 3)
-    replicas = Replicas(AWAY, AWAY, AWAY)
-    for error, said in [*[(DependencyUnavailable, "away")] * 3, (Saturated, "failed 3 times")]:
-        with pytest.raises(error, match=said):
+    replicas = Replicas(UNAVAILABLE, UNAVAILABLE, UNAVAILABLE)
+    for error, message in [*[(DependencyUnavailable, "away")] * 3, (Saturated, "failed 3 times")]:
+        with pytest.raises(error, match=message):
             await replicas.send()
 
 
-async def test_an_answer_that_cannot_be_kept_is_given_all_the_same():
-    (replicas := Replicas(ACCEPTED)).objects.put = Mock(side_effect=AWAY)
+async def test_response_is_returned_when_storing_fails():
+    (replicas := Replicas(ACCEPTED)).objects.put = Mock(side_effect=UNAVAILABLE)
     assert await replicas.send() == ACCEPTED
 
 
 def run(end="success", **data):
-    """Return the run that a function's response describes, as the service reads it."""
+    """Returns the run that a function's response describes, as the control plane parses it."""
     envelope = {"id": "1", "source": "io.knative.lambda/f", "type": f"{NEWER}response.{end}"}
     return parse(envelope, {"contextId": "c-1", **data}, correlation_id="c", traceparent=None).execution
 
@@ -390,25 +408,27 @@ ERROR = {"code": "X", "message": "ValueError: no", "retryable": False}
     *[("success", {"result": {"body": body}}, [], "") for body in ({"a": 1}, "text", None)],
     *[(end, {"error": ERROR}, [], "ValueError: no") for end in ("error", "timeout")],
 )
-async def test_the_scheduler_gets_the_entries_or_the_error_of_a_run(end, data, entries, why, scheduler):
+async def test_scheduler_receives_entries_or_error(end, data, entries, why, scheduler):
     await scheduler.report(run(end, **data))
-    told = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
-    assert scheduler.sent == [told]
+    expected = {"contextId": "c-1", "succeeded": not why, "eventEntries": entries, "errorMessage": why}
+    assert scheduler.sent == [expected]
     assert not any(run(end, **data, contextId=id) for id in (None, "", 1)), "it has not asked for these"
 
 
-async def test_a_refused_report_is_not_sent_again_and_a_scheduler_that_is_away_is_paused(scheduler):
+async def test_rejected_report_is_final_and_outage_opens_breaker(scheduler):
     scheduler.error = EventRejected("400")
     with pytest.raises(InvalidEvent, match="did not accept the result of c-1"):
         await scheduler.report(run())
-    for scheduler.error in (AWAY, AWAY, None):
+    for scheduler.error in (UNAVAILABLE, UNAVAILABLE, None):
         with pytest.raises(DependencyUnavailable):
             await scheduler.report(run())
 
 
-async def test_a_function_at_its_limit_can_still_invoke_itself(world):
+async def test_function_at_limit_can_invoke_itself(world):
     released, nested = threading.Event(), worlds.with_meta(call(), is_nested=True, id="nested")
-    world.functions.call = lambda name, message, *_: ("nested" in repr(message) or released.wait()) and ANSWER
+    world.functions.call = lambda name, message, *_: (
+        ("nested" in repr(message) or released.wait()) and SUCCESS_RESPONSE
+    )
     waiting = [asyncio.create_task(world.take()) for _ in range(MAX_CONCURRENT_INVOCATIONS)]
     await asyncio.sleep(0)
     try:
@@ -418,8 +438,8 @@ async def test_a_function_at_its_limit_can_still_invoke_itself(world):
         await asyncio.gather(*waiting)
 
 
-@cases(the_retry_conflicts=([False],), the_client_gives_up=(AWAY,))
-async def test_a_signed_call_runs_if_the_response_to_its_first_write_is_lost(outcome):
+@cases(the_retry_conflicts=([False],), the_client_gives_up=(UNAVAILABLE,))
+async def test_signed_invocation_survives_lost_write_response(outcome):
     replicas = Replicas(ACCEPTED)
     create, respond = replicas.objects.create, Mock(side_effect=outcome)
     replicas.objects.create = lambda *arguments: create(*arguments) and respond()

@@ -1,4 +1,4 @@
-"""Events of others on their way to functions, those that handlers answer with, and those that begin runs."""
+"""Routing of custom events, events returned by handlers, and events that start runs."""
 
 import base64
 import contextlib
@@ -25,12 +25,12 @@ from runtimes.python.wrapper.events import decode
 from runtimes.python.wrapper.settings import Settings
 from service.cloudevents import decode as read
 from tests.automation.fakes import Broker
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 MAIL, BILLING = FunctionId("acme", "mail"), FunctionId("acme", "billing")
 TRACE = TraceContext(correlation_id="c-1", traceparent=f"00-{'a' * 32}-{'b' * 16}-01", tracestate="")
 ORDER = {"specversion": "1.0", "id": "1", "source": "shop", "type": "order.paid", "thirdpartyid": "acme"}
-START, AWAY = "network.notifi.lambda.parser.start", DependencyUnavailable("it is away")
+START, UNAVAILABLE = "network.notifi.lambda.parser.start", DependencyUnavailable("it is away")
 
 
 def binary(body=b"", kind="application/json", usual=ORDER, **attributes):
@@ -38,8 +38,8 @@ def binary(body=b"", kind="application/json", usual=ORDER, **attributes):
     return headers | {"content-type": kind}, body
 
 
-async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
-    """Have an event taken where two functions take orders; return who it starts, and what the broker got."""
+async def route(message, refusal=None, unknown=None, trigger=None, letters=None):
+    """Routes an event with two subscribers. Returns the started functions and the published events."""
     subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require.side_effect": unknown})
     subscribers.replace(dict.fromkeys([MAIL, BILLING], Subscription('[{"type": "order.paid"}]')))
     broker.error = refusal
@@ -53,9 +53,9 @@ async def take(message, refusal=None, unknown=None, trigger=None, letters=None):
 
 
 @cases(("application/json", b'1,"subject":"another"'), ("image/png", b"\x89PNG\r\n"))
-async def test_functions_get_start_events_of_their_own_with_the_events_attributes_and_data(kind, body):
+async def test_each_subscriber_gets_own_start_event(kind, body):
     order = binary(body, kind, urgent="true", hops="99")
-    functions, (first, second) = await take(order)
+    functions, (first, second) = await route(order)
     assert (functions, second["subject"], first["id"] == second["id"]) == ([BILLING, MAIL], "mail", False)
     assert first.items() >= {"type": START, "source": "network.notifi.acme", "subject": "billing"}.items()
     assert first.items() >= {"urgent": "true", "hops": "100", "correlationid": "c-1"}.items()
@@ -63,11 +63,11 @@ async def test_functions_get_start_events_of_their_own_with_the_events_attribute
     assert (first["datacontenttype"], base64.b64decode(first["data_base64"])) == (kind, body)
     original = {"id": "1", "source": "shop", "type": "order.paid", "subject": None}
     assert json.loads(first["invocation"]) == original
-    assert (await take(order))[1] == [first, second], "an event that comes again starts no other calls"
+    assert (await route(order))[1] == [first, second], "an event that comes again starts no other calls"
 
 
 def condition(status, minutes=1):
-    """Return what makes a Trigger that has been so for some minutes."""
+    """Returns a factory of a Trigger that has had this status for some minutes."""
 
     def trigger():
         since = (datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=minutes)).isoformat()
@@ -82,93 +82,112 @@ READY, NEW, BROKEN = condition("True"), condition(None), condition("False", 11)
 
 @cases(
     (READY, READY, True, ["billing", "mail"]),
-    (Mock(side_effect=AWAY), Mock(side_effect=AWAY), True, []),
+    (Mock(side_effect=UNAVAILABLE), Mock(side_effect=UNAVAILABLE), True, []),
     *[(mail, READY, True, []) for mail in (lambda: None, NEW, condition("Unknown"), condition("False"))],
     (BROKEN, READY, True, ["billing"]),
     (BROKEN, READY, False, []),
     (BROKEN, NEW, True, []),
     (BROKEN, BROKEN, True, []),
 )
-async def test_an_event_waits_for_triggers_unless_one_is_cut_off_for_long(mail, billing, has_letters, sent):
+async def test_waits_for_triggers_or_dead_letters(mail, billing, has_letters, sent):
     letters, triggers = Mock(), {"lambda-acme-mail": mail, "lambda-acme-billing": billing}
-    kept_by = letters if has_letters else None
-    with refused("" if sent else "the Trigger", DependencyUnavailable):
-        _, events = await take(binary(), trigger=lambda name: triggers[name](), letters=kept_by)
+    sink = letters if has_letters else None
+    with expect_error("" if sent else "the Trigger", DependencyUnavailable):
+        _, events = await route(binary(), trigger=lambda name: triggers[name](), letters=sink)
         assert [event["subject"] for event in events] == sent
     dead = [json.loads(call.args[1]) for call in letters.keep.call_args_list]
-    assert [letter["subject"] for letter in dead] == ["mail"] * (sent == ["billing"])
-    for letter in dead:
-        assert b"kn-lambda env doctor" in base64.b64decode(letter["knativeerrordata"])
-        assert not is_retryable_status(int(letter["knativeerrorcode"]))
+    assert [dead_letter["subject"] for dead_letter in dead] == ["mail"] * (sent == ["billing"])
+    for dead_letter in dead:
+        assert b"kn-lambda env doctor" in base64.b64decode(dead_letter["knativeerrordata"])
+        assert not is_retryable_status(int(dead_letter["knativeerrorcode"]))
 
 
-ANSWER = {"type": "io.knative.lambda.response.success", "source": "io.knative.lambda/lambda-acme-mail"}
+RESPONSE = {"type": "io.knative.lambda.response.success", "source": "io.knative.lambda/lambda-acme-mail"}
 INHERITED = {"causationid": "call-1", "time": "2026-01-31T12:00:00Z", "hops": "3"}
-MADE = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
+INVOICE_EVENT = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
 
 
-def answer(body):
+def function_response(body):
     data = body if isinstance(body, bytes) else json.dumps({"result": {"body": body}}).encode()
-    return binary(data, holdsevents="true", **ANSWER, **INHERITED)
+    return binary(data, holdsevents="true", **RESPONSE, **INHERITED)
 
 
-async def test_events_of_an_answer_are_published_with_cause_and_third_party():
-    own = {"id": "own", "source": "billing", "subject": "17"}
-    functions, (first, second) = await take(answer([MADE, MADE | own | {"thirdpartyid": "another"}]))
-    usual = {"id": first["id"], "source": ANSWER["source"], "datacontenttype": "application/json"}
+async def test_returned_events_get_cause_and_tenant():
+    overrides = {"id": "own", "source": "billing", "subject": "17"}
+    functions, (first, second) = await route(
+        function_response([INVOICE_EVENT, INVOICE_EVENT | overrides | {"thirdpartyid": "another"}])
+    )
+    usual = {"id": first["id"], "source": RESPONSE["source"], "datacontenttype": "application/json"}
     usual |= {"thirdpartyid": "acme", "correlationid": "c-1", "traceparent": TRACE.traceparent}
-    assert (functions, first, second) == ([], MADE | INHERITED | usual, first | own)
+    assert (functions, first, second) == ([], INVOICE_EVENT | INHERITED | usual, first | overrides)
 
 
 @cases(
-    (answer(MADE | {"type": "io.knative.lambda.command.service.delete"}), {}, InvalidEvent, "not allowed"),
-    (answer(MADE | {"type": "network.notifi.lambda.build.start"}), {}, InvalidEvent, "not allowed in"),
-    (answer(MADE | {"type": 7}), {}, InvalidEvent, "not allowed in a function's response"),
-    *[(answer(body), {}, InvalidEvent, None) for body in (b"", b"[]", b'{"result": 1}', 1)],
+    (
+        function_response(INVOICE_EVENT | {"type": "io.knative.lambda.command.service.delete"}),
+        {},
+        InvalidEvent,
+        "not allowed",
+    ),
+    (
+        function_response(INVOICE_EVENT | {"type": "network.notifi.lambda.build.start"}),
+        {},
+        InvalidEvent,
+        "not allowed in",
+    ),
+    (
+        function_response(INVOICE_EVENT | {"type": 7}),
+        {},
+        InvalidEvent,
+        "not allowed in a function's response",
+    ),
+    *[(function_response(body), {}, InvalidEvent, None) for body in (b"", b"[]", b'{"result": 1}', 1)],
     (binary(hops="100"), {}, InvalidEvent, "may be a loop"),
-    (binary(), {"refusal": AWAY}, DependencyUnavailable, "away"),
+    (binary(), {"refusal": UNAVAILABLE}, DependencyUnavailable, "away"),
     (binary(), {"refusal": EventRejected("400")}, InvalidEvent, "400"),
-    (binary(), {"unknown": AWAY}, DependencyUnavailable, "away"),
+    (binary(), {"unknown": UNAVAILABLE}, DependencyUnavailable, "away"),
 )
-async def test_an_event_that_cannot_be_passed_on_is_an_error(message, trouble, error, said):
+async def test_unroutable_event_raises(message, trouble, error, said):
     with pytest.raises(error, match=said):
-        await take(message, **trouble)
+        await route(message, **trouble)
 
 
-OWN = {"specversion": "1.0", "id": "e 1", "type": START, "source": "network.notifi.shop"}
-OWN |= {"subject": "refunds", "correlationid": "c"}
+START_ATTRIBUTES = {"specversion": "1.0", "id": "e 1", "type": START, "source": "network.notifi.shop"}
+START_ATTRIBUTES |= {"subject": "refunds", "correlationid": "c"}
 META = EventMeta(id="e 1", source="x", type=START, correlation_id="c")
 FORGED = {"DurableExecutionArn": "arn:x", "CheckpointToken": "t", "InitialExecutionState": {"Operations": []}}
 
 
 def named(*content, **attributes):
     """Return an event that names shop/refunds."""
-    return binary(*content, usual=OWN, **attributes)
+    return binary(*content, usual=START_ATTRIBUTES, **attributes)
 
 
 def structured(**members):
-    return {"content-type": "application/cloudevents+json"}, json.dumps(OWN | members).encode()
+    return {"content-type": "application/cloudevents+json"}, json.dumps(START_ATTRIBUTES | members).encode()
 
 
-def foreign(**content):
-    """Return the event that starts that function because of another one."""
+def from_custom_event(**content):
+    """Returns the start event that a custom event produces for that function."""
     order = {"specversion": "1.0", "id": "17", "source": "shop/näh", "type": "order.paid", "subject": "17"}
     trace = replace(TRACE, correlation_id="c", traceparent=None)
     message = start_event(FunctionId("shop", "refunds"), order, content, trace)
     return {"content-type": message.content_type}, message.body
 
 
-def by_the_wrapper(headers, body):
-    """Return the call that the service reads from what the function's wrapper answers."""
+def parse_via_wrapper(headers, body):
+    """Returns the invocation that the control plane parses from the wrapper's response."""
     call, settings = decode(headers, body, new_id=lambda: "new"), Settings("f", "ns", "shop", "refunds")
     extensions = call.envelope.extensions
     named = extensions.get("correlationid"), call.correlation_id, call.envelope.id
     ids = {"correlation_id": correlation_id(*named)}
     ids["trace"] = parse_trace(headers, extensions, call.trace)
     context = Context(settings, call.envelope, metadata=call.metadata, cold_start=False, **ids)
-    answer = durable.forward_to_control_plane(context, call.data)
-    told = {name.lower(): value for name, _, value in (line.partition(": ") for line in answer.headers)}
-    received = read(told.items(), answer.body)
+    response = durable.forward_to_control_plane(context, call.data)
+    response_headers = {
+        name.lower(): value for name, _, value in (line.partition(": ") for line in response.headers)
+    }
+    received = read(response_headers.items(), response.body)
     return parse(received.attributes, received.data, correlation_id="c", traceparent=None)
 
 
@@ -181,15 +200,15 @@ def by_the_wrapper(headers, body):
     structured(data=[1, 2]),
     structured(data_base64="AP8=", datacontenttype="image/png"),
     structured(data_base64="eyJhIjogMX0="),
-    foreign(datacontenttype="application/json", data=FORGED),
-    foreign(datacontenttype="image/png", data_base64="AP8="),
-    foreign(),
+    from_custom_event(datacontenttype="application/json", data=FORGED),
+    from_custom_event(datacontenttype="image/png", data_base64="AP8="),
+    from_custom_event(),
 )
-def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(headers, body):
+def test_direct_and_wrapped_events_start_same_run(headers, body):
     names = ("function", "waits", "payload", "is_bytes", "invocation_id", "correlation_id", "metadata")
     fields = attrgetter(*names, "meta.id", "meta.source", "meta.type")
     assert fields(to_invocation(parse_dead_letter(headers.items(), body), META)) == fields(
-        by_the_wrapper(headers, body)
+        parse_via_wrapper(headers, body)
     )
 
 
@@ -203,6 +222,6 @@ def test_an_event_begins_the_same_run_directly_and_by_its_functions_wrapper(head
     (named(b"\xff", "text/plain"), "cannot read the event data"),
     (structured(data_base64="?"), "cannot read the event data"),
 )
-def test_what_names_no_function_or_holds_no_data_begins_no_run(message, why):
+def test_rejects_event_without_function_or_data(message, why):
     with pytest.raises(InvalidEvent, match=why):
         to_invocation(parse_dead_letter(message[0].items(), message[1]), META)

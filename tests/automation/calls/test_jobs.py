@@ -1,4 +1,4 @@
-"""Runs as Jobs: started once and within limits, begun in turn, tried again where that may help, recorded."""
+"""Runs as Jobs: deduplication, limits, fair ordering, retries and recording."""
 
 import json
 from dataclasses import replace
@@ -21,16 +21,16 @@ from tests.automation.conftest import Clock
 from tests.automation.environments import settings
 from tests.automation.fakes import JobCluster
 from tests.automation.memory import MemoryObjects, MemoryScanCursor
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 RUN = run_id(worlds.FUNCTION, "shop", "e1")
 FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
-REFUSES = {"status": 422, "error": {"code": "RUNTIME_ERROR", "message": "no"}}
-AWAY = DependencyUnavailable("it does not answer")
+PERMANENT_FAILURE = {"status": 422, "error": {"code": "RUNTIME_ERROR", "message": "no"}}
+UNAVAILABLE = DependencyUnavailable("it does not answer")
 
 
-class World:
-    """A function that allows Jobs, in a cluster with room for four, whose Jobs end as a test says."""
+class JobHarness:
+    """A function that allows Jobs, in a fake cluster with a limit of four."""
 
     def __init__(self):
         self.cluster, self.clock, self.cursor = JobCluster(), Clock(), MemoryScanCursor()
@@ -43,8 +43,8 @@ class World:
         return replace(self.state, function=function)
 
     def runs_with(self, **more):
-        given = settings(functions=FunctionSettings(job_limit=4), **more)
-        return JobRuns(self.cluster, self.store, self.find, given, self.clock)
+        config = settings(functions=FunctionSettings(job_limit=4), **more)
+        return JobRuns(self.cluster, self.store, self.find, config, self.clock)
 
     def replica(self):
         return JobRunWatcher(self.cluster, self.store, self.find, self.runs.limits, self.cursor, self.clock)
@@ -76,18 +76,18 @@ class World:
 
 @pytest.fixture
 def idle():
-    yield (world := World())
+    yield (world := JobHarness())
     world.store.close()
 
 
 @pytest.fixture
 def world(idle):
-    """A world where a run waits."""
+    """A harness with one waiting run."""
     assert (idle.start().status, idle.run.state) == ("accepted", "waiting")
     return idle
 
 
-def test_a_run_is_started_once_begins_and_succeeds_with_its_result(world):
+def test_run_starts_once_and_records_result(world):
     assert (world.start().status, world.round(), world.replica().round()) == ("accepted", 1, 0)
     assert (bool(world.start()), world.run.state, list(world.cluster.all)) == (True, "running", [FIRST])
     world.cluster.end(FIRST, 200, result={"statusCode": 200, "body": [1, 2]})
@@ -98,34 +98,34 @@ def test_a_run_is_started_once_begins_and_succeeds_with_its_result(world):
 
 
 @cases(
-    (REFUSES, "failed", 1),
+    (PERMANENT_FAILURE, "failed", 1),
     ({"status": 500, "error": {"code": "TRANSIENT_ERROR", "message": "no"}}, "running", 2),
     ({"reason": "BackoffLimitExceeded"}, "running", 2),
     ({"reason": "DeadlineExceeded"}, "failed", 1),
     its_pod_is_gone_and_the_clusters_clock_is_behind=({"kind": "Complete", "at": -60}, "succeeded", 1),
 )
-def test_a_run_is_retried_after_retryable_failures_only(how, state, tries, world):
+def test_retries_only_retryable_failures(how, state, tries, world):
     world.run_until(**how)
     world.round()
     assert (world.run.state, len(world.cluster.all)) == (state, tries)
     assert state == "running" or world.run.ended_at >= world.run.began_at
 
 
-def test_a_retried_run_keeps_its_revision_counts_its_tries_and_fails_after_the_last(idle):
+def test_retries_keep_revision_and_stop_at_limit(idle):
     idle.start(tries=2)
     idle.state = replace(idle.state, deployment=replace(idle.state.deployment, image="newer"))
     idle.run_until(FIRST, at=60)
     idle.run_until(SECOND, at=120)
     functions, callers = zip(idle.containers(FIRST), idle.containers(SECOND), strict=True)
     assert functions[0] == functions[1]
-    first, second = (json.loads(job_run.event_of(one))["data"]["metadata"] for one in callers)
+    first, second = (json.loads(job_run.event_of(caller))["data"]["metadata"] for caller in callers)
     assert (first, second) == ({}, {"retryCount": 1})
     assert (idle.run.state, idle.run.attempts) == ("failed", 2)
     assert "its pod was lost" in idle.run.entry.message
 
 
-def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_end(world):
-    world.cluster.answer = Mock(side_effect=AWAY)
+def test_unresponsive_node_retries_after_grace_period(world):
+    world.cluster.answer = Mock(side_effect=UNAVAILABLE)
     world.round()
     world.cluster.pods[FIRST] = {"metadata": {"name": "p"}, "status": {"phase": "Running"}}
     world.cluster.end(FIRST, kind="FailureTarget", reason="BackoffLimitExceeded")
@@ -133,12 +133,12 @@ def test_a_run_whose_node_is_silent_is_tried_again_when_its_pod_has_had_time_to_
     assert world.run.state == "running"
 
 
-def test_a_run_tells_why_the_cluster_refuses_its_pod(world):
+def test_reports_pod_rejection(world):
     world.cluster.refusals[FIRST] = "exceeded quota"
     assert world.runs.obstacle(FIRST) == "exceeded quota"
 
 
-def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(idle):
+def test_tenants_are_scheduled_fairly(idle):
     idle.cluster.jobs = listing = Mock(wraps=idle.cluster.jobs)
     for number, third_party in enumerate(["tp1"] * 6 + ["tp2"] * 3):
         idle.start(str(number), third_party)
@@ -152,7 +152,7 @@ def test_runs_of_third_parties_take_turns_each_in_the_order_of_their_requests(id
     assert begun == [1, 2, 6, 7]
 
 
-def test_a_run_is_refused_while_too_many_of_its_third_party_wait(world, monkeypatch):
+def test_rejects_run_when_tenant_queue_is_full(world, monkeypatch):
     monkeypatch.setattr(jobs, "MAX_WAITING", 4)
     world.start("e2")
     world.clock.now = worlds.at(60)
@@ -161,7 +161,7 @@ def test_a_run_is_refused_while_too_many_of_its_third_party_wait(world, monkeypa
     assert world.start("of another", "tp2")
 
 
-def test_a_function_without_jobs_starts_no_run_and_those_of_a_deleted_one_are_cancelled(world):
+def test_runs_require_jobs_and_deployment(world):
     world.state = replace(world.state, jobs=None)
     assert world.start("e2") is None
     world.state = replace(world.state, deployment=None)
@@ -169,7 +169,7 @@ def test_a_function_without_jobs_starts_no_run_and_those_of_a_deleted_one_are_ca
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
 
 
-def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
+def test_cancelled_run_can_be_retried(world):
     world.round()
     assert [bool(world.runs.cancel(world.run, "ann")) for _ in range(2)] == [True, False]
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
@@ -180,17 +180,17 @@ def test_a_run_that_was_cancelled_is_gone_and_can_be_repeated(world):
 
 
 @cases("begin", "pod", "create")
-def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(moment, world):
-    """As it begins; and while its next try is made."""
+def test_cancel_during_round_stops_run(moment, world):
+    """Covers cancellation as the run starts, and while its next attempt is created."""
     if moment != "begin":
         world.round()
         world.cluster.end(FIRST)
 
-    def cancelled_first(*given):
+    def cancelled_first(*arguments):
         delattr(world.cluster, moment)
         assert world.runs.cancel(world.run, "ada")
         world.clock.forward(seconds=1)
-        return getattr(world.cluster, moment)(*given)
+        return getattr(world.cluster, moment)(*arguments)
 
     setattr(world.cluster, moment, cancelled_first)
     for _ in range(3):
@@ -198,10 +198,10 @@ def test_a_run_that_is_cancelled_during_a_round_does_not_go_on(moment, world):
     assert (world.run.state, world.cluster.jobs()) == ("cancelled", [])
 
 
-def test_a_run_is_repeated_with_the_limits_that_hold_now_though_its_beginning_was_not_recorded(world):
-    with patch.object(world.store, "add", side_effect=AWAY):
+def test_retry_uses_current_limits(world):
+    with patch.object(world.store, "add", side_effect=UNAVAILABLE):
         world.round()
-    world.run_until(**REFUSES)
+    world.run_until(**PERMANENT_FAILURE)
     world.state, failed = replace(world.state, jobs=JobLimits(memory="3Gi")), world.run
     world.runs.retry(failed, "ada")
     world.round()
@@ -212,7 +212,7 @@ def test_a_run_is_repeated_with_the_limits_that_hold_now_though_its_beginning_wa
         world.runs.retry(world.run, "ada")
 
 
-def test_limits_of_a_run_come_from_its_event_within_those_of_the_environment(idle):
+def test_event_limits_are_capped_by_environment(idle):
     idle.start(timeoutSeconds=60, resources={"memory": "16Gi"}, gpu=2)
     function, _ = idle.containers(FIRST)
     assert function["resources"]["limits"] == {"cpu": "1", "memory": "16Gi", "nvidia.com/gpu": "2"}
@@ -228,9 +228,9 @@ def test_limits_of_a_run_come_from_its_event_within_those_of_the_environment(idl
     ({"tries": 4, "timeoutSeconds": 60}, "tries 4 is not allowed; allowed: at most 3"),
     ({"resources": {"cpu": 1, "memory": "512Mi"}, "tries": 1}, ""),
 )
-def test_an_event_takes_no_more_than_gates_have_let_pass(job, said, idle):
+def test_event_cannot_exceed_approved_limits(job, said, idle):
     idle.runs = idle.runs_with(gates=GateSettings(rules='[{"name": "big", "when": {"cores_above": 5}}]'))
-    with refused(said):
+    with expect_error(said):
         idle.start(**job)
     assert len(idle.cluster.all) == (not said)
 
@@ -242,7 +242,7 @@ def test_an_event_takes_no_more_than_gates_have_let_pass(job, said, idle):
     (500, '{"error": "text"}', "", "the function returned 500"),
     (500, "[" * 5000, "", "the function returned 500"),
 )
-def test_a_job_ends_whatever_its_function_responds(status, body, result, message):
+def test_job_ends_with_any_response(status, body, result, message):
     complete = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-31T12:00:00Z"}
     end = jobs.attempt_outcome({"status": {"conditions": [complete]}}, None, {"status": status, "body": body})
     assert (end.result, end.message) == (result, message)

@@ -11,10 +11,10 @@ from automation.events.model import FunctionId
 
 
 @pytest.mark.parametrize("tenants", [1, 2, 8])
-async def test_busy_functions_leave_slots_for_other_functions_of_their_tenants(tenants):
+async def test_busy_function_leaves_slots_for_others(tenants):
     slots, released = InvocationSlots(32), threading.Event()
     outer = [FunctionId(f"t{number}", "outer") for number in range(tenants)]
-    waiting = [asyncio.create_task(slots.run(released.wait, one)) for _ in range(40) for one in outer]
+    waiting = [asyncio.create_task(slots.run(released.wait, caller)) for _ in range(40) for caller in outer]
     await asyncio.sleep(0)
     try:
         for function in outer:

@@ -1,4 +1,4 @@
-"""Calls that are counted without Prometheus, over instances that come and go; and many readers of counts."""
+"""Invocation counts without Prometheus, across changing instances, and their caching."""
 
 import asyncio
 import math
@@ -26,7 +26,7 @@ class Cluster:
         self.counter = InvocationCounter(self, lambda: self.now)
 
     def call(self, pods, error=None, function=HELLO):
-        """Have a call in the pod of each letter."""
+        """Records one invocation in the pod named by each letter."""
         for pod in pods:
             _, metrics = self.pods.setdefault(pod, (function, Metrics(str(function), "ns")))
             metrics.begin()
@@ -48,22 +48,22 @@ def cluster():
     return Cluster()
 
 
-def test_calls_of_all_instances_are_counted_once_with_their_first_and_by_function(cluster):
+def test_counts_invocations_once_across_instances(cluster):
     assert cluster.call("aaa").call("b", "ValueError").call("c", function=OTHER).later() == 3
     pods, cluster.pods = cluster.pods, {}
-    cluster.later()  # no instance answers
+    cluster.later()  # no instance responds
     cluster.pods = pods
     cluster.call("a").later()
     history = cluster.counter.history(HELLO)
     assert (history.calls[-1], sum(history.calls), history.errors[-1], sum(history.errors)) == (5, 5, 1, 1)
     assert (history.instances[-2:], sum(cluster.counter.history(OTHER).calls)) == ([0, 2], 1)
     assert (0.1 < history.median[-1] < 0.25, math.isnan(history.median[-2])) == (True, True)
-    del cluster.pods["a"]  # it begins again
+    del cluster.pods["a"]  # the pod restarts
     cluster.call("a").later()
     assert sum(cluster.counter.history(HELLO).calls) == 6
 
 
-def test_calls_move_back_through_an_hour_and_a_day_which_says_since_when_and_are_forgotten(cluster):
+def test_counts_age_through_windows_and_expire(cluster):
     cluster.call("a").call("a", "ValueError").later()
     cluster.now += 90
     assert cluster.counter.history(HELLO).calls[-2] == 2
@@ -86,24 +86,24 @@ def test_calls_move_back_through_an_hour_and_a_day_which_says_since_when_and_are
     (0.5, {1: 0, math.inf: 0}, math.nan),
     (0.5, {}, math.nan),
 )
-def test_quantiles_are_those_of_prometheus(level, calls, expected):
+def test_quantiles_match_prometheus(level, calls, expected):
     buckets = {("success", limit): count for limit, count in calls.items()}
     assert quantile(level, buckets) == pytest.approx(expected, nan_ok=True)
 
 
-async def test_an_answer_serves_all_readers_of_ten_seconds_and_none_waits_long(monkeypatch):
-    source, answers = Mock(history=Mock(side_effect=[1, 2])), threading.Event()
+async def test_results_are_cached_and_waits_are_bounded(monkeypatch):
+    source, released = Mock(history=Mock(side_effect=[1, 2])), threading.Event()
     readers = InvocationStatistics(source)
     monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 60)
     assert [await readers.of(HELLO) for _ in range(3)] == [1, 1, 1]
     monkeypatch.setattr(statistics, "CACHE_SECONDS", -1)
     assert await readers.of(HELLO) == 2
     monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 0.01)
-    source.history = lambda function: answers.wait(10)
+    source.history = lambda function: released.wait(10)
     with pytest.raises(DependencyUnavailable, match="computed; retry in a few seconds"):
         await readers.of(OTHER)
-    (question,) = asyncio.all_tasks() - {asyncio.current_task()}
-    question.cancel()  # as when the process ends
-    await asyncio.wait([question])
-    answers.set()
+    (query,) = asyncio.all_tasks() - {asyncio.current_task()}
+    query.cancel()  # as when the process ends
+    await asyncio.wait([query])
+    released.set()
     readers.close()

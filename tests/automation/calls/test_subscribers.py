@@ -1,4 +1,4 @@
-"""The functions that an event starts: by their filters and its third party; chains, and circles."""
+"""Matching of events to subscribers by filter and tenant, and detection of chains and cycles."""
 
 import contextlib
 import json
@@ -18,7 +18,7 @@ from automation.calls.subscribers import (
 )
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.waiting import wait_for
 
 A, B, C, OTHERS = (FunctionId(*name.split("/")) for name in ("acme/a", "acme/b", "acme/c", "other/a"))
@@ -30,9 +30,9 @@ EITHER = {"filters": [{"any": [{"exact": {"subject": "1"}}, {"exact": {"vip": "y
 
 
 def subscribers(on, *shared):
-    found = Subscribers(shared)
-    found.replace({function: Subscription(json.dumps(entries)) for function, entries in on.items()})
-    return found
+    index = Subscribers(shared)
+    index.replace({function: Subscription(json.dumps(entries)) for function, entries in on.items()})
+    return index
 
 
 def event(**attributes):
@@ -57,24 +57,24 @@ def event(**attributes):
     (EITHER, {"vip": "yes"}, True),
     ({"filters": [{"all": [{"exact": PAID}, {"cesql": "total > 9"}]}]}, {"total": "10"}, True),
     (PAID | {"filters": [{"sql": "total > 10"}]}, {"total": "10"}, False),
-    # The platform's own events are taken by their exact type only.
+    # Platform events match only by their exact type.
     ({"source": "io.*"}, BUILT, False),
     ({"type": BUILT["type"]}, BUILT, True),
     ({"filters": [{"exact": {"type": BUILT["type"]}}]}, BUILT, True),
-    # Its own plain answer starts no function, nor do start events and schedules of others.
+    # A function is not started by its own plain response, or by other functions' start and schedule events.
     (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-a"}, False),
     (ANSWER, ANSWER | {"source": "io.knative.lambda/lambda-acme-b"}, True),
     (START, START | {"source": "network.notifi.acme", "subject": "a"}, False),
     (PING, PING | {"knativelambda": "schedule"}, False),
     (PING, PING, True),
 )
-def test_functions_are_started_by_events_that_match_their_filters(entry, attributes, wanted):
-    found = subscribers({A: [{"type": "another"}, entry]})
-    assert found.of(event(**attributes)) == [A] * wanted
-    assert found.may_match(event(**attributes)["type"]) or not wanted
+def test_filters_select_subscribers(entry, attributes, wanted):
+    index = subscribers({A: [{"type": "another"}, entry]})
+    assert index.of(event(**attributes)) == [A] * wanted
+    assert index.may_match(event(**attributes)["type"]) or not wanted
 
 
-def test_events_without_a_subscriber_are_found_by_their_type_alone():
+def test_unsubscribed_type_is_rejected_early():
     others = [{"type": "order.*"}, {"filters": [{"prefix": {"type": "order."}}]}, {"type": f"{LONG}*"}]
     assert not subscribers({A: others}).may_match("stock.low")
 
@@ -92,53 +92,53 @@ def test_events_without_a_subscriber_are_found_by_their_type_alone():
     (["*"], "", "shop", [A, OTHERS]),
     (["*"], "acme", "shop", [A]),
 )
-def test_functions_take_events_of_their_third_party_and_shared_sources(shared, third_party, source, takers):
-    found = subscribers({A: [PAID], OTHERS: [PAID]}, *shared)
+def test_routes_by_tenant_and_shared_sources(shared, third_party, source, takers):
+    index = subscribers({A: [PAID], OTHERS: [PAID]}, *shared)
     sent = event(thirdpartyid=third_party, source=source)
-    assert (found.of(sent), found.of_others(sent | {"type": "order.sent"})) == (takers, [])
-    assert shared or found.of_others(sent) == [one for one in (A, OTHERS) if one not in takers]
+    assert (index.of(sent), index.of_others(sent | {"type": "order.sent"})) == (takers, [])
+    assert shared or index.of_others(sent) == [function for function in (A, OTHERS) if function not in takers]
 
 
-def test_functions_take_an_event_once_each_and_changes_of_one_leave_the_others():
-    found = subscribers({B: [PAID, {"source": "shop"}], A: [{"type": "order.p*"}]})
-    assert found.of(event()) == [A, B]
+def test_subscribers_are_unique_and_update_independently():
+    index = subscribers({B: [PAID, {"source": "shop"}], A: [{"type": "order.p*"}]})
+    assert index.of(event()) == [A, B]
     for _ in range(2):
-        found.put(B, Subscription('[{"type": "order.sent"}]'))
-    assert (found.of(event()), found.of(event(type="order.sent"))) == ([A], [B])
-    found.put(B, Subscription())
-    found.put(A, Subscription("spoilt by hand"))
-    assert (found.of(event()), found.may_match("order.sent"), found.types_of("acme")) == ([], False, [])
+        index.put(B, Subscription('[{"type": "order.sent"}]'))
+    assert (index.of(event()), index.of(event(type="order.sent"))) == ([A], [B])
+    index.put(B, Subscription())
+    index.put(A, Subscription("spoilt by hand"))
+    assert (index.of(event()), index.may_match("order.sent"), index.types_of("acme")) == ([], False, [])
 
 
-def test_events_are_taken_once_the_cluster_has_told_of_its_functions_and_its_changes_count(monkeypatch):
+def test_watcher_syncs_before_routing(monkeypatch):
     monkeypatch.setattr(chains, "_INITIAL_BACKOFF_SECONDS", 0.01)
-    away, changes, found = DependencyUnavailable("the API server is away"), queue.Queue(), Subscribers()
-    lists = [away, away, ({A: Subscription(json.dumps([PAID]))}, "1"), ({}, "2")]
+    outage, changes, index = DependencyUnavailable("the API server is away"), queue.Queue(), Subscribers()
+    lists = [outage, outage, ({A: Subscription(json.dumps([PAID]))}, "1"), ({}, "2")]
     cluster = Mock(all=Mock(side_effect=lists), changes=lambda *_: iter(changes.get, None))
     cluster.close = lambda: changes.put(None)
-    with contextlib.closing(SubscriptionWatcher(cluster, found)) as watcher:
+    with contextlib.closing(SubscriptionWatcher(cluster, index)) as watcher:
         with pytest.raises(DependencyUnavailable):
             watcher.require_loaded()
         watcher.start()
         changes.put((B, Subscription(json.dumps([PAID]))))
-        wait_for(lambda: found.matching(event()) == [A, B])
+        wait_for(lambda: index.matching(event()) == [A, B])
         watcher.require_loaded()
         changes.put(None)  # a new watch begins with a new list
-        wait_for(lambda: found.matching(event()) == [])
+        wait_for(lambda: index.matching(event()) == [])
 
 
-def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
+def test_plan_lists_related_subscribers():
     links = {
         A: parse_event_types('[{"type": "order.paid"}]', '{"types": ["invoice.made", "paper.out"]}'),
         B: parse_event_types('[{"filters": [{"prefix": {"type": "order."}}]}]', ""),
         C: parse_event_types('[{"type": "invoice.*"}, {"source": "shop"}]', ""),
         OTHERS: parse_event_types('[{"type": "order.paid"}]', ""),
     }
-    answers = [
+    returned_lines = [
         "the returned event invoice.made triggers acme/c",
         "the returned event paper.out triggers no function",
     ]
-    assert chains.describe_routing(A, links) == ["order.paid also triggers acme/b", *answers]
+    assert chains.describe_routing(A, links) == ["order.paid also triggers acme/b", *returned_lines]
     assert (
         parse_event_types("spoilt", "")
         == parse_event_types("", "[]")
@@ -147,7 +147,7 @@ def test_a_plan_lists_other_subscribers_and_those_of_the_answers():
     )
 
 
-def test_functions_before_and_after_a_function_are_found_by_event_type():
+def test_finds_upstream_and_downstream_functions():
     links = {
         A: EventTypes((), ("order.paid",)),
         B: EventTypes(("order.*", "refund"), ("invoice.made", "audit")),
@@ -168,14 +168,17 @@ CHAIN = {B: EventTypes(("b",), ("c",)), C: EventTypes(("c",), ("a.x",))}
     (CHAIN | {A: EventTypes(("a*",), ("b",)), C: EventTypes(("c",), ("a.x",), may_circle=True)}, ""),
     ({A: EventTypes(("retry",), ("retry",))}, "acme/a → acme/a"),
     ({A: EventTypes(("retry",), ("retry",), may_circle=True)}, ""),
-    ({A: EventTypes(("a",), ("b",)), B: EventTypes(("b",), ("b",))}, ""),  # it leads into a circle of others
+    (
+        {A: EventTypes(("a",), ("b",)), B: EventTypes(("b",), ("b",))},
+        "",
+    ),  # leads into a cycle of other functions
 )
-def test_a_circle_is_refused_with_its_functions_unless_one_allows_it(links, circle):
-    with refused(circle):
+def test_rejects_cycle_unless_allowed(links, circle):
+    with expect_error(circle):
         chains.reject_cycle(A, links)
 
 
-def test_functions_are_compared_once_each_for_a_circle(monkeypatch):
+def test_cycle_check_compares_each_function_once(monkeypatch):
     monkeypatch.setattr(chains, "_any_overlap", compare := Mock(wraps=chains._any_overlap))
     many = {FunctionId("acme", f"f{number}"): EventTypes(("y",), ("z",)) for number in range(50)}
     chains.reject_cycle(A, {**many, A: EventTypes(("w",), ("x",))})

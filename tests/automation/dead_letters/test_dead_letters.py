@@ -1,4 +1,4 @@
-"""Dead letters: what is kept of a message and why, which ones a request means, and their replays."""
+"""Dead letters: stored content, failure causes, filters and replays."""
 
 import base64
 import contextlib
@@ -34,16 +34,16 @@ def structured(body=None, **attributes):
     return parse_dead_letter([("content-type", STRUCTURED)], body)
 
 
-def kept(letter, now=NOW):
+def stored(letter, now=NOW):
     return letters.to_stored_message(letter, retries=5, most_replays=3, now=now)
 
 
 def described(letter, now=NOW):
-    return views.describe(kept(letter, now), most_replays=3)
+    return views.describe(stored(letter, now), most_replays=3)
 
 
 def replayed(letter):
-    return views.to_replay_message(kept(letter), described(letter))
+    return views.to_replay_message(stored(letter), described(letter))
 
 
 @cases(
@@ -52,11 +52,11 @@ def replayed(letter):
     (b"{", "a/" + "\xe4" * 200, "\u20ac" * 400),
     (b"{}", "a/" + "b" * 254, "t" * 252),
 )
-def test_letters_keep_any_body_and_content_type_under_a_valid_routing_key(body, content_type, type):
-    found = kept(binary(body, {"content-type": content_type}, type=type))
-    assert (found.body, found.headers.get("content-type", "")) == (body, content_type)
-    assert found.content_type == (content_type if 0 < len(content_type) < 200 else None)
-    assert (found.routing_key[:4], len(found.routing_key.encode()) <= 255) == ("dlq.", True)
+def test_stores_any_body_with_valid_routing_key(body, content_type, type):
+    message = stored(binary(body, {"content-type": content_type}, type=type))
+    assert (message.body, message.headers.get("content-type", "")) == (body, content_type)
+    assert message.content_type == (content_type if 0 < len(content_type) < 200 else None)
+    assert (message.routing_key[:4], len(message.routing_key.encode()) <= 255) == ("dlq.", True)
 
 
 @cases(
@@ -64,10 +64,10 @@ def test_letters_keep_any_body_and_content_type_under_a_valid_routing_key(body, 
     *[(partial(structured, body), "") for body in (b"", b"[]", b"{", b"\xff", b"17")],
     (partial(binary, subject="s" * MAX_ATTRIBUTES_BYTES), f"exceeds the limit of {MAX_ATTRIBUTES_BYTES}"),
 )
-def test_what_is_no_event_or_too_long_for_rabbitmq_is_refused_with_the_reason(make, said):
-    with pytest.raises(InvalidEvent, match="invalid dead letter") as refused:
+def test_rejects_invalid_or_oversized_event(make, said):
+    with pytest.raises(InvalidEvent, match="invalid dead letter") as caught:
         make()
-    assert said in refused.value.details[0]
+    assert said in caught.value.details[0]
 
 
 @cases(
@@ -75,22 +75,22 @@ def test_what_is_no_event_or_too_long_for_rabbitmq_is_refused_with_the_reason(ma
     ("io.knative.lambda.command.build.retry", "dlq.command.build.retry"),
     ("com.example.other", "dlq.com.example.other"),
 )
-def test_the_routing_key_is_the_type_without_our_prefixes(type, key):
-    found = kept(binary(type=type))
-    assert (found.routing_key, found.headers["x-original-routing-key"]) == (key, type)
+def test_routing_key_strips_platform_prefixes(type, key):
+    message = stored(binary(type=type))
+    assert (message.routing_key, message.headers["x-original-routing-key"]) == (key, type)
 
 
 @cases("caf%C3%A9%20au%20lait", "café au lait".encode().decode("latin-1"))
-def test_attributes_and_traces_are_kept_decoded_and_no_other_headers(subject):
+def test_stores_only_attributes_and_trace_headers(subject):
     others = {"traceparent": "00-1-2-3", "tracestate": "a=1", "authorization": "secret", "cookie": "secret"}
-    found = kept(binary(b"", others, subject=subject, id="i" * 300))
-    headers = [found.headers[f"ce-{name}"] for name in ("subject", "traceparent", "tracestate", "id")]
+    message = stored(binary(b"", others, subject=subject, id="i" * 300))
+    headers = [message.headers[f"ce-{name}"] for name in ("subject", "traceparent", "tracestate", "id")]
     assert headers == ["café au lait", "00-1-2-3", "a=1", "i" * 300]
-    assert "secret" not in str(found.headers)
-    assert found.message_id is None, "AMQP has no room for it"
+    assert "secret" not in str(message.headers)
+    assert message.message_id is None, "AMQP has no room for it"
 
 
-def test_the_age_of_a_letter_follows_from_the_time_of_its_event():
+def test_age_comes_from_event_time():
     ages = {"2026-01-31T11:59:00Z": 60, "2026-02-01T00:00:00Z": 0}
     ages |= dict.fromkeys(("2026-01-31T11:59:00", "soon", ""))
     assert {time: binary(time=time).age_seconds(NOW) for time in ages} == ages
@@ -101,8 +101,8 @@ def test_the_age_of_a_letter_follows_from_the_time_of_its_event():
     (["400", "413"], "rejected", 0),
     (["x", ""], "undelivered", 0),
 )
-def test_the_last_status_says_why_a_letter_is_dead(codes, reason, count):
-    for headers in (kept(binary(knativeerrorcode=code)).headers for code in codes):
+def test_last_status_determines_death_reason(codes, reason, count):
+    for headers in (stored(binary(knativeerrorcode=code)).headers for code in codes):
         assert (headers["x-death-reason"], headers["x-death-count"]) == (reason, count)
 
 
@@ -114,7 +114,7 @@ def test_the_last_status_says_why_a_letter_is_dead(codes, reason, count):
     ({"x-death": [{"reason": "expired"}], "x-death-reason": "retry_exhausted"}, "retry_exhausted"),
     ({}, "undelivered"),
 )
-def test_a_letter_without_a_stored_reason_has_that_of_rabbitmqs_last_death(headers, reason):
+def test_reason_falls_back_to_x_death(headers, reason):
     assert letters.reason_of(headers) == reason
 
 
@@ -130,19 +130,19 @@ def test_a_letter_without_a_stored_reason_has_that_of_rabbitmqs_last_death(heade
     (502, "EOF", "subscriber_down"),
     (504, "late", "timeout"),
 )
-def test_a_cause_follows_from_the_error_in_the_answer(status, answer, cause):
-    why = letters.failure_attributes(status, "http://f", answer.encode())
+def test_cause_comes_from_error_response(status, answer, cause):
+    failure = letters.failure_attributes(status, "http://f", answer.encode())
     for letter in (binary(), structured()):
-        found = described(letters.with_failure(letter, why))
-        assert (found.cause, found.attributes["knativeerrordest"]) == (cause, "http://f")
+        description = described(letters.with_failure(letter, failure))
+        assert (description.cause, description.attributes["knativeerrordest"]) == (cause, "http://f")
 
 
 def manager_of(waiting):
     """Return a manager of these messages, from which those that it replays are removed."""
 
     async def look(wish):
-        held = [one for one in waiting if wish(one) is Visit.HOLD]
-        return [letters.SelectedMessage(message=one, receipt=one) for one in held], True
+        selected = [message for message in waiting if wish(message) is Visit.HOLD]
+        return [letters.SelectedMessage(message=message, receipt=message) for message in selected], True
 
     session = Mock(look=look, target=AsyncMock(return_value=letters.ReplayTarget(waiting=0, takers=1)))
     session.send = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
@@ -150,10 +150,12 @@ def manager_of(waiting):
     return DeadLetterManager(sessions, ReplayPolicy(gap_seconds=0), Mock())
 
 
-async def test_causes_have_count_period_types_and_subjects():
+async def test_causes_are_summarized():
     subjects = [f"acme/f{number // 2}" for number in range(16)]
-    waiting = [kept(binary(knativeerrorcode="504", subject=one), at(n)) for n, one in enumerate(subjects)]
-    timeless = replace(kept(binary(knativeerrorcode="400")), timestamp=None)
+    waiting = [
+        stored(binary(knativeerrorcode="504", subject=subject), at(n)) for n, subject in enumerate(subjects)
+    ]
+    timeless = replace(stored(binary(knativeerrorcode="400")), timestamp=None)
     timeout, invalid = (await manager_of([timeless, *waiting]).status())["causes"]
     assert (timeout["cause"], timeout["count"], timeout["types"]) == ("timeout", 16, ["order.created"])
     assert (timeout["oldest"], timeout["newest"]) == (NOW.isoformat(), at(15).isoformat())
@@ -170,11 +172,11 @@ async def test_causes_have_count_period_types_and_subjects():
     ({"maxAge": "30m"}, False),
     ({"minAge": "30m", "maxAge": "1d"}, True),
 )
-def test_letters_are_chosen_by_their_attributes_and_age(fields, is_meant):
+def test_filters_by_attributes_and_age(fields, is_meant):
     assert views.parse_query(fields, count=1).matches(described(binary()), at(3600)) is is_meant
 
 
-def test_a_filter_takes_any_known_cause_and_all_mistakes_of_a_request_are_told_at_once():
+def test_validates_filters_and_reports_all_errors():
     for cause in (*CAUSES, "time*"):
         assert views.parse_query({"filter": f"cause={cause}"}, count=1).wanted == {"cause": cause}
     with pytest.raises(InvalidEvent) as unknown:
@@ -186,8 +188,8 @@ def test_a_filter_takes_any_known_cause_and_all_mistakes_of_a_request_are_told_a
     assert [text.partition(":")[0] for text in many.value.details] == ["limit", "filter", "maxAge", "count"]
 
 
-def test_a_replayed_event_has_its_content_type_and_its_time_or_that_of_its_death():
-    """One without a time would be the latest, and undo later decisions."""
+def test_replay_keeps_content_type_and_time():
+    """An event without a time would count as the latest, and undo later decisions."""
     for headers, sent in [({}, "application/json"), ({"content-type": "text/csv"}, "text/csv")]:
         message = replayed(binary(b"{}", headers))
         assert message.content_type == message.headers["content-type"] == sent
@@ -197,45 +199,47 @@ def test_a_replayed_event_has_its_content_type_and_its_time_or_that_of_its_death
         assert again.attributes["time"] == time.get("time", NOW.isoformat())
 
 
-async def test_scheduled_replays_of_events_that_failed_together_are_spread_over_time():
+async def test_related_failures_are_replayed_gradually():
     failures = {"a": ("502", "f"), "b": ("502", "f"), "c": ("502", "g"), "d": ("503", "f"), "e": ("503", "f")}
     dead = (binary(id=id, knativeerrorcode=code, knativeerrordest=to) for id, (code, to) in failures.items())
-    manager = manager_of(waiting := [*map(kept, dead)])
-    for left in (["b"], []):
+    manager = manager_of(waiting := [*map(stored, dead)])
+    for remaining in (["b"], []):
         await manager.replay_due()
-        assert [one.message_id for one in waiting] == left
+        assert [message.message_id for message in waiting] == remaining
 
 
-async def test_a_folder_counts_letters_that_were_replayed_too_often_as_poison(tmp_path):
+async def test_folder_counts_exhausted_replays_as_poison(tmp_path):
     folder = FolderDeadLetterStore(
         FolderSettings(folder=tmp_path, target_url="http://broker.test", most_replays=3)
     )
     for replays in "023":
-        await folder.put(kept(structured(replaycount=replays)))
+        await folder.put(stored(structured(replaycount=replays)))
     assert (await folder.depth(), await folder.poison_depth()) == (2, 1)
 
 
 SINK, BODY = "knative-lambda-dlq-handler.ns.svc.cluster.local", b'{ "amount": 1.10 }'
-REFUSED = EVENT | {"id": "refused", "replaycount": "2"}
+REJECTED_EVENT = EVENT | {"id": "refused", "replaycount": "2"}
 DATA = {"datacontenttype": "application/json", "data_base64": base64.b64encode(BODY).decode()}
-SAID = {"functionName": "f", "namespace": "ns", "error": {"code": "VALIDATION_ERROR", "message": "é"}}
-REFUSAL = SAID | {"deadLetter": {"status": 422, "event": REFUSED | DATA}}
+ERROR_BODY = {"functionName": "f", "namespace": "ns", "error": {"code": "VALIDATION_ERROR", "message": "é"}}
+REJECTION = ERROR_BODY | {"deadLetter": {"status": 422, "event": REJECTED_EVENT | DATA}}
 
 
-def answer(data=REFUSAL, **more):
-    """Return a function's answer to an event that it refuses for good."""
+def rejection_response(data=REJECTION, **more):
+    """Returns a function's response to an event that it rejects permanently."""
     more |= {"source": "io.knative.lambda/f", "type": "io.knative.lambda.response.error"}
     body, headers = json.dumps(data).encode(), {"content-type": "application/json"}
     return binary(body, headers, traceparent="00-1-2-01", deadletter="true", **more)
 
 
 @cases({}, {"knativeerrordest": f"http://{SINK}", "knativeerrorcode": "503"})
-def test_a_refused_event_becomes_a_permanent_letter_as_of_a_dispatcher(more):
-    letter = extract_rejected_event(answer(**more), SINK)
-    said = base64.b64encode(json.dumps(SAID, ensure_ascii=False, separators=(",", ":")).encode()).decode()
-    why = {"knativeerrorcode": "422", "knativeerrordest": "http://f.ns.svc.cluster.local"}
-    why["knativeerrordata"] = said
-    assert letter.attributes == {**REFUSED, **why, "traceparent": "00-1-2-01"}
+def test_rejected_event_becomes_permanent_dead_letter(more):
+    letter = extract_rejected_event(rejection_response(**more), SINK)
+    error_data = base64.b64encode(
+        json.dumps(ERROR_BODY, ensure_ascii=False, separators=(",", ":")).encode()
+    ).decode()
+    failure = {"knativeerrorcode": "422", "knativeerrordest": "http://f.ns.svc.cluster.local"}
+    failure["knativeerrordata"] = error_data
+    assert letter.attributes == {**REJECTED_EVENT, **failure, "traceparent": "00-1-2-01"}
     assert (letter.body, letter.content_type, letter.structured) == (BODY, "application/json", False)
     assert (described(letter).category, described(letter).cause) == ("permanent", "validation_error")
     again = replayed(letter)
@@ -243,12 +247,15 @@ def test_a_refused_event_becomes_a_permanent_letter_as_of_a_dispatcher(more):
     assert (again.headers["ce-id"], again.headers["ce-replaycount"]) == ("refused", "3")
 
 
-def test_answers_that_failed_elsewhere_or_hold_no_event_are_letters_themselves_and_make_no_second_one():
-    elsewhere = answer(knativeerrordest="http://alerts.test/")
+def test_unusable_response_is_dead_lettered_itself():
+    elsewhere = rejection_response(knativeerrordest="http://alerts.test/")
     cut = {"status": 422, "event": {"data_base64": ""}}
-    for letter in (elsewhere, *map(answer, (SAID, [], "text", SAID | {"deadLetter": cut}))):
+    for letter in (
+        elsewhere,
+        *map(rejection_response, (ERROR_BODY, [], "text", ERROR_BODY | {"deadLetter": cut})),
+    ):
         assert extract_rejected_event(letter, SINK) is letter
-    assert kept(elsewhere).headers["ce-deadletter"] == "true"
+    assert stored(elsewhere).headers["ce-deadletter"] == "true"
     assert replayed(elsewhere).headers.get("ce-deadletter") is None
 
 
@@ -263,7 +270,7 @@ CALL = {"function": "shop/prices", "type": "order.paid", "subject": None, "run_i
     ({"type": "file.stored", "subject": "photos/1.png"}, "", "photos/1.png"),
     ({"type": None, "subject": None}, "", "an event without a type"),
 )
-def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
+def test_dead_letter_title_and_function(letter, function, title):
     letter = {"type": "network.notifi.lambda.parser.start", "subject": "prices", **letter}
     assert (views.function_of(letter), views.title_of(letter)) == (function, title)
 
@@ -278,7 +285,7 @@ def test_a_letter_is_named_as_its_sender_knows_it(letter, function, title):
     ({"data": '{"cut off', "content_type": STRUCTURED}, '{"cut off'),
     ({"data_base64": "/w=="}, "1 byte of binary data"),
 )
-def test_data_is_what_the_handler_got(letter, data):
+def test_data_matches_handler_input(letter, data):
     assert views.data_of(letter) == data
 
 
@@ -289,10 +296,10 @@ CLOSED = ConnectionClosed(320, "closed")
 
 def connection(outcomes):
     """Return a connection whose publishing ends with the next of these; None is a confirmation."""
-    made = AsyncMock(is_closed=False, connected=Mock())
-    made.channel.return_value = made.get_exchange.return_value = made
-    made.publish.side_effect = outcomes
-    return made
+    mock = AsyncMock(is_closed=False, connected=Mock())
+    mock.channel.return_value = mock.get_exchange.return_value = mock
+    mock.publish.side_effect = outcomes
+    return mock
 
 
 @cases(
@@ -301,11 +308,11 @@ def connection(outcomes):
     the_broker_refuses=([[None, DeliveryError(None, None)]], DeliveryError),
     the_broker_is_silent=([[None, TimeoutError()]], TimeoutError),
 )
-async def test_only_a_connection_closed_since_its_last_use_is_made_again(outcomes, error, monkeypatch):
+async def test_reconnects_only_stale_connection(outcomes, error, monkeypatch):
     granted, link = [*map(connection, outcomes)], rabbitmq.ReconnectingConnection(None)
     monkeypatch.setattr(rabbitmq, "connect", AsyncMock(side_effect=granted))
     with pytest.raises(error) if error else contextlib.nullcontext():
         for message in ("first", "second"):
             await link.publish(message, "exchange", "key", mandatory=True)
         assert (granted[0].close.called, granted[1].publish.call_args.args[0]) == (True, "second")
-    assert [one.publish.call_count for one in granted] == [*map(len, outcomes)]
+    assert [mock.publish.call_count for mock in granted] == [*map(len, outcomes)]

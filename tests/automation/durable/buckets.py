@@ -1,4 +1,4 @@
-"""A bucket in memory that fails as a test says."""
+"""An in-memory bucket with fault injection."""
 
 from automation.errors import DependencyUnavailable
 from tests.automation.memory import MemoryObjects

@@ -1,4 +1,4 @@
-"""Runs to which a test adds the entries of a journal at times of its choice, by hand or by handlers."""
+"""Builders for journal entries of durable runs, added by hand or by running handlers."""
 
 import json
 import time
@@ -8,13 +8,13 @@ from aws_durable_execution_sdk_python import durable_execution
 from automation.durable import checks, run_state
 from automation.durable.orchestrator import checkpoint_response, invocation_payload
 from runtimes.python.wrapper.durable_checks import CHECKS, DurableHandler
-from tests.automation.durable.handlers import CONTEXT, begun, waiting_callbacks, with_times
+from tests.automation.durable.handlers import CONTEXT, begin_data, waiting_callbacks, with_times
 
 
 def update(kind, action, id="1", options=None, **more):
     """Return an update as the SDK sends it."""
-    given = {f"{kind.title().replace('_', '')}Options": options} if options else {}
-    return {"Type": kind, "Action": action, "Id": id, **given, **more}
+    option_fields = {f"{kind.title().replace('_', '')}Options": options} if options else {}
+    return {"Type": kind, "Action": action, "Id": id, **option_fields, **more}
 
 
 def step(action="SUCCEED", id="1", **more):
@@ -34,17 +34,17 @@ def retry(seconds, id="1", **more):
 
 
 class Journal:
-    """A run, and the entries that it is the sum of. What adds to it returns it."""
+    """A run and its journal entries. Methods that add an entry return the journal."""
 
     def __init__(self, run="r1", now=1000.0, **more):
         self.now, self.events, self.told = now, [], {}
-        self.entries = [run_state.Entry(run_state.BEGUN, now, {"secret": "s", **begun(**more)})]
+        self.entries = [run_state.Entry(run_state.BEGUN, now, {"secret": "s", **begin_data(**more)})]
         self.run = run_state.Execution(run, self.entries[0], self.events)
 
     def add(self, kind, **data):
-        """Add an entry as it comes out of the storage; `told` is what the handler learns of."""
+        """Adds an entry after a serialization round trip. `told` holds the updates for the handler."""
         self.entries.append(run_state.Entry.loads(run_state.Entry(kind, self.now, data).dumps()))
-        self.told = {each.id: each for each in self.run.apply(self.entries[-1])}
+        self.told = {operation.id: operation for operation in self.run.apply(self.entries[-1])}
         return self
 
     def after(self, seconds):
@@ -76,18 +76,18 @@ class Journal:
         return self.run.operations[id]
 
 
-def working(*updates, **begun):
-    """Return a run whose handler has recorded these updates, and goes on."""
+def running_journal(*updates, **begun):
+    """Returns a run whose handler has recorded these updates and is still running."""
     return Journal(**begun).call().checkpoint(*updates)
 
 
-def asleep(*updates, **begun):
-    """Return a run whose handler has recorded these updates, and waits."""
-    return working(*updates, **begun).end_call()
+def suspended_journal(*updates, **begun):
+    """Returns a run whose handler has recorded these updates and is suspended."""
+    return running_journal(*updates, **begun).end_call()
 
 
-class Life(Journal):
-    """A run of acme/f whose handlers run in this process; as much of boto3's client as the SDK uses."""
+class LocalRun(Journal):
+    """A run of acme/f with in-process handlers. Also fakes the boto3 client that the SDK uses."""
 
     def __init__(self, run="r1", payload=None):
         event = {"id": run, "source": "shop", "type": "order.paid", "subject": ""}
@@ -103,20 +103,20 @@ class Life(Journal):
         return self.add(run_state.ANSWERED, call="c1", output=output)
 
     def end(self, code):
-        """Call a handler until the run has ended; the clock jumps, and whatever it asks for is answered."""
+        """Invokes a handler until the run ends, advancing the clock and completing every callback."""
         while self.run.is_running:
-            for one in waiting_callbacks(self.run):
-                self.answer(id=one.id, payload='"yes"')
+            for operation in waiting_callbacks(self.run):
+                self.answer(id=operation.id, payload='"yes"')
             self.now = max(self.now, self.run.next_at)
             self.call_code(code)
         return self.run.status
 
-    def judged(self, code):
-        """Return what other code makes of the run, by replays as the wrapper does them."""
+    def replay_verdict(self, code):
+        """Returns the verdict for other code on this run, by replaying it as the wrapper does."""
         handler = DurableHandler("parser.handler", durable_execution(code), takes_context=True)
         event = json.loads(json.dumps({CHECKS: checks.replayed_calls(self.run)}))
         return checks.judge(self.run, handler(event, CONTEXT)["replays"])
 
-    def checkpoint_durable_execution(self, **asked):
-        self.checkpoint(*asked["Updates"], token=asked["CheckpointToken"])
+    def checkpoint_durable_execution(self, **request):
+        self.checkpoint(*request["Updates"], token=request["CheckpointToken"])
         return with_times(checkpoint_response(self.run, self.told.values()))

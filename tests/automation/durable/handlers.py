@@ -14,30 +14,32 @@ from automation.errors import PlatformError
 
 state._STOP_SIGNAL_POLL_SECONDS = 0.01  # else the end of each call takes a tenth of a second
 
-PLACE = "arn:aws:lambda:eu-west-1:000000000000:function:"
+ARN_PREFIX = "arn:aws:lambda:eu-west-1:000000000000:function:"
 CONTEXT = types.SimpleNamespace(aws_request_id="r", tenant_id=None)
 
 
-def begun(function="f", payload=None, **more):
-    """Return what the first entry of a run says."""
-    about = {"function": function, "function_arn": f"{PLACE}{function}:1", "name": "n", "durable": True}
+def begin_data(function="f", payload=None, **more):
+    """Returns the data of a run's first entry."""
+    about = {"function": function, "function_arn": f"{ARN_PREFIX}{function}:1", "name": "n", "durable": True}
     return {**about, "seconds": 3600, "retention_days": 1, "input": json.dumps(payload), **more}
 
 
 class Client:
-    """As much of boto3's client as the SDK uses."""
+    """The part of boto3's client that the SDK uses."""
 
     def __init__(self, executions):
         self.executions = executions
 
-    def checkpoint_durable_execution(self, **asked):
-        run = asked["DurableExecutionArn"].rpartition("/")[2]
-        return _told(self.executions.checkpoint, run, asked["CheckpointToken"], asked["Updates"])
+    def checkpoint_durable_execution(self, **request):
+        run = request["DurableExecutionArn"].rpartition("/")[2]
+        return _call_like_boto3(
+            self.executions.checkpoint, run, request["CheckpointToken"], request["Updates"]
+        )
 
-    def get_durable_execution_state(self, **asked):
-        page = int(asked["Marker"] or 0), asked["MaxItems"]
-        arn = asked["DurableExecutionArn"]
-        return _told(self.executions.state, arn, asked["CheckpointToken"], *page)
+    def get_durable_execution_state(self, **request):
+        page = int(request["Marker"] or 0), request["MaxItems"]
+        arn = request["DurableExecutionArn"]
+        return _call_like_boto3(self.executions.state, arn, request["CheckpointToken"], *page)
 
 
 class Platform:
@@ -68,7 +70,7 @@ class Platform:
     def child_run_origin(self, execution, name, operation):
         if name not in self.functions:
             return None
-        return {**begun(name, name=f"{execution.id}{operation}"[:40]), "durable": name not in self.plain}
+        return {**begin_data(name, name=f"{execution.id}{operation}"[:40]), "durable": name not in self.plain}
 
     def ended(self, execution):
         self.ended_runs.append(execution.id)
@@ -80,34 +82,38 @@ class Platform:
 
 
 def waiting_callbacks(run):
-    """Return the callbacks of a run that nobody has answered."""
-    return [one for one in run.operations.values() if one.type == CALLBACK and one.is_open]
+    """Returns the open callbacks of a run."""
+    return [
+        operation for operation in run.operations.values() if operation.type == CALLBACK and operation.is_open
+    ]
 
 
 def until(condition, seconds=60):
     """Wait until something is true, and return it."""
     end = time.monotonic() + seconds
-    while not (found := condition()):
+    while not (result := condition()):
         assert time.monotonic() < end, "it did not become true"
         time.sleep(0.01)
-    return found
+    return result
 
 
-def _told(do, *arguments):
-    """Do what the client asks for, with times and errors as boto3 has them."""
+def _call_like_boto3(do, *arguments):
+    """Calls `do`, and converts timestamps and errors to boto3's types."""
     try:
         return with_times(do(*arguments))
     except (RequestRejected, PlatformError) as error:
         kind, status = getattr(error, "kind", "ServiceException"), getattr(error, "status", 503)
-        answer = {"Error": {"Code": kind, "Message": str(error)}}
-        raise ClientError({**answer, "ResponseMetadata": {"HTTPStatusCode": status}}, "Checkpoint") from error
+        response = {"Error": {"Code": kind, "Message": str(error)}}
+        raise ClientError(
+            {**response, "ResponseMetadata": {"HTTPStatusCode": status}}, "Checkpoint"
+        ) from error
 
 
-def with_times(answer):
-    """Return an answer with times as boto3 has them."""
+def with_times(response):
+    """Converts the timestamps in a response to datetimes, as boto3 does."""
 
-    def converted(found):
-        times = [name for name in found if name.endswith("Timestamp")]
-        return found | {name: datetime.datetime.fromtimestamp(found[name], datetime.UTC) for name in times}
+    def converted(fields):
+        times = [name for name in fields if name.endswith("Timestamp")]
+        return fields | {name: datetime.datetime.fromtimestamp(fields[name], datetime.UTC) for name in times}
 
-    return json.loads(json.dumps(answer), object_hook=converted)
+    return json.loads(json.dumps(response), object_hook=converted)

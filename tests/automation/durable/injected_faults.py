@@ -1,6 +1,6 @@
-"""Faults while runs are under way, one after the other: killed and suspended processes, storage that is away.
+"""Injects faults in sequence during runs: killed or suspended processes and storage outages.
 
-Times are given for replicas that count as gone after 15 seconds; for others they are shorter alike.
+Durations assume a 15-second lease, and scale with shorter ones.
 """
 
 import contextlib
@@ -20,14 +20,14 @@ def replica(running):
 
 ENDS = signal.SIGKILL, signal.SIGTERM
 FAULTS = {
-    "slow_request": (6, lambda running, seconds: running.gate.holding_up(seconds)),
+    "slow_request": (6, lambda running, seconds: running.gate.delaying(seconds)),
     "kill_function": (0, lambda running, _: running.killed("function")),
     "no_storage": (20, lambda running, _: running.no_storage()),
     "kill_replica": (0, lambda running, _: running.killed(replica(running), random.choice(ENDS))),
-    "still_function": (40, lambda running, _: running.still("function")),
-    "still_replica": (40, lambda running, _: running.still(replica(running))),
+    "still_function": (40, lambda running, _: running.suspended("function")),
+    "still_replica": (40, lambda running, _: running.suspended(replica(running))),
 }
-"""For how many seconds, and the block in which it lasts."""
+"""Each fault's duration in seconds, and its context manager."""
 
 
 @contextlib.contextmanager

@@ -19,7 +19,7 @@ from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS
 from tests.automation.storage import CONTEXTS
 
 AHEAD = 4 / 3
-"""By how much the clock of every other replica is ahead, in times of silence: 20 seconds for 15."""
+"""The clock skew of every second replica, in lease durations: 20 seconds for a lease of 15."""
 KEYS = {"AWS_ACCESS_KEY_ID": "x", "AWS_SECRET_ACCESS_KEY": "x", "AWS_DEFAULT_REGION": "x-y-1"}
 
 
@@ -28,7 +28,7 @@ class Balancer:
 
     def __init__(self):
         self.ports = {}
-        """Those of the processes that answer, by name."""
+        """The ports of the available processes, by name."""
         self._joined, self._delay = set(), 0.0
         self._listener = socket.create_server(("127.0.0.1", 0), backlog=128)
         self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
@@ -43,8 +43,8 @@ class Balancer:
             _shut_down(each)
 
     @contextlib.contextmanager
-    def holding_up(self, seconds):
-        """Hold up the next request."""
+    def delaying(self, seconds):
+        """Delays the next request."""
         self._delay = seconds
         yield
 
@@ -52,32 +52,32 @@ class Balancer:
         with contextlib.suppress(OSError):
             while True:
                 client, _ = self._listener.accept()
-                threading.Thread(target=self._join, args=(client,), daemon=True).start()
+                threading.Thread(target=self._serve, args=(client,), daemon=True).start()
 
-    def _join(self, client):
+    def _serve(self, client):
         with client, contextlib.suppress(OSError, IndexError):
             port = random.choice(list(self.ports.values()))
             with socket.create_connection(("127.0.0.1", port)) as replica:
                 self._joined.add(client)
-                back = threading.Thread(target=_pass_on, args=(replica, client), daemon=True)
+                back = threading.Thread(target=_forward, args=(replica, client), daemon=True)
                 back.start()
-                _pass_on(client, replica, self._hold_up)
+                _forward(client, replica, self._apply_delay)
                 back.join()
                 self._joined.discard(client)
 
-    def _hold_up(self):
+    def _apply_delay(self):
         seconds, self._delay = self._delay, 0.0
         time.sleep(seconds)
 
 
-def _pass_on(source, target, before=lambda: None):
+def _forward(source, target, before=lambda: None):
     with contextlib.suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         while data := source.recv(65536):
             before()
             target.sendall(data)
-    for each in (source, target):
-        _shut_down(each)
+    for connection in (source, target):
+        _shut_down(connection)
 
 
 def _shut_down(connection):
@@ -86,20 +86,20 @@ def _shut_down(connection):
 
 
 class Processes:
-    """Starts replicas and the function, and puts them to the test."""
+    """Starts replicas and the function, and injects faults into them."""
 
     def __init__(self, folder, silent, storage=""):
         self.balancer = Balancer()
         self.gate = Balancer()
-        """What is between the replicas and the object store."""
+        """The proxy between the replicas and the object store."""
         self.log = folder / "log"
         self.log.touch()
         self.kills = []
-        """Times before and after each kill or standstill: a step may begin while the signal is on its way."""
+        """The times before and after each kill or pause. A step may start while the signal is in flight."""
         self.silent = silent
         self._answered, self._running, self._port = set(), {}, 0
         self._errors = (folder / "errors").open("ab")
-        """Whoever is cut off from a killed process says much about it."""
+        """Collects stderr, because peers of a killed process log many errors."""
         storage = storage or self._start("store", "store", folder / "objects")
         self.gate.ports["store"] = urllib3.util.parse_url(storage).port
         self.storage = self.gate.url
@@ -117,7 +117,7 @@ class Processes:
         self._port = int(self._start("function", "function", self._port, self.log, self.silent / 3))
 
     def start(self, name):
-        """Start a replica. Clocks of replicas differ, by more than others wait for a sign of life."""
+        """Starts a replica. Replica clocks differ by more than the lease duration."""
         url, ahead = f"http://127.0.0.1:{self._port}", AHEAD * self.silent * (int(name[-1]) % 2)
         self.balancer.ports[name] = int(self._start(name, "replica", self.storage, url, self.silent, ahead))
 
@@ -138,7 +138,7 @@ class Processes:
 
     @contextlib.contextmanager
     def killed(self, name, how=signal.SIGKILL):
-        """End a replica or the function, and start it again behind the block."""
+        """Kills a replica or the function, and restarts it after the block."""
         self.kill(name, how)
         yield
         if name == "function":
@@ -147,8 +147,8 @@ class Processes:
             self.start(name)
 
     @contextlib.contextmanager
-    def still(self, name):
-        """Let a replica or the function stand still. No new request goes to a replica that does."""
+    def suspended(self, name):
+        """Suspends a replica or the function. A suspended replica gets no new requests."""
         process, port = self._running[name], self.balancer.ports.pop(name, None)
         self.kills.append(time.time())
         process.send_signal(signal.SIGSTOP)
@@ -160,7 +160,7 @@ class Processes:
 
     @contextlib.contextmanager
     def no_storage(self):
-        """Let nobody reach the object store."""
+        """Makes the object store unreachable."""
         store = self.gate.ports.pop("store")
         self.gate.cut()
         yield
@@ -172,9 +172,9 @@ class Processes:
         url = f"http://127.0.0.1:{self.balancer.ports[at]}" if at else self.balancer.url
         self._post(f"{url}/2015-03-31/functions/f/invocations", {"run": run, **event}, (202, 409), headers)
 
-    def left(self, runs):
-        """Answer some of what runs ask, and return them from the first on that has not ended."""
-        for _, callback in self.told("callback"):
+    def unfinished(self, runs):
+        """Completes some callbacks, and returns the runs from the first unfinished one on."""
+        for _, callback in self.logged("callback"):
             if callback not in self._answered and random.random() < 0.5:
                 url = f"{self.balancer.url}/2025-12-01/durable-execution-callbacks/{callback}/succeed"
                 self._post(url, "answer", (200, 400))
@@ -187,8 +187,8 @@ class Processes:
         arn = f"arn/durable-execution/{run}/{run}"
         return self._http.request("GET", f"{self.balancer.url}/2025-12-01/durable-executions/{arn}").json()
 
-    def told(self, kind):
-        """Return the lines of the function's log: time, and what was told."""
+    def logged(self, kind):
+        """Returns the function's log lines of a kind, as a time and fields."""
         lines = map(json.loads, self.log.read_text().splitlines())
         return [(at, *told) for at, what, *told in lines if what == kind]
 
@@ -201,8 +201,8 @@ class Processes:
         self._errors.close()
 
     def _post(self, url, body, statuses, headers=None):
-        answer = self._http.request("POST", url, body=json.dumps(body), headers=headers)
-        assert answer.status in statuses, answer.data
+        response = self._http.request("POST", url, body=json.dumps(body), headers=headers)
+        assert response.status in statuses, response.data
 
     def _start(self, name, module, *arguments):
         command = [sys.executable, "-m", f"tests.automation.durable.{module}", *map(str, arguments)]
@@ -216,9 +216,9 @@ class Processes:
 
 @contextlib.contextmanager
 def processes(folder, replicas=3, silent=HEARTBEAT_TIMEOUT_SECONDS, storage=""):
-    """Yield so many replicas over a new store, or over that at a URL.
+    """Yields replicas over a new object store, or over the one at `storage`.
 
-    They count as gone after so many seconds without a sign.
+    Their leases expire after `silent` seconds without a heartbeat.
     """
     (folder / "objects" / CONTEXTS).mkdir(parents=True)
     running = Processes(folder, silent, storage)
@@ -228,7 +228,7 @@ def processes(folder, replicas=3, silent=HEARTBEAT_TIMEOUT_SECONDS, storage=""):
         yield running
     except AssertionError:
         for file in sorted((folder / "objects").rglob("durable/**/*")):
-            if file.is_file():  # an entry of a run, or a note of who looks after it
+            if file.is_file():  # a journal entry or a lease
                 sys.stdout.write(f"{file.parent.name}/{file.name} {file.read_text()[:300]}\n")
         raise
     finally:
@@ -236,25 +236,27 @@ def processes(folder, replicas=3, silent=HEARTBEAT_TIMEOUT_SECONDS, storage=""):
 
 
 def anomalies(running, runs):
-    """Return by kind what is wrong with runs: not ended, lost results, steps that ran again without need."""
+    """Returns the problems of runs by kind: unfinished runs, lost results and repeated steps."""
     steps = {}
     for at, run, number, value in running.told("step"):
         steps.setdefault((run, number), []).append((at, value))
-    found = defaultdict(list)
+    problems = defaultdict(list)
     for run in runs:
         described = running.describe(run)
         if described["Status"] != "SUCCEEDED":
-            found["not ended"].append(f"{run}: {described}")
+            problems["not ended"].append(f"{run}: {described}")
             continue
         results = [value for value in json.loads(described["Result"]) if not value.startswith('"answer')]
-        for number, kept in enumerate(results):
+        for number, result in enumerate(results):
             values = [value for _, value in steps.get((run, number), ())]
-            if kept not in values:
-                found["lost"].append(f"{run}: step {number} returned {kept}, which it never did")
-            elif values[-1] != kept:
-                found["doubled"].append(f"{run}: step {number} ran again after its result was kept")
+            if result not in values:
+                problems["lost"].append(f"{run}: step {number} returned {result}, which it never did")
+            elif values[-1] != result:
+                problems["doubled"].append(f"{run}: step {number} ran again after its result was kept")
     for (run, number), times in steps.items():
         for (before, _), (after, _) in itertools.pairwise(times):
             if not any(before <= kill <= after for kill in running.kills):
-                found["doubled"].append(f"{run}: step {number} ran at {before} and {after}, without a kill")
-    return found
+                problems["doubled"].append(
+                    f"{run}: step {number} ran at {before} and {after}, without a kill"
+                )
+    return problems

@@ -1,9 +1,9 @@
-"""A replica of the service, as far as durable runs need one; a process that can be killed.
+"""A killable control plane replica with only what durable runs need.
 
-    python -m tests.automation.durable.replica STORAGE_URL FUNCTION_URL SILENT_SECONDS AHEAD_SECONDS
+  python -m tests.automation.durable.replica STORAGE_URL FUNCTION_URL SILENT_SECONDS AHEAD_SECONDS
 
-Prints its port. SIGTERM ends it gracefully; others take it for gone after so many seconds without a sign.
-Its clock is ahead of that of others.
+Prints its port. SIGTERM shuts it down gracefully. Its lease expires after SILENT_SECONDS without a heartbeat.
+Its clock is ahead by AHEAD_SECONDS.
 """
 
 import asyncio
@@ -27,20 +27,20 @@ from service import durable_sdk_api
 from service.doors import CONTROL_PLANE_ROUTES
 from service.routing import build_routes
 from service.tokens import Holder
-from tests.automation.durable.handlers import Platform, begun
-from tests.automation.storage import over_s3
+from tests.automation.durable.handlers import Platform, begin_data
+from tests.automation.storage import s3_settings
 
 EVENT = {"content-type": "application/json", "ce-specversion": "1.0"}
 EVENT |= {"ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}
 ROUND_SECONDS = 2.0
-LONGEST = 6
-"""How long a call may take, in times of silence."""
-GRACES = 2
-"""How long calls may take that are under way at its end, likewise, as in the service."""
+MAX_INVOCATION_LEASES = 6
+"""The time limit of an invocation, in lease durations."""
+GRACE_LEASES = 2
+"""The shutdown grace period for invocations, in lease durations, as in the control plane."""
 
 
 async def admit(request, door):
-    """Let everybody in."""
+    """Admits every request."""
     request.state.holder = Holder()
 
 
@@ -49,7 +49,7 @@ async def is_restricted(request):
 
 
 async def unavailable(request, error):
-    """Answer as the service does."""
+    """Responds as the control plane does."""
     return JSONResponse({"message": str(error)}, 503)
 
 
@@ -66,17 +66,17 @@ class Functions(Platform):
 
     def invoke(self, execution, payload, invocation):
         try:
-            answer = self.http.request("POST", self.url, body=payload, headers=EVENT, timeout=self.seconds)
+            response = self.http.request("POST", self.url, body=payload, headers=EVENT, timeout=self.seconds)
         except urllib3.exceptions.NewConnectionError:
             return InvocationOutcome(is_unreached=True)
         except urllib3.exceptions.HTTPError as error:
             return InvocationOutcome(error={"ErrorType": "Runtime.ExitError", "ErrorMessage": str(error)})
-        if answer.status == 503:
+        if response.status == 503:
             return InvocationOutcome(is_unreached=True)
-        told = answer.json()
-        if "result" in told:  # of a runtime's wrapper
-            told = told["result"]["body"]
-        return InvocationOutcome(told) if answer.status == 200 else InvocationOutcome(error=told)
+        output = response.json()
+        if "result" in output:  # of a runtime's wrapper
+            output = output["result"]["body"]
+        return InvocationOutcome(output) if response.status == 200 else InvocationOutcome(error=output)
 
 
 class Starter:
@@ -87,7 +87,7 @@ class Starter:
         self.outcomes = {}
 
     def start(self, name, payload, run_name, sender):
-        return self.executions.begin(run_name, begun(payload=json.loads(payload), name=run_name))
+        return self.executions.begin(run_name, begin_data(payload=json.loads(payload), name=run_name))
 
 
 async def main(storage, function, silent, ahead):
@@ -96,8 +96,8 @@ async def main(storage, function, silent, ahead):
     journal.HEARTBEAT_SECONDS = silent / 3
     journal.HEARTBEAT_TIMEOUT_SECONDS = orchestrator.HEARTBEAT_TIMEOUT_SECONDS = silent
     orchestrator.CLOCK_SKEW_SECONDS = 2 * silent
-    functions = Functions(function, LONGEST * silent)
-    executions = Orchestrator(journal.Journal(S3Objects(over_s3(storage))), functions)
+    functions = Functions(function, MAX_INVOCATION_LEASES * silent)
+    executions = Orchestrator(journal.Journal(S3Objects(s3_settings(storage))), functions)
     runs = DurableRuns(executions, Starter(executions), 30)
 
     async def rounds():
@@ -113,7 +113,7 @@ async def main(storage, function, silent, ahead):
         watching = asyncio.create_task(rounds())
         yield
         watching.cancel()
-        await asyncio.to_thread(runs.close, GRACES * silent)
+        await asyncio.to_thread(runs.close, GRACE_LEASES * silent)
 
     served = build_routes(
         CONTROL_PLANE_ROUTES, durable_sdk_api.endpoints(lambda: runs, Request.body, is_restricted), admit

@@ -15,7 +15,7 @@ from automation.events.model import FunctionId
 from automation.functions.state import Deployment, FunctionState
 from automation.runs.list import RunStore
 from runtimes.python.wrapper.durable_checks import DurableHandler
-from tests.automation.durable.entries import Life
+from tests.automation.durable.entries import LocalRun
 from tests.automation.durable.handlers import CONTEXT
 from tests.automation.environments import settings
 from tests.automation.fakes import Broker
@@ -42,7 +42,7 @@ def newer(event, context):
 
 
 def renamed(event, context):
-    """Begin otherwise."""
+    """Starts with a differently named step."""
     return context.step(lambda _: event, name="pay")
 
 
@@ -53,7 +53,7 @@ def deployment(number, configuration, revision):
     return Deployment(**about, number=number, configuration=configuration)
 
 
-class Shop:
+class SampleFunction:
     """The function, its bucket and its broker. See FunctionClient."""
 
     def __init__(self):
@@ -78,7 +78,7 @@ class Shop:
     def begin(self, **payloads):
         """Have runs of these names wait on the first revision."""
         for run, payload in payloads.items():
-            life = Life(run, payload).call_code(order)
+            life = LocalRun(run, payload).call_code(order)
             for number, entry in enumerate(life.entries):
                 self.functions.journal.append(run, number, entry)
             self.functions.on_started(life.run)
@@ -93,7 +93,7 @@ class Shop:
         self.code["r2-lambda-acme-f"] = DurableHandler("h", durable_execution(code), takes_context=True)
 
     def on(self, run):
-        """Return the revision that a run goes on with."""
+        """Returns the revision that a run continues on."""
         return self.executions.find(run).revisions[-1]
 
     def close(self):

@@ -1,4 +1,4 @@
-"""Whether runs that wait could go on with other code: verdicts of replays without effects, and moves."""
+"""Replay checks of whether waiting runs can continue on other code, and moves between revisions."""
 
 import contextlib
 import functools
@@ -14,14 +14,14 @@ from automation.errors import FunctionNotReady, FunctionUnknown
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
 from automation.runs.record import run_id
-from tests.automation.durable.entries import Life
-from tests.automation.durable.shop import DURABLE, SHIP, Shop, newer
+from tests.automation.durable.entries import LocalRun
+from tests.automation.durable.shop import DURABLE, SHIP, SampleFunction, newer
 from tests.automation.tables import cases
 
 CONTINUES, BREAKS, SKIPS = Kind.CONTINUES, Kind.BREAKS, Kind.SKIPS
 NEWEST, SHIPS = "r2-lambda-acme-f", (CONTINUES, 'step "ship"')
 ran = []
-"""Steps that were carried out."""
+"""The steps that were executed."""
 
 
 def step(context, name, value=None):
@@ -95,36 +95,41 @@ VERDICTS = {
 
 
 @cases(**VERDICTS)
-def test_the_verdict_tells_how_the_run_ends_and_no_step_is_carried_out(first, other, verdict):
-    life = Life().call_code(first)
+def test_verdict_predicts_outcome_without_side_effects(first, other, verdict):
+    life = LocalRun().call_code(first)
     ran.clear()
-    assert (life.judged(other), ran) == (verdict, [])
+    assert (life.replay_verdict(other), ran) == (verdict, [])
     assert life.end(other) == ("SUCCEEDED" if verdict[0] in (CONTINUES, SKIPS) else "FAILED")
 
 
-def test_branches_that_have_not_begun_are_not_begun():
-    life = Life().call_code(parallel(3))
+def test_replay_does_not_start_new_branches():
+    life = LocalRun().call_code(parallel(3))
     ran.clear()
-    kind, following = life.judged(parallel(3, at_once=3))
+    kind, following = life.replay_verdict(parallel(3, at_once=3))
     assert (kind, following[:25], ran) == (CONTINUES, 'context "parallel-branch-', [])
     assert life.end(parallel(3, at_once=3)) == "SUCCEEDED"
 
 
-def test_a_run_that_has_done_nothing_yet_goes_on_with_any_code_and_replays_are_silent(caplog):
-    say = logging.getLogger("shop").error
-    verdict = Life().judged(lambda event, context: (say("outside of steps"), ORDER(event, context)))
-    say("later")
+def test_new_run_accepts_any_code_silently(caplog):
+    log_error = logging.getLogger("shop").error
+    verdict = LocalRun().replay_verdict(
+        lambda event, context: (log_error("outside of steps"), ORDER(event, context))
+    )
+    log_error("later")
     assert (verdict, caplog.messages) == ((CONTINUES, 'step "charge"'), ["later"])
 
 
-def test_steps_without_names_that_change_places_get_each_others_results_and_are_warned_of():
+def test_warns_about_reordered_unnamed_steps():
     def unnamed(*values):
         return lambda event, context: [*(step(context, None, one) for one in values), pause(context)]
 
-    life = Life().call_code(unnamed(1, 2))
-    assert (life.judged(unnamed(2, 1)).kind, checks.has_ambiguous_steps(life.run)) == (CONTINUES, True)
+    life = LocalRun().call_code(unnamed(1, 2))
+    assert (life.replay_verdict(unnamed(2, 1)).kind, checks.has_ambiguous_steps(life.run)) == (
+        CONTINUES,
+        True,
+    )
     assert (life.end(unnamed(2, 1)), life.run.result) == ("SUCCEEDED", "[1, 2, null]")
-    assert not checks.has_ambiguous_steps(Life().call_code(ORDER).run)
+    assert not checks.has_ambiguous_steps(LocalRun().call_code(ORDER).run)
 
 
 @cases(
@@ -132,8 +137,8 @@ def test_steps_without_names_that_change_places_get_each_others_results_and_are_
     ("name", "charge", "undefined", 'step "charge" is now an unnamed step'),
     ("type", "STEP", "WAIT", 'step "charge" is now a wait'),
 )
-def test_the_sdk_for_javascript_tells_the_same_in_other_words(what, expected, got, told):
-    run = Life().call_code(ORDER).run
+def test_parses_javascript_sdk_mismatch_errors(what, expected, got, told):
+    run = LocalRun().call_code(ORDER).run
     run.operations["c4ca4238a0b92382"] = list(run.operations.values())[1]  # what that SDK makes of "1"
     message = f'Operation {what} mismatch for step "1". Expected {what} "{expected}", but got "{got}". This'
     error = {"ErrorType": "NonDeterministicExecutionError", "ErrorMessage": message}
@@ -143,41 +148,43 @@ def test_the_sdk_for_javascript_tells_the_same_in_other_words(what, expected, go
 @pytest.fixture
 def shop():
     """A function whose newest revision needs a price earlier, and a run with one on its first revision."""
-    with contextlib.closing(Shop()) as shop:
+    with contextlib.closing(SampleFunction()) as shop:
         shop.begin(a1={"price": 5})
         shop.deploy(newer)
         yield shop
 
 
-def told(report):
-    return sorted((one["verdict"], one["why"], one["count"], one["revisions"]) for one in report["verdicts"])
+def verdicts_of(report):
+    return sorted(
+        (entry["verdict"], entry["why"], entry["count"], entry["revisions"]) for entry in report["verdicts"]
+    )
 
 
-async def test_runs_with_the_same_steps_are_checked_by_a_sample_and_not_carried_out(shop):
+async def test_similar_runs_are_checked_by_sample(shop):
     shop.begin(**{f"b{number}": {"price": number} for number in range(6)})
     report = await shop.checks.check(SHIP)
     assert [report[name] for name in ("revision", "count", "replayed", "moved")] == [2, 7, 5, 0]
-    assert (told(report), [name for name, _ in shop.calls]) == ([(*SHIPS, 7, [1])], [NEWEST])
-    assert {one.revision for one in shop.functions.open_runs.of(SHIP)} == {shop.on("a1")} == {1}
+    assert (verdicts_of(report), [name for name, _ in shop.calls]) == ([(*SHIPS, 7, [1])], [NEWEST])
+    assert {open_run.revision for open_run in shop.functions.open_runs.of(SHIP)} == {shop.on("a1")} == {1}
 
 
-async def test_runs_that_can_continue_move_to_the_code_and_time_limit_of_the_newest_revision(shop):
+async def test_compatible_runs_move_to_latest_revision(shop):
     shop.begin(a2={})
     assert (await shop.checks.move(SHIP, "ada"))["moved"] == 1
     assert [(one.revision, one.run) for one in shop.functions.open_runs.of(SHIP)] == [(1, "a2"), (2, "a1")]
-    assert told(await shop.checks.check(SHIP)) == [("fails later", "KeyError: 'price'", 1, [1])]
-    found = shop.store.find(run_id(SHIP, "shop", "a1")).as_json(whole=True)
-    assert (found["state"], found["revision"]) == ("running", 2)
-    assert [(one["what"], one["by"]) for one in found["history"]] == [("begun", None), ("moved", "ada")]
+    assert verdicts_of(await shop.checks.check(SHIP)) == [("fails later", "KeyError: 'price'", 1, [1])]
+    details = shop.store.find(run_id(SHIP, "shop", "a1")).as_json(whole=True)
+    assert (details["state"], details["revision"]) == ("running", 2)
+    assert [(one["what"], one["by"]) for one in details["history"]] == [("begun", None), ("moved", "ada")]
     for run, name, seconds in [("a1", NEWEST, 20), ("a2", "r1-lambda-acme-f", 10)]:
         shop.code[name] = lambda data, context: {"Status": "PENDING"}
         shop.functions.invoke(shop.executions.find(run), "{}", "i")
         assert shop.calls[-1] == (name, seconds + MARGIN_SECONDS)
 
 
-async def test_a_run_that_changes_during_the_check_is_not_moved(shop):
+async def test_run_changed_during_check_is_not_moved(shop):
     replay = shop.code[NEWEST]
-    shop.code[NEWEST] = lambda *given: (shop.executions.stop("a1"), replay(*given))[1]
+    shop.code[NEWEST] = lambda *arguments: (shop.executions.stop("a1"), replay(*arguments))[1]
     assert (await shop.checks.move(SHIP, "ada"))["moved"] == 0
 
 
@@ -187,18 +194,18 @@ async def test_a_run_that_changes_during_the_check_is_not_moved(shop):
     (None, DURABLE, 0, "the check timed out", []),
     (None, EMPTY_CONFIGURATION, 60, "the latest revision is not durable", [1]),
 )
-async def test_runs_that_are_not_checked_say_why(answer, newest, seconds, why, revisions, shop, monkeypatch):
+async def test_unchecked_runs_report_reason(answer, newest, seconds, why, revisions, shop, monkeypatch):
     monkeypatch.setattr(checks, "CHECK_TIMEOUT_SECONDS", seconds)
-    shop.code[NEWEST], shop.configuration = lambda *given: answer, newest
-    assert told(await shop.checks.check(SHIP)) == [("not checked", why, 1, revisions)]
+    shop.code[NEWEST], shop.configuration = lambda *arguments: answer, newest
+    assert verdicts_of(await shop.checks.check(SHIP)) == [("not checked", why, 1, revisions)]
     assert len(shop.calls) == bool(answer)
 
 
-async def test_requests_are_no_longer_than_functions_take(shop, monkeypatch):
+async def test_replay_requests_respect_size_limit(shop, monkeypatch):
     monkeypatch.setattr(checks, "MAX_BYTES", 50_000)
     shop.begin(b={"price": "5" * 20_000}, c={"price": "5" * 3000}, d={"price": "5" * 3000})
     too_long = ("not checked", "its history is too large to replay", 1, [1])
-    assert told(await shop.checks.check(SHIP)) == [(*SHIPS, 3, [1]), too_long]
+    assert verdicts_of(await shop.checks.check(SHIP)) == [(*SHIPS, 3, [1]), too_long]
 
 
 async def test_a_check_needs_a_ready_revision(shop):

@@ -38,7 +38,7 @@ def invoke(executions):
     runs.close(0)
 
 
-async def test_a_run_that_outlasts_the_wait_is_reported_as_running(invoke, executions):
+async def test_slow_run_is_reported_as_running(invoke, executions):
     response = await invoke()
     error, arn = response.json(), executions.find("r1").arn
     assert (response.status_code, response.headers["x-amz-function-error"]) == (200, "Unhandled")
@@ -46,7 +46,7 @@ async def test_a_run_that_outlasts_the_wait_is_reported_as_running(invoke, execu
     assert error["DurableExecutionArn"] == response.headers["x-amz-durable-execution-arn"] == arn
 
 
-async def test_a_run_that_ended_without_an_error_is_reported_with_its_status(invoke, executions):
+async def test_stopped_run_is_reported_with_status(invoke, executions):
     await invoke()
     executions.stop("r1")
     error = (await invoke()).json()

@@ -1,4 +1,4 @@
-"""What is kept of runs: entries, snapshots, when they are due, which are open, and which replicas live."""
+"""Storage of runs: entries, snapshots, due markers and open runs."""
 
 import json
 
@@ -26,15 +26,15 @@ def journal(bucket):
 
 def steps(count):
     """Return a run by hand, with two entries and one for each step."""
-    made = entries.Journal().call()
+    built = entries.Journal().call()
     for number in range(count):
-        made.checkpoint(entries.step(id=str(number)))
-    return made
+        built.checkpoint(entries.step(id=str(number)))
+    return built
 
 
-def keep(journal, made, end=None):
+def store(journal, built, end=None):
     """Store the entries of a run, or the first ones; return it as it is read."""
-    for number, entry in enumerate(made.entries[:end]):
+    for number, entry in enumerate(built.entries[:end]):
         assert journal.append("r1", number, entry)
     return journal.read("r1")
 
@@ -46,7 +46,7 @@ def reads(bucket):
     return keys
 
 
-def test_a_number_belongs_to_one_entry(journal, bucket):
+def test_entry_number_is_written_once(journal, bucket):
     first, second = (entries.Journal(now=now).entries[0] for now in (1.0, 2.0))
     assert [journal.append("r1", 0, entry) for entry in (first, second, first)] == [True, False, True]
     bucket.create = lambda key, body: False
@@ -54,35 +54,35 @@ def test_a_number_belongs_to_one_entry(journal, bucket):
         journal.append("r2", 0, first)
 
 
-def test_entries_are_added_once_though_the_storage_fails_while_they_are_read(journal, bucket):
-    """A run with other sums than its journal would be given up, or end, while others go on with it."""
-    made = steps(0).call("c2").call("c3")
-    run, whole = keep(journal, made, 2), keep(journal, made)
+def test_failed_refresh_does_not_apply_entries_twice(journal, bucket):
+    """A run that diverged from its journal could be aborted or end while other replicas continue it."""
+    built = steps(0).call("c2").call("c3")
+    run, complete = store(journal, built, 2), store(journal, built)
     bucket.before = lambda name, key, *_: setattr(bucket, "is_away", key.endswith("3"))
     with pytest.raises(DependencyUnavailable):
         journal.refresh(run)
-    assert Journal(Bucket(bucket)).refresh(run).snapshot() == whole.snapshot()
+    assert Journal(Bucket(bucket)).refresh(run).snapshot() == complete.snapshot()
 
 
-def test_a_snapshot_spares_most_entries_and_a_journal_without_new_ones_takes_one_request(journal, bucket):
-    made = steps(600)
-    stale = keep(journal, made, 2)
-    journal.put_snapshot(keep(journal, made, 553))
-    keep(journal, made)
+def test_snapshot_reduces_reads(journal, bucket):
+    built = steps(600)
+    stale = store(journal, built, 2)
+    journal.put_snapshot(store(journal, built, 553))
+    store(journal, built)
     for find in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
-        read, found = reads(bucket), find()
-        assert (len(found.operations), found.entries, len(read) < 300) == (601, 602, True)
+        read, run = reads(bucket), find()
+        assert (len(run.operations), run.entries, len(read) < 300) == (601, 602, True)
     read = reads(bucket)
-    assert (journal.refresh(found) is found, len(read)) == (True, 1)
+    assert (journal.refresh(run) is run, len(read)) == (True, 1)
 
 
-def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
-    """Whoever reads it between two deletions must not call its function again."""
-    journal.put_snapshot(keep(journal, steps(3).add(STOPPED_BY)))
-    found, delete = [], bucket.delete
-    bucket.delete = lambda key: (delete(key), found.append(Journal(bucket).load("r1")))
+def test_run_being_deleted_is_ended_or_missing(journal, bucket):
+    """A reader between two deletions must not invoke the function again."""
+    journal.put_snapshot(store(journal, steps(3).add(STOPPED_BY)))
+    observed, delete = [], bucket.delete
+    bucket.delete = lambda key: (delete(key), observed.append(Journal(bucket).load("r1")))
     journal.delete("r1")
-    assert (bucket.objects, {run.status for run in found if run} <= {"STOPPED"}) == ({}, True)
+    assert (bucket.objects, {run.status for run in observed if run} <= {"STOPPED"}) == ({}, True)
 
 
 @cases(
@@ -91,14 +91,14 @@ def test_a_run_that_is_being_deleted_is_ended_or_not_there(journal, bucket):
     a_newer_call=lambda data: data.update(call={"new": 1}),
     a_deleted_run_with_this_name=lambda data: data.update(secret="another", operations=[]),
 )
-def test_a_snapshot_of_another_version_or_run_does_not_count(change, journal, bucket):
-    journal.put_snapshot(run := keep(journal, steps(3)))
+def test_ignores_incompatible_snapshot(change, journal, bucket):
+    journal.put_snapshot(run := store(journal, steps(3)))
     change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
     bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
     assert journal.read("r1").snapshot() == run.snapshot()
 
 
-def test_dues_come_in_the_order_of_their_moments(journal):
+def test_due_markers_are_ordered_by_time(journal):
     dues = [Timer(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
     for due in reversed(dues):
         journal.put_timer(due)
@@ -107,7 +107,7 @@ def test_dues_come_in_the_order_of_their_moments(journal):
     assert [journal.has_timer(due) for due in dues] == [True, False, True, True]
 
 
-def test_open_runs_are_limited_for_each_function(bucket, monkeypatch):
+def test_open_runs_are_limited_per_function(bucket, monkeypatch):
     monkeypatch.setattr(journals, "MAX_OPEN_RUNS", 3)
     runs, function, longer = OpenRuns(bucket), FunctionId("acme", "order"), FunctionId("acme", "orders")
     for revision, run in [(2, "a"), (2, "f"), (10, "b")]:

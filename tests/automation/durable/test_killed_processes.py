@@ -14,9 +14,9 @@ pytestmark = pytest.mark.long
 RUNS = [f"r{number}" for number in range(6)]
 
 
-def test_runs_survive_the_end_of_their_function_and_of_all_replicas(tmp_path):
-    """No run is lost, none has a wrong result, and only steps run twice that were cut off."""
-    with processes(tmp_path, 2, silent=6) as running:  # a busy machine holds one up for three
+def test_runs_survive_killed_function_and_replicas(tmp_path):
+    """No run is lost or has a wrong result, and only interrupted steps run twice."""
+    with processes(tmp_path, 2, silent=6) as running:  # a busy machine can stall a replica for three seconds
         for run in RUNS:
             running.begin(run, steps=6, seconds=0.2)
         until(lambda: len(running.told("step")) > 6)
@@ -26,20 +26,20 @@ def test_runs_survive_the_end_of_their_function_and_of_all_replicas(tmp_path):
         running.start_function()
         until(lambda: len(running.told("step")) > 12)
         running.kill("replica-1", signal.SIGTERM)
-        running.kill("replica-2")  # now all replicas are away
+        running.kill("replica-2")  # now no replica is running
         running.start("replica-3")
         until(lambda: not running.left(RUNS), 200)
         assert anomalies(running, RUNS) == {}
 
 
-def test_a_step_under_way_outlasts_its_replica_that_ends_or_is_killed(tmp_path):
-    """A replica that ends gives its calls 6 seconds here, and one that was killed counts as gone after 3."""
+def test_running_step_outlives_its_replica(tmp_path):
+    """The shutdown grace period is 6 seconds here, and a killed replica's lease expires after 3."""
     runs = {"ended": "replica-0", "old": "replica-0", "killed": "replica-2"}
     with processes(tmp_path, 3, silent=3) as running:
         for run, replica in runs.items():
             running.begin(run, at=replica, steps=1, seconds=10, waits=False)
         until(lambda: len(running.told("step")) == len(runs))
-        time.sleep(2)  # the function tells of a long call after one
+        time.sleep(2)  # the function reports a long invocation after one second
         running.kill("replica-2")
         running.kill("replica-0", signal.SIGTERM)
         until(lambda: not running.left(list(runs)))
@@ -47,12 +47,12 @@ def test_a_step_under_way_outlasts_its_replica_that_ends_or_is_killed(tmp_path):
         assert len(running.told("step")) == len(runs)
 
 
-def test_runs_survive_each_fault_over_a_real_storage(tmp_path, minio_server):
-    """No step runs twice but those that were cut off, and each asks two people at once."""
+def test_runs_survive_each_fault_on_minio(tmp_path, minio_server):
+    """Only interrupted steps run twice. Each run waits for two parallel callbacks."""
     runs = []
     with (
         processes(tmp_path, 3, silent=5, storage=minio_server) as running,
-        # Faults without an end leave a busy machine no time for the runs.
+        # Continuous faults would leave a busy machine no time for the runs.
         injected_faults(running, pause=1, once=True) as caused,
     ):
         while len(caused) < len(FAULTS):

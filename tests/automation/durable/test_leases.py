@@ -85,7 +85,7 @@ def run(first):
     return first.call(first.runs.begin, "r1", RUN)
 
 
-def test_a_replica_that_wakes_after_a_takeover_rejects_its_own_call(scheduler, first, second, run):
+def test_paused_replica_is_fenced_after_takeover(scheduler, first, second, run):
     first.pause(60)
     second.start_rounds()
     scheduler.run(60)
@@ -99,7 +99,7 @@ def test_a_replica_that_wakes_after_a_takeover_rejects_its_own_call(scheduler, f
     assert second.call(second.runs.find, "r1").is_running
 
 
-def test_a_call_that_starts_late_renews_its_lease(scheduler, first, second, run):
+def test_late_invocation_renews_its_lease(scheduler, first, second, run):
     first.kill()
     second.start_rounds()
     scheduler.run(HEARTBEAT_TIMEOUT_SECONDS - 1)
@@ -110,7 +110,7 @@ def test_a_call_that_starts_late_renews_its_lease(scheduler, first, second, run)
     assert len(second.tokens) == 1
 
 
-def test_a_call_that_was_detached_before_it_started_gets_its_whole_time_limit(scheduler, first, second, run):
+def test_detached_invocation_gets_full_time_limit(scheduler, first, second, run):
     first.call(first.runs.close)
     second.start_rounds()
     scheduler.run(500)
@@ -121,7 +121,7 @@ def test_a_call_that_was_detached_before_it_started_gets_its_whole_time_limit(sc
     assert len(second.tokens) == 1
 
 
-def test_a_call_of_a_deleted_run_is_rejected(scheduler, bucket, first, run):
+def test_rejects_invocation_of_deleted_run(scheduler, bucket, first, run):
     first.pause(3600)
     bucket.objects.clear()
     scheduler.run(3600)
@@ -143,17 +143,17 @@ def test_a_storage_incident_expires_no_lease(scheduler, bucket, first, second, r
     assert len(second.tokens) == 1
 
 
-def test_a_repeated_start_sees_that_the_function_was_deleted(first, second, run):
+def test_repeated_start_sees_function_deletion(first, second, run):
     second.call(second.runs.stop, "r1", FUNCTION_DELETED)
     assert first.call(first.runs.begin, "r1", RUN).error == FUNCTION_DELETED
 
 
-def test_a_waiting_caller_sees_that_another_replica_stopped_the_run(first, second, run):
+def test_waiter_sees_stop_by_other_replica(first, second, run):
     second.spawn(lambda: (second.sleep(2), second.runs.stop("r1")))
     assert first.call(first.runs.wait, "r1", 20).status == "STOPPED"
 
 
-def test_a_start_that_was_paused_after_its_due_marker_is_not_lost(scheduler, bucket, first, second):
+def test_paused_start_is_not_lost(scheduler, bucket, first, second):
     first.on_request = lambda *request: request[:2] == ("before", "create") and first.pause(100)
     first.spawn(lambda: (first.runs.begin("r1", RUN), first.kill()))
     second.start_rounds()
@@ -163,7 +163,7 @@ def test_a_start_that_was_paused_after_its_due_marker_is_not_lost(scheduler, buc
     assert len(second.tokens) == 1
 
 
-def test_the_cleanup_of_a_failed_start_spares_its_retry(scheduler, bucket, first, second):
+def test_failed_start_cleanup_spares_retry(scheduler, bucket, first, second):
     first.on_request = lambda *request: request[:2] == ("before", "create") and first.kill()
     first.spawn(lambda: first.runs.begin("r1", RUN))
     second.on_request = lambda *request: request == ("before", "list", f"{JOURNALS}r1/") and second.pause(30)
@@ -177,7 +177,7 @@ def test_the_cleanup_of_a_failed_start_spares_its_retry(scheduler, bucket, first
 
 
 @pytest.mark.parametrize("clock_offset", [-1000, 0, 1000])
-def test_a_busy_replica_lives_whatever_its_clock_says(scheduler, first, second, clock_offset):
+def test_liveness_ignores_clock_skew(scheduler, first, second, clock_offset):
     first.time = lambda: scheduler.now + clock_offset
     replica = first.call(ReplicaLiveness(first.journal, lambda: True, system=first).live_id)
     watcher = ReplicaLiveness(second.journal, lambda: False, system=second)
@@ -191,7 +191,7 @@ def test_a_busy_replica_lives_whatever_its_clock_says(scheduler, first, second, 
     assert [watch() for _ in range(5)][::4] == [True, False]
 
 
-def test_a_silent_replica_takes_a_new_id_and_renews_the_old_one_for_open_calls(scheduler, first):
+def test_expired_replica_gets_new_id(scheduler, first):
     callers = set()
     replicas = ReplicaLiveness(first.journal, lambda: True, lambda: callers, first)
     callers.add(old := first.call(replicas.live_id))

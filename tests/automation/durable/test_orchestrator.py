@@ -1,4 +1,4 @@
-"""Whole runs of handlers on replicas over one bucket: what they do at once, and after one has ended."""
+"""Complete runs on replicas that share a bucket: concurrency, and recovery after a replica ends."""
 
 import contextlib
 import json
@@ -18,10 +18,10 @@ from automation.durable.run_state import ANSWERED, BEGUN, CALLED, Entry
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
-from tests.automation.durable.handlers import Client, Platform, begun, until, waiting_callbacks
+from tests.automation.durable.handlers import Client, Platform, begin_data, until, waiting_callbacks
 from tests.automation.tables import cases
 
-SECOND, LONGEST = Duration.from_seconds(1), "x" * (6 * 2**20 - 2)
+SECOND, MAX_RESULT = Duration.from_seconds(1), "x" * (6 * 2**20 - 2)
 
 
 @pytest.fixture(autouse=True)
@@ -32,12 +32,12 @@ def short_seconds(monkeypatch):
     monkeypatch.setattr(orchestrator, "WAIT_POLL_SECONDS", 0.02)
     monkeypatch.setattr(
         orchestrator, "TAKEOVER_JITTER_SECONDS", 0.0
-    )  # replicas look after a run at the same moment
+    )  # replicas pick up a run at the same time
     monkeypatch.setattr(run_state, "MAX_RETRY_DELAY_SECONDS", 0.05)
 
 
 class Replica(Orchestrator):
-    """Looks after the runs in its `bucket` every so many seconds."""
+    """Polls the runs in its `bucket` periodically."""
 
     def __init__(self, bucket, platform, every):
         super().__init__(Journal(bucket), platform)
@@ -68,15 +68,17 @@ def replica(bucket):
     """Start a replica, with a `bucket` of its own that has the objects of all."""
     with contextlib.ExitStack() as started:
 
-        def replica(platform, every=0.03, own=None):
-            return started.enter_context(contextlib.closing(Replica(own or Bucket(bucket), platform, every)))
+        def replica(platform, every=0.03, own_bucket=None):
+            return started.enter_context(
+                contextlib.closing(Replica(own_bucket or Bucket(bucket), platform, every))
+            )
 
         yield replica
 
 
 @pytest.fixture
 def goes_on(replica):
-    """What handlers wait for; it is set before the replicas end."""
+    """An event that handlers wait for. It is set before the replicas end."""
     yield (event := threading.Event())
     event.set()
 
@@ -90,22 +92,22 @@ def held(goes_on):
 
 def run_on(executions, run="r1", **about):
     """Begin a run, and return it once it has ended."""
-    executions.begin(run, begun(**about))
+    executions.begin(run, begin_data(**about))
     return executions.wait(run, 60)
 
 
-def calling(executions, platform):
-    """Begin a run, and return the token of its call once that is under way."""
-    executions.begin("r1", begun())
+def start_invocation(executions, platform):
+    """Starts a run, and returns its invocation's token once that is in flight."""
+    executions.begin("r1", begin_data())
     until(lambda: platform.calls)
     return executions.find("r1").token
 
 
-def left_behind(bucket, run, seconds_ago, by="gone", **about):
-    """Have a run there that a replica began before it ended."""
+def add_orphaned_run(bucket, run, seconds_ago, by="gone", **about):
+    """Stores a run that a replica started before it ended."""
     at = time.time() - seconds_ago
     Journal(bucket).put_timer(Timer(int(at * 1000), run, by))
-    Journal(bucket).append(run, 0, Entry(BEGUN, min(at, time.time()), {"secret": "s", **begun(**about)}))
+    Journal(bucket).append(run, 0, Entry(BEGUN, min(at, time.time()), {"secret": "s", **begin_data(**about)}))
 
 
 def waiting(event, context):
@@ -135,9 +137,14 @@ def raw_call(event, context):
     (lambda event, context: [context.invoke(name, 4) for name in ("g", "plain")], 0, "SUCCEEDED", [4, 8]),
     (raw_call, '{"order": 1}', "SUCCEEDED", {"order": 1}),
     (raw_call, "<order/>", "FAILED", "The payload for g is not JSON"),
-    too_long_for_an_answer=(lambda event, context: LONGEST, None, "SUCCEEDED", LONGEST),  # the SDK records it
+    too_long_for_an_answer=(
+        lambda event, context: MAX_RESULT,
+        None,
+        "SUCCEEDED",
+        MAX_RESULT,
+    ),  # the SDK records it
 )
-def test_a_run_ends_with_its_result_or_the_reason(handler, payload, status, said, replica, monkeypatch):
+def test_run_ends_with_result_or_error(handler, payload, status, said, replica, monkeypatch):
     monkeypatch.setattr(orchestrator, "PAGE_BYTES", 1000)
     monkeypatch.setattr(orchestrator, "PAGE_ITEMS", 10)
     platform = Platform(["plain"], f=handler, g=lambda event, context: event)
@@ -147,10 +154,10 @@ def test_a_run_ends_with_its_result_or_the_reason(handler, payload, status, said
     assert said in run.error["ErrorMessage"] if run.error else json.loads(run.result) == said
 
 
-def test_a_callback_ends_by_silence_after_its_last_heartbeat(replica):
+def test_callback_times_out_after_last_heartbeat(replica):
     config = CallbackConfig(heartbeat_timeout=Duration(6))
     executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
-    executions.begin("r1", begun())
+    executions.begin("r1", begin_data())
     (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
     with pytest.raises(RequestRejected, match="Invalid callback id"):
         executions.answer(run_state.callback_id("r2", callback.id, "s"), "heartbeat", None, None)
@@ -161,30 +168,32 @@ def test_a_callback_ends_by_silence_after_its_last_heartbeat(replica):
     assert (late.value.status, late.value.kind) == (400, "CallbackTimeoutException")
 
 
-def test_a_run_begins_once_for_repeated_events_and_leaves_no_signs_of_its_replicas(replica, bucket):
+def test_duplicate_events_start_one_run(replica, bucket):
     platform = Platform(f=waiting)
-    one, other = replica(platform, 0.1), replica(platform, 0.1)
-    assert [each.begin("r1", begun(payload=1)).id for each in (one, other, one)] == ["r1"] * 3
-    with pytest.raises(RequestRejected) as refused:
-        other.begin("r1", begun(payload=2))
-    assert (other.wait("r1", 60).result, refused.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
+    first, second = replica(platform, 0.1), replica(platform, 0.1)
+    assert [instance.begin("r1", begin_data(payload=1)).id for instance in (first, second, first)] == [
+        "r1"
+    ] * 3
+    with pytest.raises(RequestRejected) as caught:
+        second.begin("r1", begin_data(payload=2))
+    assert (second.wait("r1", 60).result, caught.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
     until(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
-    one.close()
-    other.close()
+    first.close()
+    second.close()
     assert not list(bucket.keys("durable/replicas/"))
 
 
-def test_replicas_that_look_after_a_run_at_once_call_it_once(replica, bucket):
+def test_racing_replicas_invoke_once(replica, bucket):
     platform, runs = Platform(f=lambda event, context: event), {f"r{number}": number for number in range(40)}
     for run, number in runs.items():
-        left_behind(bucket, run, -0.5, payload=number)
-    for each in (replica(platform), replica(platform)):
-        assert {run: int(each.wait(run, 60).result) for run in runs} == runs
+        add_orphaned_run(bucket, run, -0.5, payload=number)
+    for instance in (replica(platform), replica(platform)):
+        assert {run: int(instance.wait(run, 60).result) for run in runs} == runs
     assert sorted(platform.calls) == sorted(runs)
 
 
-def test_a_call_may_end_while_its_replica_ends(replica, held, goes_on):
-    calling(first := replica(held), held)
+def test_invocation_finishes_during_shutdown(replica, held, goes_on):
+    start_invocation(first := replica(held), held)
     threading.Timer(0.1, goes_on.set).start()
     first.close(20)
     assert (replica(held).wait("r1", 60).result, len(held.calls)) == ("true", 1)
@@ -195,12 +204,10 @@ def test_a_call_may_end_while_its_replica_ends(replica, held, goes_on):
     it_may_still_go_on=(60, None, None, 1),
     its_time_is_over=(0.2, None, "true", 2),
 )
-def test_a_call_that_outlasts_its_replica_is_not_made_beside_itself(
-    longest, told, result, calls, replica, held, monkeypatch
-):
+def test_detached_invocation_is_not_duplicated(longest, told, result, calls, replica, held, monkeypatch):
     monkeypatch.setattr(orchestrator, "CLOCK_SKEW_SECONDS", 0.0)
     held.invocation_timeout = lambda execution: longest
-    token = calling(first := replica(held, 0.5), held)
+    token = start_invocation(first := replica(held, 0.5), held)
     first.close()
     other = replica(held)
     if told:
@@ -211,9 +218,9 @@ def test_a_call_that_outlasts_its_replica_is_not_made_beside_itself(
         other.report("r1", token)
 
 
-def test_the_answer_of_a_long_call_is_kept_until_the_storage_is_back(replica, held, goes_on, caplog):
+def test_response_is_buffered_during_storage_outage(replica, held, goes_on, caplog):
     executions = replica(held)
-    executions.report("r1", calling(executions, held))
+    executions.report("r1", start_invocation(executions, held))
     executions.bucket.is_away = True
     goes_on.set()
     until(lambda: "failed to process a durable run; will retry" in caplog.text)
@@ -221,22 +228,24 @@ def test_the_answer_of_a_long_call_is_kept_until_the_storage_is_back(replica, he
     assert (executions.wait("r1", 20).result, len(held.calls)) == ("true", 1)
 
 
-def test_a_checkpoint_whose_answer_is_lost_is_recorded_once(replica):
+def test_retried_checkpoint_is_recorded_once(replica):
     """The client sends the same request again, perhaps to another replica."""
-    platform, answers = Platform(f=waiting), []
-    one, other = replica(platform), replica(platform)
+    platform, responses = Platform(f=waiting), []
+    first, second = replica(platform), replica(platform)
 
     def thrice(**request):
-        answers.append([Client(each).checkpoint_durable_execution(**request) for each in (one, one, other)])
-        return answers[-1][-1]
+        responses.append(
+            [Client(instance).checkpoint_durable_execution(**request) for instance in (first, first, second)]
+        )
+        return responses[-1][-1]
 
     platform.client.checkpoint_durable_execution = thrice
-    assert run_on(one).result == "2"
-    assert [again for _, again, _ in answers] == [elsewhere for _, _, elsewhere in answers]
-    assert [event["EventType"] for event in one.history("r1")].count("StepSucceeded") == 2
+    assert run_on(first).result == "2"
+    assert [again for _, again, _ in responses] == [elsewhere for _, _, elsewhere in responses]
+    assert [event["EventType"] for event in first.history("r1")].count("StepSucceeded") == 2
 
 
-def test_a_function_that_is_away_is_called_again(replica):
+def test_unavailable_function_is_retried(replica):
     tries = [
         InvocationOutcome(is_unreached=True),
         DependencyUnavailable("no state"),
@@ -248,8 +257,8 @@ def test_a_function_that_is_away_is_called_again(replica):
 
 @pytest.mark.parametrize("kind", [CALLED, ANSWERED])
 @pytest.mark.parametrize("takes", [True, False])
-def test_a_function_is_called_once_though_the_storage_does_not_answer(replica, bucket, kind, takes):
-    """However often: a run fails after five calls that got nowhere, and these are none."""
+def test_storage_timeouts_do_not_repeat_invocation(replica, bucket, kind, takes):
+    """A run fails after five invocations without progress. Storage timeouts must not count as such."""
     platform, lost = Platform(f=lambda event, context: 1), []
 
     def silent(name, key, body=b"", *_):
@@ -262,14 +271,14 @@ def test_a_function_is_called_once_though_the_storage_does_not_answer(replica, b
     assert (run.status, run.result, platform.calls) == ("SUCCEEDED", "1", ["r1"])
 
 
-def test_runs_of_one_third_party_leave_room_for_others_and_go_on_later(replica, bucket, goes_on, monkeypatch):
+def test_one_tenant_cannot_use_all_slots(replica, bucket, goes_on, monkeypatch):
     monkeypatch.setattr(orchestrator, "MAX_CONCURRENT_INVOCATIONS", 4)
     monkeypatch.setattr(orchestrator, "MAX_SCHEDULED_TIMERS", 5)
     platform = Platform(slow=lambda event, context: goes_on.wait(60), quick=lambda event, context: event)
     for number in range(12):
-        left_behind(bucket, f"s{number}", 60, by="", function="slow")
-    left_behind(bucket, "q", 0, by="", function="quick")
-    # It takes a moment to note a call: others are to be noted meanwhile.
+        add_orphaned_run(bucket, f"s{number}", 60, by="", function="slow")
+    add_orphaned_run(bucket, "q", 0, by="", function="quick")
+    # Recording an invocation takes a moment, during which others must be recorded too.
     replica(platform, 0.05, Bucket(bucket, lambda *request: '"called"' in str(request) and time.sleep(0.1)))
     until(lambda: "q" in platform.ended_runs)
     assert len(platform.calls) == 3
@@ -278,50 +287,50 @@ def test_runs_of_one_third_party_leave_room_for_others_and_go_on_later(replica, 
     assert len(platform.calls) == 13
 
 
-def test_a_replica_without_room_leaves_runs_to_others(replica, held, monkeypatch):
+def test_full_replica_leaves_runs_to_others(replica, held, monkeypatch):
     monkeypatch.setattr(orchestrator, "MAX_CONCURRENT_INVOCATIONS", 2)
     full, _ = replica(held, 0.5), replica(free := Platform(f=lambda event, context: 1))
-    calling(full, held)
+    start_invocation(full, held)
     assert (run_on(full, "r2").result, held.calls, free.calls) == ("1", ["r1"], ["r2"])
 
 
-def test_runs_that_a_busy_function_refused_go_on_as_soon_as_it_answers_others(replica, monkeypatch):
+def test_throttled_runs_resume_when_function_recovers(replica, monkeypatch):
     monkeypatch.setattr(run_state, "MAX_RETRY_DELAY_SECONDS", 600.0)
-    platform, places = Platform(), threading.Semaphore(5)
+    platform, slots = Platform(), threading.Semaphore(5)
 
     def invoke(*call):
-        if not places.acquire(blocking=False):
+        if not slots.acquire(blocking=False):
             return InvocationOutcome(is_unreached=True)
         time.sleep(0.05)
-        places.release()
+        slots.release()
         return InvocationOutcome({"Status": "SUCCEEDED"})
 
     platform.invoke, executions = invoke, replica(platform, 0.5)
     for number in range(60):
-        executions.begin(f"r{number}", begun())
-    # By pauses alone, of 1, 2, 4 … seconds, it takes a quarter of a minute.
+        executions.begin(f"r{number}", begin_data())
+    # With backoff alone (1, 2, 4 … seconds), this would take 15 seconds.
     until(lambda: len(platform.ended_runs) == 60, seconds=8)
 
 
-def test_a_replica_that_knows_an_old_state_gives_further_operations(replica, held):
-    one, other = replica(held, 60), replica(held, 60)
-    token = calling(one, held)
-    arn = other.find("r1").arn
-    token = one.checkpoint("r1", token, [step(id=str(each)) for each in range(5)])["CheckpointToken"]
-    page = other.state(arn, token, 4, 1)
+def test_stale_replica_serves_new_operations(replica, held):
+    first, second = replica(held, 60), replica(held, 60)
+    token = start_invocation(first, held)
+    arn = second.find("r1").arn
+    token = first.checkpoint("r1", token, [step(id=str(each)) for each in range(5)])["CheckpointToken"]
+    page = second.state(arn, token, 4, 1)
     assert ([each["Id"] for each in page["Operations"]], page["NextMarker"]) == (["3"], "5")
 
 
-def test_an_ended_run_is_deleted_after_its_time(replica, bucket):
-    (executions := replica(Platform(f=lambda event, context: 1))).begin("r1", begun(retention_days=0))
+def test_finished_run_is_deleted_after_retention(replica, bucket):
+    (executions := replica(Platform(f=lambda event, context: 1))).begin("r1", begin_data(retention_days=0))
     until(lambda: not [key for key in list(bucket.objects) if "r1" in key])
     with pytest.raises(RequestRejected, match="does not exist"):
         executions.find("r1")
 
 
-def test_a_run_that_was_due_long_ago_is_found_once_the_storage_is_there(replica, bucket):
-    """The service may start before its storage."""
-    left_behind(bucket, "r1", 3 * 3600, seconds=10**7)
+def test_overdue_run_resumes_when_storage_returns(replica, bucket):
+    """The control plane may start before its storage."""
+    add_orphaned_run(bucket, "r1", 3 * 3600, seconds=10**7)
     executions = replica(Platform(f=lambda event, context: 1), every=60)
     executions.bucket.is_away = True
     with pytest.raises(DependencyUnavailable):
@@ -330,7 +339,7 @@ def test_a_run_that_was_due_long_ago_is_found_once_the_storage_is_there(replica,
     assert (executions.round(), executions.wait("r1", 60).result) == (1, "1")
 
 
-def test_things_are_done_in_the_order_of_their_moments():
+def test_wakeups_fire_in_time_order():
     wakeups, done, now = Wakeups(), [], time.time()
     for seconds in (3600, 0.1, 0.05, -5):
         wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))

@@ -1,4 +1,4 @@
-"""What the entries of a journal add up to, and what is refused."""
+"""The state that journal entries produce, and the updates that are rejected."""
 
 import json
 from dataclasses import asdict
@@ -8,12 +8,21 @@ import pytest
 from automation.durable import run_state
 from automation.durable.operations import RequestRejected, decode_payload
 from automation.durable.run_state import ANSWERED, STOPPED_BY, UNREACHED, Execution
-from tests.automation.durable.entries import Journal, asleep, callback, retry, step, update, wait, working
+from tests.automation.durable.entries import (
+    Journal,
+    callback,
+    retry,
+    running_journal,
+    step,
+    suspended_journal,
+    update,
+    wait,
+)
 from tests.automation.tables import cases
 
 MIB = 2**20
-NO_ANSWERS = [None, "text", {"Status": "DONE"}, {"Status": "SUCCEEDED", "Result": 1}]
-NO_ANSWERS.append({"Status": "FAILED", "Error": ""})
+INVALID_OUTPUTS = [None, "text", {"Status": "DONE"}, {"Status": "SUCCEEDED", "Result": 1}]
+INVALID_OUTPUTS.append({"Status": "FAILED", "Error": ""})
 
 
 def ending(payload):
@@ -22,42 +31,50 @@ def ending(payload):
 
 @cases(
     a_new_run=(Journal(), 0),
-    a_wait=(asleep(wait(10)), 10),
-    a_wait_beyond_the_runs_limit=(asleep(wait(3600), seconds=60), 60),
-    a_step_that_nobody_carries_on=(asleep(step("START")), 1),
-    a_steps_next_try=(asleep(step("START"), retry(5)), 5),
-    a_callback=(asleep(callback()), 3600),
-    its_answer=(asleep(callback()).answer(), 0),
-    an_answer_during_a_call=(working(callback()).answer().end_call(), 0),
-    # The branch that waits for it may have stopped by the time the handler is told of it.
-    a_told_one=(working(callback(), wait(99, "2")).answer().checkpoint().end_call(), 0),
-    the_call_after_it=(asleep(callback(), wait(99, "2")).answer().call().end_call(), 99),
+    a_wait=(suspended_journal(wait(10)), 10),
+    a_wait_beyond_the_runs_limit=(suspended_journal(wait(3600), seconds=60), 60),
+    a_step_that_nobody_carries_on=(suspended_journal(step("START")), 1),
+    a_steps_next_try=(suspended_journal(step("START"), retry(5)), 5),
+    a_callback=(suspended_journal(callback()), 3600),
+    its_answer=(suspended_journal(callback()).answer(), 0),
+    an_answer_during_a_call=(running_journal(callback()).answer().end_call(), 0),
+    # The waiting branch may have stopped by the time the handler learns of the result.
+    a_told_one=(running_journal(callback(), wait(99, "2")).answer().checkpoint().end_call(), 0),
+    the_call_after_it=(suspended_journal(callback(), wait(99, "2")).answer().call().end_call(), 99),
 )
-def test_a_run_is_due_when_what_it_waits_for_is_over(journal, seconds):
+def test_run_is_due_when_wait_ends(journal, seconds):
     assert journal.run.is_due(1000 + seconds)
     assert not seconds or (journal.run.next_at == 1000 + seconds and not journal.run.is_due(999.9 + seconds))
 
 
 @cases(
-    (working().end_call("SUCCEEDED", Result="1"), "SUCCEEDED", "1", 0),
-    (working().end_call("FAILED"), "FAILED", None, 0),
-    (working(ending("big")).end_call("SUCCEEDED", Result=""), "SUCCEEDED", "big", 0),  # as of 6 MiB
-    (asleep(wait(3600), seconds=60).after(60).call(), "TIMED_OUT", None, 0),
-    *[(working().add(ANSWERED, call="c1", output=each), "RUNNING", None, 1) for each in NO_ANSWERS],
-    (working().call("new").add(ANSWERED, call="c1", output={"Status": "SUCCEEDED"}), "RUNNING", None, 1),
+    (running_journal().end_call("SUCCEEDED", Result="1"), "SUCCEEDED", "1", 0),
+    (running_journal().end_call("FAILED"), "FAILED", None, 0),
+    (running_journal(ending("big")).end_call("SUCCEEDED", Result=""), "SUCCEEDED", "big", 0),  # as of 6 MiB
+    (suspended_journal(wait(3600), seconds=60).after(60).call(), "TIMED_OUT", None, 0),
+    *[
+        (running_journal().add(ANSWERED, call="c1", output=each), "RUNNING", None, 1)
+        for each in INVALID_OUTPUTS
+    ],
+    (
+        running_journal().call("new").add(ANSWERED, call="c1", output={"Status": "SUCCEEDED"}),
+        "RUNNING",
+        None,
+        1,
+    ),
 )
-def test_a_run_ends_with_what_its_latest_call_returns_or_at_its_limit(journal, status, result, failures):
+def test_run_ends_with_result_or_timeout(journal, status, result, failures):
     assert (journal.run.status, journal.run.result, journal.run.failures) == (status, result, failures)
     assert status != "TIMED_OUT" or journal.run.call is None
 
 
-def test_a_run_has_its_result_from_the_moment_in_which_it_has_ended():
-    seen, journal = set(), working()
+def test_result_is_set_before_status():
+    seen, journal = set(), running_journal()
 
     class Watched(Execution):
         def __setattr__(self, name, value):
             super().__setattr__(name, value)
-            if not self.is_running:  # as threads may find it that wait for its end
+            if not self.is_running:  # as a thread that waits for the end could see it
                 seen.add(self.result)
 
     journal.run.__class__ = Watched
@@ -71,14 +88,14 @@ def test_a_run_has_its_result_from_the_moment_in_which_it_has_ended():
     it_is_away=(lambda journal: journal.add(UNREACHED, call="c1"), [1, 2, 4, 8, 16, 32, *[60] * 4], None),
     it_gets_on=(lambda one: one.checkpoint(step(id=str(len(one.entries)))).fail_call(), [1] * 10, None),
 )
-def test_failed_calls_have_pauses_that_grow_and_the_fifth_in_a_row_ends_the_run(end, pauses, error):
+def test_failures_back_off_and_fifth_ends_run(end, pauses, error):
     journal = Journal()
     assert [end(journal.call()).run.next_at - 1000 for _ in pauses] == pauses
     assert end(journal.call()).run.status == ("FAILED" if error else "RUNNING")
     assert not error or error in journal.run.error.values()
 
 
-def test_a_call_that_nobody_ended_counts_as_failed():
+def test_abandoned_invocation_counts_as_failure():
     run = Journal().call("1").call("2").call("3").call("4").call("5").call("6").run
     assert (
         run.status,
@@ -87,15 +104,15 @@ def test_a_call_that_nobody_ended_counts_as_failed():
     ) == ("FAILED", True)
 
 
-def test_waits_end_in_the_order_of_their_moments_and_time_never_goes_back():
-    journal = asleep(wait(30, "a"), wait(10, "b"), wait(20, "c")).after(30).call()
+def test_waits_end_in_order_with_monotonic_time():
+    journal = suspended_journal(wait(30, "a"), wait(10, "b"), wait(20, "c")).after(30).call()
     assert (journal.run.call.updated, journal["a"].status) == (["b", "c", "a"], "SUCCEEDED")
     assert journal.after(-5).checkpoint(wait(1))["1"].due_at == 1031, "clocks of replicas differ"
     assert list(journal.after(10).checkpoint().told) == ["1"], "a handler that goes on working learns of it"
 
 
-def test_a_step_is_tried_again_after_its_pause():
-    journal = asleep(step("START"), retry(5, Error={"ErrorType": "Busy"}))
+def test_step_is_retried_after_delay():
+    journal = suspended_journal(step("START"), retry(5, Error={"ErrorType": "Busy"}))
     assert (journal["1"].status, journal["1"].attempt) == ("PENDING", 1)
     assert journal.events[2]["EventType"] == "StepFailed"
     assert journal.after(5).call()["1"].status == "READY"
@@ -108,14 +125,14 @@ def test_a_step_is_tried_again_after_its_pause():
     the_run_was_stopped=(lambda journal: journal.add(STOPPED_BY), True),
     the_runs_time_is_over=(lambda journal: journal.after(3600), True),
 )
-def test_a_token_records_once_while_its_call_and_run_go_on_and_only_its_call_repeats(then, is_repeated):
+def test_checkpoint_token_is_single_use(then, is_repeated):
     journal = Journal().call()
     used = journal.run.token
-    answer, unused = list(journal.checkpoint(wait(10)).told.values()), journal.run.token
+    response, unused = list(journal.checkpoint(wait(10)).told.values()), journal.run.token
     with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         journal.checkpoint(wait(10, "2"), token=used)
     assert journal.run.repeated(used, [wait(11)]) is None
-    assert then(journal).run.repeated(used, [wait(10)]) == (answer if is_repeated else None)
+    assert then(journal).run.repeated(used, [wait(10)]) == (response if is_repeated else None)
     with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         journal.checkpoint(wait(10, "2"), token=unused)
     assert "2" not in journal.run.operations
@@ -127,19 +144,19 @@ def test_a_token_records_once_while_its_call_and_run_go_on_and_only_its_call_rep
     ({"TimeoutSeconds": 5, "HeartbeatTimeoutSeconds": 10}, 0, 5, "Callback.Timeout"),
     ({"TimeoutSeconds": 25, "HeartbeatTimeoutSeconds": 10}, 2, 25, "Callback.Timeout"),
 )
-def test_a_callback_without_an_answer_times_out(options, heartbeats, seconds, kind):
-    journal = asleep(callback(**options))
+def test_callback_times_out(options, heartbeats, seconds, kind):
+    journal = suspended_journal(callback(**options))
     for _ in range(heartbeats):
         assert journal.after(9).answer("heartbeat")["1"].is_open
     journal.now = journal.run.next_at
-    with pytest.raises(RequestRejected) as refused:
+    with pytest.raises(RequestRejected) as caught:
         journal.answer()
-    assert (journal.now, refused.value.kind) == (1000 + seconds, "CallbackTimeoutException")
+    assert (journal.now, caught.value.kind) == (1000 + seconds, "CallbackTimeoutException")
     assert (journal["1"].status, journal["1"].error["ErrorType"]) == ("TIMED_OUT", kind)
 
 
-def test_a_callback_is_answered_once_and_by_its_own_id_only():
-    journal = asleep(callback("1"), callback("2")).answer(payload="first")
+def test_callback_completes_once_with_own_id():
+    journal = suspended_journal(callback("1"), callback("2")).answer(payload="first")
     first, second = journal["1"].callback_id, journal["2"].callback_id
     journal.run.check_callback(second)
     with pytest.raises(RequestRejected, match="already completed"):
@@ -153,7 +170,7 @@ def test_a_callback_is_answered_once_and_by_its_own_id_only():
     assert run_state.parse_callback_id(first) == ("r1", "1")
 
 
-def test_the_end_of_a_called_function_wakes_the_run_though_replicas_tell_it_twice():
+def test_chained_invoke_result_is_idempotent():
     invoke = update("CHAINED_INVOKE", "START", options={"FunctionName": "g"}, Payload="5")
     target = {"function_arn": "arn:g:1", "name": "child", "durable": True}
     journal = Journal().call().checkpoint(invoke, targets={"1": target}).end_call()
@@ -179,13 +196,13 @@ def test_the_end_of_a_called_function_wakes_the_run_though_replicas_tell_it_twic
     ([step("START", ParentId="?")], "Invalid parent"),
     ([step("START", "a"), step("START", ParentId="a")], "Invalid parent"),
 )
-def test_a_wrong_update_is_refused_with_the_reason(updates, message):
+def test_rejects_invalid_update(updates, message):
     with pytest.raises(RequestRejected, match=message):
-        working(*updates)
+        running_journal(*updates)
 
 
-def test_results_of_the_largest_sizes_are_taken():
-    assert working(step(Payload="ü" * (MIB // 2)), ending("x" * 6 * MIB)).run.status == "SUCCEEDED"
+def test_accepts_maximum_size_results():
+    assert running_journal(step(Payload="ü" * (MIB // 2)), ending("x" * 6 * MIB)).run.status == "SUCCEEDED"
 
 
 @cases(
@@ -194,7 +211,7 @@ def test_results_of_the_largest_sizes_are_taken():
 )
 def test_a_run_records_up_to_its_limits(limit, value, updates, message, monkeypatch):
     monkeypatch.setattr(run_state, limit, value)
-    journal = working(*updates)
+    journal = running_journal(*updates)
     with pytest.raises(RequestRejected, match=message):
         journal.checkpoint(step(id="one more", Payload="x" * 10))
 
@@ -207,21 +224,27 @@ def test_a_run_records_up_to_its_limits(limit, value, updates, message, monkeypa
     (None, None),
     too_deep=("[" * 5000, "[" * 5000),
 )
-def test_results_are_told_as_the_code_returned_them(text, value):
+def test_decodes_serialized_results(text, value):
     assert decode_payload(text) == value
 
 
-def test_operations_in_an_ended_context_are_not_replayed():
-    journal = working(*(update("CONTEXT", "START", id) for id in "ab"))
+def test_finished_context_is_not_replayed():
+    journal = running_journal(*(update("CONTEXT", "START", id) for id in "ab"))
     journal.checkpoint(step(id="aa", ParentId="a"), update("CONTEXT", "SUCCEED", "a"))
     journal.checkpoint(step(id="bb", ParentId="b"))
     journal.checkpoint(update("CONTEXT", "SUCCEED", "b", {"ReplayChildren": True}))
-    assert [each.id for each in journal.run.replayed()] == ["r1", "a", "b", "bb"]
+    assert [operation.id for operation in journal.run.replayed()] == ["r1", "a", "b", "bb"]
 
 
 @cases("0f" * 16, "8acb1619-3f53-4e09-b3d2-ec5061d88a90")
-def test_the_history_tells_what_happened_and_names_calls_as_their_log_lines_do(call):
-    events = asleep(step("START"), step(), wait(10, "2")).after(10).call(call).end_call("SUCCEEDED").events
+def test_history_lists_events_with_invocation_ids(call):
+    events = (
+        suspended_journal(step("START"), step(), wait(10, "2"))
+        .after(10)
+        .call(call)
+        .end_call("SUCCEEDED")
+        .events
+    )
     assert " ".join(event["EventType"] for event in events) == (
         "ExecutionStarted StepStarted StepSucceeded WaitStarted InvocationCompleted "
         "WaitSucceeded InvocationCompleted ExecutionSucceeded"
@@ -230,22 +253,26 @@ def test_the_history_tells_what_happened_and_names_calls_as_their_log_lines_do(c
 
 
 def seen(run, entry=None):
-    """Add an entry; return what the handler learns, and all that the run holds."""
-    told = entry and [each.to_wire() for each in run.apply(entry)]
-    held = vars(run) | {"_moments": run.next_at}  # of that heap only the first counts
-    return told, json.dumps(held, default=asdict, sort_keys=True)
+    """Applies an entry. Returns the updates for the handler and the run's full state."""
+    updates = entry and [operation.to_wire() for operation in run.apply(entry)]
+    fields = vars(run) | {"_moments": run.next_at}  # of that heap only the first counts
+    return updates, json.dumps(fields, default=asdict, sort_keys=True)
 
 
-def test_a_snapshot_stands_for_the_entries_before_it():
-    life = working(update("CONTEXT", "START", "a"), wait(30, "b", ParentId="a"), retry(5, Payload="\ud800"))
-    life.checkpoint(callback("c", HeartbeatTimeoutSeconds=10), callback("d", TimeoutSeconds=20))
-    life.after(4).answer("heartbeat", "c").detach(9).fail_call().after(2).call().add(UNREACHED, call="c1")
-    life.move(2).call().answer(id="d", payload='"ü"', by="ada").checkpoint(step("START"), step()).end_call()
-    life.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
-    first, *later = life.end_call("FAILED", Result="1", Error={}).add(run_state.REPORTED).entries
-    whole, restored = Execution("r1", first), []
+def test_snapshot_is_equivalent_to_entries():
+    journal = running_journal(
+        update("CONTEXT", "START", "a"), wait(30, "b", ParentId="a"), retry(5, Payload="\ud800")
+    )
+    journal.checkpoint(callback("c", HeartbeatTimeoutSeconds=10), callback("d", TimeoutSeconds=20))
+    journal.after(4).answer("heartbeat", "c").detach(9).fail_call().after(2).call().add(UNREACHED, call="c1")
+    journal.move(2).call().answer(id="d", payload='"ü"', by="ada").checkpoint(
+        step("START"), step()
+    ).end_call()
+    journal.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
+    first, *later = journal.end_call("FAILED", Result="1", Error={}).add(run_state.REPORTED).entries
+    full, restored = Execution("r1", first), []
     for entry in later:
-        expected = seen(whole, entry)
-        assert [seen(one, entry) for one in restored] == [expected] * len(restored)
-        restored.append(Execution.restore("r1", first, json.loads(json.dumps(whole.snapshot()))))
-        assert seen(restored[-1]) == seen(whole)
+        expected = seen(full, entry)
+        assert [seen(restored_run, entry) for restored_run in restored] == [expected] * len(restored)
+        restored.append(Execution.restore("r1", first, json.loads(json.dumps(full.snapshot()))))
+        assert seen(restored[-1]) == seen(full)

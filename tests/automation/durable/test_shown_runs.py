@@ -1,4 +1,4 @@
-"""What people see of a run: its steps, what it waits for, and placeholders in place of its keys."""
+"""How runs are displayed: steps, pending waits and redacted keys."""
 
 import base64
 import hashlib
@@ -21,10 +21,18 @@ from automation.durable.run_state import (
     parse_callback_id,
     redact_keys,
 )
-from tests.automation.durable.entries import asleep, callback, retry, step, update, wait, working
+from tests.automation.durable.entries import (
+    callback,
+    retry,
+    running_journal,
+    step,
+    suspended_journal,
+    update,
+    wait,
+)
 from tests.automation.tables import cases
 
-ASKED = (
+APPROVAL_UPDATES = (
     update("CONTEXT", "START", "w", Name="approval", SubType="WaitForCallback"),
     callback("c", TimeoutSeconds=60) | {"Name": "approval create callback id", "ParentId": "w"},
     step("START", "s", Name="approval submitter", ParentId="w"),
@@ -37,55 +45,71 @@ LONG = json.dumps("x" * runs.MAX_CHARACTERS)
 
 
 @cases(
-    (asleep(*ASKED, now=1), "waiting", QUESTION | {"state": "waiting", "until": "1970-01-01T00:01:01+00:00"}),
-    (working(*ASKED), "running", {"state": "waiting"}),
-    (working(*ASKED).answer(id="c", payload="[1]"), "running", {"state": "running", "result": [1]}),
-    (working(*TRIED), "running", {"state": "waiting", "attempts": 1, "error": BUSY}),
-    (working(*TRIED).after(2).checkpoint(step("START"), step()), "running", {"attempts": 2, "error": BUSY}),
-    (working(step("START"), step(Payload="7")), "running", {"state": "succeeded", "result": 7}),
-    (working(step("START"), step(Payload=LONG)), "running", {"is_cut": True, "result": LONG[:-2]}),
-    (working(wait(10)).end_call("SUCCEEDED"), None, {"state": "cancelled"}),
+    (
+        suspended_journal(*APPROVAL_UPDATES, now=1),
+        "waiting",
+        QUESTION | {"state": "waiting", "until": "1970-01-01T00:01:01+00:00"},
+    ),
+    (running_journal(*APPROVAL_UPDATES), "running", {"state": "waiting"}),
+    (
+        running_journal(*APPROVAL_UPDATES).answer(id="c", payload="[1]"),
+        "running",
+        {"state": "running", "result": [1]},
+    ),
+    (running_journal(*TRIED), "running", {"state": "waiting", "attempts": 1, "error": BUSY}),
+    (
+        running_journal(*TRIED).after(2).checkpoint(step("START"), step()),
+        "running",
+        {"attempts": 2, "error": BUSY},
+    ),
+    (running_journal(step("START"), step(Payload="7")), "running", {"state": "succeeded", "result": 7}),
+    (running_journal(step("START"), step(Payload=LONG)), "running", {"is_cut": True, "result": LONG[:-2]}),
+    (running_journal(wait(10)).end_call("SUCCEEDED"), None, {"state": "cancelled"}),
 )
-def test_a_step_is_shown_with_its_state_and_result(journal, standing, shown):
-    (found,) = runs.steps_of(journal.run)
-    assert {name: getattr(found, name) for name in shown} == shown
+def test_step_shows_state_and_result(journal, standing, shown):
+    (shown_step,) = runs.steps_of(journal.run)
+    assert {name: getattr(shown_step, name) for name in shown} == shown
     assert runs.progress_of(journal.run).get("state") == standing
-    assert standing != "waiting" or runs.waits_of(journal.run) == [found]
+    assert standing != "waiting" or runs.waits_of(journal.run) == [shown_step]
 
 
-def test_a_run_whose_handler_failed_waits_for_that():
-    (found,) = runs.waits_of(working(wait(10), now=1).fail_call().run)
-    assert (found.type, found.attempts, found.until) == ("handler", 1, "1970-01-01T00:00:02+00:00")
+def test_failed_handler_is_shown_as_wait():
+    (pending,) = runs.waits_of(running_journal(wait(10), now=1).fail_call().run)
+    assert (pending.type, pending.attempts, pending.until) == ("handler", 1, "1970-01-01T00:00:02+00:00")
 
 
-def test_steps_are_followed_by_their_parts_and_of_many_those_that_succeeded_are_left_out():
+def test_steps_are_nested_and_truncated():
     def names(*updates):
-        return [one.name for one in runs.steps_of(working(*updates).run)]
+        return [item.name for item in runs.steps_of(running_journal(*updates).run)]
 
     outer = [update("CONTEXT", "START", id, Name=id, SubType="Map") for id in "ab"]
     items = [
         step("START", f"i{number}", Name=f"i{number}", ParentId="a") for number in range(runs.MAX_STEPS + 10)
     ]
     assert names(*outer, items[0], items[1] | {"ParentId": "b"}) == ["a", "i0", "b", "i1"]
-    ends = (one | {"Action": "SUCCEED"} for one in items[3:])
+    ends = (item | {"Action": "SUCCEED"} for item in items[3:])
     assert names(outer[0], *items, *ends) == ["a", "i0", "i1", "i2"]
 
 
-def test_a_step_is_found_by_its_name_or_the_beginning_of_its_id():
-    run = working(wait(10, "abcdef01", Name="first"), wait(10, "12345678"), step(Name="second")).run
+def test_finds_step_by_name_or_id_prefix():
+    run = running_journal(wait(10, "abcdef01", Name="first"), wait(10, "12345678"), step(Name="second")).run
     assert [runs.find_step_id(run, text) for text in ("first", "1234")] == ["abcdef01", "12345678"]
     with pytest.raises(RequestRejected, match=r"no step 'third'; named steps: first, .*second"):
         runs.find_step_id(run, "third")
 
 
-def test_a_callback_is_found_by_its_step_and_has_to_be_named_among_several():
-    one, two = working(*ASKED).run, working(*ASKED, callback("d") | {"Name": "other"}).run
+def test_finds_callback_or_reports_ambiguity():
+    single, multiple = (
+        running_journal(*APPROVAL_UPDATES).run,
+        running_journal(*APPROVAL_UPDATES, callback("d") | {"Name": "other"}).run,
+    )
     assert {
-        runs.find_open_callback(one, said).id for said in ("", "approval", "w", "c", ASKED[1]["Name"])
+        runs.find_open_callback(single, selector).id
+        for selector in ("", "approval", "w", "c", APPROVAL_UPDATES[1]["Name"])
     } == {"c"}
-    assert runs.find_open_callback(two, "other").id == "d"
+    assert runs.find_open_callback(multiple, "other").id == "d"
     with pytest.raises(RequestRejected, match="is waiting for 2 callbacks; specify one of approval, other"):
-        runs.find_open_callback(two, "")
+        runs.find_open_callback(multiple, "")
 
 
 RUN, SECRET, UUID = "3fa1b2c4d5e6f708", "0f" * 16, "8acb1619-3f53-4e09-b3d2-ec5061d88a90"
@@ -95,7 +119,7 @@ operations = st.text(string.ascii_letters + string.digits + "_-", min_size=1, ma
 calls = st.uuids().map(str) | st.uuids().map(lambda one: one.hex)
 
 
-def test_versions_before_and_after_take_the_same_keys_and_no_id_of_a_call_tells_its_secret():
+def test_key_formats_are_stable_and_opaque():
     assert base64.b64decode(TOKEN).decode() == f"{RUN}.{SECRET}.7"
     assert base64.b64decode(CALLBACK).decode() == f"{RUN}.ask.{hashlib.sha256(b's.ask').hexdigest()}"
     assert str(uuid.UUID(invocation_id(SECRET))) == invocation_id(SECRET) != str(uuid.UUID(SECRET))
@@ -106,27 +130,33 @@ def test_versions_before_and_after_take_the_same_keys_and_no_id_of_a_call_tells_
     st.builds(callback_id, digits, operations, digits)
     | st.builds(checkpoint_token, digits, calls, st.integers(0, 30_000))
 )
-def test_no_key_is_left_in_any_text(key):
+def test_keys_are_redacted_in_any_encoding(key):
     assert redact_keys(key).startswith("hidden-")
     for text in (f"a\n{key}\n", f"see{key}", f'{{"id": "{key}"}}', f"/callbacks/{key}/succeed"):
         for write in (str, json.dumps, lambda text: json.dumps([json.dumps(text)]), html.escape, quote):
-            found = redact_keys(write(text))
-            assert (redact_keys(key) in found, key.rstrip("=") in found) == (True, False)
+            redacted = redact_keys(write(text))
+            assert (redact_keys(key) in redacted, key.rstrip("=") in redacted) == (True, False)
 
 
-def test_a_placeholder_says_what_it_stands_for_and_who_sees_that():
-    whole, other, cut = redact_keys(f"{CALLBACK} {callback_id(RUN, 'other', 's')} {CALLBACK[:-40]}").split()
-    assert (whole[:-8], whole == cut != other) == ("hidden-callback-id-", True)
+def test_placeholder_names_key_type_and_permission():
+    complete, other, cut = redact_keys(
+        f"{CALLBACK} {callback_id(RUN, 'other', 's')} {CALLBACK[:-40]}"
+    ).split()
+    assert (complete[:-8], complete == cut != other) == ("hidden-callback-id-", True)
     assert (
         redact_keys(TOKEN)[:-8]
         == redact_keys(checkpoint_token(RUN, UUID, 12))[:-8]
         == "hidden-checkpoint-token-"
     )
     with pytest.raises(RequestRejected, match=r"hidden-callback-id-.* requires the `operate` permission"):
-        parse_callback_id(whole)
+        parse_callback_id(complete)
 
 
-def test_other_texts_stay_as_they_are():
-    place = json.dumps({"uri": f"s3://b/code/{RUN * 4}.tar.gz", "sha256": RUN * 4})
-    for text in (RUN, UUID, *(base64.b64encode(one.encode()).decode() for one in (place, RUN, f"{RUN}.js"))):
+def test_other_text_is_not_redacted():
+    location = json.dumps({"uri": f"s3://b/code/{RUN * 4}.tar.gz", "sha256": RUN * 4})
+    for text in (
+        RUN,
+        UUID,
+        *(base64.b64encode(plain.encode()).decode() for plain in (location, RUN, f"{RUN}.js")),
+    ):
         assert redact_keys(text) == text

@@ -1,4 +1,4 @@
-"""Events as the parser makes them of attributes and data, and its problems with others."""
+"""Helpers that parse events and return their validation errors."""
 
 import pytest
 
@@ -18,12 +18,12 @@ def read(event_type, data, **attributes):
 
 
 def problems(event_type, data, **attributes):
-    with pytest.raises(InvalidEvent) as refused:
+    with pytest.raises(InvalidEvent) as caught:
         read(event_type, data, **attributes)
-    return refused.value.details
+    return caught.value.details
 
 
 def problem(event_type, data, **attributes):
     """Return the one problem of an event."""
-    (found,) = problems(event_type, data, **attributes)
-    return found
+    (message,) = problems(event_type, data, **attributes)
+    return message

@@ -1,4 +1,4 @@
-"""Events as the parser reads them: type, attributes, function, version and fields; or its refusals."""
+"""Event parsing and validation: type, attributes, function, version and fields."""
 
 import datetime
 import itertools
@@ -14,7 +14,7 @@ from automation.functions.pods import event_lines
 from components.settings.scan import SEVERITIES
 from monitor.scan import failure_result
 from tests.automation.events.reading import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 ACME, NAME, CALLED = FunctionId("acme", "greeter"), {"name": "acme/greeter"}, {"functionName": "acme/greeter"}
 COMMAND, NOTICE, JOB = NEWER + "command.build.start", LEGACY + "parser.start", LEGACY + "job.start"
@@ -50,7 +50,7 @@ EVENTS = {
 
 
 @cases(*sorted({*ACCEPTED_TYPES, *EVENTS}))
-def test_types_that_are_served_become_their_events(name):
+def test_parses_every_supported_type(name):
     data, kind = EVENTS[name]
     event = read(name, data)
     assert (event.kind if type(event) is model.Notice else type(event)) == kind
@@ -58,17 +58,17 @@ def test_types_that_are_served_become_their_events(name):
 
 
 @cases(*sorted(UNACCEPTED_TYPES), "build.start", START + ".reply", long="x" * 1024)
-def test_other_types_are_rejected_with_the_reason_and_the_accepted_types(name):
+def test_rejects_unsupported_types(name):
     is_own = name in UNACCEPTED_TYPES
     reason = "the platform sends it but does not accept it" if is_own else "is not a known event type"
     if name.endswith(("build.progressing", "service.scaled", "audit.access")):
         reason = "is reserved: the platform neither accepts nor sends it (see … instead)"
-    with refused(f"{reason}; allowed: {START}") as error:
+    with expect_error(f"{reason}; allowed: {START}") as error:
         read(name, IDS)
     assert (len(error.value.message) < 2000, metric_label(name)) == (True, name if is_own else "unknown")
 
 
-def test_attributes_are_kept_and_times_are_in_utc():
+def test_keeps_attributes_and_normalizes_time():
     meta = read(START, IDS, subject="greeter", time="2026-01-31T12:00:00+02:00").meta
     assert (meta.subject, meta.correlation_id, meta.traceparent) == ("greeter", "c-1", "t")
     assert meta.time.isoformat() == "2026-01-31T10:00:00+00:00"
@@ -81,16 +81,16 @@ def test_attributes_are_kept_and_times_are_in_utc():
     ("subject", ["a\nb"]),
     ("dryrun", ["yes", 2]),
 )
-def test_a_bad_attribute_is_refused(name, values):
+def test_rejects_invalid_attribute(name, values):
     assert {problems(START, IDS, **{name: value})[0].partition(": ")[0] for value in values} == {name}
 
 
 @cases(None, {}, [], [IDS], "text", 1, True)
-def test_data_that_is_no_object_with_the_ids_is_refused_but_in_notices(data):
+def test_requires_ids_in_data_except_notices(data):
     envelope = {"source": "network.notifi.acme", "subject": "greeter"}
-    *others, third_party, parser = problems(START, data, **envelope)
-    assert [one.partition(": ")[0] for one in others] == ["data"] * (data not in (None, {}))
-    assert third_party.startswith("third_party_id: missing; send third_party_id or organization_id: 1 to 63")
+    *others, tenant, parser = problems(START, data, **envelope)
+    assert [message.partition(": ")[0] for message in others] == ["data"] * (data not in (None, {}))
+    assert tenant.startswith("third_party_id: missing; send third_party_id or organization_id: 1 to 63")
     assert parser.startswith("parser_id: missing")
     assert read(NOTICE, data, **envelope).function == ACME
 
@@ -121,7 +121,7 @@ def test_ids_are_read_in_every_spelling(data):
     (NOTICE, {}, {"source": "network.notifi.acme", "subject": "../greeter"}, None),
     (NOTICE, {}, {"source": "elsewhere", "subject": "greeter"}, None),
 )
-def test_events_name_their_function_in_data_subject_or_source(kind, data, envelope, function):
+def test_function_comes_from_data_subject_or_source(kind, data, envelope, function):
     assert read(kind, data, **envelope).function == function
 
 
@@ -131,11 +131,11 @@ def test_events_name_their_function_in_data_subject_or_source(kind, data, envelo
     characters=["a b", "a\n", "a\x00", "ä", "$(id)", "a;b", "\ud800", "a\u2028"],
     no_texts=[1, True, 1.5, [], {}, ["a"]],
 )
-def test_ids_that_are_no_label_values_are_refused(values):
+def test_rejects_ids_that_are_invalid_labels(values):
     for kind, field, value in itertools.product((START, COMMAND, NOTICE), IDS, values):
-        found = problem(kind, {**IDS, field: value})
-        assert found.startswith(f"{field}: "), found
-        assert ("allowed: 1 to 63 letters, digits" in found, found.isascii()) == (True, True)
+        message = problem(kind, {**IDS, field: value})
+        assert message.startswith(f"{field}: "), message
+        assert ("allowed: 1 to 63 letters, digits" in message, message.isascii()) == (True, True)
 
 
 V1 = {"buildId": "b-1", "thirdPartyId": "acme", "parserId": "greeter", "contextId": "c", "more": [1]}
@@ -143,7 +143,7 @@ V2 = {"buildId": "b-1", "organizationId": "acme", "parserId": "greeter", "contex
 VERSIONS, URI = TYPES[START].versions, "allowed: no dataschema, or a URI whose last path segment is"
 
 
-def test_data_is_converted_from_one_version_to_another_and_means_the_same():
+def test_version_conversion_preserves_meaning():
     assert convert(V1, "v1.0", "v2.0") == {**V2, "priority": "normal"}
     assert convert({**V2, "priority": "urgent"}, "v2.0", "v1.0") == V1
     for first, source, target in itertools.product((V1, V2, {**V2, **IDS}), VERSIONS, VERSIONS):
@@ -163,18 +163,18 @@ def test_data_is_converted_from_one_version_to_another_and_means_the_same():
     (JOB, IDS, f"http://x/schemas/{JOB}/v2.0", [f"does not name a known version; {URI} v1.0"]),
     (LEGACY + "service.delete", IDS, f"http://x/schemas/{JOB}/v1.0", ["describes a different event type"]),
 )
-def test_data_is_held_to_the_version_that_it_names(kind, data, schema, told):
-    found = problems(kind, data, dataschema=schema)
-    assert all(text in one for text, one in zip(told, found, strict=True)), found
+def test_validates_data_against_its_version(kind, data, schema, told):
+    messages = problems(kind, data, dataschema=schema)
+    assert all(text in message for text, message in zip(told, messages, strict=True)), messages
 
 
-def test_a_refusal_lists_each_problem_once_up_to_a_limit_and_repeats_no_long_value():
-    found, secret = (
+def test_error_list_is_deduplicated_and_bounded():
+    error, secret = (
         validation_error([f"problem {number}" for number in range(MAX_PROBLEMS + 1)] * 2),
         "s" * 5000,
     )
-    assert found.message == f"the event has {MAX_PROBLEMS + 1} problems; see details"
-    assert (len(found.details), validation_error(["id: missing"] * 2).message) == (
+    assert error.message == f"the event has {MAX_PROBLEMS + 1} problems; see details"
+    assert (len(error.details), validation_error(["id: missing"] * 2).message) == (
         MAX_PROBLEMS,
         "id: missing",
     )
@@ -182,7 +182,7 @@ def test_a_refusal_lists_each_problem_once_up_to_a_limit_and_repeats_no_long_val
     assert max(map(len, problems(START, data))) < 400
 
 
-# The fields of events about builds, rollbacks, calls and runs.
+# The fields of build, rollback, invocation and run events.
 
 FAILED, TIMEOUT = LEGACY + "build.failed", NEWER + "lifecycle.build.timeout"
 CANCEL, ROLLBACK = NEWER + "command.build.cancel", NEWER + "command.function.rollback"
@@ -197,7 +197,7 @@ def scan(**fields):
     return {"scan": {"status": "complete", **fields}}
 
 
-def whole(kind, **fields):
+def full_data(kind, **fields):
     return {**(DONE if kind == COMPLETE else IDS), **fields}
 
 
@@ -241,8 +241,8 @@ def whole(kind, **fields):
     (JOB, {"payload": 1, "job": {"tries": 3}}, {"changes.tries": 3, "changes.timeout_seconds": None}),
     (JOB, {"payload": 1, "job": {}}, {"changes.node_selector": None}),
 )
-def test_an_event_has_what_its_fields_say(kind, fields, expected):
-    event = read(kind, whole(kind, **fields))
+def test_parses_event_fields(kind, fields, expected):
+    event = read(kind, full_data(kind, **fields))
     assert {name: attrgetter(name)(event) for name in expected} == expected
 
 
@@ -272,9 +272,9 @@ FINDING, SHA = {"id": "CVE-1", "package": "openssl", "severity": "HIGH"}, "sha25
     (ROLLBACK, "revision", [True, 1.5, ["1"], "", "a" * 300], ""),
     (CALL, "metadata", [[], {"a": "x" * 2048}], "is not allowed; allowed: an object of at most 2048 bytes"),
 )
-def test_a_bad_field_is_refused_by_name_with_what_is_allowed(kind, field, values, allowed):
-    for found in (problem(kind, whole(kind, payload=1, **{field: value})) for value in values):
-        assert (found.partition(": ")[0], allowed in found) == (field, True), found
+def test_invalid_field_error_lists_allowed_values(kind, field, values, allowed):
+    for message in (problem(kind, full_data(kind, payload=1, **{field: value})) for value in values):
+        assert (message.partition(": ")[0], allowed in message) == (field, True), message
 
 
 @cases(
@@ -306,15 +306,15 @@ def test_a_bad_field_is_refused_by_name_with_what_is_allowed(kind, field, values
         "exceeds the limit of 65536; write the data to storage and send its location",
     ),
 )
-def test_fields_that_do_not_fit_together_or_have_a_bad_part_are_refused(kind, fields, told):
-    assert told in problems(kind, whole(kind, **fields))[0]
+def test_rejects_conflicting_or_malformed_fields(kind, fields, told):
+    assert told in problems(kind, full_data(kind, **fields))[0]
 
 
 def pod_event(reason, version="1", message="m", **more):
     return {"metadata": {"resourceVersion": version}, "reason": reason, "message": message, **more}
 
 
-def test_events_of_a_pod_are_short_lines_without_secrets_the_latest_last():
+def test_pod_events_are_sorted_truncated_and_masked():
     noon, series = "2026-01-31T12:00:00", {"count": 4, "lastObservedTime": "2026-01-31T12:05:00.000000Z"}
     unscheduled = pod_event("Unscheduled", eventTime=f"{noon}Z", series=series)
     no_image = pod_event("Failed", "10", "no image\n at https://user:secret@r.test", eventTime=f"{noon}.9Z")

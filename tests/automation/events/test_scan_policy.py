@@ -1,4 +1,4 @@
-"""Images that an environment rolls out or refuses, by the findings of their scan."""
+"""The scan policy allows or blocks images by their findings."""
 
 from dataclasses import replace
 
@@ -26,7 +26,7 @@ CLEAN, BROKEN = Scan(status="complete", counts={"MEDIUM": 9}), Scan(status="fail
     (ScanSettings(severity="CRITICAL", ignore_unfixed=True), BAD, ""),
     (ScanSettings(severity="HIGH", ignore_unfixed=True), BAD, "vulnerabilities"),
 )
-def test_a_function_stays_at_its_revision_when_the_policy_refuses_its_new_image(policy, scan, reason):
+def test_blocked_image_keeps_current_revision(policy, scan, reason):
     after = Function(worlds.updating()).after(built(scan=scan), scan_policy=policy)
     build, is_refused = after.state.build, bool(reason)
     assert (build.reason, after.reply.fields.get("reason", "")) == (reason, reason)
@@ -35,17 +35,22 @@ def test_a_function_stays_at_its_revision_when_the_policy_refuses_its_new_image(
     assert (after.revision == worlds.deployment(), build.status == "failed") == (is_refused,) * 2
 
 
-def test_a_refusal_has_counts_and_the_worst_finding_with_its_remedy_or_says_why_there_is_no_scan():
-    told = check_scan(HIGH, replace(BAD, findings=(replace(CVE, fixed="3.1"),))).message
-    assert told.startswith("1 CRITICAL, 2 HIGH: the scan policy blocks images with HIGH findings")
-    assert told.endswith("such as CVE-1 in openssl 3.0 (fixed in 3.1)")
+def test_rejection_summarizes_findings():
+    message = check_scan(HIGH, replace(BAD, findings=(replace(CVE, fixed="3.1"),))).message
+    assert message.startswith("1 CRITICAL, 2 HIGH: the scan policy blocks images with HIGH findings")
+    assert message.endswith("such as CVE-1 in openssl 3.0 (fixed in 3.1)")
     assert check_scan(HIGH, BAD).message.endswith("openssl 3.0 (no fix available)")
     assert "no database" in check_scan(HIGH, BROKEN).message
 
 
-def test_the_ten_worst_findings_stay_until_another_build_and_a_rollback_needs_no_scan():
+def test_keeps_worst_findings_and_allows_rollback():
     many = tuple(replace(CVE, id=f"CVE-{number}") for number in range(20))
-    refused = Function().after(start(), built(scan=replace(BAD, findings=many)), built(), scan_policy=LENIENT)
-    assert (refused.revision, refused.state.build.scan.findings) == (None, many[:10])
-    assert refused.after(start(), built(scan=CLEAN), scan_policy=HIGH).reply.status == "service_created"
-    assert Function(worlds.grown()).after(rollback(), scan_policy=HIGH).reply.status == "rolled_back"
+    rejected = Function().after(
+        start(), built(scan=replace(BAD, findings=many)), built(), scan_policy=LENIENT
+    )
+    assert (rejected.revision, rejected.state.build.scan.findings) == (None, many[:10])
+    assert rejected.after(start(), built(scan=CLEAN), scan_policy=HIGH).reply.status == "service_created"
+    assert (
+        Function(worlds.with_three_revisions()).after(rollback(), scan_policy=HIGH).reply.status
+        == "rolled_back"
+    )

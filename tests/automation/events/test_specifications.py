@@ -1,4 +1,4 @@
-"""Specifications of functions: what each section sets, its mistakes, and its changes in people's words."""
+"""Function specs: parsing of each section, validation errors and plan summaries."""
 
 import json
 from dataclasses import replace
@@ -80,7 +80,7 @@ LIMITS = JobLimits(timeout_seconds=60, memory="2Gi", devices=(("nvidia.com/gpu",
     ({"jobs": {}}, {"jobs": JobLimits()}),
     ({"jobs": JOBS}, {"jobs": LIMITS}),
 )
-def test_a_specification_says_what_runs(sections, expected):
+def test_parses_source_and_runtime(sections, expected):
     event = read(sections)
     assert {name: getattr(event, name) for name in expected} == expected
     assert str(event.function) == "acme/greeter"
@@ -94,7 +94,7 @@ def rollout(**fields):
     return {"rollout": fields}
 
 
-FREE = ("LOG_LEVEL", "OTEL_SERVICE_NAME", "MAX_CONCURRENCY", "durable", "DURABLE_", "HOST")
+ALLOWED_VARIABLES = ("LOG_LEVEL", "OTEL_SERVICE_NAME", "MAX_CONCURRENCY", "durable", "DURABLE_", "HOST")
 NIGHTLY = schedule("0 3 * * mon-fri", timeZone="UTC", payload={"a": 1})
 NIGHTS = Schedule(name="a", cron="0 3 * * mon-fri", time_zone="UTC", payload='{"a":1}')
 DAYS, TENTH = Schedule(name="b", cron="@daily"), RolloutPolicy(steps=(10,))
@@ -117,7 +117,10 @@ FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps
     ({"timeoutSeconds": 30.0}, {"timeout_seconds": 30}),
     ({"env": [{"name": "MODE", "value": "fast"}]}, {"env": (("MODE", "fast"),)}),
     ({"env": [secret("KEY")]}, {"secrets": (SecretVariable(name="KEY", secret="function-a", key="k"),)}),
-    ({"env": dict.fromkeys(FREE, "x")}, {"env": tuple((name, "x") for name in sorted(FREE))}),
+    (
+        {"env": dict.fromkeys(ALLOWED_VARIABLES, "x")},
+        {"env": tuple((name, "x") for name in sorted(ALLOWED_VARIABLES))},
+    ),
     ({"schedules": [schedule(name="b"), NIGHTLY]}, {"schedules": (NIGHTS, DAYS)}),
     (rollout(steps=[10.0, 50], pauseSeconds=60.0), {"rollout": IN_STEPS}),
     (rollout(percent=10), {"rollout": TENTH}),
@@ -130,7 +133,7 @@ FAILURES, IN_STEPS = FailureLimit(percent=40, min_calls=50), RolloutPolicy(steps
     ({"durable": {"retentionDays": 1}}, {"durable": Durable(retention_days=1)}),
     *(({"http": said}, {"http": True}) for said in ({}, True, {"public": False})),
 )
-def test_a_specification_sets_what_it_names_and_nothing_else(sections, settings):
+def test_spec_sets_only_given_settings(sections, settings):
     """Compared as texts: 5.0 has to become 5."""
     assert repr(read(sections).configuration) == repr(Configuration(**settings))
 
@@ -144,7 +147,7 @@ TRIGGER = {"filter": {"attributes": {"type": "order.paid", "source": ""}}}
     ({"on": ["order.*", {"source": "shop"}]}, [{"type": "order.*"}, {"source": "shop"}]),
     ({"eventing": {"triggers": [TRIGGER]}}, [{"filters": [{"exact": {"type": "order.paid"}}]}]),
 )
-def test_events_are_named_as_texts_objects_or_triggers(sections, entries):
+def test_parses_all_subscription_forms(sections, entries):
     assert json.loads(read(sections).configuration.on) == entries
 
 
@@ -154,13 +157,13 @@ def test_events_are_named_as_texts_objects_or_triggers(sections, entries):
     ({"env": []}, {"env", "secrets"}),
     ({"scaling": {"maxReplicas": 3}}, {"min_scale", "max_scale"}),
 )
-def test_an_update_decides_only_the_sections_that_it_has(sections, said):
+def test_update_affects_only_given_sections(sections, said):
     event = reading.read(UPDATE, data(sections))
     assert (event.has_source, event.said & {"durable", "http", "env", "secrets", *SIZES}) == (False, said)
 
 
-OWN = ("DURABLE", "REPORT_CONTEXT", "REPORT_REFUSED", "PARSER_ID", "K_REVISION", "PORT")
-NO_HANDLERS = ("", "/app.run", "../app.run", "a b.run", "dist/index", "app.", 'a".run', "a" * 129)
+RESERVED_VARIABLES = ("DURABLE", "REPORT_CONTEXT", "REPORT_REFUSED", "PARSER_ID", "K_REVISION", "PORT")
+INVALID_HANDLERS = ("", "/app.run", "../app.run", "a b.run", "dist/index", "app.", 'a".run', "a" * 129)
 BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of names, such as [orders-db]"
 
 
@@ -176,7 +179,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
         {"runtime": PYTHON | {"version": 3.1}},
         "3.15; quote the version, because a number loses its trailing zero",
     ),
-    *((handler(name), "spec.runtime.handler: ") for name in NO_HANDLERS),
+    *((handler(name), "spec.runtime.handler: ") for name in INVALID_HANDLERS),
     ({"scaling": {"minReplicas": 11}}, "spec.scaling.minReplicas: 11 is greater than maxReplicas 10"),
     ({"scaling": {"maxReplica": 11}}, "spec.scaling.maxReplica: unknown field; allowed: minReplicas"),
     (
@@ -193,7 +196,7 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"env": {"A": 5}}, f'A: 5 {BAD} a string without NUL characters; quote the value: "5"'),
     *(
         ({"env": {name: "1"}}, f"spec.env: {name} is reserved by the platform; choose another name")
-        for name in OWN
+        for name in RESERVED_VARIABLES
     ),
     ({"env": [secret("DURABLE")]}, "spec.env: DURABLE is reserved by the platform; choose another name"),
     ({"env": [{"name": "A"}, {"name": "A"}]}, "spec.env: duplicate variable A"),
@@ -239,27 +242,35 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"calls": {"mask": 5}}, f"spec.calls.mask: 5 {BAD} a list of"),
     (source("inline", code="1") | {"runtime": {}}, "spec.runtime.language: missing"),
 )
-def test_a_mistake_is_reported_with_what_is_allowed(sections, told):
+def test_errors_list_allowed_values(sections, told):
     """Plain bounds, types and unknown fields are tried for every field in test_schema_agreement.py."""
     assert told in "\n".join(problems(sections))
 
 
 def test_flags_win_over_the_file():
     file, flags = {"env": [secret("A"), secret("B")]}, {"env": {"A": "1"}, "scaling": {"maxReplicas": 3}}
-    found = reading.read(UPDATE, data({}) | {"layers": {"file": file, "flags": flags}}).configuration
-    assert (found.env, [one.name for one in found.secrets], found.max_scale) == ((("A", "1"),), ["B"], 3)
+    configuration = reading.read(UPDATE, data({}) | {"layers": {"file": file, "flags": flags}}).configuration
+    assert (
+        configuration.env,
+        [variable.name for variable in configuration.secrets],
+        configuration.max_scale,
+    ) == ((("A", "1"),), ["B"], 3)
 
 
 @cases("memory", ["env.A"], {"env.A": 1})
-def test_flags_take_back_only_settings_that_they_can_name(wrong):
-    found = reading.problem(UPDATE, data({}) | {"layers": {"unset": ["env.A", wrong]}})
-    assert found.endswith("allowed: scaling.minReplicas, scaling.maxReplicas, runtime.handler, env.NAME")
+def test_unset_accepts_only_known_settings(wrong):
+    message = reading.problem(UPDATE, data({}) | {"layers": {"unset": ["env.A", wrong]}})
+    assert message.endswith("allowed: scaling.minReplicas, scaling.maxReplicas, runtime.handler, env.NAME")
 
 
-def test_mistakes_are_reported_together_and_each_once():
+def test_errors_are_reported_together_once():
     wrong = {"scaling": {"minReplicas": -1}, "timeoutSeconds": 0, "env": {"1A": ""}}
     assert len(reading.problems(DEPLOY, data(wrong))) == 4
-    assert [len(problems(one)) for one in (source("git"), handler(""), {"connections": 1})] == [1, 1, 1]
+    assert [len(problems(section)) for section in (source("git"), handler(""), {"connections": 1})] == [
+        1,
+        1,
+        1,
+    ]
     assert reading.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
     half = data(SPEC) | {"metadata": {"organizationId": "acme"}}
     assert reading.problem(DEPLOY, half).startswith("metadata.parserId: missing")
@@ -269,16 +280,16 @@ def test_mistakes_are_reported_together_and_each_once():
 def test_variables_are_measured_in_bytes(character):
     """Linux starts no program with one of over 128 KiB, and counts its bytes."""
     size = len(character.encode())
-    most = character * (65536 // size)
-    assert read({"env": {"A": most}}).configuration.env == (("A", most),)
-    for env in ({"A": most + character}, {"A": most, "B": character}):
-        (found,) = problems({"env": env})
-        assert found.startswith(
+    largest = character * (65536 // size)
+    assert read({"env": {"A": largest}}).configuration.env == (("A", largest),)
+    for env in ({"A": largest + character}, {"A": largest, "B": character}):
+        (message,) = problems({"env": env})
+        assert message.startswith(
             f"spec.env: the values total {65536 + size} bytes in UTF-8, which exceeds the limit of 65536"
         )
 
 
-def test_quantities_are_numbers_of_cores_and_of_bytes():
+def test_parses_cpu_and_memory_quantities():
     assert [*map(parse_cpu, ["250m", "1.5", "2"])] == [0.25, 1.5, 2]
     assert [*map(parse_memory, ["512", "64Ki", "1G", "1Gi"])] == [512, 65_536, 10**9, 2**30]
 
@@ -305,7 +316,7 @@ SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"
     ({}, {"on": [SHOP]}, 'events: subscribes to a or b from shop matching {"cesql": "EXISTS vip"}'),
     ({"on": ["order.sent", "same"]}, {"on": ["same"]}, "events: unsubscribes from order.sent"),
 )
-def test_a_plan_lists_what_changes_of_a_specification_and_nothing_else(old, new, line):
+def test_plan_lists_only_spec_changes(old, new, line):
     deployments = (replace(worlds.deployment(), configuration=read(one).configuration) for one in (old, new))
     before, after = (replace(worlds.running(), deployment=one) for one in deployments)
     lines = summarize_plan(before, after, after, Plan(version="", steps=()), None)

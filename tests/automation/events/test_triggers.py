@@ -18,7 +18,7 @@ from automation.events.filters import (
     parse_filter,
 )
 from automation.events.triggers import is_schedule, matcher, types_of
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from textfiles.yaml import loader
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
@@ -39,12 +39,12 @@ EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
     ({"cesql": "order_id = 1"}, "expected an attribute name"),
     ({"cesql": "ttl < 4294967296"}, "for a 32-bit integer"),
 )
-def test_a_filter_that_is_none_is_refused_with_the_place_and_what_is_allowed(given, problem):
-    with refused(problem, InvalidFilter):
+def test_rejects_invalid_filter_with_position(given, problem):
+    with expect_error(problem, InvalidFilter):
         parse_filter(given)
 
 
-def test_filters_accept_by_true_only_and_never_by_an_attribute_that_an_event_lacks():
+def test_filters_require_true_and_present_attributes():
     assert evaluates_true(compile_expression("type = 'test'"), EVENT)
     assert not evaluates_true(compile_expression("type"), {**EVENT, "type": "true"})
     assert not evaluates_true(compile_expression("missing != 'a'"), EVENT)
@@ -52,14 +52,14 @@ def test_filters_accept_by_true_only_and_never_by_an_attribute_that_an_event_lac
     assert not parse_filter({"prefix": {"total": "1"}})(EVENT)
 
 
-def test_the_types_of_an_entry_are_found_in_its_filters_too():
+def test_extracts_types_from_filters():
     assert (types_of({"type": ["a", "b"]}), types_of({"source": "shop"})) == (("a", "b"), ())
     assert types_of({"filters": [{"all": [{"exact": {"type": "a"}}]}]}) == ("a",)
     assert types_of({"filters": [{"prefix": {"type": "a."}}]}) == ("a.*",)
 
 
 @cases(**{path.stem: path for path in sorted((Path(__file__).parent / "cesql_tck").glob("*.yaml"))})
-def test_expressions_have_the_results_of_the_specifications_cases(path):
+def test_passes_cesql_tck(path):
     for case in yaml.load(path.read_text(), loader())["tests"]:
         expression = str(case["expression"])  # YAML makes other values of some, such as TRUE and 0
         if case.get("error") in ("parse", "missingFunction"):
@@ -74,9 +74,13 @@ def test_expressions_have_the_results_of_the_specifications_cases(path):
         assert (value, type(value), error) == (case["result"], type(case["result"]), case.get("error")), case
 
 
-def test_like_agrees_with_a_regular_expression_and_takes_linear_time():
-    def words(letters, most):
-        return ["".join(one) for size in range(most + 1) for one in itertools.product(letters, repeat=size)]
+def test_like_matches_regex_in_linear_time():
+    def words(letters, max_length):
+        return [
+            "".join(combination)
+            for size in range(max_length + 1)
+            for combination in itertools.product(letters, repeat=size)
+        ]
 
     for pattern in (*words("ab%_", 3), "%a_%b%", "a%ab%_b"):
         like, plain = (
@@ -102,7 +106,7 @@ def test_like_agrees_with_a_regular_expression_and_takes_linear_time():
     a_skipped_hour=("30 2 * * *", "Europe/Berlin", "03-28 12:00", ["03-30 00:30:00"]),
     a_repeated_hour=("30 2 * * *", "Europe/Berlin", "10-24 12:00", ["10-25 00:30:00", "10-25 01:30:00"]),
 )
-def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, after, moments):
+def test_cron_times_match_robfig_v3(text, zone, after, moments):
     moment = datetime.datetime.fromisoformat(f"2026-{after}Z")
     for expected in moments:
         moment = cron.parse(text, zone).next_after(moment)
@@ -118,8 +122,8 @@ def test_moments_follow_one_another_as_robfig_cron_v3_finds_them(text, zone, aft
     ("*/0 * * * *", "", "not a number, name or range"),
     ("* * * * *", "Europe/Nowhere", "unknown time zone Europe/Nowhere"),
 )
-def test_schedules_that_cannot_be_read_are_refused_with_the_reason(text, zone, why):
-    with refused(why, cron.CronError):
+def test_rejects_invalid_schedules(text, zone, why):
+    with expect_error(why, cron.CronError):
         cron.parse(text, zone)
 
 
@@ -134,5 +138,5 @@ def test_schedules_that_cannot_be_read_are_refused_with_the_reason(text, zone, w
     ("0 3 7 7 *", "0 3 7 7 *"),
     *((text, False) for text in ("0 3 * * 8", "0 3 * * 17", "0 3 * * tea-sun", "0 3 * * 8-7", "")),
 )
-def test_schedules_of_crontabs_become_those_of_ping_sources_or_are_none(written, taken):
+def test_normalizes_crontab_for_ping_source(written, taken):
     assert (is_schedule(written) and cron.normalize(written)) == taken

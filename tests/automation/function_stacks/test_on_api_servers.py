@@ -1,4 +1,4 @@
-"""What functions' stacks promise, on the local API server and on a real one, beside Pulumi's programs."""
+"""Function stacks on the emulated and a real API server, and their compatibility with the engine."""
 
 import contextlib
 import json
@@ -38,8 +38,8 @@ def running(variable="A"):
     return replace(STATE, deployment=deployment)
 
 
-class Site:
-    """One function's stack in a namespace of its own, which the service updates, or the engine."""
+class StackHarness:
+    """One function's stack in its own namespace, updated by the control plane or by the engine."""
 
     def __init__(self, kubeconfig, folder):
         name, self.server, self.folder = f"stacks-{uuid.uuid4().hex[:8]}", Server(kubeconfig), folder
@@ -62,9 +62,9 @@ class Site:
     def by_engine(self, state):
         """Run the same program with Pulumi's SDK."""
         program = function_program(state, self.place, self.before)
-        done = self.engine.up(self.ref, partial(declare, program), config=self.config)
+        result = self.engine.up(self.ref, partial(declare, program), config=self.config)
         self.before = state
-        return set(done.changes)
+        return set(result.changes)
 
     def path(self, kind, name="lambda-t1-p1"):
         return f"/{GROUPS[kind]}/v1/namespaces/{self.place.namespace}/{kind}/{name}"
@@ -78,7 +78,7 @@ class Site:
     @property
     def variables(self):
         env = self.get("services")["spec"]["template"]["spec"]["containers"][0]["env"]
-        return [one["name"] for one in env if one["name"] in "ABC"]
+        return [variable["name"] for variable in env if variable["name"] in "ABC"]
 
 
 @pytest.fixture(scope="module")
@@ -93,49 +93,49 @@ def local_kubeconfig(tmp_path_factory):
 def site(request, tmp_path):
     if request.param == "real":
         request.getfixturevalue("crds")
-    yield (site := Site(request.getfixturevalue(f"{request.param}_kubeconfig"), tmp_path))
+    yield (site := StackHarness(request.getfixturevalue(f"{request.param}_kubeconfig"), tmp_path))
     site.stacks.close(0)
     site.providers.close()
     site.server.delete(f"/api/v1/namespaces/{site.place.namespace}")
 
 
 @contextlib.contextmanager
-def unanswered(part):
-    """Expect an update to fail, as creations with a part in their path get no answer."""
+def lost_create_response(part):
+    """Expects an update to fail, because creates whose path contains `part` lose their response."""
 
     def create(self, path, *rest, real=Client.create, **query):
-        answer = real(self, path, *rest, **query)
+        response = real(self, path, *rest, **query)
         if part in path:
             raise Unreachable("the connection broke off")
-        return answer
+        return response
 
     with patch.object(Client, "create", create), pytest.raises((DependencyUnavailable, UpdateFailed)):
         yield
 
 
-@cases(Site.up, Site.by_engine)
-def test_a_creation_that_the_service_or_the_engine_left_unanswered_is_undone_and_made_anew(first, site):
-    with unanswered("/jobs"):
+@cases(StackHarness.up, StackHarness.by_engine)
+def test_create_with_lost_response_is_redone(first, site):
+    with lost_create_response("/jobs"):
         first(site, BUILDING)
-    left = site.uid("jobs", "job")
+    orphan_uid = site.uid("jobs", "job")
     assert not site.stacks.outputs(STACK).outputs
     site.up(BUILDING)
-    assert site.uid("jobs", "job") != left
+    assert site.uid("jobs", "job") != orphan_uid
 
 
-def test_a_lost_service_comes_back_only_without_its_revisions_also_by_a_change_without_an_answer(site):
+def test_lost_service_is_recreated_without_revisions(site):
     site.up(running("A"))
     site.server.delete(site.path("services"))
     with pytest.raises(ResourceGone):
         site.up(replace(running("B"), previous=(replace(DEPLOYMENT, revision="lambda-t1-p1-00001"),)))
-    with unanswered("/services"):
+    with lost_create_response("/services"):
         site.up(running("B"))
-    left = site.uid("services")
+    orphan_uid = site.uid("services")
     site.up(running("C"))
-    assert (site.variables, site.uid("services") == left) == (["C"], False)
+    assert (site.variables, site.uid("services") == orphan_uid) == (["C"], False)
 
 
-def test_fields_that_another_manager_owns_are_changed_and_removed(site):
+def test_overrides_fields_of_other_managers(site):
     site.up(running(), function_report_refused=True)
     ours, path = site.get("configmaps", CONFIG)["data"], site.path("configmaps", CONFIG)
     theirs = {**CONFIG_MAP, "data": ours | {"HANDLER": "x", "MORE": "x"}}
@@ -145,7 +145,7 @@ def test_fields_that_another_manager_owns_are_changed_and_removed(site):
     assert site.get("configmaps", CONFIG)["data"] == ours | {"REPORT_REFUSED": "", "MORE": "x"}
 
 
-def test_an_object_that_is_still_being_deleted_is_waited_for(site, monkeypatch):
+def test_waits_for_terminating_object(site, monkeypatch):
     site.up(running())
     site.server.merge(path := site.path("triggers"), {"metadata": {"finalizers": ["test.test/slow"]}})
     site.stacks.remove(STACK, expect=site.stacks.outputs(STACK).version)
@@ -157,7 +157,7 @@ def test_an_object_that_is_still_being_deleted_is_waited_for(site, monkeypatch):
     assert site.uid("triggers") != old
 
 
-def test_a_jobs_turn_changes_it_in_place(site):
+def test_admission_updates_job_in_place(site):
     site.up(replace(STATE, build=replace(BUILD, status=BuildStatus.QUEUED)))
     waiting = site.get("jobs", "job")
     site.up(BUILDING)
@@ -165,11 +165,11 @@ def test_a_jobs_turn_changes_it_in_place(site):
     assert site.uid("jobs", "job") == waiting["metadata"]["uid"]
 
 
-@cases(Site.up, Site.by_engine)
-def test_the_engine_and_the_service_go_on_with_each_others_stacks(first, site):
+@cases(StackHarness.up, StackHarness.by_engine)
+def test_engine_and_control_plane_share_stacks(first, site):
     first(site, running("A"))
     uid = site.uid("services")
-    assert first is Site.by_engine or site.by_engine(running("A")) == {"same"}
+    assert first is StackHarness.by_engine or site.by_engine(running("A")) == {"same"}
     site.up(running("B"))
     assert site.variables == ["B"]
     assert (site.by_engine(running("C")), site.by_engine(running("C"))) == ({"same", "update"}, {"same"})

@@ -1,4 +1,4 @@
-"""What a function's stack promises whatever happens to the process, its storage and the cluster."""
+"""Guarantees of a function's stack under process, storage and cluster failures."""
 
 import json
 import os
@@ -25,7 +25,7 @@ from state_storage.stack_names import StackRef
 from state_storage.system import REAL
 from tests.automation.clusters import Cluster
 from tests.automation.fakes import Killed
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.on_the_path import needs
 
 REF = StackRef("functions", "fn-a")
@@ -46,7 +46,7 @@ def maps(**data):
     return program(*(kubernetes_resource(name, config_map(name, data[name])) for name in data), **data)
 
 
-class Site:
+class StackHarness:
     """A stack in a folder, and the cluster with its objects."""
 
     def __init__(self, folder, is_ordered=True, **options):
@@ -67,7 +67,7 @@ class Site:
     @property
     def live(self):
         objects = self.cluster.objects.values()
-        return {one["metadata"]["name"]: one.get("data", {}).get("value") for one in objects}
+        return {manifest["metadata"]["name"]: manifest.get("data", {}).get("value") for manifest in objects}
 
     def once(self, verb, before=lambda: None, after=lambda: None):
         """Have something happen around the next call of a verb."""
@@ -98,7 +98,7 @@ class Site:
 @pytest.fixture(params=[True, False], ids=["conditions", "locks"])
 def site(request, tmp_path):
     """A stack with one object, in a storage that orders writes by conditions, or needs locks."""
-    (site := Site(tmp_path, request.param)).up(a="1")
+    (site := StackHarness(tmp_path, request.param)).up(a="1")
     return site
 
 
@@ -118,7 +118,7 @@ WRITES = {
 @pytest.mark.parametrize(
     ("error", "told"), [(Unreachable("it broke off"), DependencyUnavailable), (Killed(), Killed)]
 )
-def test_a_call_without_an_answer_is_settled_by_the_next_update(verb, first, then, error, told, site):
+def test_next_update_settles_lost_response(verb, first, then, error, told, site):
     site.once(verb, after=Mock(side_effect=error))
     with pytest.raises(told):
         site.up(**first)
@@ -127,7 +127,7 @@ def test_a_call_without_an_answer_is_settled_by_the_next_update(verb, first, the
 
 
 @cases(1, 2)
-def test_fields_that_only_a_change_without_an_answer_has_set_are_removed(deaths, site):
+def test_removes_fields_set_by_interrupted_patch(deaths, site):
     site.once("patch", after=Mock(side_effect=Killed))
     with pytest.raises(Killed):
         site.up(program(kubernetes_resource("a", config_map("a", "1") | {"data": {"more": "1"}})))
@@ -137,7 +137,7 @@ def test_fields_that_only_a_change_without_an_answer_has_set_are_removed(deaths,
     assert (site.cluster.the("ConfigMap")["data"], site.stacks.drift(REF.name)) == ({"value": "1"}, ())
 
 
-def test_an_object_of_somebody_else_is_not_taken_for_what_a_change_has_created(site):
+def test_interrupted_patch_does_not_adopt_object(site):
     site.die_before("patch", maps(a="2"))
     del site.cluster.objects["ConfigMap", "n/a"]
     site.cluster.create("", config_map("a", "theirs"), fieldManager="kubectl")
@@ -146,7 +146,7 @@ def test_an_object_of_somebody_else_is_not_taken_for_what_a_change_has_created(s
     assert site.live == {"a": "theirs"}
 
 
-def test_an_object_of_somebody_else_is_left_alone_also_in_the_place_of_one_of_ours(site):
+def test_never_modifies_unowned_objects(site):
     del site.cluster.objects["ConfigMap", "n/a"]
     for name in "ab":
         site.cluster.create("", config_map(name, "theirs"), fieldManager="kubectl")
@@ -160,20 +160,20 @@ def test_an_object_of_somebody_else_is_left_alone_also_in_the_place_of_one_of_ou
     assert site.live == {"a": "theirs", "b": "theirs"}
 
 
-def test_what_others_have_changed_is_seen_and_undone_when_asked(site):
+def test_drift_is_detected_and_restored_on_request(site):
     site.up(a="1", b="1")
     assert site.stacks.drift(REF.name) == ()
     site.cluster.objects["ConfigMap", "n/a"]["data"] = {"value": "theirs", "more": "stays"}
     del site.cluster.objects["ConfigMap", "n/b"]
     changed, gone = site.stacks.drift(REF.name)
-    assert [(one.name, one.op) for one in (changed, gone)] == [("a", "update"), ("b", "delete")]
-    assert [one.path for one in changed.differences] == ["data.value"]
-    for restore, left in ((False, {"a": "theirs"}), (True, {"a": "1", "b": "1"})):
+    assert [(entry.name, entry.op) for entry in (changed, gone)] == [("a", "update"), ("b", "delete")]
+    assert [entry.path for entry in changed.differences] == ["data.value"]
+    for restore, expected in ((False, {"a": "theirs"}), (True, {"a": "1", "b": "1"})):
         site.up(restore=restore, a="1", b="1")
-        assert (site.live, site.cluster.objects["ConfigMap", "n/a"]["data"]["more"]) == (left, "stays")
+        assert (site.live, site.cluster.objects["ConfigMap", "n/a"]["data"]["more"]) == (expected, "stays")
 
 
-def test_what_is_as_declared_costs_no_call_and_no_write_and_a_record_changes_no_object(site):
+def test_no_op_update_makes_no_calls(site):
     first, calls = site.now, list(site.cluster.calls)
     assert (site.up(a="1"), site.stacks.preview(REF.name, maps(a="1"))) == (first, ())
     assert (WRITES["record"](site), site.now.outputs, site.cluster.calls) == (site.now, {"a": "3"}, calls)
@@ -181,13 +181,13 @@ def test_what_is_as_declared_costs_no_call_and_no_write_and_a_record_changes_no_
 
 @cases(**WRITES)
 @pytest.mark.parametrize(("lease", "held", "expired"), [(None, 8, 13), ({"host": "pod", "pid": 1}, 110, 130)])
-def test_a_process_that_died_at_work_has_its_stack_until_its_lease_expires(write, lease, held, expired, site):
+def test_dead_process_holds_stack_until_lease_expires(write, lease, held, expired, site):
     site.die_before("patch", maps(a="2"))
     if lease:  # as version 0.2.0 wrote it
         document = json.loads(site.storage.backend.read(REF.checkpoint_key))
         document["checkpoint"]["latest"]["metadata"]["knative-lambda-worker"] = lease
         site.storage.backend.write(REF.checkpoint_key, json.dumps(document).encode())
-    other = Site(site.folder)
+    other = StackHarness(site.folder)
     other.cluster.objects = site.cluster.objects
     site.age(held)
     with pytest.raises(StackBusy):
@@ -196,14 +196,14 @@ def test_a_process_that_died_at_work_has_its_stack_until_its_lease_expires(write
     write(other)
 
 
-def test_an_object_that_another_program_created_alike_survives_an_unanswered_creation(site):
+def test_interrupted_create_keeps_unowned_object(site):
     site.cluster.create("", config_map("b", "theirs"), fieldManager="pulumi-kubernetes")
     site.die_before("create", maps(a="1", b="1"))
     site.up(a="1")
     assert site.live == {"a": "1", "b": "theirs"}
 
 
-def test_a_creation_that_arrives_after_the_next_update_is_deleted_by_a_later_one(site):
+def test_late_create_is_cleaned_up(site):
     site.cluster.create = request = Mock(side_effect=Unreachable("timed out"))
     with pytest.raises(DependencyUnavailable, match="timed out"):
         site.up(a="1", b="1")
@@ -217,7 +217,7 @@ def test_a_creation_that_arrives_after_the_next_update_is_deleted_by_a_later_one
 
 @cases(the_engines=({"leaseSeconds": 60}, 20, 70), pulumis=({}, 14 * 60, 16 * 60))
 @pytest.mark.parametrize("write", WRITES.values(), ids=WRITES)
-def test_locks_of_other_programs_are_respected_until_they_are_left_behind(lease, held, left, write, site):
+def test_respects_external_locks_until_stale(lease, held, left, write, site):
     site.lock(held, **lease)
     with pytest.raises(StackBusy):
         write(site)
@@ -226,7 +226,7 @@ def test_locks_of_other_programs_are_respected_until_they_are_left_behind(lease,
     write(site)
 
 
-def test_a_stack_without_objects_is_not_removed_under_a_lock(site):
+def test_locked_empty_stack_is_not_removed(site):
     site.up()
     site.lock()
     with pytest.raises(StackBusy):
@@ -234,16 +234,16 @@ def test_a_stack_without_objects_is_not_removed_under_a_lock(site):
     assert site.now.version
 
 
-def test_a_lock_that_is_taken_during_an_update_has_the_event_decided_again(tmp_path):
+def test_lock_taken_during_update_forces_retry(tmp_path):
     """Its holder may have read the state before this one, and may overwrite it."""
-    (site := Site(tmp_path)).once("create", before=site.lock)
+    (site := StackHarness(tmp_path)).once("create", before=site.lock)
     with pytest.raises(StackBusy):
         site.up(a="1")
 
 
 @cases(**WRITES)
-def test_a_process_that_was_paused_overwrites_neither_the_record_nor_an_object(write, tmp_path, monkeypatch):
-    late, other = Site(tmp_path), Site(tmp_path)
+def test_paused_process_is_fenced(write, tmp_path, monkeypatch):
+    late, other = StackHarness(tmp_path), StackHarness(tmp_path)
     late.up(a="1")
     other.cluster.objects, newer = late.cluster.objects, []
 
@@ -262,7 +262,7 @@ def test_a_process_that_was_paused_overwrites_neither_the_record_nor_an_object(w
     assert late.live == newer[0]
 
 
-class Overtaken(FileBackend):
+class ConflictingBackend(FileBackend):
     """A folder in which another process is always faster."""
 
     def replace(self, key, data, known, *, forced=True):
@@ -271,16 +271,16 @@ class Overtaken(FileBackend):
 
 
 @cases(**WRITES)
-def test_what_others_have_recorded_meanwhile_has_the_event_decided_anew(write, site):
-    site.storage.backend = Overtaken(site.folder)
+def test_concurrent_write_raises_stack_moved(write, site):
+    site.storage.backend = ConflictingBackend(site.folder)
     with pytest.raises(StackMoved):
         write(site)
     assert site.storage.backend.read(REF.checkpoint_key) == b"theirs"
 
 
 @cases((False, [("said", "succeeded", {"update": 1})] * 2, 9), (True, [], 2))
-def test_earlier_states_are_kept_unless_the_storage_does(versions, history, files, tmp_path):
-    site = Site(tmp_path, history_limit=2, keeps_versions=lambda: versions)
+def test_keeps_history_unless_storage_is_versioned(versions, history, files, tmp_path):
+    site = StackHarness(tmp_path, history_limit=2, keeps_versions=lambda: versions)
     for value in "123":
         site.up(a=value)
     entries = site.storage.history.entries(REF)
@@ -293,9 +293,9 @@ def test_earlier_states_are_kept_unless_the_storage_does(versions, history, file
     (b'{"version": 3, "check', "is not a valid checkpoint"),
     (b"[]", "is not a valid checkpoint"),
 )
-def test_a_state_that_is_not_understood_is_left_as_it_is(state, why, site):
+def test_invalid_state_is_left_unchanged(state, why, site):
     site.storage.backend.write(REF.checkpoint_key, state)
-    with refused(f"{why}… in the .bak file next to it", DeployFailed):
+    with expect_error(f"{why}… in the .bak file next to it", DeployFailed):
         site.up(a="1")
     assert site.storage.backend.read(REF.checkpoint_key) == state
 
@@ -312,14 +312,14 @@ def job(name, is_finished=False):
     ("create", job("first", True), []),
     ("create", job("second"), ["second"]),
 )
-def test_a_build_whose_replacement_is_interrupted_never_builds_again(verb, goes_on, left, site):
+def test_interrupted_replacement_does_not_rerun_build(verb, goes_on, left, site):
     site.up(job("first"))
     site.die_before(verb, job("second"))
     site.up(goes_on)
     assert list(site.live) == left
 
 
-def test_an_object_whose_deletion_is_refused_stays_recorded_until_it_is_replaced(site):
+def test_failed_delete_stays_recorded(site):
     site.up(job("first"))
     site.cluster.refuse("delete", "Job")
     with pytest.raises(DeployFailed):
@@ -330,15 +330,15 @@ def test_an_object_whose_deletion_is_refused_stays_recorded_until_it_is_replaced
 
 
 @cases(True, False)
-def test_a_storage_that_is_away_is_an_unavailable_dependency(is_ordered, tmp_path):
+def test_storage_outage_is_unavailable_dependency(is_ordered, tmp_path):
     (tmp_path / ".pulumi").write_text("no folder")
     with pytest.raises(DependencyUnavailable):
-        Site(tmp_path, is_ordered).up(a="1")
+        StackHarness(tmp_path, is_ordered).up(a="1")
 
 
 @pytest.mark.parametrize("command", [ENGINE, pytest.param(["pulumi"], marks=needs("pulumi"))])
-def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_path):
-    (site := Site(tmp_path / "state")).up(a="1")
+def test_pulumi_reads_stack_during_update(command, tmp_path):
+    (site := StackHarness(tmp_path / "state")).up(a="1")
     site.die_before("patch", maps(a="2"))
     (tmp_path / "Pulumi.yaml").write_text(f"name: {REF.project}\nruntime: python\n")
     env = os.environ | {
@@ -348,10 +348,12 @@ def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_pat
         "PULUMI_CONFIG_PASSPHRASE": "",
         "PULUMI_SKIP_UPDATE_CHECK": "true",
     }
-    told = subprocess.check_output([*command, "stack", "export", "--stack", REF.name], cwd=tmp_path, env=env)
-    found = json.loads(told)["deployment"]
-    assert [one["type"] for one in found["pending_operations"]] == ["updating"]
-    assert found["resources"][0]["outputs"] == {"a": "1"}
+    output = subprocess.check_output(
+        [*command, "stack", "export", "--stack", REF.name], cwd=tmp_path, env=env
+    )
+    deployment = json.loads(output)["deployment"]
+    assert [operation["type"] for operation in deployment["pending_operations"]] == ["updating"]
+    assert deployment["resources"][0]["outputs"] == {"a": "1"}
 
 
 @cases(
@@ -359,8 +361,8 @@ def test_other_programs_read_a_stack_in_the_middle_of_an_update(command, tmp_pat
     ({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, None, ["a[0].c"]),
     what_others_add_is_no_drift=({"a": [{"b": 1}]}, {"a": [{"b": 1, "c": 2}]}, {"a": [{"b": 1}]}, []),
 )
-def test_differences_have_paths_as_pulumi_writes_them(before, after, only, paths):
-    assert [one.path for one in differences(before, after, only)] == paths
+def test_diff_paths_match_pulumi(before, after, only, paths):
+    assert [difference.path for difference in differences(before, after, only)] == paths
 
 
 @cases(
@@ -368,13 +370,13 @@ def test_differences_have_paths_as_pulumi_writes_them(before, after, only, paths
     ("eventing.knative.dev/v1", "Trigger", "delivery", "update", "ours"),
     ("eventing.knative.dev/v1", "Trigger", "filter", "create", "ours"),
 )
-def test_a_change_is_made_in_place_where_the_cluster_allows_it(version, kind, field, verb, left, site):
-    """Of a Job only the change is sent: an API server refuses to undo what a webhook did to the rest."""
+def test_updates_in_place_where_allowed(version, kind, field, verb, left, site):
+    """For a Job, only the change is sent. The API server rejects reverting what a webhook mutated."""
     empty = {"apiVersion": version, "kind": kind, "metadata": {"name": "it", "namespace": "n"}}
     site.up(program(kubernetes_resource("it", empty | {"spec": {"x": "ours"}})))
     site.cluster.the(kind)["spec"]["x"] = "theirs"
     site.up(program(kubernetes_resource("it", empty | {"spec": {"x": "ours", field: 1}})))
-    assert (site.cluster.done_to(kind)[-1], site.cluster.the(kind)["spec"]["x"]) == ((verb, "it"), left)
+    assert (site.cluster.writes_to(kind)[-1], site.cluster.the(kind)["spec"]["x"]) == ((verb, "it"), left)
 
 
 @cases(
@@ -382,17 +384,17 @@ def test_a_change_is_made_in_place_where_the_cluster_allows_it(version, kind, fi
     (StackBusy, [0.1, 0.2, 0.4]),
     *((error, []) for error in (DependencyUnavailable, DeployFailed, InvalidEvent)),
 )
-def test_contention_alone_is_tried_again_after_pauses_with_up_to_half_added_by_chance(error, least, pauses):
+def test_retries_only_contention_with_jitter(error, least, pauses):
     with pytest.raises(error):
         retry_on_conflict(Mock(side_effect=error("x")), REAL)
-    assert all(one < pause <= 1.5 * one for one, pause in zip(least, pauses, strict=True))
+    assert all(minimum < pause <= 1.5 * minimum for minimum, pause in zip(least, pauses, strict=True))
 
 
-def test_a_list_of_functions_reads_only_changed_stacks_again(world):
+def test_function_list_rereads_only_changed_stacks(world):
     world.specify(image="registry.test/a:1", function=FunctionId("tp1", "a"))
     world.start()
     list((functions := FunctionList(world.engine, world.clock)).summaries())
     world.do(world.delete())
     world.engine.outputs = Mock(wraps=world.engine.outputs)
-    assert [one["phase"] for one in functions.summaries()] == ["updating", "deleted"]
+    assert [summary["phase"] for summary in functions.summaries()] == ["updating", "deleted"]
     world.engine.outputs.assert_called_once_with("fn-tp1-p1")

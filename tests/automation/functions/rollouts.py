@@ -1,4 +1,4 @@
-"""States of functions whose revisions are deployed, and seen by Knative."""
+"""Function states with deployed revisions, as observed by Knative."""
 
 from dataclasses import replace
 
@@ -11,9 +11,9 @@ from tests.automation.worlds import at
 CANARY = RolloutPolicy(steps=(10, 50), pause_seconds=60, ready_within_seconds=300)
 
 
-def sound(policy=None):
+def healthy_state(policy=None):
     """A function whose third deployment has been seen ready, and has all of the traffic."""
-    world = worlds.grown()
+    world = worlds.with_three_revisions()
     configuration = Configuration(rollout=policy)
     deployment = replace(world.deployment, revision="fn-00003", ready_at=at(-50), configuration=configuration)
     return replace(world, deployment=deployment, configuration=configuration)
@@ -25,7 +25,7 @@ def image(state):
     return after.state, after.reply
 
 
-def look(state, seconds=0):
+def after_ready(state, seconds=0):
     """Return the state once Knative has reported its revision as ready, so many seconds from now."""
     return Function(state).after(stories.ready(seconds)).state
 

@@ -1,9 +1,9 @@
-"""A function under the decision core, and the steps of its story.
+"""Drives a function's state machine through a sequence of steps.
 
-    Function(sound(CANARY)).after(image(), ready(5), promote(30)).share == (30, "fn-00003")
+  Function(healthy_state(CANARY)).after(image(), ready(5), promote(30)).share == (30, "fn-00003")
 
-A step is an event, another stimulus, the seconds to set the clock to, a list of steps, or a function that
-makes a step of the story so far. An event without an id gets a new one.
+A step is an event, another input, a clock time in seconds, a list of steps, or a callable that builds a step
+from the function so far. An event without an ID gets a new one.
 """
 
 from dataclasses import dataclass, field, replace
@@ -30,8 +30,8 @@ class Function:
     commands: tuple = ()
 
     def after(self, *steps, **environment):
-        """Return the function after these steps; `environment` is what a request has beside its event."""
-        after = self._take(list(steps), environment)
+        """Returns the function after these steps. `environment` holds the request's other fields."""
+        after = self._apply_step(list(steps), environment)
         assert after.state is self.state or record.loads(record.dumps(after.state)) == after.state
         return after
 
@@ -49,28 +49,28 @@ class Function:
 
     @property
     def share(self):
-        """The newest revision's share of the traffic, and who has the rest; None after the rollout."""
+        """The newest revision's traffic share and the stable revision, or None after the rollout."""
         return self.state.rollout and (self.state.rollout.percent, self.state.rollout.stable_revision)
 
     @property
     def described(self):
         return describe(self.state)
 
-    def _take(self, step, environment):
+    def _apply_step(self, step, environment):
         if callable(step):
-            return self._take(step(self), environment)
+            return self._apply_step(step(self), environment)
         if isinstance(step, int):
             return replace(self, seconds=step)
         if isinstance(step, list):
-            return reduce(lambda function, one: function._take(one, environment), step, self)
+            return reduce(lambda function, item: function._apply_step(item, environment), step, self)
         is_event = hasattr(step, "meta")
-        stimulus = self._request(step, environment) if is_event else step
-        state, commands = decide(self.state, stimulus, at(self.seconds))
-        _assert_possible(state)
+        machine_input = self._request(step, environment) if is_event else step
+        state, commands = decide(self.state, machine_input, at(self.seconds))
+        _assert_invariants(state)
         assert len(state.previous) <= 10 or environment.get("awaited"), "only runs keep more revisions"
         if is_event:
             assert state == self.state or ApplyStack in map(type, commands), "what changes is applied"
-            assert commands[-1].reply.fields["event_id"] == stimulus.event.meta.id
+            assert commands[-1].reply.fields["event_id"] == machine_input.event.meta.id
             return Function(state, self.seconds, (*self.replies, commands[-1].reply), commands)
         assert len(commands) == (state != self.state)
         return Function(state, self.seconds, self.replies, commands)
@@ -81,22 +81,26 @@ class Function:
         code = code_request(self.state, request, at(self.seconds))
         if code is None:
             return request
-        made = worlds.prepared(code.event, code.event.source_prefix or "v1")
-        build = replace(made, named=code.handler or "", handler=code.handler or made.handler)
+        prepared = worlds.prepared(code.event, code.event.source_prefix or "v1")
+        build = replace(prepared, named=code.handler or "", handler=code.handler or prepared.handler)
         return replace(request, build=build)
 
 
-def _assert_possible(state):
-    build, runs = state.build, state.deployment
-    assert not (state.deleted_at and (build or runs)), "a deleted function builds or runs something"
-    assert state.desired_at or not (build or runs or state.deleted_at), "no event has decided what is there"
-    assert runs or not state.previous, "something ran before nothing"
+def _assert_invariants(state):
+    build, deployment = state.build, state.deployment
+    assert not (state.deleted_at and (build or deployment)), "a deleted function builds or runs something"
+    assert state.desired_at or not (build or deployment or state.deleted_at), (
+        "no event has decided what is there"
+    )
+    assert deployment or not state.previous, "something ran before nothing"
     numbers = [one.number for one in state.deployments]
     assert all(one < later or one == later == 0 for one, later in pairwise(numbers)), "numbers do not rise"
     events = {(seen.source, seen.id) for seen in state.handled}
     assert len(events) == len(state.handled) <= 32, "an event was handled twice, or too many are remembered"
     if build:
-        assert runs or build.status not in (BuildStatus.SUCCEEDED, BuildStatus.SUPERSEDED), "nothing runs"
+        assert deployment or build.status not in (BuildStatus.SUCCEEDED, BuildStatus.SUPERSEDED), (
+            "nothing runs"
+        )
         assert (build.status is BuildStatus.FAILED) == bool(build.reason), "failures alone have a reason"
         assert build.reason or not build.log_tail, "failures alone have a log"
 
@@ -106,7 +110,7 @@ def _time(seconds):
 
 
 def start(content=None, id="", sent=None, **fields):
-    """A build.start. The place of its code stands for the content."""
+    """A build.start event. Its source prefix stands for the content."""
     return worlds.start(id, _time(sent), source_prefix=content, **fields)
 
 
@@ -179,5 +183,5 @@ def runs(content, **fields):
 
 
 def breaks(content):
-    """An image of this content is deployed, crashes for a minute, and is given up."""
+    """Deploys an image with this content, which crashes for a minute and is rolled back."""
     return [runs(content)[0], lambda now: crashing(now.seconds + 60, since=now.seconds), ready()]

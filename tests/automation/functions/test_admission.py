@@ -11,13 +11,15 @@ from components.settings.functions import FunctionSettings
 from components.settings.storage import StorageSettings
 from tests.automation.environments import settings
 from tests.automation.functions.stories import configure
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import DIGEST, REPOSITORY, complete, deploy
 
-THEIRS = {name: {"to": "10.0.0.0/8:80", "thirdParties": [name]} for name in ("acme", "bank")}
-PLACES = json.dumps({"orders-db": "postgres.data.svc:5432", **THEIRS})
-OWN = FunctionSettings(own_secrets=True, connections=PLACES, image_sources=("ghcr.io/us/", "m.test/ours"))
-STRICT = settings(functions=OWN, storage=StorageSettings(endpoint="http://minio.test:9000"))
+TENANT_CONNECTIONS = {name: {"to": "10.0.0.0/8:80", "thirdParties": [name]} for name in ("acme", "bank")}
+CONNECTIONS = json.dumps({"orders-db": "postgres.data.svc:5432", **TENANT_CONNECTIONS})
+FUNCTION_SETTINGS = FunctionSettings(
+    own_secrets=True, connections=CONNECTIONS, image_sources=("ghcr.io/us/", "m.test/ours")
+)
+STRICT = settings(functions=FUNCTION_SETTINGS, storage=StorageSettings(endpoint="http://minio.test:9000"))
 
 
 @cases(
@@ -35,10 +37,10 @@ STRICT = settings(functions=OWN, storage=StorageSettings(endpoint="http://minio.
     (f"{REPOSITORY}@{DIGEST}", True, False),
     (f"{REPOSITORY}:tp1-parser1-0123abcd@{DIGEST}", True, False),
 )
-def test_images_come_from_allowed_registries_and_not_of_others_code(name, usually, where_code_is_apart):
-    for place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
-        with refused("" if allowed else "spec.source.image"):
-            admit(deploy(image=name), replace(STRICT, build=BuildSettings(source_place=place)))
+def test_restricts_images_by_registry_and_owner(name, usually, where_code_is_apart):
+    for source_place, allowed in (("own-first", usually), ("own", where_code_is_apart)):
+        with expect_error("" if allowed else "spec.source.image"):
+            admit(deploy(image=name), replace(STRICT, build=BuildSettings(source_place=source_place)))
 
 
 @cases(
@@ -50,8 +52,8 @@ def test_images_come_from_allowed_registries_and_not_of_others_code(name, usuall
     ("", "registry.test/other:x", "is not in the platform's repository registry"),
     ("", f"{REPOSITORY}-evil:x", "is not in the platform's repository registry"),
 )
-def test_a_result_without_a_build_brings_only_an_image_that_may_be_its_functions(place, image, told):
-    with refused("" if told.startswith(REPOSITORY) else told):
+def test_unsolicited_result_must_use_own_image(place, image, told):
+    with expect_error("" if told.startswith(REPOSITORY) else told):
         event = validate_build_image(
             complete(image_uri=image), settings(build=BuildSettings(source_place=place))
         )
@@ -99,6 +101,6 @@ NIGHTLY = configure(schedules=(Schedule(name="nightly", cron="@daily"),))
     ),
     (configure(failures=FailureLimit(percent=100)), STRICT, ""),
 )
-def test_a_specification_needs_an_environment_that_has_and_allows_what_it_names(event, environment, problem):
-    with refused(problem):
+def test_spec_requires_environment_support(event, environment, problem):
+    with expect_error(problem):
         admit(replace(event, function=FunctionId("acme", "p1")), environment)

@@ -1,4 +1,4 @@
-"""Plans: the rules that they trip, their ids, what they say, and who may approve them."""
+"""Plans: the approval rules that they match, their IDs, their summaries and who may approve them."""
 
 from dataclasses import replace
 
@@ -20,9 +20,12 @@ def step(op="replace", kind="Service", before=None, after=None):
     return Step(op=op, type=f"kubernetes:v1:{kind}", name="n", id="i", before=before or {}, after=after or {})
 
 
-def service(most=1, cpu="1", memory="1Gi", least=0, containers=1, reaches=(), **container):
+def service(max_scale=1, cpu="1", memory="1Gi", least=0, containers=1, reaches=(), **container):
     """Return the Knative Service of a function with so many pods."""
-    scale = {"autoscaling.knative.dev/min-scale": str(least), "autoscaling.knative.dev/max-scale": str(most)}
+    scale = {
+        "autoscaling.knative.dev/min-scale": str(least),
+        "autoscaling.knative.dev/max-scale": str(max_scale),
+    }
     container["resources"] = {"requests": {"cpu": cpu, "memory": memory}}
     spec = {"containers": [container] * containers}
     template = {"metadata": {"annotations": scale, "labels": labels(reaches)}, "spec": spec}
@@ -84,14 +87,14 @@ NOTHING, TWO_STEPS, MORE_JOBS = plan(), plan(step(), step("create", "Job")), wit
     ('"kinds": ["Job"]', MORE_JOBS, False),
     ('"steps": ["delete"]', MORE_JOBS, False),
 )
-def test_a_plan_trips_a_rule_that_it_meets_in_all_conditions(when, planned, trips):
+def test_rule_matches_when_all_conditions_hold(when, planned, trips):
     assert matching_rules(parse(f'[{{"name": "r", "when": {{{when}}}}}]'), planned) == ("r",) * trips
 
 
-def test_demand_is_that_of_all_containers_of_a_knative_service_at_its_maximum_scale():
-    found = plans.service_demand(service(4, "250m", "512Mi", least=1, containers=2))
-    assert (found.cores, found.gib, found.always) == (2, 4, 0.25)
-    assert found.as_json()["monthly_usd"] == round(found.monthly_usd, 2) > 0
+def test_demand_covers_all_containers_at_max_scale():
+    demand = plans.service_demand(service(4, "250m", "512Mi", least=1, containers=2))
+    assert (demand.cores, demand.gib, demand.always) == (2, 4, 0.25)
+    assert demand.as_json()["monthly_usd"] == round(demand.monthly_usd, 2) > 0
     assert plans.service_demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
 
 
@@ -110,25 +113,25 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
     ("Role", {"rules": [SECRET | {"apiGroups": ["a"]}]}, ["Role ns/reader: get secrets.a named s"]),
     ("ConfigMap", {}, []),
 )
-def test_rights_are_listed_by_their_holder(kind, fields, rights):
+def test_permissions_are_listed_by_holder(kind, fields, rights):
     manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
     assert list(map(str, plans.granted_permissions(manifest))) == rights
 
 
-def test_a_plan_names_the_rights_that_are_gained_and_lost():
+def test_plan_lists_gained_and_lost_permissions():
     shown = updating(service(reaches=["mail"]), service(reaches=["orders-db"])).as_json()
     assert shown["rights_gained"] == ["Service : reach orders-db"]
     assert shown["rights_lost"] == ["Service : reach mail"]
 
 
-def test_lines_of_code_are_limited_in_size():
+def test_code_diff_is_size_limited():
     changes = (("@@", "+" + "x" * 200_000), ("@@", "+1"), None)
     code = CodeChange(since=3, files=tuple(FileChange(path="a", change="new", lines=one) for one in changes))
     shown = [(one["lines"], one["added"]) for one in code.as_json()["files"]]
     assert shown == [(None, 1), (["@@", "+1"], 1), (None, None)]
 
 
-GROWN = worlds.grown()
+GROWN = worlds.with_three_revisions()
 REFUSED = HandledEvent(source="s", id="e", type="t", at=NOW, status="rejected")
 
 
@@ -136,7 +139,7 @@ def id_of(before=GROWN, after=GROWN, planned=NOTHING, code=None, canary=()):
     return plan_ids(before, after, planned, code, canary)[0]
 
 
-def test_plan_ids_are_equal_as_long_as_their_approver_sees_the_same():
+def test_plan_id_depends_only_on_visible_changes():
     ids = [
         id_of(),
         id_of(after=replace(GROWN, configuration=Configuration(max_scale=9))),
@@ -160,7 +163,7 @@ def fourth(rollout=None, **fields):
     return replace(GROWN, deployment=newest, previous=GROWN.deployments, rollout=rollout)
 
 
-def told(after=GROWN, before=GROWN, planned=NOTHING, code=None):
+def summary_lines(after=GROWN, before=GROWN, planned=NOTHING, code=None):
     """Return the lines of a summary; those that ask for attention end with an exclamation mark."""
     lines = summarize_plan(before, after, after, planned, code)
     return [f"{line.about}: {line.text}{'!' * line.attention}" for line in lines]
@@ -175,7 +178,7 @@ DELETES, CANCELS = "deletes: the function (revision 3)", "queued runs are cancel
 FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, build=worlds.build("v4"))
 RUNS, CONFIG = plan(runs={2: 40, 1: 1}), plan(step("update", "ConfigMap"))
 CONTINUED = "runs: durable runs finish on the revision they started on: 1 on revision 1, 40 on revision 2"
-GIVEN_UP = "replaces: build build-1, which is aborted"
+ABORTED = "replaces: build build-1, which is aborted"
 BACK = "back to: revision 1, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
 EXPLAINED = replace(GROWN.previous[0], reason="ticket 42")
 ADAS = replace(GROWN, previous=(EXPLAINED,), authors=(Author(revision=1, name="Ada"),))
@@ -196,13 +199,13 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
     ({"after": worlds.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS}"]),
     ({"after": worlds.deleted(), "planned": RUNS}, [DELETES, "runs: 41 durable runs are stopped"]),
     ({"planned": RUNS}, [CONTINUED]),
-    ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [GIVEN_UP]),
+    ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [ABORTED]),
     ({"after": replace(GROWN, build=ENDED), "before": BUILDING}, []),
     ({"planned": plan(step(kind="Job"))}, ["objects: Job i: reapplied by the platform"]),
     ({"planned": CONFIG}, ["objects: ConfigMap i: reapplied by the platform"]),
 )
-def test_a_summary_says_what_becomes_of_traffic_builds_runs_and_objects(change, lines):
-    assert [line.rstrip("!") for line in told(**change)] == lines
+def test_summary_covers_traffic_builds_runs_and_objects(change, lines):
+    assert [line.rstrip("!") for line in summary_lines(**change)] == lines
 
 
 EDITED = FileChange(path="a.py", change="changed", lines=("@@", "+1", "+2", "-1"))
@@ -215,8 +218,8 @@ BINARY = FileChange(path="b.bin", change="new", lines=None)
     ({"unknown": "it is gone"}, "cannot compare: it is gone"),
     ({}, "unchanged"),
 )
-def test_changes_of_code_are_counted_by_file_and_line(change, line):
-    assert told(fourth(), code=CodeChange(since=3, **change))[1] == f"code: {line}"
+def test_summary_counts_code_changes(change, line):
+    assert summary_lines(fourth(), code=CodeChange(since=3, **change))[1] == f"code: {line}"
 
 
 def reading(secret):
@@ -234,8 +237,8 @@ SAME, READ = "at most $32.85 per month, unchanged", "permission to read Secret {
     (service(), service(least=1), ["at least $32.85 per month, $32.85 more than now!", SAME]),
     (service(least=1), service(), ["at least $0.00 per month, $32.85 less than now", SAME]),
 )
-def test_rights_and_cost_ask_for_attention_when_they_grow(before, after, lines):
-    assert [line.partition(": ")[2] for line in told(planned=updating(before, after))] == lines
+def test_increased_permissions_and_cost_are_flagged(before, after, lines):
+    assert [line.partition(": ")[2] for line in summary_lines(planned=updating(before, after))] == lines
 
 
 @cases(
@@ -248,5 +251,5 @@ def test_rights_and_cost_ask_for_attention_when_they_grow(before, after, lines):
     a_part=(["ann"], ["ann@example.com"], False),
     no_name=([""], ["", "ann"], False),
 )
-def test_names_of_people_are_compared_in_one_form(some, others, are_one):
+def test_person_names_are_normalized(some, others, are_one):
     assert (is_same_person(some, others), is_same_person(others, some)) == (are_one, are_one)

@@ -1,4 +1,4 @@
-"""Builds: their turn, their results, and further scans."""
+"""Builds: queue order, results and rescans."""
 
 from dataclasses import replace
 
@@ -11,7 +11,7 @@ from automation.functions.state_machine import after_build, decide
 from automation.settings import BuildLimits
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
-from tests.automation.functions.rollouts import sound
+from tests.automation.functions.rollouts import healthy_state
 from tests.automation.functions.stories import OTHER, Function, built, configure, failed, image, start
 from tests.automation.tables import cases
 from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at, deploy
@@ -25,23 +25,23 @@ PRIORITIES = ("low", "normal", "urgent", "high")
 
 
 def job(name, since=0, priority="normal", waits=True):
-    """Return a build of the third party that the first letter of its name stands for."""
+    """Returns a build whose tenant is the first letter of its name."""
     function = FunctionId(name[0], name)
     return BuildJob(name=name, function=function, since=at(since), priority=priority, waits=waits)
 
 
-def many(whose, count):
-    return [job(f"{whose}{number}", number) for number in range(count)]
+def many(tenant, count):
+    return [job(f"{tenant}{number}", number) for number in range(count)]
 
 
 def queue(running, waiting, limits=LIMITS):
-    """Return a queue; `running` has a third party's letter for each build that runs."""
-    runs = [job(f"{whose}-runs-{number}", waits=False) for number, whose in enumerate(running)]
+    """Returns a queue. `running` has one tenant letter per running build."""
+    runs = [job(f"{tenant}-runs-{number}", waits=False) for number, tenant in enumerate(running)]
     return BuildQueue(jobs=(*runs, *waiting), limits=limits)
 
 
 def names(jobs):
-    return " ".join(one.name for one in jobs)
+    return " ".join(build.name for build in jobs)
 
 
 @cases(
@@ -53,13 +53,13 @@ def names(jobs):
     without_limits=(queue("", many("a", 50), NO_LIMITS), names(many("a", 50))),
     by_priority=(queue("", [job(f"a{one}", 0, one) for one in PRIORITIES]), "aurgent ahigh anormal"),
 )
-def test_builds_begin_in_their_order_while_there_is_room(line, begin):
+def test_queue_admits_builds_in_order_up_to_limits(line, begin):
     assert names(line.admissible()) == begin
     assert (line.place(begin.split()[0])["position"], line.place("a-runs-0")) == (1, None)
 
 
 @cases(("low", -15), ("normal", 0), ("high", 15), ("urgent", 60))
-def test_a_priority_overtakes_normal_builds_that_came_up_to_so_many_minutes_earlier(priority, minutes):
+def test_priority_overtakes_by_fixed_minutes(priority, minutes):
     for seconds, order in ((60 * minutes - 1, "a2 a1"), (60 * minutes + 1, "a1 a2")):
         assert names(queue("", [job("a1"), job("a2", seconds, priority)]).order) == order
 
@@ -72,11 +72,11 @@ def test_a_priority_overtakes_normal_builds_that_came_up_to_so_many_minutes_earl
     up_to_twice_their_own_limit=(queue("aaaaaabb", many("c", 1)), "a", True, False),
     up_to_twice_the_limit=(queue("aaabbcccdd", many("c", 1)), "e", True, False),
 )
-def test_a_new_build_has_room_if_none_waits_for_it_or_if_it_is_small(line, whose, small, room):
+def test_new_build_needs_free_slot_unless_small(line, whose, small, room):
     assert line.has_capacity(whose, small=small) is room
 
 
-def test_builds_are_refused_for_a_third_party_with_half_of_the_places_and_for_all_without_places():
+def test_queue_limits_per_tenant_and_total():
     half, full = queue("aaa", many("a", 5)), queue("", [one for whose in "abcde" for one in many(whose, 2)])
     assert half.refusal("b") is None
     assert "queued builds of tenant a: 5 (limit 5); running builds: 3 (limit 5)" in half.refusal("a")
@@ -87,16 +87,16 @@ def test_builds_are_refused_for_a_third_party_with_half_of_the_places_and_for_al
     never_another_repository=([start(), built(image_uri="elsewhere.test/evil:1")], f"{REPOSITORY}@{DIGEST}"),
     with_a_port_and_no_tag=([built(image_uri="r.test:5000/lambdas")], f"r.test:5000/lambdas@{DIGEST}"),
 )
-def test_an_image_is_rolled_out_by_its_digest(steps, name):
+def test_image_is_deployed_by_digest(steps, name):
     assert Function().after(steps).revision.image == name
 
 
 @cases(
     a_first_image=(worlds.absent(), image(), "skipped", OTHER),
-    a_newer_image=(sound(), image(), "skipped", OTHER),
-    other_settings=(sound(), configure(min_scale=1), "service_created", f"{REPOSITORY}@{DIGEST}"),
+    a_newer_image=(healthy_state(), image(), "skipped", OTHER),
+    other_settings=(healthy_state(), configure(min_scale=1), "service_created", f"{REPOSITORY}@{DIGEST}"),
 )
-def test_the_success_of_a_build_that_counted_as_lost_undoes_no_newer_image(before, since, status, runs):
+def test_late_success_keeps_newer_image(before, since, status, runs):
     after = Function(before).after(start(), 2200, failed(reason="lost"), 2300, since, built(time=at(100)))
     assert (after.reply.status, after.revision.image) == (status, runs)
 
@@ -107,38 +107,40 @@ def test_the_success_of_a_build_that_counted_as_lost_undoes_no_newer_image(befor
     after_the_deadline=([start(), 2100, start()], False),
     a_retry=([start(), start(retry=True)], True),
 )
-def test_a_request_joins_the_build_of_its_content_until_that_counts_as_lost(steps, joins):
+def test_request_joins_matching_build_until_lost(steps, joins):
     first, second = Function().after(steps).replies
     assert (second.status, second.fields["job_name"] == first.fields["job_name"]) == ("started", joins)
 
 
-def test_a_failed_build_is_recorded_with_the_end_of_its_log_and_over_once_its_mistake_is_taken_back():
+def test_failed_build_is_recorded_until_reverted():
     broken = Function().after(start("v1"), built(), start("bad"), failed(exit_code=137, log_tail=LOG))
-    kept = broken.state.build
-    assert (kept.reason, kept.exit_code, kept.has_job, kept.log_tail) == ("oom", 137, False, LOG[-4096:])
+    build = broken.state.build
+    assert (build.reason, build.exit_code, build.has_job, build.log_tail) == ("oom", 137, False, LOG[-4096:])
     after = broken.after(start("v1"))
     assert after.reply.status == "skipped"
     assert (after.state.build.status, after.revision.number) == ("superseded", 1)
 
 
 @cases(worlds.absent(), worlds.running(), worlds.updating(), worlds.broken())
-def test_the_forecast_of_a_build_equals_its_end_but_for_image_time_and_scan(before):
+def test_forecast_matches_build_result(before):
     request = worlds.ready(deploy(configuration=Configuration(max_scale=50), canary=(10, 50)), "v2")
     state, _ = decide(before, request, NOW)
-    refusing = ScanSettings(severity="critical", missing="refuse")
-    foreseen = after_build(state, replace(request, scan_policy=refusing), NOW)
-    real, then = Function(state).after(60, built()).state, foreseen.deployment
+    strict_policy = ScanSettings(severity="critical", missing="refuse")
+    forecast = after_build(state, replace(request, scan_policy=strict_policy), NOW)
+    real, then = Function(state).after(60, built()).state, forecast.deployment
     assert replace(real.deployment, image=state.build.image, deployed_at=NOW, cause=then.cause) == then
-    assert replace(real.rollout, began_at=NOW) == foreseen.rollout
-    assert (foreseen.configuration.max_scale, foreseen.build.status) == (50, BuildStatus.SUCCEEDED)
+    assert replace(real.rollout, began_at=NOW) == forecast.rollout
+    assert (forecast.configuration.max_scale, forecast.build.status) == (50, BuildStatus.SUCCEEDED)
     for other in (worlds.delete(), worlds.cancel(), worlds.rollback()):
         assert after_build(state, EventInput(event=other), NOW) is state
 
 
-def test_findings_in_the_image_that_runs_are_recorded_with_their_first_time():
+def test_findings_keep_first_detection_time():
     def scan(count, name=f"{REPOSITORY}@{DIGEST}"):
-        found = (Finding(id=f"CVE-{number}", package="openssl", severity="HIGH") for number in range(count))
-        return ImageScanned(image=name, findings=tuple(found))
+        findings = (
+            Finding(id=f"CVE-{number}", package="openssl", severity="HIGH") for number in range(count)
+        )
+        return ImageScanned(image=name, findings=tuple(findings))
 
     exposed = Function(worlds.running()).after(scan(1))
     more = exposed.after(60, scan(2)).state.exposure

@@ -1,4 +1,4 @@
-"""Deployments: what a function allows, which settings they have, who made them, and the way back."""
+"""Deployments: validation, settings, authors and rollbacks."""
 
 from dataclasses import replace
 
@@ -10,7 +10,7 @@ from automation.functions.state import BuildStatus
 from components.settings.scan import ALLOW, ScanSettings
 from tests.automation import worlds
 from tests.automation.functions import stories
-from tests.automation.functions.rollouts import sound
+from tests.automation.functions.rollouts import healthy_state
 from tests.automation.functions.stories import (
     Function,
     breaks,
@@ -26,10 +26,12 @@ from tests.automation.functions.stories import (
     runs,
     start,
 )
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import DIGEST, deploy
 
-NEW, SOUND, GROWN, RUNNING = (Function(one()) for one in (worlds.absent, sound, worlds.grown, worlds.running))
+NEW, HEALTHY, GROWN, RUNNING = (
+    Function(one()) for one in (worlds.absent, healthy_state, worlds.with_three_revisions, worlds.running)
+)
 DURABLE, NO_ROOM = RUNNING.after(configure(durable=Durable())), {"not_durable": "no room"}
 TWO, BACK = NEW.after(runs("v1"), runs("v2")), [rollback(), ready()]
 AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
@@ -63,8 +65,8 @@ AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
     ),
     (GROWN, rollback("9"), {}, "'9' not found in tp1/parser1; allowed: 1 (event e1), 2"),
 )
-def test_an_event_is_refused_for_what_function_or_environment_lack(before, steps, environment, problem):
-    with refused(problem):
+def test_rejects_unsupported_events(before, steps, environment, problem):
+    with expect_error(problem):
         assert before.after(steps, **environment).revision != before.revision
 
 
@@ -85,20 +87,20 @@ PLAIN, LIMIT = image(configuration=Configuration()), {"failures": FailureLimit(p
     schedules_come_back=([configure(**NIGHTLY), PLAIN, rollback()], "rolled_back", 5, NIGHTLY),
     settings_come_back=([image(configuration=ONE.configuration), rollback("3")], "rolled_back", 5, {}),
 )
-def test_a_revision_has_the_settings_that_events_have_named(steps, status, number, expected):
-    after = SOUND.after(steps)
+def test_revision_has_requested_settings(steps, status, number, expected):
+    after = HEALTHY.after(steps)
     assert (after.reply.status, after.revision.number) == (status, number)
     assert after.revision.configuration == after.state.configuration == Configuration(**expected)
 
 
 @cases((image(), BuildStatus.RUNNING), (rollback(), BuildStatus.RUNNING), (rollback(), BuildStatus.QUEUED))
-def test_an_image_or_a_rollback_gives_up_the_build_under_way(event, status):
-    after = Function(replace(worlds.grown(), build=worlds.build(status=status))).after(event)
+def test_image_or_rollback_supersedes_build(event, status):
+    after = Function(replace(worlds.with_three_revisions(), build=worlds.build(status=status))).after(event)
     assert (after.state.phase, after.state.build.status, after.revision.number) == ("ready", "superseded", 4)
     assert after.after(built()).state == after.state
 
 
-def test_code_that_runs_is_skipped_with_its_failure_if_it_does_not_work():
+def test_unchanged_code_is_skipped_with_health():
     assert "is already up to date" in RUNNING.after(start("v0")).reply.message
     assert "is not healthy: exit code 1" in NEW.after(image(), crashing(60), image()).reply.message
     reply = NEW.after(start(), built(), crashing(60), start()).reply
@@ -111,13 +113,13 @@ def env(**variables):
 
 
 DATA, MIXED = {"HANDLER_EVENT": "data"}, {"HANDLER_EVENT": "mixed"}
-DOORS = (start(), deploy(code={"parser.py": b""}), deploy(image=stories.OTHER))
+DEPLOY_EVENTS = (start(), deploy(code={"parser.py": b""}), deploy(image=stories.OTHER))
 EARLIER = (worlds.running, worlds.building, worlds.broken, worlds.cancelled)
 
 
 @cases(
-    *((NEW, [door], DATA) for door in (*DOORS, built())),
-    *((Function(make()), [door], {}) for make in EARLIER for door in DOORS),
+    *((NEW, [door], DATA) for door in (*DEPLOY_EVENTS, built())),
+    *((Function(make()), [door], {}) for make in EARLIER for door in DEPLOY_EVENTS),
     made_anew=(RUNNING, [delete(), start()], DATA),
     others_change=(RUNNING, [env(A="1")], {"A": "1"}),
     others_change_around_it=(RUNNING, [env(**MIXED), env(A="1", Z="2")], {"A": "1", **MIXED, "Z": "2"}),
@@ -125,8 +127,8 @@ EARLIER = (worlds.running, worlds.building, worlds.broken, worlds.cancelled)
     rolled_back=(RUNNING, [env(**DATA), env(**MIXED), rollback("1")], DATA),
     rolled_back_to_none=(RUNNING, [env(**DATA), rollback("0"), env(A="1")], {"A": "1"}),
 )
-def test_handler_event_is_data_for_new_functions_and_stays_until_it_is_named(before, steps, variables):
-    """In this order: another one would be another revision."""
+def test_handler_event_defaults_to_data_and_persists(before, steps, variables):
+    """The order matters: a different order would create a new revision."""
     assert before.after(steps).state.configuration.env == tuple(variables.items())
 
 
@@ -137,24 +139,26 @@ def test_handler_event_is_data_for_new_functions_and_stays_until_it_is_named(bef
     built_elsewhere=(Durable(), "", (), False),
     not_durable=(None, "a", (), False),
 )
-def test_a_durable_function_is_deceivable_until_its_wrapper_is_wary(durable, content, wary, deceivable):
-    one = replace(worlds.deployment(), content_hash=content, configuration=Configuration(durable=durable))
-    assert replace(worlds.running(), deployment=one, wary=wary).has_forgeable_history is deceivable
+def test_old_durable_wrapper_is_flagged(durable, content, wary, deceivable):
+    deployment = replace(
+        worlds.deployment(), content_hash=content, configuration=Configuration(durable=durable)
+    )
+    assert replace(worlds.running(), deployment=deployment, wary=wary).has_forgeable_history is deceivable
 
 
 # function.yaml and flags.
 
 
 def deployed(state, file=None, flags=None, unset=()):
-    """Return a function after `kn-lambda deploy`, and what that has said."""
-    told = {"flags": flags or {}, "unset": list(unset), **({} if file is None else {"file": file})}
-    data = {"metadata": {"name": "p1", "namespace": "tp1"}, "spec": {}, "layers": told}
+    """Returns the function's state after `kn-lambda deploy`, and the notes."""
+    layers = {"flags": flags or {}, "unset": list(unset), **({} if file is None else {"file": file})}
+    data = {"metadata": {"name": "p1", "namespace": "tp1"}, "spec": {}, "layers": layers}
     attributes = {"id": "1", "source": "s", "type": "io.knative.lambda.command.service.update"}
     event = parse(attributes, data, correlation_id="c", traceparent=None)
-    found = setting_layers.apply_layers(state, state.configuration, event.layers)
+    merged = setting_layers.apply_layers(state, state.configuration, event.layers)
     return replace(
-        setting_layers.apply_to_state(state, found), configuration=found.configuration
-    ), found.notes
+        setting_layers.apply_to_state(state, merged), configuration=merged.configuration
+    ), merged.notes
 
 
 A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
@@ -171,8 +175,8 @@ A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
 )
 def test_variables_follow_file_and_flags(deployments, variables):
     state = worlds.absent()
-    for each in deployments:
-        state, _ = deployed(state, *each)
+    for arguments in deployments:
+        state, _ = deployed(state, *arguments)
     assert dict(state.configuration.env) == variables
 
 
@@ -186,25 +190,25 @@ def test_variables_follow_file_and_flags(deployments, variables):
     ({"jobs": {"tries": 1}}, {"jobs": object()}, "jobs"),
     ({"runtime": {"handler": "app.start"}}, {"handler": "app.start"}, "runtime.handler"),
 )
-def test_a_section_that_left_the_file_goes_with_a_line(file, set_by_the_event, gone):
-    after, told = deployed(replace(deployed(worlds.absent(), file)[0], **set_by_the_event), {})
+def test_section_removed_from_file_is_reported(file, set_by_the_event, gone):
+    after, notes = deployed(replace(deployed(worlds.absent(), file)[0], **set_by_the_event), {})
     assert (after.configuration, after.jobs, after.handler or "") == (Configuration(), None, "")
-    assert f"{gone} is removed because it is no longer in function.yaml" in told
+    assert f"{gone} is removed because it is no longer in function.yaml" in notes
 
 
-def test_the_first_file_of_a_function_that_exists_only_says_what_would_go():
-    first, told = deployed(RUNNING.after(configure(env=(("A", "1"),), timeout_seconds=9)).state, B2)
-    assert [note.partition(" is set")[0] for note in told] == ["env.A", "timeoutSeconds"]
+def test_first_file_only_warns_about_removals():
+    first, notes = deployed(RUNNING.after(configure(env=(("A", "1"),), timeout_seconds=9)).state, B2)
+    assert [note.partition(" is set")[0] for note in notes] == ["env.A", "timeoutSeconds"]
     assert first.configuration == Configuration(env=(("A", "1"), ("B", "2")), timeout_seconds=9)
     assert deployed(first, B2)[0].configuration == Configuration(env=(("B", "2"),))
 
 
-def test_a_flag_that_wins_has_a_line_with_the_way_back():
+def test_flag_override_note_explains_reset():
     two, three = ({"scaling": {"minReplicas": number}} for number in (2, 3))
-    after, (told,) = deployed(deployed(worlds.absent(), {}, three)[0], two)
+    after, (note,) = deployed(deployed(worlds.absent(), {}, three)[0], two)
     assert after.configuration.min_scale == 3
-    assert told.startswith("scaling.minReplicas was set outside function.yaml and overrides ")
-    assert told.endswith("the value in the file; use --min auto to apply the value in the file")
+    assert note.startswith("scaling.minReplicas was set outside function.yaml and overrides ")
+    assert note.endswith("the value in the file; use --min auto to apply the value in the file")
     assert deployed(after, two, {}, ["scaling.minReplicas"])[0].configuration.min_scale == 2
 
 
@@ -229,27 +233,37 @@ BENS_RETRY, MIAS_NAME = by("ben", start(retry=True)), by("mia", worlds.name("par
     rollback=(GROWN.after(by("ben", rollback("1"))), [("ben", None, None), NOBODY]),
     settings=(GROWN.after(MIAS_NAME), [("mia", None, None), NOBODY]),
 )
-def test_a_revision_has_the_author_approver_and_commit_of_its_event(function, told):
+def test_revision_records_author_approver_and_commit(function, told):
     newest = function.described["revisions"][:2]
-    assert [(one["by"], one["approved_by"], (one["commit"] or {}).get("id")) for one in newest] == told
+    assert [
+        (revision["by"], revision["approved_by"], (revision["commit"] or {}).get("id")) for revision in newest
+    ] == told
 
 
-def test_a_revision_and_a_cancelled_build_have_the_reason_of_their_event_on_one_line():
+def test_reasons_are_recorded_on_one_line():
     steps = [code("v9", reason="1"), built(), image(reason="2"), configure("3", min_scale=1)]
     steps += [replace(rollback("1"), reason="too\nslow"), start("v8"), stories.cancel(reason="a typo")]
-    told = SOUND.after(steps).described
-    assert [one["reason"] for one in told["revisions"][:5]] == ["too slow", "3", "2", "1", None]
-    assert told["build"]["message"] == told["events"][0]["reason"] == "a typo"
+    description = HEALTHY.after(steps).described
+    assert [revision["reason"] for revision in description["revisions"][:5]] == [
+        "too slow",
+        "3",
+        "2",
+        "1",
+        None,
+    ]
+    assert description["build"]["message"] == description["events"][0]["reason"] == "a typo"
 
 
 # Rollbacks.
 
 # The event that makes a revision is the monitor's; senders of a rollback know the build.start.
 ASKED = NEW.after(start("v1", "wanted"), built(), 10, start("v2"), built(), start("v2", "skipped"))
-FIRST, SECOND, THIRD = worlds.grown().deployments
+FIRST, SECOND, THIRD = worlds.with_three_revisions().deployments
 # Versions until 72505c2 recorded the number of the copy that was restored.
 COPY, COPY_OF_COPY = replace(SECOND, number=4, restored=2), replace(SECOND, number=5, restored=4)
-COPIES = Function(replace(worlds.grown(), previous=(FIRST, SECOND, THIRD, COPY), deployment=COPY_OF_COPY))
+COPIES = Function(
+    replace(worlds.with_three_revisions(), previous=(FIRST, SECOND, THIRD, COPY), deployment=COPY_OF_COPY)
+)
 
 
 @cases(
@@ -269,7 +283,7 @@ COPIES = Function(replace(worlds.grown(), previous=(FIRST, SECOND, THIRD, COPY),
     other_settings_of_one_image=(NEW.after(runs("v1"), ONE, ready()), None, 1),
     past_copies_of_earlier_versions=(COPIES, None, 1),
 )
-def test_a_rollback_runs_the_revision_that_is_meant_as_a_new_one(before, named, meant):
+def test_rollback_restores_selected_revision(before, named, meant):
     after, number = before.after(rollback(named)), before.revision.number + 1
     assert (after.revision.number, after.revision.restored) == (number, meant)
     assert (after.reply.fields["restored"], after.revision.cause) == (meant, after.reply.fields["event_id"])
@@ -278,18 +292,18 @@ def test_a_rollback_runs_the_revision_that_is_meant_as_a_new_one(before, named, 
     assert f"is being rolled back to revision {meant} as revision {number}" in after.reply.message
 
 
-def test_ten_revisions_are_remembered_and_those_that_durable_runs_need():
+def test_retains_ten_revisions_plus_durable_ones():
     twelve = [rollback(str(number)) for number in range(2, 14)]
     needed = GROWN.after(twelve, awaited=frozenset({2, 3}))
     later = needed.after(rollback("14"), awaited=frozenset({3}))
-    assert [one.number for one in GROWN.after(twelve).state.previous] == [*range(5, 15)]
-    assert [one.number for one in needed.state.previous] == [2, 3, *range(5, 15)]
-    assert [one.number for one in later.state.previous] == [3, *range(6, 16)]
+    assert [revision.number for revision in GROWN.after(twelve).state.previous] == [*range(5, 15)]
+    assert [revision.number for revision in needed.state.previous] == [2, 3, *range(5, 15)]
+    assert [revision.number for revision in later.state.previous] == [3, *range(6, 16)]
 
 
-def test_a_revision_that_is_given_up_makes_no_durable_one_forgotten():
+def test_aborted_revision_keeps_durable_revisions():
     """Only an event tells which revisions runs need."""
     durable = NEW.after(runs("v0", configuration=Configuration(durable=Durable())))
     ten_more = [runs(f"v{number}") for number in range(1, 11)]
     after = durable.after(ten_more, breaks("v11"), awaited=frozenset({1}))
-    assert [one.number for one in after.state.previous] == [*range(1, 13)]
+    assert [revision.number for revision in after.state.previous] == [*range(1, 13)]

@@ -1,4 +1,4 @@
-"""What each event does in each phase, and that any order and any repetition end in the same place."""
+"""The effect of each event in each phase, and convergence under reordering and repetition."""
 
 from dataclasses import replace
 
@@ -14,7 +14,7 @@ from automation.functions.state import BuildStatus, Phase, RemoveStack, Tombston
 from automation.functions.state_machine import InvalidTransition
 from service.authorization import required_permission
 from tests.automation import worlds
-from tests.automation.functions.rollouts import sound
+from tests.automation.functions.rollouts import healthy_state
 from tests.automation.functions.stories import (
     Function,
     cancel,
@@ -25,8 +25,18 @@ from tests.automation.functions.stories import (
     rollback,
     start,
 )
-from tests.automation.tables import cases, refused
-from tests.automation.worlds import absent, at, broken, building, cancelled, deleted, grown, running, updating
+from tests.automation.tables import cases, expect_error
+from tests.automation.worlds import (
+    absent,
+    at,
+    broken,
+    building,
+    cancelled,
+    deleted,
+    running,
+    updating,
+    with_three_revisions,
+)
 
 DAY = 24 * 3600
 LATEST, EARLIER = worlds.build(), worlds.build(job="kaniko-build-tp1-parser1-ffffffff")
@@ -35,7 +45,7 @@ FOREIGN, BY_IMAGE_ALONE = worlds.complete(), worlds.complete(image_uri=LATEST.im
 COMMANDS = {"StoreContext": "store", "ApplyStack": "apply", "RemoveContexts": "remove", "SendReply": "reply"}
 
 
-def given_up(status):
+def with_aborted_build(status):
     return lambda: replace(running(), build=worlds.build(status=status))
 
 
@@ -65,42 +75,42 @@ def given_up(status):
     cancel_another=(building, cancel(build_id="build-9"), "building", "skipped", "apply"),
     cancel_nothing=(absent, cancel(), "absent", "skipped", "apply"),
     cancel_what_is_done=(running, cancel(), "ready", "skipped", "apply"),
-    rollback=(grown, rollback(), "ready", "rolled_back", "apply"),
-    rollback_to_the_present=(grown, rollback("3"), "ready", "skipped", "apply"),
+    rollback=(with_three_revisions, rollback(), "ready", "rolled_back", "apply"),
+    rollback_to_the_present=(with_three_revisions, rollback("3"), "ready", "skipped", "apply"),
     delete_nothing=(absent, delete(), "deleted", "deleted", "apply"),
     delete_a_build=(building, delete(), "deleted", "deleted", "apply remove"),
     delete=(running, delete(), "deleted", "deleted", "apply remove"),
     delete_twice=(deleted, delete(), "deleted", "deleted", "apply"),
 )
-def test_an_event_leads_to_its_phase_reply_and_commands(before, event, phase, status, commands):
+def test_event_transitions(before, event, phase, status, commands):
     after = Function(before()).after(event)
     assert (after.state.phase, after.reply.status) == (phase, status)
-    assert [COMMANDS[type(one).__name__] for one in after.commands] == [*commands.split(), "reply"]
+    assert [COMMANDS[type(emitted).__name__] for emitted in after.commands] == [*commands.split(), "reply"]
 
 
 @cases(
-    *((before, promote()) for before in (absent, building, broken, deleted, sound)),
+    *((before, promote()) for before in (absent, building, broken, deleted, healthy_state)),
     success_of_an_earlier_build=(building, worlds.complete(build=EARLIER)),
     success_of_an_unknown_build=(absent, worlds.complete(build=EARLIER)),
     success_after_deletion=(deleted, SUCCESS),
     success_after_cancellation=(cancelled, SUCCESS),
-    image_of_a_cancelled_build=(given_up(BuildStatus.CANCELLED), BY_IMAGE_ALONE),
-    image_of_a_superseded_build=(given_up(BuildStatus.SUPERSEDED), BY_IMAGE_ALONE),
+    image_of_a_cancelled_build=(with_aborted_build(BuildStatus.CANCELLED), BY_IMAGE_ALONE),
+    image_of_a_superseded_build=(with_aborted_build(BuildStatus.SUPERSEDED), BY_IMAGE_ALONE),
     foreign_image_after_deletion=(deleted, FOREIGN),
     foreign_image_during_a_build=(building, FOREIGN),
     failure_of_an_earlier_build=(building, worlds.failed(build=EARLIER)),
     failure_of_nothing=(running, FAILURE),
     failure_after_deletion=(deleted, FAILURE),
     failure_after_cancellation=(cancelled, FAILURE),
-    success_of_a_superseded_build=(given_up(BuildStatus.SUPERSEDED), SUCCESS),
+    success_of_a_superseded_build=(with_aborted_build(BuildStatus.SUPERSEDED), SUCCESS),
     outdated_cancellation=(building, cancel(sent=-101)),
-    outdated_rollback=(grown, rollback(sent=-101)),
+    outdated_rollback=(with_three_revisions, rollback(sent=-101)),
     rollback_before_deletion=(deleted, rollback(sent=-101)),
     outdated_deletion=(running, delete(sent=-101)),
     outdated_start=(running, start(sent=-101)),
     start_before_deletion=(deleted, start(sent=-101)),
 )
-def test_an_event_that_comes_too_late_or_means_nothing_changes_nothing(before, event):
+def test_late_or_irrelevant_event_is_skipped(before, event):
     after = Function(before()).after(event)
     assert (after.state, after.reply.status, len(after.commands)) == (before(), "skipped", 1)
 
@@ -121,26 +131,26 @@ RETRIED = [start(**B7), 10, failed(), cancel(**B7), 4000, start(retry=True, **B7
     retried_after_a_late_cancellation=(RETRIED, "started build_failed skipped started"),
     new_after_deletion=([start(), delete(), start()], "started deleted started"),
 )
-def test_events_count_by_their_time_and_without_one_by_their_arrival(steps, statuses):
+def test_events_are_ordered_by_time_or_arrival(steps, statuses):
     assert Function().after(steps).statuses == statuses
 
 
-def test_a_repeated_event_gets_the_first_reply_and_applies_the_stack_again():
+def test_duplicate_event_repeats_reply_and_apply():
     after = Function().after(FIRST, FIRST)
     assert (after.statuses, after.reply.fields) == ("started skipped", after.replies[0].fields)
-    assert [COMMANDS[type(one).__name__] for one in after.commands] == ["apply", "reply"]
+    assert [COMMANDS[type(emitted).__name__] for emitted in after.commands] == ["apply", "reply"]
     superseded_in_the_queue = Function().after(start(), superseded=(FIRST.meta,))
     assert superseded_in_the_queue.after(FIRST).reply.status == "skipped"
 
 
-def test_replies_are_kept_of_32_events_and_events_are_known_for_a_day():
+def test_dedup_keeps_32_replies_and_one_day():
     busy = Function().after(FIRST, *[delete()] * 500)
     assert [seen.id for seen in busy.state.handled] == [f"step-{number}" for number in range(469, 501)]
     assert busy.after(DAY - 3600, FIRST).state.phase is Phase.DELETED
     assert [seen.id for seen in busy.after(DAY + 3600, delete()).state.handled] == ["step-501"]
 
 
-def test_a_deleted_function_is_forgotten_after_a_day_and_no_other():
+def test_tombstone_expires_after_a_day():
     gone = Function(running()).after(delete())
     forgotten = gone.after(DAY, TombstoneExpired())
     assert (forgotten.state, type(*forgotten.commands)) == (absent(), RemoveStack)
@@ -150,15 +160,15 @@ def test_a_deleted_function_is_forgotten_after_a_day_and_no_other():
         assert error.value.details[-1].endswith("network.notifi.lambda.service.delete -> deleted")
 
 
-def test_only_a_rollback_that_names_its_revision_brings_a_deleted_function_back():
-    ran = replace(sound(), jobs=JobLimits(), from_file=("jobs",))
+def test_named_rollback_restores_deleted_function():
+    ran = replace(healthy_state(), jobs=JobLimits(), from_file=("jobs",))
     gone = Function(ran).after(delete(), delete())
-    back, anew = gone.after(rollback("3")).state, gone.after(image()).state
+    back, recreated = gone.after(rollback("3")).state, gone.after(image()).state
     assert back.deployment.runs_as(ran.deployment)
     assert (back.jobs, back.from_file, back.removed, back.deleted_at) == (ran.jobs, ("jobs",), None, None)
-    assert (anew.jobs, anew.from_file, anew.removed) == (None, (), None)
+    assert (recreated.jobs, recreated.from_file, recreated.removed) == (None, (), None)
     for revision in (None, "2"):
-        with refused("roll back to revision 3 to restore it"):
+        with expect_error("roll back to revision 3 to restore it"):
             gone.after(rollback(revision))
 
 
@@ -168,7 +178,7 @@ BAD = worlds.content_hash("bad")
 
 
 def command(number, what):
-    """Return the event with this place in a history; `what` is a content, or `delete`."""
+    """Returns the event at this position in a history. `what` is a content or `delete`."""
     return worlds.with_meta(
         delete() if what == "delete" else start(what), id=f"e{number}", time=at(number - 100)
     )
@@ -180,8 +190,8 @@ def result(build):
 
 
 @given(st.lists(st.sampled_from(["v1", "v2", "v3", "bad", "delete"]), min_size=1, max_size=8), st.data())
-def test_events_in_any_order_and_repetition_end_with_the_latest_one(history, data):
-    events = [command(*each) for each in enumerate(history)]
+def test_events_converge_in_any_order(history, data):
+    events = [command(*entry) for entry in enumerate(history)]
     order = data.draw(st.permutations(events + data.draw(st.lists(st.sampled_from(events), max_size=8))))
     function, builds = Function(), {}
     for event in order:
@@ -202,7 +212,7 @@ def test_events_in_any_order_and_repetition_end_with_the_latest_one(history, dat
     assert function.after(*order).state == state, "all of them once more change nothing"
 
 
-# Who may send what, and what they are told.
+# Permissions and replies.
 
 RETRY, JOB, DELETE = NEWER + "command.build.retry", LEGACY + "job.start", NEWER + "command.service.delete"
 OPERATORS_SEND = {RETRY, NEWER + "command.build.cancel"}
@@ -225,12 +235,14 @@ def event(kind, data, **attributes):
 
 
 @cases(*ACCEPTED_TYPES)
-def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
+def test_required_permission_by_event_type(kind):
     status = "failed" if kind.endswith(("build.failed", "timeout")) else "success"
     spec = {"source": {"type": "image", "image": {"repository": "registry.test/functions", "tag": "a"}}}
-    found = event(kind, {"image_uri": "registry.test/functions:a", "status": status, "spec": spec})
-    assert required_permission(found) == ("operate" if kind in OPERATORS_SEND else "deploy")
-    assert required_permission(found, again=True) == ("operate" if kind in OPERATORS_SEND_AGAIN else "deploy")
+    parsed = event(kind, {"image_uri": "registry.test/functions:a", "status": status, "spec": spec})
+    assert required_permission(parsed) == ("operate" if kind in OPERATORS_SEND else "deploy")
+    assert required_permission(parsed, again=True) == (
+        "operate" if kind in OPERATORS_SEND_AGAIN else "deploy"
+    )
 
 
 @cases(
@@ -248,12 +260,12 @@ def test_each_type_needs_the_right_to_deploy_unless_operators_may_send_it(kind):
     (DELETE, {}, {"dryrun": "true"}, "read"),
     (DELETE, {}, {"planid": "plan-" + "0" * 32}, "approve"),
 )
-def test_what_is_sent_again_needs_the_right_for_what_it_chooses(kind, data, attributes, right):
+def test_replay_permission_depends_on_content(kind, data, attributes, right):
     assert required_permission(event(kind, data, **attributes), again=True) == right
 
 
 @cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "its subscribers"))
-def test_an_event_is_answered_with_the_functions_that_it_starts(takers, named):
+def test_reply_names_subscribers(takers, named):
     meta = worlds.meta(type="order.paid")
     assert replies.event_published(meta, takers).message == f"order.paid will be delivered to {named}"
     assert (

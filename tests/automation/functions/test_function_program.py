@@ -1,4 +1,4 @@
-"""The service's settings in a build's Job and a function's objects, and why a pod waits."""
+"""Control plane settings in a build's Job and a function's objects, and pod wait reasons."""
 
 import itertools
 from dataclasses import replace
@@ -21,11 +21,11 @@ SETTINGS = settings(cache_repository="c", pull_secret="pull", push_secret="push"
 TRACED = replace(SETTINGS, function_otlp_endpoint="http://collector.test:4318", function_trace_ratio=0.1)
 
 
-def args(told=SETTINGS, **configuration):
-    return function_args(STATE, replace(DEPLOYMENT, configuration=Configuration(**configuration)), told)
+def args(config=SETTINGS, **configuration):
+    return function_args(STATE, replace(DEPLOYMENT, configuration=Configuration(**configuration)), config)
 
 
-def test_builds_and_functions_get_the_environments_secrets_cache_and_collector():
+def test_environment_secrets_cache_and_collector_are_applied():
     build, traced = build_args(STATE, BUILD, SETTINGS), environment(args(TRACED))
     assert (build.push_secret, build.cache_repository) == ("push", "registry.test/c")
     assert args().pull_secret == "pull"
@@ -37,12 +37,16 @@ def test_builds_and_functions_get_the_environments_secrets_cache_and_collector()
     assert "deployment.environment=dev" in traced["OTEL_RESOURCE_ATTRIBUTES"]
 
 
-def test_a_function_has_its_own_scale_and_time_limit_and_requests_no_more_than_its_limit():
-    made = args(min_scale=1, memory_limit="64Mi", timeout_seconds=5)
-    assert (made.min_scale, made.timeout_seconds, dict(made.variables)["TIMEOUT_SECONDS"]) == (1, 5, "5")
-    assert {one["memory"] for one in container(made)["resources"].values()} == {"64Mi"}
-    made = args(secrets=(SecretVariable(name="TOKEN", secret="function-x", key="token"),))
-    assert made.secret_variables == (("TOKEN", "function-x", "token"),)
+def test_function_settings_are_applied():
+    function = args(min_scale=1, memory_limit="64Mi", timeout_seconds=5)
+    assert (function.min_scale, function.timeout_seconds, dict(function.variables)["TIMEOUT_SECONDS"]) == (
+        1,
+        5,
+        "5",
+    )
+    assert {quantities["memory"] for quantities in container(function)["resources"].values()} == {"64Mi"}
+    function = args(secrets=(SecretVariable(name="TOKEN", secret="function-x", key="token"),))
+    assert function.secret_variables == (("TOKEN", "function-x", "token"),)
 
 
 FREE = ("AWS_REGION", "AWS_ACCESS_KEY_ID", "LOG_LEVEL", "OTEL_SERVICE_NAME", "HANDLER_EVENT", "durable")
@@ -58,15 +62,18 @@ FREE = ("AWS_REGION", "AWS_ACCESS_KEY_ID", "LOG_LEVEL", "OTEL_SERVICE_NAME", "HA
     ("AWS_ENDPOINT_URL_LAMBDA", "theirs", "http://own"),
     *((name, "theirs", "theirs") for name in FREE),
 )
-def test_the_platforms_own_variables_win_over_recorded_ones(name, usually, in_durable):
-    """An earlier platform has let specifications set some of them."""
+def test_platform_variables_override_recorded_ones(name, usually, in_durable):
+    """Earlier releases allowed specs to set some of them."""
     ways = ({"env": ((name, "theirs"),)}, {"secrets": (SecretVariable(name=name, secret="s", key="k"),)})
     for way, durable in itertools.product(ways, (None, Durable())):
-        made = args(replace(TRACED, function_report_refused=True), durable=durable, **way)
-        own = container(made)["env"]
-        found = {**environment(made), **{each["name"]: each.get("value", "theirs") for each in own}}
-        assert found[name] == (in_durable if durable else usually)
-        assert len({each["name"] for each in own}) == len(own)
+        function = args(replace(TRACED, function_report_refused=True), durable=durable, **way)
+        variables = container(function)["env"]
+        effective = {
+            **environment(function),
+            **{variable["name"]: variable.get("value", "theirs") for variable in variables},
+        }
+        assert effective[name] == (in_durable if durable else usually)
+        assert len({variable["name"] for variable in variables}) == len(variables)
 
 
 @cases(
@@ -74,10 +81,10 @@ def test_the_platforms_own_variables_win_over_recorded_ones(name, usually, in_du
     ("functions", (), "http://own/functions/t1"),
     ("functions", (("FUNCTIONS_URL", "theirs"),), "theirs"),
 )
-def test_functions_that_call_others_are_told_where(connection, env, address):
-    made = args(connections=(connection,), env=env)
-    assert dict(made.variables).get("FUNCTIONS_URL") == address
-    assert function_connections.names_from_labels(pod_labels(made)) == [connection]
+def test_functions_connection_sets_url(connection, env, address):
+    function = args(connections=(connection,), env=env)
+    assert dict(function.variables).get("FUNCTIONS_URL") == address
+    assert function_connections.names_from_labels(pod_labels(function)) == [connection]
 
 
 def unscheduled(reason, message):
@@ -89,7 +96,7 @@ EARLY = {"lastTimestamp": "2026-01-31T12:00:01Z", "message": "Error creating: no
 LATE = {"lastTimestamp": "2026-01-31T12:00:05Z", "message": FULL}
 
 
-def test_a_pod_without_a_node_and_a_job_without_a_pod_have_a_reason():
+def test_reports_scheduling_and_admission_failures():
     assert (
         unschedulable_reason(unscheduled("Unschedulable", "no cpu. preemption: no victims found."))
         == "no cpu"

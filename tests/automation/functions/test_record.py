@@ -1,4 +1,4 @@
-"""The record of a function's state: whole, readable, and safe with older and newer versions."""
+"""The stored record of a function's state, and its compatibility with other versions."""
 
 import datetime
 import enum
@@ -45,7 +45,7 @@ def written(state):
 
 
 @cases(FULL, FAILED, replace(worlds.running(), handler=""))
-def test_a_state_survives_its_record_which_is_one_line_without_spaces(state):
+def test_record_round_trips_as_compact_json(state):
     text = record.dumps(state)
     assert record.loads(text) == state
     assert ("\n" in text, '", "' in text) == (False, False)
@@ -60,20 +60,20 @@ def test_a_state_survives_its_record_which_is_one_line_without_spaces(state):
     '{"version":1,"function":["a","b"],"build":{"status":"?"}}',
     '{"version":1,"function":["a","b"],"desired_at":"yesterday"}',
 )
-def test_malformed_records_are_refused(text):
+def test_rejects_malformed_records(text):
     with pytest.raises(record.UnreadableRecord):
         record.loads(text)
 
 
-def test_what_older_replicas_do_not_know_is_in_fields_of_its_own_which_they_ignore():
+def test_new_data_uses_separate_fields():
     fields = written(FULL)
     assert (fields.pop("canary"), bool(fields.pop("authors"))) == ([7], True)
     assert fields == written(replace(FULL, canary=(), authors=()))
     assert not {"by", "senders", "summary"} & fields["parked"].keys()
 
 
-FREE = {"fields", "data", "counts", "fixable", "changes"}
-"""Fields with names of their own in them, which are kept as they are."""
+FREE_FORM_FIELDS = {"fields", "data", "counts", "fixable", "changes"}
+"""Fields with arbitrary keys, which are stored unchanged."""
 
 
 def marked(data, mark):
@@ -82,26 +82,28 @@ def marked(data, mark):
         return [marked(one, mark) for one in data]
     if not isinstance(data, dict):
         return data
-    return {name: one if name in FREE else marked(one, mark) for name, one in data.items()} | {"added": mark}
+    return {name: one if name in FREE_FORM_FIELDS else marked(one, mark) for name, one in data.items()} | {
+        "added": mark
+    }
 
 
 @cases(None, False, 0, "", "text", [], {}, [1, [None]], {"added": {"": True}})
-def test_what_a_newer_version_has_added_anywhere_is_written_back_unchanged(mark):
+def test_unknown_fields_round_trip(mark):
     newer = marked(written(FULL), mark)
     assert written(read(newer)) == newer
 
 
 @cases(stories.start(), stories.built(), stories.cancel(), stories.rollback(), stories.ready())
-def test_it_survives_updates_and_changes_no_decision(update):
-    state = replace(worlds.grown(), build=worlds.build())
+def test_unknown_fields_survive_updates(update):
+    state = replace(worlds.with_three_revisions(), build=worlds.build())
     plain, newer = (Function(one).after(update) for one in (state, read(marked(written(state), "x"))))
-    found = written(newer.state)
-    assert {one["added"] for one in (found, found["build"], *found["previous"])} == {"x"}
-    known = json.loads(json.dumps(found), object_hook=lambda it: {k: it[k] for k in it if k != "added"})
+    stored = written(newer.state)
+    assert {one["added"] for one in (stored, stored["build"], *stored["previous"])} == {"x"}
+    known = json.loads(json.dumps(stored), object_hook=lambda it: {k: it[k] for k in it if k != "added"})
     assert known == written(plain.state)
 
 
-def test_only_a_whole_specification_replaces_what_is_not_known_of_the_configuration():
+def test_only_full_spec_drops_unknown_settings():
     state = read(marked(written(replace(worlds.running(), configuration=Configuration(max_scale=3))), "x"))
     other = Configuration(max_scale=4)
     changed = replace(state, configuration=state.configuration.changed(other, frozenset({"max_scale"})))

@@ -1,4 +1,4 @@
-"""What others have changed of a function's objects, and how it is restored from what is left of it."""
+"""Drift in a function's objects, and restoration from what remains."""
 
 import json
 from dataclasses import replace
@@ -16,16 +16,16 @@ from tests.automation.worlds import content_hash
 
 SERVICE = DriftedResource(kind="Service", name="ns/lambda-tp1-parser1", change=GONE)
 TRIGGER = replace(SERVICE, kind="Trigger", change=CHANGED)
-KEPT = frozenset({content_hash("v1")})
+STORED_CODE = frozenset({content_hash("v1")})
 STARTS = Function().after(start(), 90, built())
 RUNS, CRASHES = STARTS.after(ready()), STARTS.after(crashing(150, since=90))
-BUILDS, FOREIGN = RUNS.after(start("v2")), Function().after(image("r@1"), ready())
+BUILDS, PREBUILT = RUNS.after(start("v2")), Function().after(image("r@1"), ready())
 CANARY = RUNS.after(image(), ready(), policy=RolloutPolicy(steps=(20,)))
-WHOLE, NO_IMAGE = SurvivingResources(has_image=True), SurvivingResources(has_image=False, code=KEPT)
+INTACT, NO_IMAGE = SurvivingResources(has_image=True), SurvivingResources(has_image=False, code=STORED_CODE)
 
 
 @cases(
-    (RUNS, WHOLE, Action.NONE, ""),
+    (RUNS, INTACT, Action.NONE, ""),
     (RUNS, SurvivingResources(), Action.NONE, ""),
     (RUNS, SurvivingResources(has_image=True, drifted=(TRIGGER,)), Action.NONE, ""),
     (RUNS, SurvivingResources(has_image=True, drifted=(SERVICE,)), Action.HEAL, "objects are missing"),
@@ -39,15 +39,15 @@ WHOLE, NO_IMAGE = SurvivingResources(has_image=True), SurvivingResources(has_ima
     ),
     (
         RUNS,
-        SurvivingResources(is_foreign=True, drifted=(SERVICE,), code=KEPT),
+        SurvivingResources(is_foreign=True, drifted=(SERVICE,), code=STORED_CODE),
         Action.BUILD,
         "its image is in another environment's registry",
     ),
     (RUNS, SurvivingResources(is_foreign=True, drifted=(SERVICE,)), Action.HEAL, "objects are missing"),
-    (RUNS, SurvivingResources(is_foreign=True, code=KEPT), Action.NONE, ""),
-    (FOREIGN, NO_IMAGE, Action.IMPOSSIBLE, "prebuilt image is missing: push r@1 again"),
-    (STARTS, WHOLE, Action.WAIT, "revision 1 is not ready yet"),
-    (CRASHES, WHOLE, Action.IMPOSSIBLE, "revision 1 failed: exit code 1"),
+    (RUNS, SurvivingResources(is_foreign=True, code=STORED_CODE), Action.NONE, ""),
+    (PREBUILT, NO_IMAGE, Action.IMPOSSIBLE, "prebuilt image is missing: push r@1 again"),
+    (STARTS, INTACT, Action.WAIT, "revision 1 is not ready yet"),
+    (CRASHES, INTACT, Action.IMPOSSIBLE, "revision 1 failed: exit code 1"),
     (CRASHES, SurvivingResources(has_image=True, drifted=(SERVICE,)), Action.HEAL, "objects are missing"),
     (BUILDS, SurvivingResources(has_job=True), Action.WAIT, "build is in progress"),
     (BUILDS, SurvivingResources(), Action.BUILD, "was interrupted"),
@@ -55,12 +55,12 @@ WHOLE, NO_IMAGE = SurvivingResources(has_image=True), SurvivingResources(has_ima
     (RUNS.after(start(force=True), failed()), NO_IMAGE, Action.BUILD, "the rebuild failed: oom"),
     (CANARY, NO_IMAGE, Action.BUILD, "`kn-lambda rollback tp1/parser1 2` to switch to the newer revision"),
 )
-def test_what_restores_a_function_follows_from_what_is_left(function, left, action, why):
-    found = drift.plan_restoration(function.state, left)
-    assert (found.action, why in found.why) == (action, True)
-    assert action is not Action.BUILD or function is BUILDS or found.revision == 1
+def test_restoration_action_depends_on_remains(function, left, action, why):
+    restoration = drift.plan_restoration(function.state, left)
+    assert (restoration.action, why in restoration.why) == (action, True)
+    assert action is not Action.BUILD or function is BUILDS or restoration.revision == 1
     if not drift.needs_code(function.state, left):
-        assert drift.plan_restoration(function.state, replace(left, code=frozenset())) == found
+        assert drift.plan_restoration(function.state, replace(left, code=frozenset())) == restoration
 
 
 @cases(
@@ -70,18 +70,23 @@ def test_what_restores_a_function_follows_from_what_is_left(function, left, acti
     ("the image r@1 cannot be pulled: no such host", Action.WAIT),
     ("the container cannot be started: secret not found", Action.WAIT),
 )
-def test_an_image_counts_as_gone_when_its_pod_cannot_pull_it(message, action):
-    left = SurvivingResources(seen=RolloutObserved(number=1, ready=False, message=message), code=KEPT)
-    assert drift.plan_restoration(STARTS.state, left).action is action
-    assert drift.plan_restoration(STARTS.state, replace(left, has_image=True)).action is Action.WAIT
+def test_pull_error_marks_image_as_missing(message, action):
+    remains = SurvivingResources(
+        seen=RolloutObserved(number=1, ready=False, message=message), code=STORED_CODE
+    )
+    assert drift.plan_restoration(STARTS.state, remains).action is action
+    assert drift.plan_restoration(STARTS.state, replace(remains, has_image=True)).action is Action.WAIT
 
 
 def test_a_plan_names_duration_objects_and_secrets():
     secrets = (SecretVariable(name="KEY", secret="function-tp1", key="KEY"),)
     state = RUNS.after(stories.configure(secrets=secrets), ready()).state
-    found = drift.plan_restoration(state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER)))
-    assert (found.revision, found.build_seconds) == (2, 90.0)
-    assert (found.objects, found.secrets) == (("Service ns/lambda-tp1-parser1",), (("function-tp1", "KEY"),))
+    restoration = drift.plan_restoration(state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER)))
+    assert (restoration.revision, restoration.build_seconds) == (2, 90.0)
+    assert (restoration.objects, restoration.secrets) == (
+        ("Service ns/lambda-tp1-parser1",),
+        (("function-tp1", "KEY"),),
+    )
 
 
 @cases(
@@ -91,12 +96,12 @@ def test_a_plan_names_duration_objects_and_secrets():
     ("spec.template.spec.containers", [{"name": "f", "env": [{"name": "T", "value": "hunter2"}]}], MASKED),
     long=("spec.x", "b" * 10_000 + "hunter2", "bbb"),
 )
-def test_drift_has_values_of_variables_masked_and_long_ones_cut(path, value, shown):
+def test_drift_values_are_masked_and_truncated(path, value, shown):
     differences = (Difference(path=path, before=None if shown is MASKED else "a", after=value),)
-    (found,) = drifted_resources(
+    (resource,) = drifted_resources(
         [Step(op="update", type="k:v1:Service", name="n", id="ns/n", differences=differences)]
     )
-    assert "hunter2" not in json.dumps(found.as_json())
-    assert shown in found.properties[0].found
-    assert len(found.properties[0].found) <= 200
-    assert shown is MASKED or found.as_json()["properties"][0]["recorded"] == "a"
+    assert "hunter2" not in json.dumps(resource.as_json())
+    assert shown in resource.properties[0].found
+    assert len(resource.properties[0].found) <= 200
+    assert shown is MASKED or resource.as_json()["properties"][0]["recorded"] == "a"

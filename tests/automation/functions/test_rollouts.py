@@ -1,4 +1,4 @@
-"""How a new revision comes to its traffic, when it is given up, and how it begins again after a loss."""
+"""Rollouts: traffic shifting, automatic rollback, and restart after the Service is lost."""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -10,7 +10,7 @@ from automation.functions.rollouts import RESTARTED_REASON
 from automation.functions.state import DriftHeal, DriftObserved, Phase, RolloutObserved
 from tests.automation import worlds
 from tests.automation.functions import stories
-from tests.automation.functions.rollouts import CANARY, sound
+from tests.automation.functions.rollouts import CANARY, healthy_state
 from tests.automation.functions.stories import Function, built, code, crashing, image, promote, ready
 from tests.automation.tables import cases
 from tests.automation.worlds import at
@@ -19,19 +19,19 @@ LIMIT = FailureLimit(percent=5, min_calls=20, watch_seconds=300)
 WATCHING = RolloutPolicy(failures=LIMIT)
 IN_STEPS = RolloutPolicy(steps=(10,), pause_seconds=60, failures=LIMIT)
 THIRD, FOURTH = "fn-00003", "fn-00004"
-NEW, SOUND, PAUSES = Function(), Function(sound()), Function(sound(CANARY))
-PLAIN = SOUND.after(image())
+NEW, HEALTHY, PAUSES = Function(), Function(healthy_state()), Function(healthy_state(CANARY))
+PLAIN = HEALTHY.after(image())
 STEPS = PAUSES.after(image())
 """Revision 4 gets 10 %, 50 % and all, a minute each, and has to be ready within 300 s."""
-WAITS = Function(sound(RolloutPolicy(steps=(20,)))).after(image(), ready(5))
-WATCHED, WATCHED_CANARY = (SOUND.after(image(), ready(5), policy=one) for one in (WATCHING, IN_STEPS))
+WAITS = Function(healthy_state(RolloutPolicy(steps=(20,)))).after(image(), ready(5))
+WATCHED, WATCHED_CANARY = (HEALTHY.after(image(), ready(5), policy=one) for one in (WATCHING, IN_STEPS))
 ANOTHER, CONFIGURE = image("registry.test/another:1"), stories.configure(min_scale=1)
 ONCE, RETRIED = code("v8", canary=(20,)), [stories.failed(), stories.start(retry=True)]
 
 
 def own_limit(percent, **more):
     limited = Configuration(failures=FailureLimit(percent=percent, **more))
-    return SOUND.after(image(configuration=limited), ready(5), policy=IN_STEPS)
+    return HEALTHY.after(image(configuration=limited), ready(5), policy=IN_STEPS)
 
 
 def calls(count, failures):
@@ -52,13 +52,13 @@ def calls(count, failures):
     promoted_and_then_ready=(STEPS, [promote(), ready(5)], None),
     replaced_by_another_canary=(STEPS, [ready(5), ANOTHER], (10, THIRD)),
     the_first_has_nobody_to_share_with=(NEW, [image(configuration=Configuration(rollout=CANARY))], (100, "")),
-    steps_of_one_deployment=(SOUND, [image(canary=(10, 50)), ready(5)], (10, THIRD)),
-    not_the_next=(SOUND, [image(canary=(10,)), ready(5), promote(), CONFIGURE], (100, FOURTH)),
+    steps_of_one_deployment=(HEALTHY, [image(canary=(10, 50)), ready(5)], (10, THIRD)),
+    not_the_next=(HEALTHY, [image(canary=(10,)), ready(5), promote(), CONFIGURE], (100, FOURTH)),
     with_the_functions_pause=(PAUSES, [image(canary=(30,)), ready(5), ready(64)], (30, THIRD)),
     and_none_of_its_steps=(PAUSES, [image(canary=(30,)), ready(5), ready(65)], None),
-    steps_of_a_build_joined_and_retried=(SOUND, [ONCE, code("v8"), RETRIED, built()], (20, THIRD)),
-    not_of_the_next_build=(SOUND, [ONCE, built(), ready(), promote(), code("v9"), built()], (100, FOURTH)),
-    nor_of_one_that_supersedes_it=(SOUND, [ONCE, code("v9"), built()], (100, THIRD)),
+    steps_of_a_build_joined_and_retried=(HEALTHY, [ONCE, code("v8"), RETRIED, built()], (20, THIRD)),
+    not_of_the_next_build=(HEALTHY, [ONCE, built(), ready(), promote(), code("v9"), built()], (100, FOURTH)),
+    nor_of_one_that_supersedes_it=(HEALTHY, [ONCE, code("v9"), built()], (100, THIRD)),
     steps_of_the_environment=(WATCHED_CANARY, [], (10, THIRD)),
     also_with_a_limit_of_its_own=(own_limit(40), [], (10, THIRD)),
     only_a_canary_is_promoted=(WATCHED, [promote(50)], (100, THIRD)),
@@ -70,7 +70,7 @@ def calls(count, failures):
     a_watched_one_is_stable_for_the_next=(WATCHED, [ANOTHER], (100, FOURTH)),
     a_watched_canary_is_not=(WATCHED_CANARY, [ANOTHER], (100, THIRD)),
 )
-def test_a_revision_gets_its_share_of_the_traffic(before, steps, share):
+def test_revision_gets_expected_traffic_share(before, steps, share):
     after = before.after(steps)
     assert (after.share, after.state.aborted_deployment) == (share, None)
 
@@ -89,7 +89,7 @@ def test_a_revision_gets_its_share_of_the_traffic(before, steps, share):
     of_another_revision=(STEPS, ready(900, number=3)),
     known_to_fail=(NEW.after(image(), crashing(60)), crashing(90)),
 )
-def test_an_observation_that_decides_nothing_changes_nothing(before, seen):
+def test_inconclusive_observation_changes_nothing(before, seen):
     assert before.after(seen).state == before.state
 
 
@@ -102,7 +102,7 @@ def test_an_observation_that_decides_nothing_changes_nothing(before, seen):
     (STEPS.after(ready(5), CONFIGURE), crashing(60), "exit code 1"),
     (PLAIN, crashing(40, since=10), "exit code 1"),
 )
-def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why):
+def test_failed_revision_rolls_back_to_stable(before, seen, why):
     after, stable = before.after(seen), before.state.find_deployment(3)
     assert (after.state.aborted_deployment.number, after.state.aborted_deployment.failure) == (
         before.revision.number,
@@ -119,14 +119,14 @@ def test_a_revision_that_fails_is_given_up_for_the_stable_one(before, seen, why)
     while_another_serves=(NEW.after(image(), ANOTHER, crashing(60, serving="fn-00001")), Phase.READY, 2),
     a_restored_one=(PLAIN.after(stories.starting(600), crashing(1200, since=700)), Phase.READY, 5),
 )
-def test_a_revision_that_fails_without_a_way_back_stays_and_may_become_ready(function, standing, number):
+def test_failed_revision_without_fallback_can_recover(function, standing, number):
     state = function.state
     assert (state.rollout.failure, state.visible_phase) == ("exit code 1", standing)
     assert state.deployment.number == number
     assert function.after(ready()).share is None
 
 
-# Its Knative Service is lost, and made again.
+# The Knative Service is lost and recreated.
 
 
 def healed(kind="Service", change=GONE):
@@ -134,11 +134,11 @@ def healed(kind="Service", change=GONE):
     return [DriftObserved(resources=(drifted,)), DriftHeal()]
 
 
-def test_a_ready_revision_has_knatives_name_and_the_time_and_others_once_its_service_is_made_again():
+def test_recreated_service_resets_revision_names():
     before = PLAIN.after(ready(5), ready(10))
     assert (before.revision.revision, before.revision.ready_at) == (FOURTH, at(5))
     after = before.after(10, healed())
-    assert {one.revision for one in after.state.deployments} == {""}
+    assert {deployment.revision for deployment in after.state.deployments} == {""}
     assert (after.share, after.state.rollout.began_at) == ((100, ""), at(10))
     again = after.after(ready(20, revision="fn-00001"))
     assert (again.revision.revision, again.revision.ready_at, again.share) == ("fn-00001", at(20), None)
@@ -157,7 +157,7 @@ HASTY = PAUSES.after(image(reason="faster"), ready(5))
     a_rollback_that_is_not_ready=(PLAIN.after(crashing(60)), 100, 5, RESTARTED_REASON),
     watched_with_all_of_the_traffic=(WATCHED, 100, 4, ""),
 )
-def test_a_rollout_begins_again_with_its_service(before, percent, applied, reason):
+def test_rollout_restarts_with_recreated_service(before, percent, applied, reason):
     state = before.after(healed()).state
     assert (state.deployment.number, state.deployment.reason) == (before.revision.number, reason)
     assert (state.rollout.percent, state.rollout.is_starting) == (percent, True)
@@ -165,27 +165,30 @@ def test_a_rollout_begins_again_with_its_service(before, percent, applied, reaso
 
 
 @cases(of_the_lost_one=(-1, ""), of_the_new_one=(0, "fn-00004"))
-def test_only_a_look_at_a_service_that_was_made_again_makes_it_ready(seconds, revision):
+def test_ignores_observation_of_lost_service(seconds, revision):
     lost = WATCHED.after(healed())
     assert lost.after(ready(at=at(lost.seconds + seconds))).revision.revision == revision
 
 
-def test_a_canary_gets_its_share_again_once_the_revision_beside_it_has_started():
+def test_canary_resumes_after_stable_revision_starts():
     lost = HASTY.after(healed())
     assert lost.after(stories.starting(10)).state == lost.state
     broken = lost.after(crashing(60, since=10))
     assert (broken.state.visible_phase, broken.state.rollout.failure) == (Phase.FAILED, "exit code 1")
     for before in (lost, broken):
-        beside = before.after(ready(90, revision="fn-00001"))
-        assert (beside.state.applied.number, beside.state.find_deployment(3).revision) == (4, "fn-00001")
-        assert (beside.share, beside.state.rollout.is_starting) == ((10, "fn-00001"), True)
-    state = beside.after(ready(95, revision="fn-00002")).state
+        restarted = before.after(ready(90, revision="fn-00001"))
+        assert (restarted.state.applied.number, restarted.state.find_deployment(3).revision) == (
+            4,
+            "fn-00001",
+        )
+        assert (restarted.share, restarted.state.rollout.is_starting) == ((10, "fn-00001"), True)
+    state = restarted.after(ready(95, revision="fn-00002")).state
     assert state.deployment.revision == "fn-00002"
     assert state.rollout.step_at == at(95)
     assert state.rollout.steps == (50,)
 
 
-def test_a_newest_revision_that_does_not_start_again_gives_way_to_the_one_before():
+def test_failed_restart_rolls_back():
     after = PLAIN.after(healed(), crashing(60, since=10))
     assert (after.revision.restored, after.share[0], after.state.aborted_deployment.failure) == (
         3,
@@ -196,16 +199,19 @@ def test_a_newest_revision_that_does_not_start_again_gives_way_to_the_one_before
 
 # Observations in any order.
 
-SOUND_FATES, BAD_FATES = ("works", "recovers"), ("breaks", "hangs", "errs")
-"""After some seconds a revision is ready; has failed for 20 s and is ready then; fails for good; is never
-ready; is ready, and fails its calls. The tag of its image has the fate and the seconds."""
+GOOD_FATES, BAD_FATES = ("works", "recovers"), ("breaks", "hangs", "errs")
+"""The behaviours of a revision after some seconds.
+
+It is ready (works), fails for 20 s and is then ready (recovers), fails permanently (breaks), is never ready
+(hangs), or is ready but fails its invocations (errs). The image tag has the behaviour and the seconds.
+"""
 STRICT = FailureLimit(percent=20, min_calls=10, watch_seconds=100)
 POLICIES = (
     RolloutPolicy(ready_within_seconds=120),
     RolloutPolicy(steps=(10, 50), pause_seconds=30, ready_within_seconds=120, failures=STRICT),
     RolloutPolicy(steps=(25,), ready_within_seconds=120),
 )
-HAPPENINGS = ("deploy", "configure", "promote", "rollback", *("look", "late look", "time") * 2)
+ACTIONS = ("deploy", "configure", "promote", "rollback", *("look", "late look", "time") * 2)
 
 
 def fate_of(revision):
@@ -213,8 +219,8 @@ def fate_of(revision):
     return (fate, int(seconds)) if seconds else ("works", 0)
 
 
-def look(function):
-    """Return how the newest revision stands now."""
+def observe(function):
+    """Returns an observation of the newest revision at the current time."""
     revision, now = function.revision, at(function.seconds)
     fate, seconds = fate_of(revision)
     since = int((now - revision.deployed_at).total_seconds()) - seconds
@@ -231,22 +237,22 @@ def look(function):
     )
 
 
-FATES = st.sampled_from(SOUND_FATES + BAD_FATES)
-HAPPENING = st.tuples(st.sampled_from(HAPPENINGS), FATES, st.integers(1, 60))
+FATES = st.sampled_from(GOOD_FATES + BAD_FATES)
+ACTION = st.tuples(st.sampled_from(ACTIONS), FATES, st.integers(1, 60))
 
 
-@given(st.lists(HAPPENING, min_size=8, max_size=30), st.sampled_from(POLICIES))
-def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observations(happenings, policy):
-    function, looks = SOUND, []
+@given(st.lists(ACTION, min_size=8, max_size=30), st.sampled_from(POLICIES))
+def test_healthy_revisions_survive_unreliable_observations(happenings, policy):
+    function, observations = HEALTHY, []
     for index, (what, fate, number) in enumerate(happenings):
-        looks += [look(function)] * (what == "look")
+        observations += [observe(function)] * (what == "look")
         step = {
             "deploy": image(f"registry.test/i{index}:{fate}-{number}"),
             "configure": stories.configure(max_scale=number),
             "promote": promote(number),
             "rollback": stories.rollback(),
-            "look": looks[-1:] if number > 15 else [],  # else nobody tells of it yet, or ever
-            "late look": looks and looks[number % len(looks)],
+            "look": observations[-1:] if number > 15 else [],  # otherwise the observation is delayed or lost
+            "late look": observations and observations[number % len(observations)],
             "time": function.seconds + number,
         }[what]
         twice = [worlds.with_meta(step, id=f"e-{index}")] * 2 if hasattr(step, "meta") else [step, []]
@@ -261,8 +267,10 @@ def test_working_revisions_keep_their_traffic_with_late_repeated_or_lost_observa
             stable = state.find_deployment(state.rollout.stable)
             assert (stable.revision or None, stable.failure) == (state.rollout.stable_revision, "")
             assert fate_of(stable)[0] != "breaks"
-    state = function.after([lambda now: now.seconds + 40, look] * 20).state
-    assert all(fate_of(one)[0] in BAD_FATES for one in state.previous if one.failure)
-    assert fate_of(state.deployment)[0] in (*SOUND_FATES, "errs")
-    if (left := state.rollout) and not left.failure:
-        assert (left.steps, left.percent < 100, policy.pause_seconds) == ((), True, 0), "it ends, or waits"
+    state = function.after([lambda now: now.seconds + 40, observe] * 20).state
+    assert all(fate_of(revision)[0] in BAD_FATES for revision in state.previous if revision.failure)
+    assert fate_of(state.deployment)[0] in (*GOOD_FATES, "errs")
+    if (unfinished := state.rollout) and not unfinished.failure:
+        assert (unfinished.steps, unfinished.percent < 100, policy.pause_seconds) == ((), True, 0), (
+            "it ends, or waits"
+        )

@@ -1,4 +1,4 @@
-"""The one judgement of a function, a deployment and an environment, and the words that people read of it."""
+"""The status of functions, deployments and environments, and its human-readable text."""
 
 from dataclasses import replace
 
@@ -16,7 +16,7 @@ from automation.functions.status import (
 )
 from tests.automation import worlds
 from tests.automation.functions import stories
-from tests.automation.functions.rollouts import CANARY, sound
+from tests.automation.functions.rollouts import CANARY, healthy_state
 from tests.automation.functions.stories import Function, image, ready, rollback, start
 from tests.automation.tables import cases
 from tests.automation.worlds import NOW, at
@@ -45,34 +45,34 @@ def run(number=1, message="KeyError: 'vat'", revision=3, minutes=5, place=("pric
 
 def after(*steps, policy=None):
     """Return the description of a function with three revisions after these steps."""
-    return Function(sound(policy)).after(*steps).described
+    return Function(healthy_state(policy)).after(*steps).described
 
 
-def changed(found, part, **fields):
-    return {**found, part: {**found[part], **fields}}
+def changed(description, part, **fields):
+    return {**description, part: {**description[part], **fields}}
 
 
 def failed(*runs, **seen):
     return Observed(now=NOW, failed=runs, **seen)
 
 
-def judged(found, seen=None):
+def summarize_status(description, seen=None):
     """Return the state, the worst condition, and the command that comes next."""
-    status = status_of(found, seen)
+    status = status_of(description, seen)
     if not status.conditions:
         return (status.state,)
     worst = status.conditions[0]
-    return status.state, worst.line, *(one.command for one in worst.remedies[:1] if one.command)
+    return status.state, worst.line, *(remedy.command for remedy in worst.remedies[:1] if remedy.command)
 
 
 F, BY_HAND = "tp1/parser1", replace(CANARY, pause_seconds=0)
-SOUND, STARTS, DELETED = after(), after(image()), after(stories.delete())
+HEALTHY, STARTS, DELETED = after(), after(image()), after(stories.delete())
 WAITS, MOVES_ON = (after(image(), ready(5), policy=one) for one in (BY_HAND, CANARY))
 BUILDS = after(start("v4", build_id="b"))
 UNBUILT = after(start("v4", build_id="b"), stories.failed(message="no PIL"))
-GIVEN_UP = Function().after(stories.runs("v1"), stories.breaks("v2")).described
+ROLLED_BACK = Function().after(stories.runs("v1"), stories.breaks("v2")).described
 CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="3.0.2")
-EXPOSURE = Exposure(image=sound().deployment.image, found_at=NOW, findings=(CVE, CVE))
+EXPOSURE = Exposure(image=healthy_state().deployment.image, found_at=NOW, findings=(CVE, CVE))
 PLAN = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
 PARKED, DRIFT = {"parked": PLAN}, {"drift": {"found_at": ""}}
 SYNTAX = 'parser cannot be imported: File "/app/code/a/b.py", line 3\n  if x\n     ^\nSyntaxError: no colon'
@@ -106,28 +106,35 @@ BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
     (failed(run(2, **AGAIN), run()), "failing", "1 invocation failed since revision 3", BACK),
     (failed(run(**AGAIN), has_more=True), "failing", "at least 1 invocation failed since revision 3", BACK),
 )
-def test_failed_calls_are_counted_and_told_by_their_most_frequent_error(seen, state, line, command):
-    assert judged(SOUND, seen) == (state, f"{line}: KeyError: 'vat' in prices.py, line 14", command)
+def test_failures_are_summarized_by_most_frequent_error(seen, state, line, command):
+    assert summarize_status(HEALTHY, seen) == (
+        state,
+        f"{line}: KeyError: 'vat' in prices.py, line 14",
+        command,
+    )
 
 
 @cases(
-    sound=(SOUND, None),
+    sound=(HEALTHY, None),
     a_canary_that_moves_on=(MOVES_ON, None),
     watched=(changed(WAITS, "rollout", percent=100), None),
-    an_earlier_revision_failed=(SOUND, failed(run(revision=2))),
-    failed_yesterday=(SOUND, failed(run(minutes=25 * 60))),
-    succeeded_at_last=(SOUND, failed(run(state="succeeded"))),
-    the_callers_fault=(SOUND, failed(run(error={"code": "VALIDATION_ERROR", "message": "x", "frames": []}))),
+    an_earlier_revision_failed=(HEALTHY, failed(run(revision=2))),
+    failed_yesterday=(HEALTHY, failed(run(minutes=25 * 60))),
+    succeeded_at_last=(HEALTHY, failed(run(state="succeeded"))),
+    the_callers_fault=(
+        HEALTHY,
+        failed(run(error={"code": "VALIDATION_ERROR", "message": "x", "frames": []})),
+    ),
 )
-def test_a_function_is_ready_and_nothing_else(found, seen):
-    assert judged(found, seen) == ("ready",)
+def test_healthy_function_is_ready(found, seen):
+    assert summarize_status(found, seen) == ("ready",)
 
 
-BROKEN, GAVE_UP = "revision 4 failed", "revision 2 was aborted and rolled back to revision 1"
-UNPULLED = changed(GIVEN_UP, "given_up", failure="the image i cannot be pulled")
+BROKEN, ROLLED_BACK_MESSAGE = "revision 4 failed", "revision 2 was aborted and rolled back to revision 1"
+UNPULLED = changed(ROLLED_BACK, "given_up", failure="the image i cannot be pulled")
 CRASHES, MISSPELT = (changed(STARTS, "rollout", failure=one) for one in ("exit code 1", SYNTAX))
 QUEUED = changed(BUILDS, "build", status="queued", queue={"position": 2, "waiting": 5})
-EXPOSED = describe(replace(sound(), exposure=EXPOSURE))
+EXPOSED = describe(replace(healthy_state(), exposure=EXPOSURE))
 FOUND = "CVE-1 in openssl, fixed in 3.0.2, and 1 more"
 
 
@@ -136,26 +143,33 @@ FOUND = "CVE-1 in openssl, fixed in 3.0.2, and 1 more"
     (CRASHES, "updating", f"{BROKEN}: exit code 1", f"rollback {F} 3"),
     (MISSPELT, "updating", f"{BROKEN}: SyntaxError: no colon in a/b.py, line 3", f"rollback {F} 3"),
     (QUEUED, "updating", "a build is queued: position 2 of 5 in the queue", "build logs b"),
-    (UNPULLED, "ready", f"{GAVE_UP}: the image i cannot be pulled", ""),
-    (changed(GIVEN_UP, "given_up", failure="x" * 300), "ready", f"{GAVE_UP}: {'x' * 200}…", f"logs {F}"),
-    (SOUND | PARKED, "ready", "a change by Ben is pending approval: gains a Secret", "approve p1"),
-    (SOUND | DRIFT, "ready", "the function's Kubernetes objects have drifted", f"diff {F} --drift"),
+    (UNPULLED, "ready", f"{ROLLED_BACK_MESSAGE}: the image i cannot be pulled", ""),
+    (
+        changed(ROLLED_BACK, "given_up", failure="x" * 300),
+        "ready",
+        f"{ROLLED_BACK_MESSAGE}: {'x' * 200}…",
+        f"logs {F}",
+    ),
+    (HEALTHY | PARKED, "ready", "a change by Ben is pending approval: gains a Secret", "approve p1"),
+    (HEALTHY | DRIFT, "ready", "the function's Kubernetes objects have drifted", f"diff {F} --drift"),
     (EXPOSED, "ready", f"the image has new vulnerabilities: {FOUND}", f"deploy FOLDER --name {F} --force"),
     (DELETED, "deleted", "the function can be restored", f"rollback {F} 3"),
     (describe(worlds.deleted()), "deleted", "", ""),
 )
-def test_a_function_has_a_state_its_worst_condition_and_a_next_command(found, state, line, command):
-    assert judged(found) == tuple(filter(None, (state, line, command)))
+def test_status_has_worst_condition_and_remedy(found, state, line, command):
+    assert summarize_status(found) == tuple(filter(None, (state, line, command)))
 
 
-def test_all_conditions_are_told_the_worst_first():
+def test_conditions_are_sorted_by_severity():
     status = status_of(UNBUILT | PARKED | DRIFT, failed(run()))
     reasons = ["CallsFailed", "BuildFailed", "ApprovalNeeded", "Drifted"]
-    assert ([one.reason for one in status.conditions], status.why) == (reasons, "no PIL")
+    assert ([condition.reason for condition in status.conditions], status.why) == (reasons, "no PIL")
 
 
-def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
-    assert [(each.label, each.command, each.data) for each in status_of(WAITS).conditions[0].remedies] == [
+def test_canary_offers_promote_and_rollback():
+    assert [
+        (remedy.label, remedy.command, remedy.data) for remedy in status_of(WAITS).conditions[0].remedies
+    ] == [
         ("Send 50% of traffic to revision 4", f"promote {F}", {"percent": 50}),
         ("Send all traffic to revision 4", f"promote {F} --all", {"percent": 100}),
         ("Roll back to revision 3", f"rollback {F} 3", {"revision": 3}),
@@ -163,24 +177,24 @@ def test_a_canary_offers_its_next_step_all_calls_and_the_way_back():
 
 
 @cases(
-    (SOUND, 3, "", None),
-    (SOUND, None, "", None),
+    (HEALTHY, 3, "", None),
+    (HEALTHY, None, "", None),
     (WAITS, 4, "", None),
     (UNBUILT, 3, "", None),
-    (GIVEN_UP, 3, "", None),
+    (ROLLED_BACK, 3, "", None),
     (STARTS, 4, "", "Starting"),
     (BUILDS, None, "b", "Building"),
     (UNBUILT, None, "b", "BuildFailed"),
     (changed(BUILDS, "build", status="cancelled"), None, "b", "BuildFailed"),
     (CRASHES, 4, "", "RevisionFailed"),
-    (GIVEN_UP, 2, "", "RevisionGivenUp"),
-    (SOUND, 2, "", "Overtaken"),
+    (ROLLED_BACK, 2, "", "RevisionGivenUp"),
+    (HEALTHY, 2, "", "Overtaken"),
     (BUILDS, None, "another", "Overtaken"),
     (DELETED, 3, "", "Overtaken"),
 )
-def test_a_deployment_is_judged_by_itself_not_by_the_newest(found, revision, build, reason):
-    stands = deployment_outcome(found, revision, build)
-    assert (stands and stands.reason) == reason
+def test_deployment_outcome_is_per_revision(found, revision, build, reason):
+    condition = deployment_outcome(found, revision, build)
+    assert (condition and condition.reason) == reason
 
 
 @cases(
@@ -201,16 +215,16 @@ def test_a_deployment_is_judged_by_itself_not_by_the_newest(found, revision, bui
     ({"dead_letters": 1, "poison": 2}, "1 event could not be delivered", "dlq ls"),
     ({"poison": 2}, "2 events failed too many replays", "dlq ls --poison"),
 )
-def test_an_environment_tells_causes_before_what_follows_from_them(seen, line, command):
+def test_environment_lists_causes_first(seen, line, command):
     first = environment_conditions(EnvironmentObservations(**seen))[0]
     assert (first.line, first.remedies[0].command) == (line, command)
     assert environment_conditions(EnvironmentObservations()) == ()
 
 
-def test_calls_that_failed_at_one_place_with_one_class_of_error_are_together():
+def test_failures_are_grouped_by_location_and_type():
     others = run(3, "ValueError: 7", attempts=3, more=2), run(4, place=("b.py", 1)), run(5, state="succeeded")
     first, second, third = group_failures([run(1, revision=4), run(2, "KeyError: 'country'"), *others])
-    assert [one["id"] for one in first.runs] == ["run-1", "run-2"]
+    assert [failure["id"] for failure in first.runs] == ["run-1", "run-2"]
     assert (first.has("run-2"), first.has("run-3")) == (True, False)
     assert (first.message, first.place, first.began_with) == ("KeyError: 'vat'", "prices.py, line 14", 3)
     assert (second.count, third.place) == (3, "b.py, line 1")
@@ -220,18 +234,21 @@ ALL, IN_STEPS = "receives all traffic", {"steps": [5], "pause_seconds": 9}
 
 
 @cases(
-    (SOUND, ALL, "was replaced", 2),
+    (HEALTHY, ALL, "was replaced", 2),
     (after(image(), policy=BY_HAND), "will receive 10% of traffic once it is ready", ALL, 3),
     (STARTS, "will receive all traffic once it is ready", ALL, 3),
     (WAITS, "receives 10% of traffic and is waiting to be promoted", "receives 90% of traffic", 3),
     (after(rollback("1"), ready()), ALL, "was replaced", None),
 )
-def test_revisions_are_told_by_their_traffic_with_the_one_to_go_back_to(found, newest, before, earlier):
-    assert [texts.describe_revision_traffic(found, one) for one in found["revisions"][:2]] == [newest, before]
+def test_describes_traffic_and_rollback_target(found, newest, before, earlier):
+    assert [texts.describe_revision_traffic(found, revision) for revision in found["revisions"][:2]] == [
+        newest,
+        before,
+    ]
     assert (texts.rollback_revision(found), texts.rollback_revision(Function().described)) == (earlier, None)
 
 
-def test_a_revision_is_told_by_author_and_deed():
+def test_describes_revision_author_and_action():
     revisions = after(image(reason="ticket 42"), worlds.name("parser.other"), rollback("1"))["revisions"]
     assert [" ".join(texts.describe_revision_change(revisions, at)).strip() for at in range(4)] == [
         "Rolled back to revision 1 as revision 6",
@@ -257,7 +274,7 @@ def test_a_revision_is_told_by_author_and_deed():
     ({"secrets": [{"name": "K", "secret": "shop", "key": "api"}]}, {"K": "from key api of Secret shop"}),
     ({"rollout": IN_STEPS}, {"Rollout": "5%, 100% of traffic, advancing every 9 s"}),
 )
-def test_settings_are_told_in_words_and_defaults_are_left_out(configuration, said):
+def test_describes_non_default_settings(configuration, said):
     assert dict(describe_settings(configuration)) == said
 
 
@@ -289,5 +306,5 @@ def test_times_are_relative_to_now(say, seconds, text):
 
 
 @cases((0, "0 ms"), (0.0004, "0.4 ms"), (0.0123, "12 ms"), (1, "1.0 s"), (59.96, "60.0 s"), (300, "300 s"))
-def test_durations_are_written_as_people_read_them(seconds, text):
+def test_formats_durations(seconds, text):
     assert texts.format_duration(seconds) == text

@@ -1,4 +1,4 @@
-"""Texts of tenants in pod statuses and in records of earlier versions."""
+"""Tenant-controlled text in pod statuses and in records of earlier versions."""
 
 from automation.functions.plans import PendingApproval
 from automation.functions.pods import process_exits
@@ -8,7 +8,7 @@ from tests.automation.worlds import NOW
 
 
 @cases(("[" * 2000, "[" * 300), ('{"message": "hi\\ud83d"}', "hi?"))
-def test_a_process_may_end_with_any_last_line(line, expected):
+def test_handles_any_termination_message(line, expected):
     ended = {"exitCode": 3, "finishedAt": NOW.isoformat(), "message": line}
     status = {"containerStatuses": [{"name": CONTAINER, "state": {"terminated": ended}}]}
     assert [end.why for end in process_exits({"metadata": {}, "status": status})] == [
@@ -16,7 +16,7 @@ def test_a_process_may_end_with_any_last_line(line, expected):
     ]
 
 
-def test_a_pending_plan_does_not_show_the_error_text_of_a_verdict():
+def test_pending_plan_hides_verdict_error_text():
     line = "calls: the last call fails: KeyError%s in a.py, line 3"
     ids = {"plan_id": "p", "id": "1", "source": "s", "type": "t", "rules": (), "correlation_id": "c"}
     plan = PendingApproval(

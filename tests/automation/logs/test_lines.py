@@ -1,4 +1,4 @@
-"""What lines of a log say to people, which call, event and correlation id they belong to, and progress."""
+"""Formatting of log lines, their attribution to invocations and events, and progress."""
 
 import json
 import math
@@ -12,8 +12,13 @@ IDS = {"third_party_id": "shop", "parser_id": "orders", "service": {"name": "f"}
 EVENT = {"source": "shop", "id": "e-1", "type": "order.paid", "subject": "17"}
 CALL = {"source": "s", "id": "c56ce544-5707-4573-a5a9-b459cdf59825", "subject": "shop/orders"}
 REQUEST = {"method": "GET", "path": "/a", "status": 404}
-WELL = {**IDS, "logger": "wrapper", "message": "the event was handled", "invocation": {"duration_ms": 3}}
-FAILED = {**WELL, "level": "error", "message": "the event was not handled", "error": "KeyError: 'vat'\nmore"}
+SUCCEEDED = {**IDS, "logger": "wrapper", "message": "the event was handled", "invocation": {"duration_ms": 3}}
+FAILED = {
+    **SUCCEEDED,
+    "level": "error",
+    "message": "the event was not handled",
+    "error": "KeyError: 'vat'\nmore",
+}
 
 
 @cases(
@@ -22,19 +27,19 @@ FAILED = {**WELL, "level": "error", "message": "the event was not handled", "err
     ({"message": "by winston", "service": "shop"}, "by winston service=shop"),
     ({"message": "lost", "error": "E: x", "stack": "E: x\n at"}, "lost"),
     ({"message": "late", "error": "E: x", "cloudevent": EVENT, **IDS}, 'late error="E: x"'),
-    ({**WELL, "cloudevent": EVENT}, "order.paid 17 succeeded in 3.0 ms"),
-    ({**WELL, "cloudevent": CALL}, "invocation c56ce544 succeeded in 3.0 ms"),
-    ({**WELL, "cloudevent": {}, "invocation": 7}, "invocation succeeded"),
+    ({**SUCCEEDED, "cloudevent": EVENT}, "order.paid 17 succeeded in 3.0 ms"),
+    ({**SUCCEEDED, "cloudevent": CALL}, "invocation c56ce544 succeeded in 3.0 ms"),
+    ({**SUCCEEDED, "cloudevent": {}, "invocation": 7}, "invocation succeeded"),
     ({**FAILED, "cloudevent": EVENT}, "order.paid 17 failed after 3.0 ms: KeyError: 'vat'"),
-    ({**WELL, "cloudevent": CALL, "http": REQUEST}, "GET /a returned 404 in 3.0 ms"),
+    ({**SUCCEEDED, "cloudevent": CALL, "http": REQUEST}, "GET /a returned 404 in 3.0 ms"),
     ({**FAILED, "cloudevent": CALL, "http": REQUEST}, "GET /a failed after 3.0 ms: KeyError: 'vat'"),
 )
-def test_a_line_has_its_fields_and_a_call_is_one_line(told, shown):
+def test_formats_structured_lines(told, shown):
     assert parse_message(json.dumps({"level": "info", **told})).text == shown
 
 
 @cases("order 17", '{"order": 17}', "{not json", "[1]", "7")
-def test_what_a_function_prints_stays_as_it_is(raw):
+def test_plain_output_is_unchanged(raw):
     assert (parse_message(raw).text, parse_message(raw).is_error, parse_message(raw).is_routine) == (
         raw,
         False,
@@ -43,14 +48,14 @@ def test_what_a_function_prints_stays_as_it_is(raw):
 
 
 @cases(
-    ({**WELL, "cloudevent": EVENT}, False, True, None),
+    ({**SUCCEEDED, "cloudevent": EVENT}, False, True, None),
     ({**FAILED, "cloudevent": EVENT}, True, False, ("shop", "e-1")),
     ({**IDS, "level": "error", "message": "not read", "cloudevent": EVENT}, True, False, None),
     ({**IDS, "message": "greeting"}, False, False, None),
 )
-def test_only_the_end_of_a_failed_call_leads_to_its_run(told, is_error, is_routine, failed_event):
-    said = parse_message(json.dumps({"level": "info", **told}))
-    assert (said.is_error, said.is_routine, said.failed_event) == (is_error, is_routine, failed_event)
+def test_only_failed_invocation_links_to_run(told, is_error, is_routine, failed_event):
+    parsed = parse_message(json.dumps({"level": "info", **told}))
+    assert (parsed.is_error, parsed.is_routine, parsed.failed_event) == (is_error, is_routine, failed_event)
 
 
 def line(second, text):
@@ -59,11 +64,15 @@ def line(second, text):
 
 def logged(second, message, call, *, duration_ms=1000, **fields):
     """Return a line of a function's runtime."""
-    said = {"timestamp": at(second).isoformat().replace("+00:00", "Z"), "level": "error", "message": message}
-    said |= {"logger": "wrapper", "correlation_id": f"c-{call}"}
-    said["invocation"] = {"id": call, "cold_start": False, "duration_ms": duration_ms}
-    said["cloudevent"] = {"id": f"e-{call}", "type": "order.created", "source": "shop"}
-    return line(second, json.dumps(said | fields))
+    record = {
+        "timestamp": at(second).isoformat().replace("+00:00", "Z"),
+        "level": "error",
+        "message": message,
+    }
+    record |= {"logger": "wrapper", "correlation_id": f"c-{call}"}
+    record["invocation"] = {"id": call, "cold_start": False, "duration_ms": duration_ms}
+    record["cloudevent"] = {"id": f"e-{call}", "type": "order.created", "source": "shop"}
+    return line(second, json.dumps(record | fields))
 
 
 def calls():
@@ -83,7 +92,7 @@ NAMED, AGAIN, SECOND_END = line(1, "asked for c-1."), line(8.5, "again"), logged
 
 def of_event(*lines):
     reader = EventLines("shop", "e-1")
-    return [found for one in lines for found in reader.feed(one)]
+    return [match for entry in lines for match in reader.feed(entry)]
 
 
 @cases(
@@ -92,7 +101,7 @@ def of_event(*lines):
     ([failed(5), logged(7, HANDLED, "2"), AGAIN, SECOND_END], *[[failed(5), AGAIN, SECOND_END]] * 2),
     ([NAMED, line(2, "asked for c-12"), line(3, "asked for xc-1")], [], [NAMED]),
 )
-def test_a_call_has_the_lines_that_were_written_during_it_once_it_has_ended(lines, by_event, by_correlation):
+def test_attributes_lines_to_finished_invocation(lines, by_event, by_correlation):
     assert (of_event(*lines), correlated(lines, "c-1")) == (by_event, by_correlation)
 
 
@@ -102,16 +111,16 @@ def test_a_call_has_the_lines_that_were_written_during_it_once_it_has_ended(line
     *({"cloudevent": event} for event in ("e-1", None)),
     *({"timestamp": time} for time in (5, "0001-01-01T00:00:00Z", "9999-12-31T23:59:59.999Z")),
 )
-def test_a_function_may_write_lines_that_look_like_its_runtimes_with_any_fields(said):
-    own = line(5, json.dumps(json.loads(END.text) | said))
-    lines = [line(4.9, json.dumps({"invocation": "x"})), own, failed(6)]
-    assert (lines[-1] in of_event(*lines), own in correlated(lines, "c-1")) == (True, True)
+def test_tolerates_forged_runtime_lines(said):
+    forged = line(5, json.dumps(json.loads(END.text) | said))
+    lines = [line(4.9, json.dumps({"invocation": "x"})), forged, failed(6)]
+    assert (lines[-1] in of_event(*lines), forged in correlated(lines, "c-1")) == (True, True)
     assert [entry.kind for entry in calls().feed(lines)] == ["failed"]
 
 
-def test_progress_is_the_latest_line_that_has_it():
-    said = {3: {"progress": 0.3}, 1: {"progress": "1/10"}, 4: {}, 6: {"progress": {"a": 1}}}
-    lines = [line(page, json.dumps({"message": f"page {page}", **more})) for page, more in said.items()]
+def test_progress_comes_from_latest_line():
+    fields = {3: {"progress": 0.3}, 1: {"progress": "1/10"}, 4: {}, 6: {"progress": {"a": 1}}}
+    lines = [line(page, json.dumps({"message": f"page {page}", **more})) for page, more in fields.items()]
     lines += [line(5, 'no "progress" at all'), line(7, '{"progress":' + "[" * 5000)]
     assert progress(lines) == {"value": 0.3, "message": "page 3", "at": "2026-01-31T12:00:03+00:00"}
     assert progress(lines[2:]) is None

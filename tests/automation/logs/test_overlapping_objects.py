@@ -6,7 +6,7 @@ from tests.automation.memory import MemoryObjects
 from tests.automation.worlds import FUNCTION
 
 
-def test_overlapping_lines_are_read_once_and_lines_that_were_printed_twice_stay():
+def test_deduplicates_overlap_but_keeps_repeats():
     logs = BucketLogStore(MemoryObjects())
     lines = [PodLine(at, "pod", 1, text) for at, text in [(1, "a"), (1, "a"), (2, "b"), (3, "a")]]
     logs.put(FUNCTION, lines[:3])

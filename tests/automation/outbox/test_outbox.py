@@ -1,4 +1,4 @@
-"""Emitted events arrive once each after failures and deaths on the way, and never for failed updates."""
+"""Emitted events arrive once despite failures and crashes, and never for failed updates."""
 
 import contextlib
 import dataclasses
@@ -13,17 +13,17 @@ from automation.outbox.cloudevents import source
 from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
 from tests.automation.tables import cases
-from tests.automation.telling import TellingWorld
+from tests.automation.telling import EmittingWorld
 from tests.automation.worlds import approving, dry, with_meta
 from tests.waiting import wait_for
 
 FIRST = ["build.started", "function.created", "build.completed", "service.created"]
 LAST = ["build.started", "build.cancelled", "function.deleted", "service.deleted"]
-LIFE = [f"lifecycle.{type}" for type in FIRST + LAST]
-"""Of a function that is built, rolled out, built anew and deleted meanwhile."""
+LIFECYCLE_TYPES = [f"lifecycle.{type}" for type in FIRST + LAST]
+"""The events of a function that is built, rolled out, rebuilt and deleted during the rebuild."""
 
 
-def live(world):
+def run_lifecycle(world):
     world.complete(world.start("first"))
     world.put(CODE + b"# newer\n")
     world.start()
@@ -41,16 +41,16 @@ def settle(world):
 def world(make_world, monkeypatch):
     monkeypatch.setattr(outbox, "FIRST_DELAY_SECONDS", 0.002)
     monkeypatch.setattr(outbox, "CLEANUP_INTERVAL_SECONDS", 0.002)
-    return make_world(TellingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.CALLBACKS}))
+    return make_world(EmittingWorld, kinds=frozenset({Kind.LIFECYCLE, Kind.CALLBACKS}))
 
 
-def test_events_of_a_functions_life_arrive_in_order_once_and_none_for_a_failed_update(world):
+def test_lifecycle_events_arrive_once_in_order(world):
     world.cluster.refuse("create", "Job")
     with pytest.raises(PlatformError):
         world.start()
     world.cluster.refusals.clear()
-    live(world)
-    assert world.told() == LIFE
+    run_lifecycle(world)
+    assert world.told() == LIFECYCLE_TYPES
     settle(world)
     first, count = world.broker.events[0], len(world.broker.got)
     assert first.items() >= {"specversion": "1.0", "source": "io.knative.lambda/builder/tp1/p1"}.items()
@@ -62,14 +62,16 @@ def test_events_of_a_functions_life_arrive_in_order_once_and_none_for_a_failed_u
     assert len(world.broker.got) == count, "a settled record is not sent again"
 
 
-def test_events_that_were_sent_leave_the_record_with_the_next_update(world):
+def test_next_update_prunes_sent_events(world):
     started = world.start()
     world.outbox.close(10)
     world.complete(started)
-    assert [one.type for one in world.recorded.outbox] == [f"io.knative.lambda.{one}" for one in LIFE[2:4]]
+    assert [one.type for one in world.recorded.outbox] == [
+        f"io.knative.lambda.{one}" for one in LIFECYCLE_TYPES[2:4]
+    ]
 
 
-def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(world, monkeypatch):
+def test_broker_outage_blocks_only_when_outbox_is_full(world, monkeypatch):
     monkeypatch.setattr(outbox, "MAX_UNSENT", 4)
     world.broker.failing = 1.0
     assert world.roll_out().status == "service_created"
@@ -77,22 +79,22 @@ def test_answers_do_not_wait_for_a_broker_that_is_down_until_too_many_events_do(
         world.do(world.delete())
     assert (world.recorded.deleted_at, "Job" in world.cluster.kinds()) == (None, True)
     world.broker.failing = 0.0
-    wait_for(lambda: world.broker.types == LIFE[:4])
+    wait_for(lambda: world.broker.types == LIFECYCLE_TYPES[:4])
 
 
-def test_a_deleted_function_is_not_forgotten_before_its_last_events_are_sent(world):
+def test_tombstone_stays_until_events_are_sent(world):
     world.broker.failing = 1.0
-    live(world)
+    run_lifecycle(world)
     world.told()
     world.clock.forward(hours=30)
     assert world.cleanup.round() == 0
     world.broker.failing = 0.0
     world.clock.forward(minutes=10)
     wait_for(lambda: world.cleanup.round() == 1)
-    assert world.broker.types[-1] == LIFE[-1]
+    assert world.broker.types[-1] == LIFECYCLE_TYPES[-1]
 
 
-async def test_events_of_the_platform_itself_are_skipped_when_they_return_and_outdate_no_plan(world):
+async def test_own_events_are_skipped(world):
     echo = with_meta(world.build_complete(world.start()), source=source(world.function))
     assert ((await world.send(echo)).status, world.cluster.kinds()) == ("skipped", ["Job"])
     world.put(CODE + b"# newer\n")
@@ -101,7 +103,7 @@ async def test_events_of_the_platform_itself_are_skipped_when_they_return_and_ou
     assert world.do(approving(event, plan)).status == "started"
 
 
-def test_callbacks_go_to_every_context_id_of_a_build(world):
+def test_callbacks_reach_every_context_id(world):
     started = world.start(context_id="began it")
     world.start(context_id="joined it")
     world.do(dataclasses.replace(world.build_start(context_id="newest"), other_contexts=("overtaken",)))
@@ -110,22 +112,22 @@ def test_callbacks_go_to_every_context_id_of_a_build(world):
     world.complete(started)
     world.start(context_id="came late")
     world.told()
-    heard = sorted((answer["contextId"], answer["succeeded"]) for answer in world.scheduler.got)
-    assert heard == [(id, True) for id in ("began it", "came late", "joined it", "newest", "overtaken")]
+    callbacks = sorted((callback["contextId"], callback["succeeded"]) for callback in world.scheduler.got)
+    assert callbacks == [(id, True) for id in ("began it", "came late", "joined it", "newest", "overtaken")]
 
 
-def test_a_refused_event_and_a_scheduler_that_is_down_delay_no_other_event(world):
-    world.broker.refused.add(f"io.knative.lambda.{LIFE[0]}")
+def test_failed_deliveries_do_not_block_others(world):
+    world.broker.refused.add(f"io.knative.lambda.{LIFECYCLE_TYPES[0]}")
     world.scheduler.failing = 1.0
     world.complete(world.start(context_id="ctx-1"))
-    wait_for(lambda: world.broker.types == LIFE[1:4])
+    wait_for(lambda: world.broker.types == LIFECYCLE_TYPES[1:4])
     assert world.outbox.numbers().counts["lifecycle", "refused"] == 1
     world.scheduler.failing = 0.0
     world.scheduler.wait_for(lambda got: got and got[0]["contextId"] == "ctx-1")
 
 
 @cases(taken=(True, 1), the_list_is_full=(False, 2))
-def test_deliveries_are_scheduled_once_for_updates_in_a_row(is_taken, visits, monkeypatch):
+def test_consecutive_updates_schedule_one_delivery(is_taken, visits, monkeypatch):
     monkeypatch.setattr(outbox.OutboxSender, "schedule", schedule := Mock(return_value=is_taken))
     box = outbox.Outbox(None, None)
     for _ in range(2):
@@ -133,14 +135,14 @@ def test_deliveries_are_scheduled_once_for_updates_in_a_row(is_taken, visits, mo
     assert [call.args[0] for call in schedule.call_args_list] == ["stack"] * visits
 
 
-def test_records_are_cleared_of_sent_events_one_after_the_other_with_a_pause(monkeypatch):
+def test_outbox_cleanup_is_paced(monkeypatch):
     monkeypatch.setattr(outbox.REAL, "monotonic", lambda: 100)
     (box := outbox.Outbox(None, None)).start((settled := []).append)
     assert [box._process(stack) for stack in "abcb"] == [None, pytest.approx(0.2), pytest.approx(0.4), None]
     assert settled == ["a", "b"]
 
 
-def test_retries_begin_after_a_quarter_of_a_second_and_double_with_each_failure_in_a_row():
+def test_retries_back_off_exponentially():
     down = DependencyUnavailable("down")
     sender = outbox.OutboxSender("outbox", Mock(side_effect=[down, down, None, down]))
     sender.schedule = Mock()
@@ -150,14 +152,14 @@ def test_retries_begin_after_a_quarter_of_a_second_and_double_with_each_failure_
     assert [retry_delay(failures) for failures in (3, 4, 8, 9, 10, 5000)] == [1, 2, 32, 60, 60, 60]
 
 
-def test_a_sink_that_fails_repeatedly_is_paused_and_then_tried_once_and_one_that_refuses_is_not():
-    sink, clock, away = Mock(), Mock(), DependencyUnavailable("away")
+def test_breaker_opens_on_outage_not_rejection():
+    sink, clock, outage = Mock(), Mock(), DependencyUnavailable("away")
     guarded = GuardedSink(sink, CircuitBreaker(BreakerPolicy(failures=5, open_seconds=60), clock))
-    periods = [(0, EventRejected("400"), 8), (0, away, 5), (60, away, 1), (121, None, 8)]
+    periods = [(0, EventRejected("400"), 8), (0, outage, 5), (60, outage, 1), (121, None, 8)]
     for seconds, error, tries in periods:
         clock.return_value = seconds
         sink.send = Mock(side_effect=error)
         for _ in range(8):
             with pytest.raises(type(error)) if error else contextlib.nullcontext():
                 guarded.send(None)
-        assert (sink.send.call_count, guarded.breaker.is_open) == (tries, error is away)
+        assert (sink.send.call_count, guarded.breaker.is_open) == (tries, error is outage)

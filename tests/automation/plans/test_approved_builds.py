@@ -1,4 +1,4 @@
-"""Gates hold a deployment before its build, and one approval covers the build's beginning and its end."""
+"""Gates hold a deployment before its build, and one approval covers the build and its rollout."""
 
 from dataclasses import replace
 
@@ -8,8 +8,8 @@ from automation.errors import DependencyUnavailable, PlanOutdated
 from automation.events.configuration import Configuration, JobLimits
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
-from tests.automation.fakes import away
-from tests.automation.tables import cases, refused
+from tests.automation.fakes import raise_unavailable
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import approving, dry, with_meta
 
 EXPENSIVE = GateSettings(rules='[{"name": "expensive", "when": {"monthly_usd_above": 100}}]')
@@ -26,9 +26,9 @@ def world(make_world):
     return world
 
 
-def scale(world, most=50, **fields):
-    usual = {"configuration": Configuration(max_scale=most), "said": {"max_scale"}, "handler": None}
-    return world.function_deploy(**usual | fields)
+def scale(world, max_scale=50, **fields):
+    defaults = {"configuration": Configuration(max_scale=max_scale), "said": {"max_scale"}, "handler": None}
+    return world.function_deploy(**defaults | fields)
 
 
 @pytest.fixture
@@ -41,7 +41,7 @@ def started(world):
     return world.do(approving(event, parked))
 
 
-def test_an_approval_covers_a_build_its_retry_and_its_rollout_and_no_other_code_or_handler(world, started):
+def test_approval_covers_build_retry_and_rollout(world, started):
     world.fail_build(started)
     assert world.specify(code={"parser.py": CODE + b"#"}, said=set()).status == "parked"
     again = world.start(retry=True)
@@ -50,22 +50,22 @@ def test_an_approval_covers_a_build_its_retry_and_its_rollout_and_no_other_code_
     assert (world.recorded.deployment.configuration.max_scale, world.recorded.approved) == (50, "")
 
 
-def test_an_approval_does_not_cover_a_rollout_with_other_settings(world, started):
+def test_approval_excludes_other_settings(world, started):
     world.reconfigure(gates=GateSettings())
-    for most in (80, 40):
-        assert world.do(scale(world, most, has_source=False)).status == "updated"
+    for max_scale in (80, 40):
+        assert world.do(scale(world, max_scale, has_source=False)).status == "updated"
     world.reconfigure(gates=ALL)
     assert world.complete(started).status == "parked"
 
 
-def test_an_approval_of_an_earlier_release_covers_the_build_alone(world):
+def test_legacy_approval_covers_only_build(world):
     world.do(event := scale(world))
     steps = {"changes": {"replace": 1}, "steps": ("replace kubernetes:batch/v1:Job build-job",)}
     world.record(parked=replace(world.recorded.parked, base_version="7", plan_id="plan-0", **steps))
     assert world.complete(world.do(with_meta(event, plan_id="plan-0"))).status == "parked"
 
 
-def test_an_approval_without_a_gate_does_not_count_for_a_later_gate(world):
+def test_ungated_approval_does_not_cover_later_gate(world):
     world.reconfigure(gates=GateSettings())
     started = world.do(approving(scale(world), world.do(dry(scale(world)))))
     world.reconfigure(gates=EXPENSIVE)
@@ -80,23 +80,26 @@ def test_restored_code_needs_no_approval(world):
 
 
 @cases(by_its_job={}, by_its_image={"job_name": None, "content_hash": None})
-def test_a_build_has_the_registrys_image_once_that_is_there_whatever_its_result_says(unnamed, world, started):
+def test_digest_comes_from_registry(unnamed, world, started):
     result = replace(world.build_complete(started, image_digest="", **unnamed), image_digest=DIGEST)
-    for find, problem in ((away, "it is away"), (world.destination.find, "is not in the registry yet")):
+    for find, problem in (
+        (raise_unavailable, "it is away"),
+        (world.destination.find, "is not in the registry yet"),
+    ):
         world.destination.find = find
-        with refused(problem, DependencyUnavailable):
+        with expect_error(problem, DependencyUnavailable):
             world.do(result)
     world.destination.pushed[result.image_uri] = OTHER_DIGEST
     assert world.do(result).fields["image_uri"] == f"registry.test/knative-lambdas@{OTHER_DIGEST}"
 
 
 @cases(("dev", "parked"), ("local", "service_created"))
-def test_an_approval_covers_no_image_that_the_registry_does_not_tell(environment, status, world, started):
+def test_approval_excludes_unverified_image(environment, status, world, started):
     world.reconfigure(environment=environment)
     assert world.complete(started, image_digest=None).status == status
 
 
-def test_an_approval_of_a_tag_is_one_of_the_image_that_it_stood_for(world):
+def test_tag_approval_is_pinned_to_digest(world):
     event = scale(world, image="registry.test/knative-lambdas:built-elsewhere")
     approval = approving(event, world.do(event))
     world.destination.pushed[event.image] = OTHER_DIGEST
@@ -106,7 +109,7 @@ def test_an_approval_of_a_tag_is_one_of_the_image_that_it_stood_for(world):
     assert world.do(approval).fields["image_uri"] == f"{event.image}@{DIGEST}"
 
 
-def test_jobs_wait_for_an_approval_of_their_cost_and_go_without_one(world):
+def test_job_cost_needs_approval(world):
     parked = world.do(jobs := scale(world, 10, has_source=False, jobs=JobLimits(cpu="4")))
     demand = parked.fields["demand"]
     assert parked.fields["gates"] == ["expensive"]

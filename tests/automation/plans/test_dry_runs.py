@@ -10,7 +10,7 @@ from automation.events.model import Notice
 from automation.planning import diff_files, read_files
 from automation.source.build_context import pack
 from tests.automation.conftest import CODE, OTHER_DIGEST
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 from tests.automation.worlds import approving, dry
 
 NEWER, KINDS = CODE + b"# newer\n", ["ConfigMap", "Job", "Service", "ServiceAccount", "Trigger"]
@@ -26,23 +26,23 @@ def steps(plan):
     return {step["type"].rpartition(":")[2]: step for step in plan.fields["steps"]}
 
 
-def test_a_plan_of_a_first_build_has_all_objects_as_the_event_itself_then_makes_them(world):
+def test_first_build_plan_matches_result(world):
     plan = plan_of(world, world.build_start("e0"))
-    told = plan.fields
+    fields = plan.fields
     job = steps(plan)["Job"]
     (planned,) = steps(plan)["Service"]["after"]["spec"]["template"]["spec"]["containers"]
-    assert (plan.kind, told["changes"]) == ("plan", {"create": 5})
-    assert (told["phase_before"], told["phase_after"]) == ("absent", "building")
-    assert (told["steps"][0], job["op"], job["after"]["spec"]["backoffLimit"]) == (job, "create", 1)
-    assert told["reply"]["status"] == "started"
-    assert job["id"] == f"knative-lambda-local/{told['reply']['job_name']}"
+    assert (plan.kind, fields["changes"]) == ("plan", {"create": 5})
+    assert (fields["phase_before"], fields["phase_after"]) == ("absent", "building")
+    assert (fields["steps"][0], job["op"], job["after"]["spec"]["backoffLimit"]) == (job, "create", 1)
+    assert fields["reply"]["status"] == "started"
+    assert job["id"] == f"knative-lambda-local/{fields['reply']['job_name']}"
     started = world.start("e0")
     world.complete(started)
-    assert (started.fields["job_name"], sorted(steps(plan))) == (told["reply"]["job_name"], KINDS)
-    assert planned == world.container() | {"image": told["reply"]["image_uri"]}
+    assert (started.fields["job_name"], sorted(steps(plan))) == (fields["reply"]["job_name"], KINDS)
+    assert planned == world.container() | {"image": fields["reply"]["image_uri"]}
 
 
-def test_plans_of_changes_have_reasons_differences_and_cost(world):
+def test_plan_has_reasons_diffs_and_cost(world):
     done = world.roll_out()
     deletion = plan_of(world, world.delete())
     assert (deletion.fields["changes"], sorted(steps(deletion))) == ({"delete": 5}, KINDS)
@@ -54,13 +54,17 @@ def test_plans_of_changes_have_reasons_differences_and_cost(world):
     assert build["Job"]["reason"] == "spec, metadata.name cannot be changed in place"
     result = world.build_complete(world.start(), image_digest=OTHER_DIGEST)
     (service,) = steps(plan_of(world, result)).values()
-    (image,) = (one for one in service["differences"] if one["path"].endswith("containers[0].image"))
+    (image,) = (
+        difference
+        for difference in service["differences"]
+        if difference["path"].endswith("containers[0].image")
+    )
     assert service["op"] == "update"
     assert image["before"] == done.fields["image_uri"]
     assert image["after"].endswith(OTHER_DIGEST)
 
 
-async def test_plans_of_notices_and_late_events_are_empty_and_errors_are_the_events_own(world):
+async def test_notices_and_late_events_have_empty_plans(world):
     world.start(time=world.clock.now)
     before, event = world.everything(), world.build_start(time=world.clock.ago(minutes=5))
     late = (await world.send(dry(event))).fields
@@ -73,7 +77,7 @@ async def test_plans_of_notices_and_late_events_are_empty_and_errors_are_the_eve
 
 
 @cases({}, {"build_limit": 5, "third_party_build_limit": 3})
-def test_a_plan_has_one_id_for_equal_events_and_any_of_them_approves_it_once(limits, make_world):
+def test_equal_events_share_plan_id(limits, make_world):
     world = make_world(**limits)
     plan, same = [plan_of(world, world.build_start()) for _ in range(2)]
     world.clock.forward(seconds=30)
@@ -83,7 +87,7 @@ def test_a_plan_has_one_id_for_equal_events_and_any_of_them_approves_it_once(lim
     assert world.cluster.kinds() == ["Job"]
 
 
-def test_an_approved_event_is_decided_at_the_time_of_its_plans_check(world, monkeypatch):
+def test_approval_uses_time_of_plan_check(world, monkeypatch):
     """A build may count as lost a moment later: then another would be started, which the plan did not say."""
     started, plan = world.start(), plan_of(world, world.build_start())
     passing, late = iter([world.clock.now] * 2), world.clock.now + datetime.timedelta(days=1)
@@ -92,14 +96,16 @@ def test_an_approved_event_is_decided_at_the_time_of_its_plans_check(world, monk
 
 
 @cases(False, True)
-def test_a_plan_approves_no_other_code_or_configuration_and_nothing_after_another_event(runs, world):
+def test_plan_approves_only_identical_change(runs, world):
     def event(id, mode="safe", code=NEWER, **more):
         configuration = Configuration(env=(("MODE", mode),), **more)
         return world.function_deploy(id, code={"parser.py": code}, configuration=configuration)
 
-    def is_refused(other, plan):
+    def is_rejected(other, plan):
         before = world.everything()
-        with refused("send the event with dryrun to review the current plan, then approve it", PlanOutdated):
+        with expect_error(
+            "send the event with dryrun to review the current plan, then approve it", PlanOutdated
+        ):
             world.do(approving(other, plan))
         return world.everything() == before
 
@@ -110,10 +116,10 @@ def test_a_plan_approves_no_other_code_or_configuration_and_nothing_after_anothe
     assert plan.fields["configuration"] == {"before": before, "after": {"env": data | {"MODE": "safe"}}}
     schedules = (Schedule(name="s", cron="@daily"),)
     for other in ({"mode": "risky"}, {"max_scale": 50}, {"schedules": schedules}, {"code": CODE + b"#"}):
-        assert is_refused(event("a", **other), plan)
-    assert is_refused(event("c", "c"), plan_of(world, event("b", "b"))), "values that equal ids count"
+        assert is_rejected(event("a", **other), plan)
+    assert is_rejected(event("c", "c"), plan_of(world, event("b", "b"))), "values that equal ids count"
     assert world.do(approving(event("d"), plan)).status == "started"
-    assert is_refused(event("a"), plan)
+    assert is_rejected(event("a"), plan)
 
 
 TEXT = b"one\ntwo\nthree\n"
@@ -122,8 +128,8 @@ TEXT = b"one\ntwo\nthree\n"
 def compared(before, after):
     def context(data, dockerfile):
         files = {"Dockerfile": dockerfile, **({} if data is None else {"code/a": data})}
-        with pack((path, len(data), [data]) for path, data in files.items())[1] as made:
-            return read_files(made, "parser.handler")
+        with pack((path, len(data), [data]) for path, data in files.items())[1] as archive:
+            return read_files(archive, "parser.handler")
 
     return diff_files(context(before, b"FROM x"), context(after, b"FROM y"))
 
@@ -137,5 +143,5 @@ def compared(before, after):
     (b"\x89PNG\xff", b"\x89PNG\xfe", [("changed", None, None)]),
     long=(TEXT, b"x" * 2**20, [("changed", None, None)]),
 )
-def test_changed_files_of_the_code_are_listed_with_their_lines_if_they_are_texts(before, after, changes):
-    assert [(one.change, one.added, one.removed) for one in compared(before, after)] == changes
+def test_lists_changed_files_with_line_counts(before, after, changes):
+    assert [(change.change, change.added, change.removed) for change in compared(before, after)] == changes

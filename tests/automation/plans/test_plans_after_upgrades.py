@@ -21,26 +21,26 @@ def plan(world, **fields):
     return world.do(dry(world.function_deploy(**fields))).fields
 
 
-def test_an_unchanged_function_has_only_changes_of_the_upgrade(upgraded):
-    found = plan(upgraded)
+def test_unchanged_function_is_upgrade_only(upgraded):
+    fields = plan(upgraded)
 
-    assert found["changes"]
-    assert found["upgrade_only"]
+    assert fields["changes"]
+    assert fields["upgrade_only"]
 
 
-def test_changed_code_is_a_change_of_the_function(upgraded):
+def test_changed_code_is_not_upgrade_only(upgraded):
     upgraded.put(CODE + b"# newer\n")
 
     assert not plan(upgraded)["upgrade_only"]
 
 
-def test_another_runtime_is_a_change_of_the_function(upgraded):
+def test_changed_runtime_is_not_upgrade_only(upgraded):
     assert not plan(upgraded, runtime="python3.12")["upgrade_only"]
 
 
-def test_changed_settings_are_a_change_of_the_function(upgraded):
+def test_changed_settings_are_not_upgrade_only(upgraded):
     assert not plan(upgraded, configuration=Configuration(env=(("A", "1"),)))["upgrade_only"]
 
 
-def test_a_first_deployment_is_a_change_of_the_function(world):
+def test_first_deployment_is_not_upgrade_only(world):
     assert not plan(world)["upgrade_only"]

@@ -34,7 +34,7 @@ def end_test(world, verdict):
 
 
 def variables(world):
-    return {one["name"]: one["value"] for one in world.container()["env"]}
+    return {variable["name"]: variable["value"] for variable in world.container()["env"]}
 
 
 def hold_settings(world):
@@ -56,7 +56,7 @@ def hold_as_0_2_0(world):
     build=lambda world: world.complete(world.start(force=True)),
     image=lambda world: world.specify(image=OTHER_IMAGE, said=frozenset()),
 )
-def test_settings_that_failed_do_not_go_live_with_a_later_change(change, hold, running):
+def test_failed_settings_never_go_live(change, hold, running):
     hold(running)
     end_test(running, FAILS)
     change(running)
@@ -64,21 +64,21 @@ def test_settings_that_failed_do_not_go_live_with_a_later_change(change, hold, r
 
 
 @cases(hold_settings, hold_build, hold_as_0_2_0)
-def test_settings_that_passed_stay_with_later_changes(hold, running):
+def test_passed_settings_persist(hold, running):
     hold(running)
     end_test(running, PASSES)
     running.specify(**SCALING)
     assert (running.describe()["revision"], variables(running)["RATE"]) == (3, "0")
 
 
-def test_a_handler_that_failed_is_not_used_by_the_next_build(running):
+def test_next_build_ignores_failed_handler(running):
     running.specify(has_source=False, said=frozenset(), handler="parser.broken", tries=True)
     end_test(running, FAILS)
     running.complete(running.start())
     assert variables(running)["HANDLER"] == "parser.handler"
 
 
-def test_settings_of_a_build_that_will_be_tested_do_not_go_live_meanwhile(running):
+def test_untested_build_settings_stay_inactive(running):
     started = running.specify(source_prefix=SOURCE, configuration=BAD, tries=True, **ENV)
     running.specify(**SCALING)
     assert (variables(running)["RATE"], running.recorded.deployment.configuration.max_scale) == ("19", 5)
@@ -89,7 +89,7 @@ def test_settings_of_a_build_that_will_be_tested_do_not_go_live_meanwhile(runnin
 
 
 @cases((FAILS, "19"), (PASSES, "0"))
-def test_a_build_in_progress_keeps_its_settings_and_gets_those_that_passed(verdict, rate, running):
+def test_running_build_gets_passed_settings(verdict, rate, running):
     started = running.specify(source_prefix=SOURCE, **SCALING | {"has_source": True})
     hold_settings(running)
     end_test(running, verdict)
@@ -97,7 +97,7 @@ def test_a_build_in_progress_keeps_its_settings_and_gets_those_that_passed(verdi
     assert (variables(running)["RATE"], running.recorded.deployment.configuration.max_scale) == (rate, 5)
 
 
-def test_a_setting_that_left_function_yaml_in_a_held_change_is_removed_later(running):
+def test_held_removal_is_applied_later(running):
     def deploy(id, env, **spec):
         attributes = {"id": id, "source": "ci", "type": "io.knative.lambda.command.service.update"}
         data = {
@@ -150,7 +150,7 @@ def gated(world):
         "replay tests do not support custom servers",
     ),
 )
-def test_a_change_that_makes_a_function_untestable_needs_approval(fields, reason, gated):
+def test_making_function_untestable_needs_approval(fields, reason, gated):
     event = gated.function_deploy(**fields)
     pending = gated.do(event)
     assert (pending.status, pending.fields["gates"], gated.describe()["revision"]) == (
@@ -171,7 +171,7 @@ def test_a_change_that_makes_a_function_untestable_needs_approval(fields, reason
     assert gated.describe()["revision"] == 2
 
 
-def test_a_rollback_to_an_untestable_revision_needs_approval(world):
+def test_rollback_to_untestable_revision_needs_approval(world):
     for configuration in (Configuration(http=True), GOOD):
         world.specify(image=IMAGE, configuration=configuration)
         world.ready()
@@ -179,7 +179,7 @@ def test_a_rollback_to_an_untestable_revision_needs_approval(world):
     assert world.do(world.rollback()).status == "parked"
 
 
-def test_a_function_that_was_untestable_before_passes_the_gate(world):
+def test_already_untestable_function_passes_gate(world):
     world.specify(image=IMAGE, configuration=Configuration(http=True))
     world.ready()
     world.reconfigure(gates=GATE)

@@ -1,4 +1,4 @@
-"""From every revision to the event that asked for it and back; attestations of images, and their SBOMs."""
+"""Provenance between revisions and their events, image attestations and SBOMs."""
 
 import base64
 import json
@@ -17,10 +17,10 @@ from tests.automation import worlds
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.environments import settings
 from tests.automation.memory import MemoryStream
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
-ASKED = {"id": "asked", "source": "network.notifi.tp1"}
-NOT_KEPT = "failed to store provenance data"
+REQUEST_EVENT = {"id": "asked", "source": "network.notifi.tp1"}
+STORE_FAILURE_MESSAGE = "failed to store provenance data"
 
 
 async def built(world, id="asked", log=b"", **result):
@@ -33,12 +33,15 @@ async def built(world, id="asked", log=b"", **result):
     return await world.automation.builds.find(started.fields["build_id"])
 
 
-async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without_reading_stacks(world):
+async def test_chain_is_found_by_digest_and_event(world):
     build, evidence = await built(world), world.evidence
     first = await evidence.of_revision(world.function, 1)
-    place = f"s3://{world.settings.source_bucket}/global/parser/p1/"
-    assert (first["event"], first["job"]) == (ASKED, {"name": build.job_name, "build_id": build.build_id})
-    assert first["source"] == {"digest": f"sha256:{build.content_hash}", "location": place}
+    location = f"s3://{world.settings.source_bucket}/global/parser/p1/"
+    assert (first["event"], first["job"]) == (
+        REQUEST_EVENT,
+        {"name": build.job_name, "build_id": build.build_id},
+    )
+    assert first["source"] == {"digest": f"sha256:{build.content_hash}", "location": location}
     assert first["image"]["uri"] == f"registry.test/knative-lambdas@{DIGEST}"
     update = {"event_id": "end-of-asked", "at": world.clock.now.isoformat(), "stack": "fn-tp1-p1"}
     assert update.items() <= first["update"].items()
@@ -47,13 +50,13 @@ async def test_a_chain_has_event_code_job_and_image_and_is_found_by_each_without
     world.engine.outputs = None
     assert await evidence.by_digest(DIGEST) == await evidence.by_digest(build.content_hash) == [first]
     assert await evidence.by_event("asked") == await evidence.by_event("end-of-asked") == [first]
-    assert [one["revision"] for one in await evidence.by_event("again")] == [2]
+    assert [chain["revision"] for chain in await evidence.by_event("again")] == [2]
     for digest in ("", "sha256:", "md5:0", "sha256:" + "g" * 64, "f" * 63):
-        with refused("not a SHA-256 digest", ValueError):
+        with expect_error("not a SHA-256 digest", ValueError):
             await evidence.by_digest(digest)
 
 
-async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_their_function(world):
+async def test_chains_outlive_function(world):
     assert await world.evidence.of_revision(world.function, 1) is None
     await built(world)
     image = world.function_deploy("theirs", image=f"registry.test/x@{OTHER_DIGEST}")
@@ -61,34 +64,34 @@ async def test_chains_of_a_rollback_and_of_an_image_built_elsewhere_outlive_thei
         world.clock.forward(seconds=1)
         world.do(event)
     ours, (theirs,) = [await world.evidence.by_digest(digest) for digest in (DIGEST, OTHER_DIGEST)]
-    assert [(one["revision"], one["update"]["restored"]) for one in ours] == [(3, 1), (1, None)]
-    assert [one["event"] for one in ours] == [ASKED] * 2
+    assert [(chain["revision"], chain["update"]["restored"]) for chain in ours] == [(3, 1), (1, None)]
+    assert [chain["event"] for chain in ours] == [REQUEST_EVENT] * 2
     assert ours[0]["update"]["event_id"] == "back"
     assert await world.evidence.of_revision(world.function, 1) is None
     assert (theirs["event"]["id"], theirs["source"], theirs["job"]) == ("theirs", None, None)
 
 
-async def test_a_chain_of_an_earlier_version_has_gaps_and_a_search_finds_a_limited_number(world):
-    state = record.loads(record.dumps(worlds.grown()))
+async def test_legacy_chain_has_gaps_and_search_is_limited(world):
+    state = record.loads(record.dumps(worlds.with_three_revisions()))
     store = provenance.ProvenanceRecorder(world.archive, world.logs, world.settings)
-    found = provenance.revision_chain(state, 3)
-    assert (found["event"], found["source"]["location"]) == (None, None)
-    assert found["image"]["uri"] == state.deployment.image
-    for one in (
+    chain = provenance.revision_chain(state, 3)
+    assert (chain["event"], chain["source"]["location"]) == (None, None)
+    assert chain["image"]["uri"] == state.deployment.image
+    for deployment in (
         replace(state.deployment, number=number) for number in range(provenance.MAX_SEARCH_RESULTS + 1)
     ):
-        store.after(worlds.building(), replace(state, deployment=one), None)
+        store.after(worlds.building(), replace(state, deployment=deployment), None)
     assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_SEARCH_RESULTS
 
 
-async def test_a_statement_has_event_code_and_job_of_the_image(world):
+async def test_statement_has_event_code_and_job(world):
     build = await built(world)
     statement = json.loads(await world.evidence.attestation(build))
     definition, details = statement["predicate"]["buildDefinition"], statement["predicate"]["runDetails"]
     assert statement["_type"] == "https://in-toto.io/Statement/v1"
     assert statement["predicateType"] == "https://slsa.dev/provenance/v1"
     assert statement["subject"] == [{"name": world.latest_build().image, "digest": {"sha256": "d" * 64}}]
-    assert definition["externalParameters"]["event"] == ASKED
+    assert definition["externalParameters"]["event"] == REQUEST_EVENT
     internal, (code,) = definition["internalParameters"], definition["resolvedDependencies"]
     assert (internal["job"], internal["executor_image"]) == (build.job_name, "registry.test/kaniko:1")
     assert code["digest"] == {"contextHash": build.content_hash}
@@ -97,19 +100,19 @@ async def test_a_statement_has_event_code_and_job_of_the_image(world):
     assert details["builder"]["id"].endswith("/local/knative-lambda-local")
 
 
-def test_an_image_with_replaced_code_is_attested_as_derived_from_its_base():
+def test_layered_image_is_attested_as_derived():
     build = replace(worlds.build(), digest=DIGEST)
     reuse = ImageReuse(image=f"r.test/f@{OTHER_DIGEST}", by_service=True)
-    told = provenance.build_statement(worlds.FUNCTION, build, settings(), reuse)["predicate"][
+    definition = provenance.build_statement(worlds.FUNCTION, build, settings(), reuse)["predicate"][
         "buildDefinition"
     ]
-    assert told["buildType"] == "https://build.notifi.network/code-layer/v1"
-    assert told["internalParameters"].keys() == {"namespace", "build_id", "handler"}
+    assert definition["buildType"] == "https://build.notifi.network/code-layer/v1"
+    assert definition["internalParameters"].keys() == {"namespace", "build_id", "handler"}
     base = {"name": "image", "uri": f"oci://{reuse.image}", "digest": {"sha256": "e" * 64}}
-    assert told["resolvedDependencies"][1] == base
+    assert definition["resolvedDependencies"][1] == base
 
 
-async def test_a_build_without_a_digest_is_not_attested(world):
+async def test_build_without_digest_is_not_attested(world):
     assert await world.evidence.attestation(await built(world, image_digest=None)) is None
 
 
@@ -117,7 +120,7 @@ def pem(key):
     return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
 
 
-async def test_a_statement_is_signed_as_dsse_says(make_world, tmp_path):
+async def test_statement_is_signed_with_dsse(make_world, tmp_path):
     """The example is that of secure-systems-lab/dsse, protocol.md, "Test Vectors"."""
     covered = provenance.pre_authentication_encoding
     example = b"DSSEv1 29 http://example.com/HelloWorld 11 hello world"
@@ -132,14 +135,14 @@ async def test_a_statement_is_signed_as_dsse_says(make_world, tmp_path):
 
 
 @cases(None, b"", b"no key", another_kind=pem(ec.generate_private_key(ec.SECP256R1())))
-async def test_a_bad_key_stops_no_rollout_and_is_told_with_the_remedy(text, make_world, tmp_path, caplog):
+async def test_bad_key_is_reported_without_blocking_rollout(text, make_world, tmp_path, caplog):
     if text is not None:
         (tmp_path / "key.pem").write_bytes(text)
     build = await built(world := make_world(attestation_key_file=tmp_path / "key.pem"))
     assert (build.status, await world.evidence.attestation(build)) == ("succeeded", None)
-    assert NOT_KEPT in caplog.text
+    assert STORE_FAILURE_MESSAGE in caplog.text
     remedy = "openssl genpkey -algorithm ed25519" if text and b"KEY" in text else "…"
-    with refused(remedy, DependencyUnavailable):
+    with expect_error(remedy, DependencyUnavailable):
         provenance.sign_statement(b"", tmp_path / "key.pem")
 
 
@@ -150,21 +153,21 @@ BAD = Scan(status="complete", counts={"CRITICAL": 1}, findings=(FINDING,))
 
 
 @cases((CLEAN, None, []), (BAD, "vulnerabilities", ["CVE-1"]))
-async def test_sbom_and_attestation_outlive_the_pod_also_of_a_refused_image(scan, reason, found, make_world):
+async def test_sbom_and_attestation_outlive_pod(scan, reason, found, make_world):
     build = await built(world := make_world(scans=ScanSettings(severity="HIGH")), log=SBOM, scan=scan)
     assert (build.reason, build.scan["counts"]) == (reason, scan.counts)
-    assert [one["id"] for one in build.scan["findings"]] == found
+    assert [finding["id"] for finding in build.scan["findings"]] == found
     assert (await world.evidence.sbom(build), bool(await world.evidence.attestation(build))) == (SBOM, True)
 
 
 @cases((None, SBOM), (CLEAN, b""), (CLEAN, b"FATAL"), (CLEAN, b"[]"), (CLEAN, b'{"bomFormat": "SPDX"}'))
-async def test_a_build_without_a_scan_or_a_valid_sbom_has_none_and_succeeds(scan, log, world, caplog):
+async def test_build_succeeds_without_valid_sbom(scan, log, world, caplog):
     build = await built(world, log=log, scan=scan)
     assert (build.status, await world.evidence.sbom(build)) == ("succeeded", None)
-    assert (NOT_KEPT in caplog.text) == bool(scan)
+    assert (STORE_FAILURE_MESSAGE in caplog.text) == bool(scan)
 
 
 def test_an_sbom_is_limited_in_size():
-    with refused("exceeds 9437184 bytes", ValueError):
+    with expect_error("exceeds 9437184 bytes", ValueError):
         provenance.read_scanner_log(endless := MemoryStream(b" " * 2**20 for _ in range(1000)))
     assert endless.closed

@@ -1,4 +1,4 @@
-"""Rollouts from the event to the traffic: what Knative and pods tell, and what follows from it."""
+"""Rollouts from event to traffic, driven by what Knative and the pods report."""
 
 import datetime
 import json
@@ -21,9 +21,9 @@ from automation.rollout_watcher import (
     service_observation,
 )
 from state_storage.stack_files import Storage
-from tests.automation.fakes import Services, away
+from tests.automation.fakes import Services, raise_unavailable
 from tests.automation.tables import cases
-from tests.automation.telling import TellingWorld
+from tests.automation.telling import EmittingWorld
 from tests.automation.worlds import at
 
 CANARY = RolloutPolicy(steps=(20,), pause_seconds=60)
@@ -32,7 +32,7 @@ NUMBER, PENDING = "build.notifi.network/revision", "build.notifi.network/rollout
 
 
 class Knative(Services):
-    """Tells of the Services that were applied. The tag of an image says whether it is `late` or `broken`."""
+    """Reports on the applied Services. An image tagged `late` or `broken` behaves accordingly."""
 
     def __init__(self, world):
         super().__init__()
@@ -40,9 +40,9 @@ class Knative(Services):
         self.unready = {}
         """Conditions of Triggers by name; None: there is no such Trigger."""
         self.obstacle = lambda name, path: ""
-        self.is_mended = False
+        self.is_fixed = False
         triggers = FunctionTriggers(self.trigger)
-        world.parts.rollouts = RolloutObserver(self, triggers, lambda *asked: self.obstacle(*asked))
+        world.parts.rollouts = RolloutObserver(self, triggers, lambda *arguments: self.obstacle(*arguments))
         self.watch = RolloutWatcher(world.parts.rollouts, world.automation.apply, world.clock, self)
 
     def deploy(self, tag, handler="", function=None, **configuration):
@@ -66,23 +66,33 @@ class Knative(Services):
     @property
     def traffic(self):
         shares = self.world.cluster.the("Service")["spec"].get("traffic", ())
-        return [(one["tag"], one.get("revisionName", "latest"), one["percent"]) for one in shares]
+        return [(target["tag"], target.get("revisionName", "latest"), target["percent"]) for target in shares]
 
     @property
     def failures(self):
-        return [one["failure"] for one in self.world.describe()["revisions"]]
+        return [revision["failure"] for revision in self.world.describe()["revisions"]]
 
     def services(self):
-        return [self.told(one) for one in self.world.cluster.objects.values() if one["kind"] == "Service"]
+        return [
+            self.with_status(manifest)
+            for manifest in self.world.cluster.objects.values()
+            if manifest["kind"] == "Service"
+        ]
 
     def service(self, function):
-        return next((one for one in self.services() if one["metadata"]["name"] == function.name), None)
+        return next(
+            (manifest for manifest in self.services() if manifest["metadata"]["name"] == function.name), None
+        )
 
     def list_pending_rollouts(self):
-        return [one for one in self.services() if one["metadata"]["labels"].get(PENDING) == "pending"]
+        return [
+            manifest
+            for manifest in self.services()
+            if manifest["metadata"]["labels"].get(PENDING) == "pending"
+        ]
 
     def pods(self, revision):
-        assert revision in [one["status"]["latestCreatedRevisionName"] for one in self.services()]
+        assert revision in [manifest["status"]["latestCreatedRevisionName"] for manifest in self.services()]
         return self.revision_pods
 
     def allow_scale_to_zero(self, function, revisions):
@@ -96,8 +106,8 @@ class Knative(Services):
         ready = {"type": "Ready", "lastTransitionTime": now.isoformat()}
         return condition and {"status": {"conditions": [ready | condition]}}
 
-    def told(self, service):
-        image = "" if self.is_mended else service["spec"]["template"]["spec"]["containers"][0]["image"]
+    def with_status(self, service):
+        image = "" if self.is_fixed else service["spec"]["template"]["spec"]["containers"][0]["image"]
         status = "False" if ":broken" in image else "Unknown" if ":late" in image else "True"
         number, since = int(service["metadata"]["annotations"][NUMBER]), self.world.clock.ago(seconds=100)
         ready = f"fn-{number - (status != 'True')}"
@@ -107,7 +117,7 @@ class Knative(Services):
             "latestReadyRevisionName": ready,
             "latestCreatedRevisionName": f"fn-{number}",
             "conditions": [{"type": name, **condition} for name in ("ConfigurationsReady", "Ready")],
-            "traffic": [{"revisionName": ready, **one} for one in service["spec"].get("traffic", ())],
+            "traffic": [{"revisionName": ready, **target} for target in service["spec"].get("traffic", ())],
         }
         return {**service, "metadata": {**service["metadata"], "generation": 1}, "status": status}
 
@@ -118,21 +128,25 @@ def knative(world):
 
 
 @cases(True, False)
-def test_a_canary_gets_its_share_and_then_all_traffic_also_before_the_first_round(is_seen, knative):
+def test_canary_gets_share_then_all_traffic(is_seen, knative):
     knative.deploy("a")
     if is_seen:
         assert (knative.round(), knative.pending(), knative.round()) == (1, [], 0)
     knative.deploy("b", rollout=CANARY)
     assert knative.traffic == SHARED
     assert (knative.round(), knative.round(after=61), knative.traffic) == (1, 1, [])
-    told = knative.world.describe()
-    assert (told["rollout"], told["revisions"][0]["knative_revision"]) == (None, "fn-2")
+    description = knative.world.describe()
+    assert (description["rollout"], description["revisions"][0]["knative_revision"]) == (None, "fn-2")
 
 
-def waiting(world):
-    told = world.describe()
-    why = (told["rollout"] or {}).get("failure") or (told["rollout"] or {}).get("waits") or "arrived"
-    return f"{told['phase']} {told['revision']}: {why}"
+def rollout_summary(world):
+    description = world.describe()
+    why = (
+        (description["rollout"] or {}).get("failure")
+        or (description["rollout"] or {}).get("waits")
+        or "arrived"
+    )
+    return f"{description['phase']} {description['revision']}: {why}"
 
 
 @cases(
@@ -145,57 +159,66 @@ def waiting(world):
     ),
     strangers_are_not_asked=("Dockerfile", 60, "ready 2: arrived"),
 )
-def test_a_revision_is_ready_when_requests_reach_it_or_reach_no_older_one(handler, seconds, told, knative):
-    answers = ["", "no route", "no route", ""]
-    knative.obstacle = lambda name, path: answers.pop(0)
+def test_readiness_requires_reachability(handler, seconds, told, knative):
+    obstacles = ["", "no route", "no route", ""]
+    knative.obstacle = lambda name, path: obstacles.pop(0)
     knative.run("a", "b", handler=handler)
     knative.round(after=seconds)
-    assert waiting(knative.world).startswith(told)
-    for _ in range(4):  # a function at rest is not woken
+    assert rollout_summary(knative.world).startswith(told)
+    for _ in range(4):  # an idle function is not woken
         knative.round()
-    assert (knative.world.recorded.rollout, len(answers)) == (None, 4 * (handler == "Dockerfile"))
+    assert (knative.world.recorded.rollout, len(obstacles)) == (None, 4 * (handler == "Dockerfile"))
 
 
-OWN, OTHERS, UNKNOWN = "lambda-tp1-p1", "knative-lambda-foreign-events", {"status": "Unknown"}
+OWN_TRIGGER, CUSTOM_EVENTS_TRIGGER, UNKNOWN = (
+    "lambda-tp1-p1",
+    "knative-lambda-foreign-events",
+    {"status": "Unknown"},
+)
 
 
 @cases(
-    ({OWN: None}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 does not exist"),
-    ({OWN: UNKNOWN}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 is not ready: Unknown"),
+    ({OWN_TRIGGER: None}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 does not exist"),
+    ({OWN_TRIGGER: UNKNOWN}, "", 60, "updating 1: … the Trigger lambda-tp1-p1 is not ready: Unknown"),
     (
-        {OWN: {"status": "False", "message": "no exchange"}},
+        {OWN_TRIGGER: {"status": "False", "message": "no exchange"}},
         "",
         660,
         "ready 1: … within 600 s: the function is running",
     ),
-    ({OTHERS: UNKNOWN}, '[{"type": "a"}]', 60, f"updating 1: … the Trigger {OTHERS}"),
-    ({OTHERS: UNKNOWN}, "", 60, "ready 1: … arrived"),
+    (
+        {CUSTOM_EVENTS_TRIGGER: UNKNOWN},
+        '[{"type": "a"}]',
+        60,
+        f"updating 1: … the Trigger {CUSTOM_EVENTS_TRIGGER}",
+    ),
+    ({CUSTOM_EVENTS_TRIGGER: UNKNOWN}, "", 60, "ready 1: … arrived"),
 )
-def test_a_revision_is_ready_when_events_reach_it(unready, on, seconds, told, knative):
+def test_readiness_requires_triggers(unready, on, seconds, told, knative):
     knative.unready = unready
     knative.deploy("a", on=on)
     knative.round(after=seconds)
-    found, (phase, why) = waiting(knative.world), told.split(" … ")
-    assert (found.startswith(phase), why in found) == (True, True), found
+    summary, (phase, why) = rollout_summary(knative.world), told.split(" … ")
+    assert (summary.startswith(phase), why in summary) == (True, True), summary
     knative.unready = {}
     knative.round()
     assert knative.world.recorded.rollout is None
 
 
-def test_revisions_that_are_kept_for_durable_runs_keep_no_pods_once_they_have_no_traffic(knative):
+def test_retained_durable_revisions_scale_to_zero(knative):
     watched = FailureLimit(percent=10, watch_seconds=300)
     knative.run("a", "late", durable=Durable(), min_scale=2, failures=watched)
     assert (knative.round(), knative.rested) == (0, [])
-    knative.is_mended = True
+    knative.is_fixed = True
     for _ in range(3):
         knative.round()
     assert knative.rested == [{"fn-1"}], "they are not asked for again in each round"
 
 
-def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(make_world):
+def test_high_error_rate_triggers_rollback(make_world):
     knative = Knative(make_world(rollout=RolloutPolicy(failures=FailureLimit(percent=5))))
     knative.run("a", "b")
-    knative.calls = away
+    knative.calls = raise_unavailable
     assert knative.round() == 1
     knative.calls = {"fn-2": InvocationCounts(total=30, failed=3)}.get
     assert knative.round() == 1
@@ -203,36 +226,36 @@ def test_a_round_reads_call_counts_if_it_can_and_rolls_a_failing_revision_back(m
 
 
 @cases({}, {"observedGeneration": 1})
-def test_a_service_that_knative_has_not_reconciled_is_not_observed(status):
+def test_ignores_unreconciled_service(status):
     metadata = {"annotations": {NUMBER: "2"}, "generation": 2, "labels": {}}
     assert service_observation({"metadata": metadata, "status": status}) is None
 
 
-def test_rollouts_do_not_wait_for_each_other_and_a_defect_with_one_ends_no_round(knative, world):
+def test_rollouts_are_concurrent_and_isolated(knative, world):
     def observe(function, seen):
-        met.wait(20)
+        barrier.wait(20)
         return {"a": True, "b": True}[function.parser_id]
 
-    met = threading.Barrier(3)
+    barrier = threading.Barrier(3)
     for parser in ("a", "a-defect", "b"):
         knative.deploy("a", function=FunctionId("tp1", parser))
     assert RolloutWatcher(world.parts.rollouts, observe, world.clock).run_once() == 2
 
 
-def test_a_new_rollout_is_observed_more_often_and_one_that_hangs_is_not(knative, monkeypatch):
+def test_new_rollout_is_polled_more_often(knative, monkeypatch):
     assert knative.watch.pace() is None
     knative.deploy("late")
     assert (knative.round(), knative.watch.pace() < 1) == (0, True)
     monkeypatch.setattr(rollout_watcher, "_FAST_POLL_WINDOW_SECONDS", 0)
     assert (knative.round(), knative.watch.pace()) == (0, None)
-    knative.is_mended = True
+    knative.is_fixed = True
     assert (knative.round(), knative.round(), knative.watch.pace()) == (1, 0, None)
 
 
 def crashing(restarts, status=1, message="parser cannot be imported", ready="False", since=-9999):
-    """A pod as the kubelet tells of it whose container ends while it imports the handler's module."""
-    said = f"starting\n{json.dumps({'level': 'critical', 'message': message})}\n"
-    ended = {"terminated": {"exitCode": status, "reason": "Error", "message": said}}
+    """Returns a pod whose container exits while it imports the handler's module."""
+    termination_message = f"starting\n{json.dumps({'level': 'critical', 'message': message})}\n"
+    ended = {"terminated": {"exitCode": status, "reason": "Error", "message": termination_message}}
     proxy = {"name": "queue-proxy", "restartCount": 0, "state": {"running": {}}, "lastState": {}}
     container = {"name": "function", "restartCount": restarts, "state": {"waiting": {}}, "lastState": ended}
     condition = {"type": "Ready", "status": ready, "lastTransitionTime": at(since).isoformat()}
@@ -240,7 +263,7 @@ def crashing(restarts, status=1, message="parser cannot be imported", ready="Fal
 
 
 def on_a_node(since=0, **waiting):
-    """A pod that got its node then, and does not answer yet."""
+    """Returns a pod that was scheduled at `since` and is not ready yet."""
     scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": at(since).isoformat()}
     ready = {"type": "Ready", "status": "False", "lastTransitionTime": "2025-01-01T00:00:00Z"}
     state = {"waiting": waiting} if waiting else {"running": {}}
@@ -249,28 +272,28 @@ def on_a_node(since=0, **waiting):
 
 
 NO_ROOM = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no room"}
-HOMELESS = {"status": {"phase": "Pending", "conditions": [NO_ROOM]}}
+UNSCHEDULED = {"status": {"phase": "Pending", "conditions": [NO_ROOM]}}
 ENDS = "the container crashes on every start with exit code 1"
 BACK_OFF, NO_IMAGE = 'Back-off pulling image "r.test/x:1"', "the image r.test/x:1 cannot be pulled"
 NOT_FOUND = "ErrImagePull: rpc error: code = NotFound desc = failed to pull and unpack image "
 NOT_FOUND += '"r.test/x:1": r.test/x:1: not found'
 UNPULLED, NO_SECRET = on_a_node(reason="ImagePullBackOff", message=BACK_OFF), 'secret "function-db" not found'
 UNKNOWN_IMAGE = on_a_node(reason="ImagePullBackOff", message=f"{BACK_OFF}: {NOT_FOUND}")
-UNMADE = on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)
+CONFIG_ERROR = on_a_node(reason="CreateContainerConfigError", message=NO_SECRET)
 
 
 @cases(
     ("late", [crashing(2)], 30, f"{ENDS}: parser cannot be imported"),
     ("late", [crashing(2, message="no postgres://ann:hunter2@db/x")], 30, f"{ENDS}: no postgres://***@db/x"),
     ("late", [crashing(0, status=78)], 0, "the code cannot be loaded: parser cannot be imported"),
-    ("broken", [HOMELESS], 600, "the revision was not ready within 600 s: no room"),
+    ("broken", [UNSCHEDULED], 600, "the revision was not ready within 600 s: no room"),
     ("late", [UNPULLED], 30, NO_IMAGE),
     ("late", [crashing(1, status=78, ready="True"), UNPULLED], 30, NO_IMAGE),
     ("late", [on_a_node(reason="ErrImageNeverPull")], 30, NO_IMAGE),
     ("late", [UNKNOWN_IMAGE], 30, f"{NO_IMAGE}: not found"),
-    ("late", [UNMADE], 30, f"the container cannot be started: {NO_SECRET}"),
+    ("late", [CONFIG_ERROR], 30, f"the container cannot be started: {NO_SECRET}"),
 )
-def test_a_revision_is_given_up_for_what_its_pods_tell_after_some_seconds(tag, pods, seconds, why, knative):
+def test_pod_failures_abort_rollout_after_delay(tag, pods, seconds, why, knative):
     knative.run("a", tag)
     knative.revision_pods = pods
     assert not seconds or knative.round(after=seconds - 1) == 0
@@ -280,15 +303,15 @@ def test_a_revision_is_given_up_for_what_its_pods_tell_after_some_seconds(tag, p
 @cases(came_too_early=crashing(1), was_ready=crashing(4, since=68), has_a_late_node=on_a_node(48))
 def test_a_pod_has_time_to_start(pod, knative):
     knative.run("a", "late")
-    for seen, seconds in ((HOMELESS, 48), (pod, 25)):
+    for seen, seconds in ((UNSCHEDULED, 48), (pod, 25)):
         knative.revision_pods = [seen]
         assert knative.round(after=seconds) == 0
-    knative.is_mended = True
+    knative.is_fixed = True
     assert (knative.round(), knative.failures) == (1, [None, None])
 
 
-def test_a_function_whose_last_words_change_and_are_no_text_delays_no_other_and_can_be_deleted(make_world):
-    knative, other = Knative(world := make_world(TellingWorld)), FunctionId("tp1", "z")
+def test_invalid_termination_text_is_isolated(make_world):
+    knative, other = Knative(world := make_world(EmittingWorld)), FunctionId("tp1", "z")
     knative.deploy("late")
     knative.deploy("a", function=other)
     for number in range(3):
@@ -300,14 +323,14 @@ def test_a_function_whose_last_words_change_and_are_no_text_delays_no_other_and_
 
 
 def lose_service(world):
-    """A Knative Service takes its revisions along."""
+    """Deletes the Knative Service, and with it its revisions."""
     world.clock.forward(seconds=1)
     del world.cluster.objects["Service", f"{world.settings.namespace}/{world.function.name}"]
 
 
 @cases(after_the_stable_one=("ab", []), after_a_canary=("abc", SHARED))
-def test_a_deployment_sends_no_traffic_to_a_lost_revision(tags, traffic, knative):
-    """A canary has nothing to run beside; one that follows a canary waits for the stable revision."""
+def test_no_traffic_goes_to_lost_revision(tags, traffic, knative):
+    """A canary has no stable revision left. One that follows another canary waits for the stable one."""
     knative.run(*tags[:-1], rollout=CANARY)
     knative.round()
     lose_service(knative.world)
@@ -318,11 +341,13 @@ def test_a_deployment_sends_no_traffic_to_a_lost_revision(tags, traffic, knative
 
 
 @cases(by_the_watcher=Knative.round, before_a_deployment=lambda knative: knative.deploy("late"))
-def test_what_was_seen_of_a_service_is_not_recorded_after_its_loss(look, knative):
+def test_observation_of_lost_service_is_discarded(look, knative):
     knative.deploy("a", "parser.handler")
     knative.obstacle = lambda *_: lose_service(knative.world)
     look(knative)
-    assert not any(one.revision or one.ready_at for one in knative.world.recorded.deployments)
+    assert not any(
+        deployment.revision or deployment.ready_at for deployment in knative.world.recorded.deployments
+    )
 
 
 def losing_records():
@@ -330,7 +355,7 @@ def losing_records():
     save = Storage.save
 
     def fail_at_last(*arguments, forced):
-        return away() if forced else save(*arguments, forced=forced)
+        return raise_unavailable() if forced else save(*arguments, forced=forced)
 
     return patch.object(Storage, "save", fail_at_last)
 
@@ -341,8 +366,8 @@ def losing_records():
     a_rollback=(["a", "broken"], False, [0, 1, 1, 0]),
     a_rollback_and_the_replica=(["a", "broken"], True, [0, 1, 1, 0]),
 )
-def test_a_rollout_ends_although_the_record_of_its_last_step_is_lost(tags, dies, changes, knative):
-    """The Service has the step by then: no label of a rollout, or a number that the record does not know."""
+def test_rollout_ends_despite_lost_record(tags, dies, changes, knative):
+    """By then the Service reflects the step: it has no rollout label, or an unrecorded number."""
     knative.run(*tags)
     world = knative.world
     with losing_records():
@@ -351,35 +376,35 @@ def test_a_rollout_ends_although_the_record_of_its_last_step_is_lost(tags, dies,
         world.restart()
         knative = Knative(world)
         world.cleanup.round()
-    world.age_locks()
+    world.expire_leases()
     assert [knative.round(after=10) for _ in changes] == changes
     assert (world.recorded.rollout, world.engine.drift(world.function.stack)) == (None, ())
     assert (knative.tag, knative.pending(), world.parts.rollouts.doubted) == ("a", [], set())
 
 
-def test_a_revision_gets_the_traffic_that_an_unrecorded_rollback_has_taken_from_it(knative):
+def test_revision_regains_traffic_after_unrecorded_rollback(knative):
     knative.run("a", "broken")
     with losing_records():
         knative.round(after=60)
-    knative.is_mended = True
+    knative.is_fixed = True
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
     assert (knative.tag, knative.traffic, knative.world.recorded.rollout) == ("broken", [], None)
 
 
-def test_a_healing_ends_although_its_record_is_lost(knative, world):
+def test_repair_ends_despite_lost_record(knative, world):
     knative.deploy("a", "parser.handler")
     knative.round()
     lose_service(world)
     heal = DriftHeal(resources=drifted_resources(world.engine.drift(world.function.stack)))
     with losing_records(), pytest.raises(DependencyUnavailable):
         world.automation.apply(world.function, heal)
-    knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a look takes time
-    knative.world.age_locks()
+    knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a probe takes time
+    knative.world.expire_leases()
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
     assert (knative.tag, knative.pending(), world.recorded.rollout) == ("a", [], None)
 
 
-def test_a_service_of_somebody_else_in_the_place_of_a_doubted_one_ends_no_round(knative, world):
+def test_unowned_service_does_not_break_round(knative, world):
     knative.deploy("late")
     knative.round()
     world.cluster.the("Service")["metadata"]["labels"] = {}

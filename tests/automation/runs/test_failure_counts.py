@@ -9,18 +9,18 @@ from tests.automation.worlds import FUNCTION, at
 
 
 @pytest.mark.parametrize(("events", "tries", "count"), [(10, range(4), 10), (2, range(6), 2), (2, [3, 4], 2)])
-def test_retries_in_any_order_do_not_add_to_the_count(events, tries, count):
+def test_retries_do_not_add_to_count(events, tries, count):
     store = RunStore(MemoryObjects(), lambda: at(100))
     for attempt in tries:
         entries = (
             Entry(
                 kind=FAILED,
                 function=FUNCTION,
-                event=TriggeringEvent(id=f"e{(place + 3 * attempt) % events}", source="shop", type="t"),
-                at=at(10 * attempt + place / 10),
+                event=TriggeringEvent(id=f"e{(position + 3 * attempt) % events}", source="shop", type="t"),
+                at=at(10 * attempt + position / 10),
                 is_repetition=attempt > 0,
             )
-            for place in range(events)
+            for position in range(events)
         )
         store.add(sample_failures(entries))
     assert store.failures()[FUNCTION].count == store.failures(FUNCTION)[FUNCTION].count == count

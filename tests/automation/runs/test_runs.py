@@ -1,4 +1,4 @@
-"""Runs in a bucket: what entries add up to, and lists; failed calls in logs, and which are recorded."""
+"""Stored runs and their listings, and the extraction of failed invocations from logs."""
 
 import pytest
 
@@ -44,7 +44,7 @@ def store():
     store.close()
 
 
-def test_a_run_is_read_as_it_was_written_also_by_a_later_version_and_without_a_long_event(store):
+def test_run_round_trips_without_oversized_event(store):
     written = entry(1, revision=3, message="KeyError: 'ü'", stack="…", lines=((5, "a"), (6, "b")), more=2)
     store.add([written])
     store.keep_event(written.run_id, b"." * (MAX_EVENT_BYTES + 1))
@@ -53,7 +53,7 @@ def test_a_run_is_read_as_it_was_written_also_by_a_later_version_and_without_a_l
     assert Entry.loads(written.dumps().replace(b'{"kind"', b'{"later": 1, "kind"')) == written
 
 
-def test_failures_count_the_calls_of_the_last_day(store):
+def test_failure_count_covers_last_day(store):
     store.add(
         [entry(-23 * 3600 - 1, "old"), entry(1, more=9), entry(2), entry(3, "e3", kind=FAILURE_RESPONSE)]
     )
@@ -68,7 +68,7 @@ def test_failures_count_the_calls_of_the_last_day(store):
     ({"correlation_id": "order/4"}, ["other", "e4", "e1"]),
     ({"correlation_id": "order/4", "third_party_id": "tp2", "parser_id": "parser1"}, ["other"]),
 )
-def test_runs_are_listed_once_the_latest_first_page_by_page(query, events, store):
+def test_lists_runs_newest_first_in_pages(query, events, store):
     for second, id in enumerate(["", "order/4", "order/42", "", "order/4"]):
         store.add([entry(second + later, f"e{second}", correlation_id=id) for later in (0, 10)])
     store.add([entry(90, "other", function=OTHER, correlation_id="order/4")])
@@ -98,7 +98,7 @@ LAST, SIX = entry(9, revision=3, stack="the stack"), tries(0, 1, 3, 7, 15, 31)
     (of_kinds(FAILED, RESENT, SUCCEEDED), {"state": "succeeded"}),
     (of_kinds(FAILED, RESENT, SUCCEEDED, FAILED), {"state": "failed"}),
 )
-def test_a_run_is_the_sum_of_its_entries(entries, fields):
+def test_run_is_folded_from_entries(entries, fields):
     assert {name: getattr(fold(entries), name) for name in fields} == fields
     assert fold(of_kinds(SUCCEEDED)) is None, "a call that never failed is no run"
 
@@ -111,11 +111,14 @@ def test_a_run_is_the_sum_of_its_entries(entries, fields):
     (tries(0), 60, None),
     *((tries(0, code=code), 0, None) for code in ("RUNTIME_ERROR", "")),
 )
-def test_an_event_that_may_succeed_is_delivered_again_unless_it_is_kept(entries, now, next_try):
-    assert [fold(entries, at(now), has_event=kept).next_try_at for kept in (False, True)] == [next_try, None]
+def test_predicts_next_delivery_attempt(entries, now, next_try):
+    assert [fold(entries, at(now), has_event=is_stored).next_try_at for is_stored in (False, True)] == [
+        next_try,
+        None,
+    ]
 
 
-# Failed calls in the lines of a pod's log.
+# Failed invocations in a pod's log.
 
 OWN = [line(4.5, "printed by it"), logged(4.6, "logged by it", "1")]
 MANY = [line(4.1 + number / 10_000, str(number)) for number in range(MAX_LINES + 50)]
@@ -126,12 +129,12 @@ MANY = [line(4.1 + number / 10_000, str(number)) for number in range(MAX_LINES +
     (MANY, MANY[-MAX_LINES:]),
     the_functions_own_are_no_failed_calls=([failed(1, logger="mine"), line(2, failed(2).text[:-1])], []),
 )
-def test_a_failed_call_has_its_event_its_error_and_the_last_lines_that_were_written_during_it(lines, own):
-    (found,) = calls().feed([*lines, failed(5, stack="the stack")])
-    assert (found.event.id, found.event.type, found.event.source) == ("e-1", "order.created", "shop")
-    assert (found.code, found.message, found.stack) == ("RUNTIME_ERROR", "KeyError: 'vat'", "the stack")
-    assert (found.revision, found.duration_ms, found.at) == (7, 1000, at(5))
-    assert found.lines == tuple((one.at, one.text) for one in own)
+def test_failure_has_event_error_and_lines(lines, own):
+    (failure,) = calls().feed([*lines, failed(5, stack="the stack")])
+    assert (failure.event.id, failure.event.type, failure.event.source) == ("e-1", "order.created", "shop")
+    assert (failure.code, failure.message, failure.stack) == ("RUNTIME_ERROR", "KeyError: 'vat'", "the stack")
+    assert (failure.revision, failure.duration_ms, failure.at) == (7, 1000, at(5))
+    assert failure.lines == tuple((pod_line.at, pod_line.text) for pod_line in own)
 
 
 @cases(
@@ -140,25 +143,25 @@ def test_a_failed_call_has_its_event_its_error_and_the_last_lines_that_were_writ
     too_many=([failed(n, str(n), f"Error{n}: no") for n in range(MAX_RECORDED_FAILURES + 5)], [*[0] * 19, 5]),
     tried_again_and_again=([failed(n, str(n % 12)) for n in range(48)], [0, 0, 12]),
 )
-def test_the_last_failed_calls_of_a_kind_are_recorded_and_the_events_of_others_counted(lines, counted):
+def test_samples_similar_failures_and_counts_rest(lines, counted):
     recorded = sample_failures(calls().feed(lines))
-    assert [one.more for one in recorded] == counted
+    assert [failure.more for failure in recorded] == counted
     assert recorded[-1].at == at(len(lines) - 1)
 
 
-def test_an_event_that_is_handled_at_last_has_succeeded_in_any_pod():
+def test_later_success_in_any_pod_is_recorded():
     events = OpenEvents()
     lines = [failed(1, "1"), logged(2, HANDLED, "2")]
-    assert [one.kind for one in FailedInvocationParser(FUNCTION, events).feed(lines)] == ["failed"]
+    assert [result.kind for result in FailedInvocationParser(FUNCTION, events).feed(lines)] == ["failed"]
     again = [logged(3, HANDLED, "1"), logged(4, HANDLED, "1")]
-    (found,) = FailedInvocationParser(FUNCTION, events).feed(again)
-    assert (found.kind, found.event.id, found.at) == ("succeeded", "e-1", at(3))
+    (success,) = FailedInvocationParser(FUNCTION, events).feed(again)
+    assert (success.kind, success.event.id, success.at) == ("succeeded", "e-1", at(3))
 
 
-def test_a_call_is_found_whose_code_has_printed_without_a_line_end():
+def test_detects_failure_after_unterminated_output():
     last = failed(1)
-    (found,) = calls().feed([last._replace(text=f"{{ 30 %...{last.text}")])
-    assert found.message == "KeyError: 'vat'"
+    (failure,) = calls().feed([last._replace(text=f"{{ 30 %...{last.text}")])
+    assert failure.message == "KeyError: 'vat'"
     assert (
         parse_message(f"30 %...{last.text}").text
         == "30 %... order.created e-1 failed after 1.0 s: KeyError: 'vat'"
@@ -207,6 +210,6 @@ example.com/f/knative_lambda.settle(0x812470?)
     ("", []),
     ("a text of the function's own", []),
 )
-def test_own_frames_are_those_in_the_functions_files_the_innermost_last(stack, places):
+def test_extracts_user_frames_innermost_last(stack, places):
     unpacked = stack.replace("/app/", "/home/ada/my project/.local/images/abc/rootfs/app/")
     assert [*user_frames(stack)] == [*user_frames(unpacked)] == places

@@ -1,4 +1,4 @@
-"""Schemas and parser agree on data in the spelling of the schema: both accept it, or neither does."""
+"""The JSON schemas and the parser accept and reject the same data."""
 
 import functools
 import itertools
@@ -18,7 +18,7 @@ from automation.events.types import LEGACY, NEWER, TYPES
 from tests.automation.tables import cases
 
 NOTICES = {name for name in ACCEPTED_TYPES if ".response." in name or ".parser." in name} | set(CALLS)
-"""Types whose data is not checked: that of a call may be the payload itself."""
+"""Types whose data is not validated, because an invocation's data may be the payload itself."""
 CREATE, DEPLOY = NEWER + "command.service.create", NEWER + "command.function.deploy"
 JOB = LEGACY + "job.start"
 READ = [
@@ -28,10 +28,10 @@ READ = [
 NOT_READ = {"startedAt", "completedAt", "started_at", "completed_at", "duration", "phase", "logsUrl", "type"}
 NOT_READ |= {"correlationId", "correlation_id", "retryable", "labels", "annotations", "region"}
 NOT_READ |= {"pullPolicy", "eventing", "file", "flags"}
-"""Fields that a schema describes and the service does not read, or only in part: more is accepted."""
+"""Schema fields that the control plane reads partly or not at all, so it accepts more."""
 NOT_READ_OF_FAILURES = NOT_READ | {"imageUri", "imageDigest", "digest", "code"}
 
-BESIDE = {
+COMPANION_FIELDS = {
     "job": {"payload": 1},
     "source": {"runtime": {"language": "python"}},
     **{name: {"language": "python"} for name in ("runtime", "version")},
@@ -40,20 +40,20 @@ BESIDE = {
     **{name: {"parserId": "a"} for name in ("thirdPartyId", "organizationId")},
     **{name: {"public": True} for name in ("tokenFrom", "signatureFrom")},
 }
-"""What a field needs beside it."""
+"""The other fields that a field requires."""
 
 BEYOND_SCHEMAS = (
-    "conflicts with",  # one value said twice, in two ways
+    "conflicts with",  # one value given twice, in two spellings
     "is greater than",  # one number above another: replicas, requests and limits
     "do not increase",  # the order of a list
     ": duplicate ",  # two objects of a list that share one field
     ": too large",  # the size of many values together
-    "add a unit",  # the size of a quantity, which may be a text
+    "add a unit",  # the size of a quantity, which may be a string
     "a cron schedule",  # numbers within bounds, and in order
     ".filters[",  # filters may be inside one another
-    "a time zone name",  # a list of others'
+    "a time zone name",  # an externally defined list
 )
-"""Words of the problems that no JSON Schema can say, each by its reason; alone they prove no disagreement."""
+"""Parser errors that JSON Schema cannot express. On their own they are not a disagreement."""
 
 
 @functools.cache
@@ -72,7 +72,11 @@ Validator = jsonschema.validators.extend(jsonschema.Draft202012Validator, {"patt
 
 def properties(schema):
     """Return the schemas of the fields of an object."""
-    inherited = {name: own for part in schema.get("allOf", ()) for name, own in properties(part).items()}
+    inherited = {
+        name: field_schema
+        for part in schema.get("allOf", ())
+        for name, field_schema in properties(part).items()
+    }
     fields = inherited | schema.get("then", {}).get("properties", {}) | schema.get("properties", {})
     otherwise = schema.get("else", {}).get("properties", {})
     return {name: field | otherwise.get(name, {}) for name, field in fields.items()}
@@ -88,12 +92,12 @@ def choices(schema):
     return [one for one in schema.get("anyOf", schema.get("oneOf", ())) if [*one] != ["required"]]
 
 
-def least(schema):
-    """Return a right value with no more than it needs."""
+def minimal_value(schema):
+    """Returns the smallest valid value."""
     if choices(schema):
-        return least(choices(schema)[0])
+        return minimal_value(choices(schema)[0])
     if schema.get("type") == "object" or properties(schema):
-        return {name: least(properties(schema)[name]) for name in sorted(required(schema))}
+        return {name: minimal_value(properties(schema)[name]) for name in sorted(required(schema))}
     texts = [text for text in ("a", "a/b", "env.A", "0" * 8) if ecma(schema.get("pattern", "")).search(text)]
     by_type = {"integer": [schema.get("minimum", 1)], "boolean": [True], "array": [[]]}
     values = schema.get("examples") or schema.get("enum") or by_type.get(str(schema.get("type")), texts)
@@ -101,45 +105,51 @@ def least(schema):
     return schema.get("const", values[0])
 
 
-def places(schema, unread, put=lambda value: value):
-    """Yield the schema of each value at any depth, and what makes whole data of such a value."""
+def value_positions(schema, unread, put=lambda value: value):
+    """Yields the schema of each nested value, and a function that embeds such a value in full data."""
     yield schema, put
     for choice in choices(schema):
-        yield from places(choice, unread, put)
+        yield from value_positions(choice, unread, put)
     if "items" in schema:
-        yield from places(schema["items"], unread, lambda item: put([item]))
+        yield from value_positions(schema["items"], unread, lambda item: put([item]))
     if "propertyNames" in schema:
         names, values = schema["propertyNames"], schema["additionalProperties"]
-        yield names, lambda name: put({str(name): least(values)})
-        yield values, lambda value: put({least(names): value})
+        yield names, lambda name: put({str(name): minimal_value(values)})
+        yield values, lambda value: put({minimal_value(names): value})
     for name, field in (fields := properties(schema)).items():
         if name not in unread or "const" in field:
-            rest = least(schema) | {key: one for key, one in BESIDE.get(name, {}).items() if key in fields}
-            yield from places(field, unread, lambda value, name=name, rest=rest: put(rest | {name: value}))
+            rest = minimal_value(schema) | {
+                key: one for key, one in COMPANION_FIELDS.get(name, {}).items() if key in fields
+            }
+            yield from value_positions(
+                field, unread, lambda value, name=name, rest=rest: put(rest | {name: value})
+            )
 
 
 def probes(schema):
-    """Yield right values, those at and beyond each bound, and some of other types."""
-    yield from (right := least(schema), *schema.get("examples", ()), *schema.get("enum", ()), [True])
-    if isinstance(right, str):
-        yield from ("", f"{right}\n", f"-{right.upper()}", 1)
+    """Yields valid values, values at and beyond each bound, and values of other types."""
+    yield from (valid := minimal_value(schema), *schema.get("examples", ()), *schema.get("enum", ()), [True])
+    if isinstance(valid, str):
+        yield from ("", f"{valid}\n", f"-{valid.upper()}", 1)
     for bound, step in (("minimum", -1), ("maximum", 1)):
         yield from (schema[bound], schema[bound] + step) if bound in schema else ()
     if "maxLength" in schema:
         yield from ("a" * schema["maxLength"], "a" * (schema["maxLength"] + 1))
-    if isinstance(right, dict):
-        yield right | {"unknown": 1}
-        yield from ({name: right[name] for name in right if name != absent} for absent in right)
+    if isinstance(valid, dict):
+        yield valid | {"unknown": 1}
+        yield from ({name: valid[name] for name in valid if name != absent} for absent in valid)
         rules = json.dumps([schema.get(word) for word in ("not", "if", "then", "dependentRequired")])
         fields = properties(schema)  # in pairs: all of a small object, else those that a rule names
-        related = [{name: least(fields[name])} for name in fields if len(fields) <= 5 or f'"{name}"' in rules]
-        yield from (right | one | other for one, other in itertools.combinations(related, 2))
+        related = [
+            {name: minimal_value(fields[name])} for name in fields if len(fields) <= 5 or f'"{name}"' in rules
+        ]
+        yield from (valid | one | other for one, other in itertools.combinations(related, 2))
 
 
 @functools.cache
-def places_of(event_type, version):
+def positions_of(event_type, version):
     unread = NOT_READ_OF_FAILURES if event_type.endswith(("failed", "timeout")) else NOT_READ
-    return list(places(schemas.document(event_type, version), unread))
+    return list(value_positions(schemas.document(event_type, version), unread))
 
 
 def problems(event_type, version, data):
@@ -156,25 +166,25 @@ def problems(event_type, version, data):
 
 def disagreement(event_type, version, data):
     """Return the data and the problems that only one of the two has with it; None if they agree."""
-    found = problems(event_type, version, data)
-    if found and all(any(words in problem for words in BEYOND_SCHEMAS) for problem in found):
+    messages = problems(event_type, version, data)
+    if messages and all(any(words in problem for words in BEYOND_SCHEMAS) for problem in messages):
         return None
     error = next(Validator(schemas.document(event_type, version)).iter_errors(data), None)
-    return (data, found or error.message) if bool(found) != bool(error) else None
+    return (data, messages or error.message) if bool(messages) != bool(error) else None
 
 
 @cases(*READ)
-def test_schema_and_parser_accept_the_same_values_of_each_field(event_type, version):
-    tried = [put(value) for schema, put in places_of(event_type, version) for value in probes(schema)]
-    assert [found for data in tried if (found := disagreement(event_type, version, data))] == []
+def test_schema_and_parser_agree_on_each_field(event_type, version):
+    tried = [put(value) for schema, put in positions_of(event_type, version) for value in probes(schema)]
+    assert [mismatch for data in tried if (mismatch := disagreement(event_type, version, data))] == []
     assert not problems(event_type, version, tried[0]), "else both would refuse everything"
 
 
 @cases(*READ)
-def test_fields_mean_the_same_in_any_spelling_and_null_is_no_value(event_type, version):
+def test_field_spellings_and_nulls_are_equivalent(event_type, version):
     schema = schemas.document(event_type, version)
     for name, field in properties(schema).items():
-        for data in (least(schema) | {name: value} for value in (least(field), [True])):
+        for data in (minimal_value(schema) | {name: value} for value in (minimal_value(field), [True])):
             snakes = {re.sub("([A-Z])", r"_\1", name).lower(): value for name, value in data.items()}
             camels = {spellings(name)[-1]: value for name, value in snakes.items()}
             forms = data, snakes, camels, dict.fromkeys(properties(schema)) | data
@@ -182,20 +192,20 @@ def test_fields_mean_the_same_in_any_spelling_and_null_is_no_value(event_type, v
 
 
 @given(st.sampled_from(READ), st.data())
-def test_schema_and_parser_accept_the_same_random_texts(kind, draws):
-    texts = [(schema["pattern"], put) for schema, put in places_of(*kind) if "pattern" in schema]
+def test_schema_and_parser_agree_on_random_strings(kind, draws):
+    texts = [(schema["pattern"], put) for schema, put in positions_of(*kind) if "pattern" in schema]
     pattern, put = draws.draw(st.sampled_from(texts))
-    characters = st.characters(max_codepoint=0x2FFF)  # no halves of pairs, for which a schema has no words
+    characters = st.characters(max_codepoint=0x2FFF)  # no lone surrogates, which a schema cannot describe
     text = draws.draw(st.from_regex(ecma(pattern), alphabet=characters) | st.text(characters))
     assert disagreement(*kind, put(text)) is None
 
 
 @cases(({"job": ""}, True), ({"job": "", "payload": 1}, False), ({"job": {"tries": 2}, "payload": 1}, True))
-def test_the_limits_of_a_job_start_are_read_only_beside_a_payload(fields, is_taken):
+def test_job_limits_are_read_only_with_payload(fields, is_taken):
     data = {"third_party_id": "a", "parser_id": "b", **fields}
     assert (disagreement(JOB, "v1.0", data), not problems(JOB, "v1.0", data)) == (None, is_taken)
 
 
-def test_creating_a_service_has_the_schema_of_deploying_a_function():
+def test_service_create_shares_deploy_schema():
     about = dict.fromkeys(("$id", "title", "description"))
     assert schemas.document(CREATE, "v1.0") | about == schemas.document(DEPLOY, "v1.0") | about

@@ -1,4 +1,4 @@
-"""The schemas: one for every type and version, sound, and in one mind with code, monitor and document."""
+"""Every event type and version has a valid schema that matches the code, monitor and docs."""
 
 import json
 import re
@@ -22,7 +22,7 @@ ALL = {(name, version) for name, kind in TYPES.items() for version in kind.versi
 DEFINITIONS = json.loads((schemas.FOLDER / "definitions.json").read_text())["$defs"]
 
 
-def test_each_type_and_version_has_a_valid_schema_without_references_and_no_other_has_one():
+def test_every_type_has_valid_inlined_schema():
     assert {(path.parent.name, path.stem) for path in schemas.FOLDER.glob("*/*.json")} == ALL
     documents = {f"/schemas/{name}/{version}": schemas.document(name, version) for name, version in ALL}
     for id, document in documents.items():
@@ -35,7 +35,7 @@ def test_each_type_and_version_has_a_valid_schema_without_references_and_no_othe
         schemas.document("network.notifi.lambda.job.start", "v2.0")
 
 
-def test_definitions_are_all_used_and_their_examples_are_valid():
+def test_definitions_are_used_and_examples_valid():
     texts = "".join(path.read_text() for path in schemas.FOLDER.rglob("*.json"))
     assert set(re.findall(r'"\$ref": "[^"]*/(\w+)"', texts)) == set(DEFINITIONS)
     for definition in DEFINITIONS.values():
@@ -43,14 +43,14 @@ def test_definitions_are_all_used_and_their_examples_are_valid():
             Validator(definition).validate(example)
 
 
-def test_schemas_name_the_languages_versions_and_variables_of_the_code():
+def test_schemas_match_languages_and_reserved_variables():
     assert DEFINITIONS["language"]["enum"] == list(LANGUAGES)
     assert DEFINITIONS["runtime"]["enum"] == [each for runtimes in RUNTIMES.values() for each in runtimes]
-    said = [each["enum"] for each in DEFINITIONS["functionRuntime"]["properties"]["version"]["anyOf"]]
-    texts = [[version for version in enum if isinstance(version, str)] for enum in said]
+    enums = [each["enum"] for each in DEFINITIONS["functionRuntime"]["properties"]["version"]["anyOf"]]
+    texts = [[version for version in enum if isinstance(version, str)] for enum in enums]
     assert texts == [[*each.outdated, *each.versions, *each.runtimes] for each in LANGUAGES.values()]
-    own = "|".join(sorted(RESERVED))
-    assert DEFINITIONS["variableName"]["pattern"] == f"^(?!(?:{own})$)[A-Za-z_][A-Za-z0-9_]{{0,252}}$"
+    reserved = "|".join(sorted(RESERVED))
+    assert DEFINITIONS["variableName"]["pattern"] == f"^(?!(?:{reserved})$)[A-Za-z_][A-Za-z0-9_]{{0,252}}$"
 
 
 def report(diagnosis=None, digest=None):
@@ -73,6 +73,6 @@ BLOCKS = re.findall(r"^```json\n(.*?)^```", DOCUMENT, re.DOTALL | re.MULTILINE)
     success=report(digest=DIGEST),
     success_without_a_digest=report(),
 )
-def test_examples_of_the_document_and_reports_of_the_monitor_match_their_schemas(event):
+def test_examples_and_monitor_reports_match_schemas(event):
     schema = schemas.document(event["type"], TYPES[event["type"]].latest)
     Validator(schema, format_checker=Validator.FORMAT_CHECKER).validate(event["data"])

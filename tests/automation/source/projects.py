@@ -1,4 +1,4 @@
-"""Projects as texts by path, and the build contexts that are made of them."""
+"""Sample projects as strings by path, and the build contexts made from them."""
 
 import tarfile
 from typing import NamedTuple
@@ -14,8 +14,10 @@ PY, JS = "def handler(event): ...\n", "exports.handler = () => 1;\n"
 def code(files):
     """Return the code of texts or bytes by path, where None is no file; or of paths, as empty files."""
     files = dict.fromkeys(files.split(), "") if isinstance(files, str) else files
-    there = {path: text for path, text in files.items() if text is not None}
-    return in_memory({path: text.encode() if isinstance(text, str) else text for path, text in there.items()})
+    present = {path: text for path, text in files.items() if text is not None}
+    return in_memory(
+        {path: text.encode() if isinstance(text, str) else text for path, text in present.items()}
+    )
 
 
 class Context(NamedTuple):
@@ -31,20 +33,20 @@ class Context(NamedTuple):
 
 def context(files, tools=TOOLS, named="", wrapper=None):
     """Return the build context of a project, or of its code."""
-    whole = code(files) if isinstance(files, dict | str) else files
+    project = code(files) if isinstance(files, dict | str) else files
     folder, runtime = (
-        monorepos.function_folder(whole),
+        monorepos.function_folder(project),
         build_context.Runtime(wrapper=wrapper or {}, tools=tools),
     )
-    found = build_context.detect(monorepos.files_under(whole, folder), named=named)
-    made = build_context.assemble(whole, runtime, found, folder=folder)
-    with made.archive, tarfile.open(fileobj=made.archive) as tar:
-        packed = {member.name: tar.extractfile(member).read() for member in tar}
-        made.archive.seek(0)
-        return Context(made.handler, made.content_hash, made.archive.read(), packed)
+    detected = build_context.detect(monorepos.files_under(project, folder), named=named)
+    assembled = build_context.assemble(project, runtime, detected, folder=folder)
+    with assembled.archive, tarfile.open(fileobj=assembled.archive) as tar:
+        contents = {member.name: tar.extractfile(member).read() for member in tar}
+        assembled.archive.seek(0)
+        return Context(assembled.handler, assembled.content_hash, assembled.archive.read(), contents)
 
 
 def in_order(text, *parts):
     """Return whether a text has these parts, one after the other."""
-    places = [text.index(part) for part in parts]
-    return places == sorted(places)
+    positions = [text.index(part) for part in parts]
+    return positions == sorted(positions)

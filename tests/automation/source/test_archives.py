@@ -1,4 +1,4 @@
-"""One folder, uploaded as people do: whichever way it comes it is the same function, or it is refused."""
+"""Every way of uploading a folder gives the same function, or is rejected."""
 
 import bz2
 import contextlib
@@ -19,11 +19,11 @@ from automation.source.code import in_memory
 from automation.source.limits import SourceLimits
 from tests.automation.conftest import CODE
 from tests.automation.source.projects import PY, code, context
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 SCRIPT, PLAIN_SCRIPT = PROGRAMS = b"#!/bin/sh\necho hello\n", b"echo its first line does not say by what\n"
-"""What can be executed on the disk that it comes from."""
-USUAL, SMALL = SourceLimits(), SourceLimits(files=3, file_bytes=100, total_bytes=150)
+"""Files that are executable on the source disk."""
+DEFAULT_LIMITS, SMALL = SourceLimits(), SourceLimits(files=3, file_bytes=100, total_bytes=150)
 
 
 def tar(files, mode=0o644, kind="w:gz"):
@@ -38,7 +38,7 @@ def tar(files, mode=0o644, kind="w:gz"):
     return raw.getvalue()
 
 
-class Unsaid(zipfile.ZipInfo):
+class UnflaggedUtf8Entry(zipfile.ZipInfo):
     """An entry whose name is in UTF-8 without the flag that says so."""
 
     def _encodeFilenameFlags(self):
@@ -48,9 +48,9 @@ class Unsaid(zipfile.ZipInfo):
 def zipped(files, windows=False, separator="/", entry=zipfile.ZipInfo):
     with zipfile.ZipFile(raw := io.BytesIO(), "w") as archive:
         for name, data in files.items():
-            made, mode = entry(name.replace("/", separator)), 0o100755 if data in PROGRAMS else 0o100644
-            made.create_system, made.external_attr = (0, 0x20) if windows else (3, mode << 16)
-            archive.writestr(made, data, zipfile.ZIP_DEFLATED)
+            info, mode = entry(name.replace("/", separator)), 0o100755 if data in PROGRAMS else 0o100644
+            info.create_system, info.external_attr = (0, 0x20) if windows else (3, mode << 16)
+            archive.writestr(info, data, zipfile.ZIP_DEFLATED)
     return raw.getvalue()
 
 
@@ -62,13 +62,15 @@ def decomposed(files):
     return {unicodedata.normalize("NFD", name): data for name, data in files.items()}
 
 
-def opened(data, limits=USUAL, handler=""):
+def opened(data, limits=DEFAULT_LIMITS, handler=""):
     return archives.open_source(in_memory({"parser": data}), limits, handler)
 
 
 def unpacked(*archive):
-    with opened(*archive) as found:
-        return {path: b"".join(pieces) for path, pieces in zip(sorted(found), found.stream(), strict=True)}
+    with opened(*archive) as extracted:
+        return {
+            path: b"".join(pieces) for path, pieces in zip(sorted(extracted), extracted.stream(), strict=True)
+        }
 
 
 ODD = ("texts/Grüße.txt", "Q&A #1 - don't delete!.txt", "prices~2024.csv", "vendor/modules.txt")
@@ -79,34 +81,34 @@ LEFTOVERS = """.DS_Store lib/.DS_Store Thumbs.db lib/Desktop.ini .parser.py.swp 
     .git/config .idea/workspace.xml .vscode/settings.json lib/__pycache__/prices.cpython-312.pyc
     .ruff_cache/CACHEDIR.TAG tsconfig.tsbuildinfo dist/.tsbuildinfo .venv/pyvenv.cfg .venv/bin/activate
     tools/env/pyvenv.cfg tools/env/lib/six.py"""
-WHOLE = PARSER | dict.fromkeys(LEFTOVERS.split(), b"1")
-SHOP, MAC = below("shop", WHOLE), {"__MACOSX/shop/._parser.py": b"1", "__MACOSX/._shop": b"1"}
+WITH_LEFTOVERS = PARSER | dict.fromkeys(LEFTOVERS.split(), b"1")
+SHOP, MAC = below("shop", WITH_LEFTOVERS), {"__MACOSX/shop/._parser.py": b"1", "__MACOSX/._shop": b"1"}
 
 
 @cases(
-    macos_finder=lambda: zipped(decomposed(SHOP) | MAC, entry=Unsaid),
+    macos_finder=lambda: zipped(decomposed(SHOP) | MAC, entry=UnflaggedUtf8Entry),
     macos_tar=lambda: tar({"./._shop": b"1", **decomposed(below(".", SHOP))}),
     windows_explorer=lambda: zipped(SHOP, windows=True),
-    powershell=lambda: zipped(WHOLE, windows=True, separator="\\"),
+    powershell=lambda: zipped(WITH_LEFTOVERS, windows=True, separator="\\"),
     a_disk_without_modes=lambda: tar(SHOP, mode=0o777),
-    tar_of_dot=lambda: tar(below(".", WHOLE)),
+    tar_of_dot=lambda: tar(below(".", WITH_LEFTOVERS)),
     linux_zip=lambda: zipped({"shop/": b"", **SHOP}),
     beside_a_leftover=lambda: tar(SHOP | {".DS_Store": b"1"}, kind="w"),
     a_link_among_leftovers=lambda: tar(SHOP | {"shop/.venv/bin/python": (SYMTYPE, "/usr/bin/python3")}),
 )
-def test_an_archive_is_the_same_function_as_the_folder_in_a_bucket(pack):
-    folder = archives.select_source_files(in_memory(WHOLE))
-    with opened(pack()) as found:
-        assert dict(found) == folder == PARSER
-        assert context(found).content_hash == context(folder).content_hash
+def test_archive_equals_folder_in_bucket(pack):
+    folder = archives.select_source_files(in_memory(WITH_LEFTOVERS))
+    with opened(pack()) as extracted:
+        assert dict(extracted) == folder == PARSER
+        assert context(extracted).content_hash == context(folder).content_hash
 
 
 @cases(tar, zipped)
 def test_an_archive_keeps_executable_files(pack):
     files = {"parser.py": b"x", "tool": PLAIN_SCRIPT}
-    with opened(pack(files)) as found:
-        assert {path for path, member in found.members.items() if member.executable} == {"tool"}
-        assert context(found).content_hash != context(files).content_hash
+    with opened(pack(files)) as extracted:
+        assert {path for path, member in extracted.members.items() if member.executable} == {"tool"}
+        assert context(extracted).content_hash != context(files).content_hash
 
 
 ONE = {"parser.py": b"x"}
@@ -119,9 +121,9 @@ LINKS = {"a/s": (SYMTYPE, "../parser.py"), "hard": (LNKTYPE, "parser.py"), "twic
     beside_a_leftover=({"parser.tar.gz": tar(ONE), ".DS_Store": b"1"}, ONE),
     links=({"parser": tar(ONE | LINKS)}, ONE | dict.fromkeys(LINKS, b"x")),
 )
-def test_the_only_file_is_unpacked_if_it_is_an_archive(files, expected):
-    with archives.open_source(archives.select_source_files(in_memory(files)), USUAL) as found:
-        assert dict(found) == expected
+def test_sole_archive_is_extracted(files, expected):
+    with archives.open_source(archives.select_source_files(in_memory(files)), DEFAULT_LIMITS) as extracted:
+        assert dict(extracted) == expected
 
 
 @cases(
@@ -136,9 +138,11 @@ def test_the_only_file_is_unpacked_if_it_is_an_archive(files, expected):
     ("main.py", "", "main.handler", False),
     ("index.js", "exports.handler = 1", "shop/index.handler", True),
 )
-def test_the_only_folder_of_an_archive_is_kept_where_the_code_needs_it(file, text, handler, stays):
+def test_top_folder_is_kept_when_imported(file, text, handler, stays):
     files = {"__init__.py": b"", "prices.py": b"tea = 3\n", file: f"{text}\n{PY}".encode()}
-    assert unpacked(tar(below("shop", files)), USUAL, handler) == (below("shop", files) if stays else files)
+    assert unpacked(tar(below("shop", files)), DEFAULT_LIMITS, handler) == (
+        below("shop", files) if stays else files
+    )
 
 
 @cases(
@@ -150,7 +154,7 @@ def test_the_only_folder_of_an_archive_is_kept_where_the_code_needs_it(file, tex
     ('{"workspaces": ["lib"]}', "lib/", False),
     ('{"dependencies": {"ms": "2"}}', "lib/", True),
 )
-def test_packages_are_kept_if_no_build_installs_them(package, folder, stay):
+def test_node_modules_stay_unless_installed(package, folder, stay):
     module = f"{folder}node_modules/ms/index.js"
     files = {"parser.js": "1", "package.json": package, "lib/package.json": "{}", module: "1"}
     assert (module in archives.select_source_files(code(files))) is stay
@@ -191,28 +195,31 @@ def encrypted(data):
     encrypted=(encrypted(zipped(ONE)), "encrypted"),
     two_unicode_forms=(tar({"ü": b"1", "u\u0308": b"2"}), "duplicate path 'ü': … delete one"),
 )
-def test_an_archive_that_is_more_than_a_small_folder_of_files_is_refused(data, problem):
-    with refused(problem):
+def test_rejects_unsafe_or_oversized_archive(data, problem):
+    with expect_error(problem):
         unpacked(data, SMALL)
 
 
 @given(st.sampled_from([pack(ONE | {"b": bytes(range(256)) * 99}) for pack in (tar, zipped)]), st.data())
-def test_a_damaged_archive_is_read_or_refused(data, draws):
-    damaged, places = bytearray(data), st.integers(4, len(data) - 1)
-    changes = draws.draw(st.dictionaries(places, st.integers(0, 255), min_size=1, max_size=4))
-    for place, value in changes.items():
-        damaged[place] = value
+def test_corrupt_archive_is_read_or_rejected(data, draws):
+    damaged, offsets = bytearray(data), st.integers(4, len(data) - 1)
+    changes = draws.draw(st.dictionaries(offsets, st.integers(0, 255), min_size=1, max_size=4))
+    for offset, value in changes.items():
+        damaged[offset] = value
     with contextlib.suppress(InvalidEvent):
-        unpacked(bytes(damaged[: draws.draw(st.none() | places)]))
+        unpacked(bytes(damaged[: draws.draw(st.none() | offsets)]))
 
 
-async def test_an_archive_in_the_place_of_the_folder_is_built_unless_a_path_leads_out_of_it(world):
-    folder, place = await world.send(world.build_start()), (world.settings.source_bucket, "global/parser/p1")
+async def test_builds_archive_unless_path_escapes(world):
+    folder, location = (
+        await world.send(world.build_start()),
+        (world.settings.source_bucket, "global/parser/p1"),
+    )
     for pack in (tar, zipped):
         for path in ("../evil.py", "/etc/evil.py", "a/../../evil.py"):
-            world.store.objects = {place: pack(ONE | {path: b""})}
-            with refused("is not allowed"):
+            world.store.objects = {location: pack(ONE | {path: b""})}
+            with expect_error("is not allowed"):
                 await world.send(world.build_start())
             assert world.contexts() == []
-    world.store.objects = {place: tar({"parser.py": CODE})}
+    world.store.objects = {location: tar({"parser.py": CODE})}
     assert (await world.send(world.build_start())).fields["content_hash"] == folder.fields["content_hash"]

@@ -1,4 +1,4 @@
-"""Build contexts: their files, equal bytes for equal files, limits, safe Dockerfiles, and images' layers."""
+"""Build contexts: contents, reproducibility, limits, safe Dockerfiles and image layers."""
 
 import errno
 import gzip
@@ -30,7 +30,7 @@ from service.console_pages.code import MAX_EDITABLE_BYTES, ArchiveFiles, edit_ar
 from tests.automation import worlds
 from tests.automation.environments import settings
 from tests.automation.source.projects import PY, TOOLS, code, context
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 CODE, WRAPPER = {"parser.py": PY}, {"__init__.py": b"", "__main__.py": b"run()\n"}
 DOCKERFILE = """FROM base:1
@@ -60,10 +60,10 @@ def pack(files, piece=2**30):
 
 def members(archive):
     with tarfile.open(fileobj=archive) as tar:
-        return {one.name: (tar.extractfile(one).read(), one.mode) for one in tar}
+        return {member.name: (tar.extractfile(member).read(), member.mode) for member in tar}
 
 
-def test_a_context_holds_the_code_as_it_is_the_wrapper_and_a_dockerfile():
+def test_context_has_code_wrapper_and_dockerfile():
     long = ("/".join(["d" * 95, "e" * 95, "f.py"]), "/".join(["d" * 255, "ü" * 127, "e" * 255, "f" * 255]))
     files = code(CODE | {"requirements.txt": 'six >= 1 ; python_version < "4"\n'} | dict.fromkeys(long, "x"))
     assert context(files, wrapper=WRAPPER).files == {
@@ -73,40 +73,40 @@ def test_a_context_holds_the_code_as_it_is_the_wrapper_and_a_dockerfile():
     }
 
 
-def test_the_archive_depends_neither_on_the_time_nor_on_the_order_of_files_nor_on_their_pieces():
+def test_archive_is_reproducible():
     files = {**CODE, "a/b.txt": "1", "a.txt": "2"}
-    made = context(files, wrapper=WRAPPER)
-    assert made == context(dict(reversed(files.items())), wrapper=dict(reversed(WRAPPER.items())))
-    with tarfile.open(fileobj=io.BytesIO(made.archive)) as tar:
+    built = context(files, wrapper=WRAPPER)
+    assert built == context(dict(reversed(files.items())), wrapper=dict(reversed(WRAPPER.items())))
+    with tarfile.open(fileobj=io.BytesIO(built.archive)) as tar:
         assert {member.mtime for member in tar} == {318_211_200}, "zip begins with 1980"
-    assert made.archive[4:8] == bytes(4), "gzip has no time"
-    assert gzip.decompress(made.archive).endswith(bytes(2 * tarfile.BLOCKSIZE)), "the end of a tar"
+    assert built.archive[4:8] == bytes(4), "gzip has no time"
+    assert gzip.decompress(built.archive).endswith(bytes(2 * tarfile.BLOCKSIZE)), "the end of a tar"
     noise = {"a": random.Random(7).randbytes(350_000).hex().encode()}
     assert pack(noise, 1000) == pack(noise, 2**20) == pack(noise, 300_001)
 
 
-def test_the_hash_is_that_of_released_versions_and_changes_with_every_input_of_the_image():
+def test_hash_is_stable_and_covers_all_inputs():
     released = hashlib.sha256("7:a/ü.txt:1:11:b:2:23".encode()).hexdigest()
     assert pack({"a/ü.txt": b"1", "b": b"23"})[0] == released
     changes = {}, {"parser.py": PY + "#"}, {"requirements.txt": "six"}, {"ab": "c"}, {"a": "bc"}
-    made = [context(CODE | change) for change in changes]
-    made += [context(CODE, replace(TOOLS, base_image="b:2")), context(CODE, wrapper=WRAPPER)]
-    assert len({one.content_hash for one in made}) == len(made)
+    contexts = [context(CODE | change) for change in changes]
+    contexts += [context(CODE, replace(TOOLS, base_image="b:2")), context(CODE, wrapper=WRAPPER)]
+    assert len({built.content_hash for built in contexts}) == len(contexts)
 
 
 @cases((b"#!/bin/sh", 0o755), (b"\x7fELF\x02", 0o755), (b"# !", 0o644), (b"MZ", 0o644), (b"", 0o644))
-def test_programs_can_be_executed_without_an_archive_that_says_so(content, mode):
+def test_executables_are_detected_by_content(content, mode):
     assert members(io.BytesIO(pack({"a": content})[1])) == {"a": (content, mode)}
 
 
-def test_a_big_archive_is_on_the_disk_and_a_full_disk_is_a_retryable_error(monkeypatch):
+def test_large_archive_spools_and_full_disk_is_retryable(monkeypatch):
     def full(*_, **__):
         raise OSError(errno.ENOSPC, "No space left on device")
 
     noise = random.Random(7).randbytes(2 * build_context.SPOOL_BYTES)
     monkeypatch.setattr(tempfile, "TemporaryFile", full)
     assert pack({"small": noise[:500_000]})
-    with refused("No space left", DependencyUnavailable):
+    with expect_error("No space left", DependencyUnavailable):
         pack({"big": noise})
 
 
@@ -120,12 +120,12 @@ def test_a_big_archive_is_on_the_disk_and_a_full_disk_is_a_retryable_error(monke
     ({"my parser.py": ""}, "may contain only letters"),
     ({}, "no files found; add parser.py, parser.js or parser.go"),
 )
-def test_files_that_cannot_be_packed_are_refused(files, problem):
-    with refused(problem):
+def test_rejects_invalid_files(files, problem):
+    with expect_error(problem):
         context(files)
 
 
-def test_the_usual_limits_allow_200_megabytes_in_5000_files():
+def test_default_limits_allow_200_mb():
     assert problems({f"f{number}": 40_000 for number in range(5000)}, SourceLimits()) == []
 
 
@@ -137,8 +137,8 @@ def assemble(sizes, read, *limits):
 
 
 @cases(9, 11)
-def test_a_file_that_changes_its_size_while_it_is_read_is_a_retryable_error(size):
-    with refused("10 bytes when listed", DependencyUnavailable):
+def test_size_change_during_read_is_retryable(size):
+    with expect_error("10 bytes when listed", DependencyUnavailable):
         assemble({"parser.py": 10}, lambda wanted: ([bytes(size)] for _ in wanted))
 
 
@@ -148,26 +148,26 @@ def test_a_file_that_changes_its_size_while_it_is_read_is_a_retryable_error(size
     (dict.fromkeys("abcdef", 1), SourceLimits(files=5), "7 files; the limit is 5"),
     ({"requirements.txt": MAX_TEXT_BYTES + 1}, SourceLimits(), "requirements.txt … reduce their size"),
 )
-def test_what_is_too_big_is_refused_before_a_file_is_read(sizes, limits, problem):
-    with refused(problem):
+def test_rejects_oversized_code_before_reading(sizes, limits, problem):
+    with expect_error(problem):
         assemble({"parser.py": 0, **sizes}, lambda wanted: map(pytest.fail, wanted), limits)
 
 
-def test_texts_are_edited_in_a_browser_and_all_else_of_the_archive_stays():
+def test_browser_edits_preserve_other_files():
     others = {
         "latin.txt": b"caf\xe9",
         "long.txt": b"x" * (MAX_EDITABLE_BYTES + 1),
         "a.png": bytes(range(256)),
     }
     _, archive = pack({**others, "run.sh": b"#!/bin/sh\n", "windows.py": b"A = 1\r\nB = 2\r\n"})
-    found = ArchiveFiles.from_archive(io.BytesIO(archive))
-    assert found.texts == {"run.sh": "#!/bin/sh\n", "windows.py": "A = 1\nB = 2\n"}
-    assert found.others == {name: len(data) for name, data in others.items()}
+    parsed = ArchiveFiles.from_archive(io.BytesIO(archive))
+    assert parsed.texts == {"run.sh": "#!/bin/sh\n", "windows.py": "A = 1\nB = 2\n"}
+    assert parsed.others == {name: len(data) for name, data in others.items()}
     texts = {"windows.py": "A = 1\nB = 3\n", "new/more.py": "C = 1\n"}
-    (digest, made), (again, second) = (edit_archive(io.BytesIO(archive), texts) for _ in range(2))
-    with made, second:
+    (digest, first), (again, second) = (edit_archive(io.BytesIO(archive), texts) for _ in range(2))
+    with first, second:
         changed = {"new/more.py": (b"C = 1\n", 0o644), "windows.py": (b"A = 1\r\nB = 3\r\n", 0o644)}
-        assert (digest, members(made)) == (again, members(io.BytesIO(archive)) | changed)
+        assert (digest, members(first)) == (again, members(io.BytesIO(archive)) | changed)
 
 
 # What the Dockerfiles of all languages have in common.
@@ -201,15 +201,15 @@ def shape(text):
 @example("a", "run", "https://user:secret@host/", "parser.handler")
 @example("a", "run", "https://host/$(evil)", "parser.handler")
 @example("a", "run", "", 'x" USER="root')
-def test_values_cannot_add_instructions_to_a_dockerfile(base, run, mirror, handler):
-    usual = replace(TOOLS, mirror="https://m" if mirror else "")
+def test_values_cannot_inject_dockerfile_instructions(base, run, mirror, handler):
+    baseline = replace(TOOLS, mirror="https://m" if mirror else "")
     for make in DOCKERFILES:
         try:
             text = make(Toolchain(base_image=base, run_image=run, mirror=mirror), handler)
         except ValueError as error:
             assert "it must match" in str(error)  # noqa: PT017 - either is right
         else:
-            assert shape(text) == shape(make(usual, "parser.handler"))
+            assert shape(text) == shape(make(baseline, "parser.handler"))
 
 
 @cases(
@@ -218,7 +218,7 @@ def test_values_cannot_add_instructions_to_a_dockerfile(base, run, mirror, handl
     (of_nodejs, "http://npm.test/a1._~+-/", "--registry={}"),
     (of_go, "https://go.test|https://other.test:8/a1._~+-/,direct", "GOPROXY={}"),
 )
-def test_a_mirror_reaches_the_package_manager_and_is_trusted_only_without_tls(make, mirror, option):
+def test_mirror_is_passed_to_package_manager(make, mirror, option):
     text = make(Toolchain(base_image="aB1._:/-", run_image="run", mirror=mirror), "aB1._/-")
     assert option.format(mirror) in text
     assert ("--trusted-host" in text) == ("--trusted-host" in option)
@@ -230,26 +230,30 @@ def pod(secret):
 
 
 @cases(*DOCKERFILES)
-def test_credentials_of_package_managers_are_files_for_the_build_and_not_in_the_image(make, tmp_path):
+def test_package_credentials_stay_out_of_image(make, tmp_path):
     for file in ("code/m", "wrapper/install_packages.py", "generated/a"):
         (tmp_path / file).parent.mkdir()
         (tmp_path / file).touch()
     parsed = dockerfile.parse(make(replace(TOOLS, private=True), "parser.handler"))
     bases = [Image("sha256:0", ImageConfig(), tmp_path)] * len(parsed.stages)
-    given = arguments.parse(pod("credentials")["containers"][0]["args"]).build_args
-    planned = plan(parsed, bases, tmp_path, given)
+    arguments_given = arguments.parse(pod("credentials")["containers"][0]["args"]).build_args
+    planned = plan(parsed, bases, tmp_path, arguments_given)
     actions = [step.action for stage in (planned, *planned.earlier) for step in stage.steps]
     files = {"PIP_CONFIG_FILE": "pip.conf", "NPM_CONFIG_USERCONFIG": ".npmrc", "NETRC": ".netrc"}
     for name, file in files.items():
-        assert {one.env[name] for one in actions if isinstance(one, Run)} == {f"/kaniko/packages/{file}"}
+        assert {action.env[name] for action in actions if isinstance(action, Run)} == {
+            f"/kaniko/packages/{file}"
+        }
         assert name not in planned.config.env
     assert "ARG" not in make(TOOLS, "parser.handler")
 
 
-def test_their_secret_is_mounted_in_the_executor_alone_below_the_folder_that_no_layer_gets():
-    found, name = pod("credentials"), "package-credentials"
-    executor, *others = found["containers"]
-    assert [one["secret"]["secretName"] for one in found["volumes"] if one["name"] == name] == ["credentials"]
+def test_credentials_are_mounted_only_in_executor():
+    spec, name = pod("credentials"), "package-credentials"
+    executor, *others = spec["containers"]
+    assert [volume["secret"]["secretName"] for volume in spec["volumes"] if volume["name"] == name] == [
+        "credentials"
+    ]
     assert {"name": name, "mountPath": "/kaniko/packages", "readOnly": True} in executor["volumeMounts"]
     assert (name in str(others), "/kaniko/packages" in str(pod(""))) == (False, False)
 
@@ -269,10 +273,10 @@ FILES, NO_FILES = "sha256:" + "b" * 64, "sha256:" + hashlib.sha256(bytes(1024)).
     (["USER 1000:1000"], "last layer of the image comes from 'USER 1000:1000"),
     ([], "last layer of the image comes from 'an unknown step"),
 )
-def test_the_last_files_of_an_image_have_to_be_its_code(steps, problem):
+def test_last_layer_must_be_code(steps, problem):
     """Kaniko makes a layer for each step, also for one without files."""
     ids = [FILES if step.startswith(("RUN", "COPY")) else NO_FILES for step in steps]
     layers = [{"mediaType": "application/vnd.oci.image.layer.v1.tar+gzip"} for _ in steps]
     config = {"history": [{"created_by": step} for step in steps], "rootfs": {"diff_ids": ids}}
-    with refused(problem, NotReplaceable):
+    with expect_error(problem, NotReplaceable):
         assert find_code_layer({"layers": layers}, config) == CodeLocation(1, "app/code")

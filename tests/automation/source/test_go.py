@@ -1,4 +1,4 @@
-"""Go projects: the version of the compiler, downloads of modules, the program, and refusals."""
+"""Go projects: compiler version, module downloads, the generated program and rejections."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from dataclasses import replace
 from automation.source import go
 from automation.source.language_versions import Toolchain
 from tests.automation.source.projects import code, context, in_order
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 TOOLS = Toolchain(base_image="m.test/golang:1.27-alpine", run_image="alpine:3")
 PARSER = "package parser\n\nfunc Handler(event any) any { return event }\n"
@@ -18,7 +18,7 @@ REPLACES, SUMMED = f"{REQUIRES}replace example.com/a => ", {"go.mod": REQUIRES, 
 COPY, DOWNLOAD = "COPY code ./code\n", "cd code && GOWORK=off go mod download"
 
 
-def made(files, named="", **tools):
+def go_context(files, named="", **tools):
     return context({"parser.go": PARSER, "go.mod": MOD, **files}, replace(TOOLS, **tools), named)
 
 
@@ -34,8 +34,8 @@ def made(files, named="", **tools):
     ("go 1.26", {"base_image": "golang:alpine"}, "golang:alpine"),
     ("go 1.24", {"base_image": "golang:1.27", "runtime": "go1.27"}, "golang:1.27"),
 )
-def test_go_mod_chooses_the_oldest_compiler_that_is_new_enough_unless_one_is_named(lines, tools, image):
-    assert f"FROM {image} AS build" in made({"go.mod": f"module m\n{lines}\n"}, **tools).dockerfile
+def test_go_mod_selects_oldest_sufficient_compiler(lines, tools, image):
+    assert f"FROM {image} AS build" in go_context({"go.mod": f"module m\n{lines}\n"}, **tools).dockerfile
 
 
 def importing(lines):
@@ -56,17 +56,17 @@ COMPILE = "RUN cd code && GOWORK=off go build example.com/a/sums || true\n"
     ({"go.work": "go 1.24\nuse ./tools\n", "tools/go.mod": MOD}, ["GOWORK=off go build"]),
     ({"go.work": "go 1.27.0\nuse .\n"}, ["golang:1.27-alpine", COPY]),
 )
-def test_modules_are_downloaded_and_compiled_before_the_code_is_copied_if_manifests_suffice(files, steps):
-    assert in_order(made(files).dockerfile, *steps)
+def test_modules_are_cached_before_code_copy(files, steps):
+    assert in_order(go_context(files).dockerfile, *steps)
 
 
 @cases("go.mod", "lib/go.mod", "go.work")
-def test_a_manifest_with_backslashes_and_a_byte_order_mark_is_rewritten(name):
+def test_windows_manifest_is_normalized(name):
     files = {"go.mod": MOD, "lib/go.mod": MOD, "go.work": "go 1.24\nuse .\n"}
     text = files[name] + "replace example.com/a => .\\lib\n"
-    found = made(files | {name: f"\ufeff{text}"})
-    assert found.files[f"modules/{name}"].decode() == text.replace("\\", "/")
-    assert in_order(found.dockerfile, f"{COPY}COPY modules ./code\n", "go build -ldflags")
+    built = go_context(files | {name: f"\ufeff{text}"})
+    assert built.files[f"modules/{name}"].decode() == text.replace("\\", "/")
+    assert in_order(built.dockerfile, f"{COPY}COPY modules ./code\n", "go build -ldflags")
 
 
 CALLS, NOT_BUILT = "wrapper.Main(parser.Handler)", ("ignore", "windows || darwin", "!linux", "linux && tools")
@@ -88,10 +88,12 @@ COMMENTED = "/*\npackage x\n*/\npackage main // y\n"
     ({"internal/a.go": ACCEPT}, "internal/a.accept", [f'{ORDERS}/internal"', "parser.Accept"]),
     ({"cmd/job/main.go": MAIN}, "cmd/job.handler", [f'wrapper {ORDERS}/knative_lambda"', "(handler)"]),
 )
-def test_the_program_imports_and_calls_the_handler(files, named, parts):
+def test_program_imports_and_calls_handler(files, named, parts):
     entry = next(iter(files)) if named else "parser.go"
-    handler, own = go.generate_files(code({"parser.go": PARSER, "go.mod": MOD, **files}), TOOLS, entry, named)
-    assert in_order(own["generated/knative_lambda_main.go"].decode(), *parts)
+    handler, generated = go.generate_files(
+        code({"parser.go": PARSER, "go.mod": MOD, **files}), TOOLS, entry, named
+    )
+    assert in_order(generated["generated/knative_lambda_main.go"].decode(), *parts)
     assert handler == named or not named
 
 
@@ -99,7 +101,7 @@ def test_the_program_imports_and_calls_the_handler(files, named, parts):
     ('http.ListenAndServe(":80", nil)', 'knative_lambda_serve(http.ListenAndServe)(":80", nil)'),
     ("a.server.ListenAndServe()", 'knative_lambda_serve(nil)("", a.server.Handler)'),
 )
-def test_a_server_hands_its_handler_over_where_it_would_listen(listening, serving):
+def test_listen_and_serve_is_rewritten(listening, serving):
     server = 'package main\nfunc main() {\n\tlog.Print("http.ListenAndServe(")\n\t%s\n}\n'
     program = go.program(code({"main.go": server % listening, "go.mod": MOD}), "main.go")
     assert program.changed == {"main.go": server % serving}
@@ -133,14 +135,14 @@ SDK = 'package main\n\nimport "github.com/aws/aws-durable-execution-sdk-go/durab
     ({"go.work": "go 1.24\nuse (\n\t.\n\t../lib\n)\n"}, "go.work refers to ../lib, which is outside"),
     comments_without_an_end_in_linear_time=({"parser.go": b"/* " * 200_000}, "no package clause"),
 )
-def test_a_project_that_cannot_be_built_is_refused_with_the_files_name(files, problem):
-    with refused(problem):
-        made(files)
+def test_rejects_unbuildable_project(files, problem):
+    with expect_error(problem):
+        go_context(files)
 
 
-def test_an_event_cannot_name_an_older_compiler_than_go_mod():
-    with refused("requires Go 1.27, but the event specifies go1.26"):
-        made({"go.mod": "module m\ngo 1.27\n"}, base_image="golang:1.26", runtime="go1.26")
+def test_rejects_compiler_older_than_go_mod():
+    with expect_error("requires Go 1.27, but the event specifies go1.26"):
+        go_context({"go.mod": "module m\ngo 1.27\n"}, base_image="golang:1.26", runtime="go1.26")
 
 
 @cases(
@@ -148,7 +150,7 @@ def test_an_event_cannot_name_an_older_compiler_than_go_mod():
     on_a_machine_that_needs_its_go=("/usr/bin/python3", 0, ""),
     failed=("/kaniko/executor", 1, ""),
 )
-def test_go_is_moved_out_of_the_way_of_kaniko_after_the_build(parent, status, moved, tmp_path):
+def test_go_is_moved_before_kaniko_snapshot(parent, status, moved, tmp_path):
     compiler = f'case $1 in env) echo "/go /cache /modules";; *) exit {status};; esac'
     commands = {"readlink": f"echo {parent}", "go": compiler, "mkdir": "", "mv": 'echo "$@" >../moved; false'}
     for name, text in commands.items():
@@ -157,6 +159,8 @@ def test_go_is_moved_out_of_the_way_of_kaniko_after_the_build(parent, status, mo
     (tmp_path / "code/knative_lambda").mkdir(parents=True)
     for name in ("code/knative_lambda/go.mod", "moved"):
         (tmp_path / name).touch()
-    last = made({}).dockerfile.rpartition("\nRUN ")[2].partition("\n")[0]
-    ended = subprocess.run(["sh", "-c", last], cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
-    assert (ended.returncode, (tmp_path / "moved").read_text()) == (status, moved)
+    last = go_context({}).dockerfile.rpartition("\nRUN ")[2].partition("\n")[0]
+    process = subprocess.run(
+        ["sh", "-c", last], cwd=tmp_path, env={"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    )
+    assert (process.returncode, (tmp_path / "moved").read_text()) == (status, moved)

@@ -1,4 +1,4 @@
-"""Which language a folder is in, where its handler or web application is, and whether that can be called."""
+"""Tests for detecting and validating a project's language, handler and web application."""
 
 import json
 from pathlib import Path
@@ -8,7 +8,7 @@ from automation.source import handler_code, handler_files, languages
 from automation.source.languages import UnknownLanguage, detect
 from runtimes.python.wrapper.handlers import FALLBACK_FUNCTIONS
 from tests.automation.source.projects import JS, PY, code, context
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 CLI = "def main(argv=None): ...\n"
 GO = "package orders\n\nfunc Handle(event any) (any, error) { return event, nil }\n"
@@ -27,7 +27,7 @@ GO = "package orders\n\nfunc Handle(event any) (any, error) { return event, nil 
     ("index.js parser.py", "nodejs"),
     ("main.py Dockerfile", "python"),
 )
-def test_the_first_of_these_files_has_the_handler(paths, language):
+def test_detects_handler_file(paths, language):
     assert detect(paths.split()[::-1], language).entry == paths.split()[0]
 
 
@@ -37,7 +37,7 @@ def test_the_first_of_these_files_has_the_handler(paths, language):
     "eslint.config.js .eslintrc.js jest.config.ts types.d.ts app.test.js app.spec.ts",
     "Gruntfile.js vite.config.mts app_test.go",
 )
-def test_files_of_tests_and_tools_are_no_handlers(beside):
+def test_ignores_test_and_tool_files(beside):
     entries = ["app.py", "app.js", "app.ts", "app.go"]
     assert [detect([entry, *beside.split()]).entry for entry in entries] == entries
 
@@ -51,13 +51,13 @@ def test_files_of_tests_and_tools_are_no_handlers(beside):
     ("parser.py", "go", "name the handler file parser.go"),
     ("parser.py", "ruby", "allowed: python, nodejs, go"),
 )
-def test_a_folder_without_a_clear_language_is_refused_with_the_remedy(paths, language, problem):
-    with refused(problem, UnknownLanguage):
+def test_rejects_ambiguous_language(paths, language, problem):
+    with expect_error(problem, UnknownLanguage):
         detect(paths.split(), language)
 
 
 @cases(("parser/p1", "nodejs", "parser.js"), ("p1/", "go", "parser.go"), ("any/job.mjs", "python", "job.mjs"))
-def test_a_single_object_is_a_file_of_its_language(key, language, path):
+def test_names_single_object_by_language(key, language, path):
     assert preparation.name_entry_file(code({languages.object_name(key): "1"}), language) == {path: b"1"}
 
 
@@ -72,7 +72,7 @@ def test_a_single_object_is_a_file_of_its_language(key, language, path):
     ("index.js", "index.ts util.ts"),
     ("eslint.config.js", "app.js eslint.config.js"),
 )
-def test_the_main_file_of_a_package_leads_to_the_first_of_these_files(main, files):
+def test_resolves_package_json_main(main, files):
     assert detect(code({**code(files), "package.json": json.dumps({"main": main})})).entry == files.split()[0]
 
 
@@ -99,7 +99,7 @@ WORKSPACE = {"go.work": "go 1.24\nuse (\n./app\n./b\n)\n", "app/go.mod": "module
     ({"orders.go": GO, "go.mod": "module a", "b.go": "package orders"}, "orders.Handle"),
     (WORKSPACE | {"app/b.go": GO, "b/money.go": "package money\n"}, "app/b.Handle"),
 )
-def test_a_handler_is_found_by_the_projects_own_files(files, called):
+def test_detects_handler_from_project_layout(files, called):
     assert context(files).handler == called
 
 
@@ -118,7 +118,7 @@ def test_a_handler_is_found_by_the_projects_own_files(files, called):
     ("dist.orders", "dist/index.mjs index.js", "dist/index.orders"),
     ("src/jobs/night-run.start", "src/jobs/night-run.ts parser.js", "src/jobs/night-run.start"),
 )
-def test_a_handler_that_the_event_names_is_used(named, files, called):
+def test_uses_explicit_handler(named, files, called):
     assert context(dict.fromkeys(files.split(), called.rpartition(".")[2]), named=named).handler == called
 
 
@@ -128,12 +128,12 @@ def test_a_handler_that_the_event_names_is_used(named, files, called):
     ("shop/orders.Handle", "shop/orders/http.go"),
     ("stock.Count", "stock/count.go"),
 )
-def test_handlers_in_go_are_in_a_file_or_a_package(named, entry):
+def test_resolves_go_handler_in_file_or_package(named, entry):
     files = dict.fromkeys(["orders.go", "shop/orders/http.go"], GO)
     files |= {"go.mod": "module a", "shop/orders/a.go": "package orders"}
     counts = dict.fromkeys(["stock/a_test.go", "stock/count.go"], "package stock\n\nfunc Count(e any) {}\n")
-    found = detect(code(files | counts), "go", named)
-    assert (found.entry, found.named) == (entry, named)
+    detected = detect(code(files | counts), "go", named)
+    assert (detected.entry, detected.named) == (entry, named)
 
 
 @cases(
@@ -146,8 +146,8 @@ def test_handlers_in_go_are_in_a_file_or_a_package(named, entry):
     ({"app.py": "from shop import *\n"}, "app.orders", ""),
     ({"app.py": PY}, "Procfile", "add a Procfile with the line `web: COMMAND`"),
 )
-def test_a_named_handler_is_refused_if_it_cannot_be_there(files, named, problem):
-    with refused(problem):
+def test_rejects_missing_explicit_handler(files, named, problem):
+    with expect_error(problem):
         context(files, named=named)
 
 
@@ -162,7 +162,7 @@ def test_a_named_handler_is_refused_if_it_cannot_be_there(files, named, problem)
     ("Dockerfile", "parser.py", ""),
     ("", "parser.py", ""),
 )
-def test_a_running_handler_without_a_record_counts_as_named_unless_it_is_found(running, files, named):
+def test_infers_explicit_handler_from_running_function(running, files, named):
     assert (
         languages.infer_configured_handler(code(dict.fromkeys(files.split(), "orders")), None, running)
         == named
@@ -183,12 +183,12 @@ LISTENS = "from http.server import HTTPServer\nHTTPServer(('', 8080), None).serv
     ({"index.mjs": "export default function (event) {}"}, "nodejs"),
     ({"orders.go": GO, "go.mod": "module a\n"}, "go"),
 )
-def test_a_dockerfile_is_used_for_folders_without_a_handler(files, language):
+def test_falls_back_to_dockerfile_without_handler(files, language):
     assert detect(code({**files, "Dockerfile": "FROM scratch\n"})).language.name == language
 
 
 @cases(("a.js", "exports = {,export "), ("a.py", "from a import "), ("a.go", "func "))
-def test_long_lines_are_searched_for_a_handler_in_linear_time(path, text):
+def test_handler_search_runs_in_linear_time(path, text):
     assert not handler_files.defines(code({path: text * 40_000}), path, "handler")
 
 
@@ -231,9 +231,9 @@ DJANGO = {"manage.py": "def main(): ...", "shop/asgi.py": "application = get_asg
     ({"a.go": "func Handler(event any) {}", "cmd/try/main.go": SERVER}, ""),
     ({"Dockerfile": "", "app.py": FLASK}, ""),
 )
-def test_the_first_of_these_files_has_a_web_application_where_no_handler_may_be(files, name):
-    found = detect(code(dict(sorted(files.items()))))
-    assert (found.entry, found.application) == (next(iter(files)), name)
+def test_detects_web_application_without_handler(files, name):
+    detected = detect(code(dict(sorted(files.items()))))
+    assert (detected.entry, detected.application) == (next(iter(files)), name)
 
 
 @cases(
@@ -268,13 +268,13 @@ def test_the_first_of_these_files_has_a_web_application_where_no_handler_may_be(
     ("a.go", "package a\n/*\nfunc handler(a, b, c int) {}\n*/\nvar handler = other", ""),
     ("a.go", "package a\nfunc handler(ctx context.Context, event map[string]any) {}", ""),
 )
-def test_a_handler_is_refused_where_there_is_no_doubt_that_it_cannot_be_called(entry, text, problem):
-    with refused(problem and f"{entry} …{problem}… `"):
+def test_rejects_uncallable_handler(entry, text, problem):
+    with expect_error(problem and f"{entry} …{problem}… `"):
         handler_code.validate_signature(code({entry: text}), entry, "a.handler")
 
 
-def test_the_wrappers_look_for_the_same_functions():
-    """A handler that only a wrapper knows would be refused."""
+def test_wrappers_use_same_fallback_handlers():
+    """Validation would reject a handler name that only a wrapper supports."""
     script = (Path(__file__).parents[3] / "runtimes/nodejs/wrapper/handlers.js").read_text()
     assert handler_code.PYTHON_HANDLER_NAMES == FALLBACK_FUNCTIONS
     assert f"const FALLBACKS = {list(handler_code.NODEJS_HANDLER_NAMES)};" in script
@@ -300,7 +300,7 @@ def test_the_wrappers_look_for_the_same_functions():
     ("a.js", "exports.handler = async (event) => 1 // not event.source", False),
     ("a.go", "package a\n\nfunc handler(event Event) string { return event.source }", False),
 )
-def test_a_handler_that_reads_the_events_attributes_is_told_from_one_that_reads_data(entry, text, reads):
+def test_detects_handler_that_reads_envelope(entry, text, reads):
     assert handler_code.reads_envelope(code({entry: text}), entry, "a.handler") is reads
 
 
@@ -322,12 +322,12 @@ OWN = "import http.server\ndef main(): ...\n"
     ({"parser.go": "package parser\nfunc Parse() {}", "package.json": NEXT}, "", ("go", "")),
     ({"Dockerfile": "FROM node", "package.json": NEXT}, "", ("dockerfile", "")),
 )
-def test_a_command_is_run_only_where_nothing_else_is_found_or_it_is_named(files, named, wanted):
-    found = detect(code(files), None, named)
-    assert (found.language.name, found.with_web_prefix(found.name_for_wrapper(files))) == wanted
+def test_uses_start_command_as_fallback_or_when_explicit(files, named, wanted):
+    detected = detect(code(files), None, named)
+    assert (detected.language.name, detected.with_web_prefix(detected.name_for_wrapper(files))) == wanted
 
 
 @cases((NEXT, True), ('{"scripts": {"start": "serve"}}', False))
-def test_the_script_build_runs_before_if_there_is_one(package, is_built):
-    made = context({"package.json": package}, named="Procfile").dockerfile
-    assert (" run build " in made, "AS build" in made) == (is_built, is_built)
+def test_runs_build_script_before_start_command(package, is_built):
+    dockerfile = context({"package.json": package}, named="Procfile").dockerfile
+    assert (" run build " in dockerfile, "AS build" in dockerfile) == (is_built, is_built)

@@ -1,4 +1,4 @@
-"""Functions of monorepos: their folder, which `.funcfolder` names, and packages that lie outside of it."""
+"""Tests for functions in monorepos: `.funcfolder` and packages outside the function folder."""
 
 import json
 import re
@@ -7,7 +7,7 @@ from automation.source import monorepos
 from automation.source.handler_files import InvalidManifest
 from automation.source.languages import NODEJS, PYTHON
 from tests.automation.source.projects import PY, code, context
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 MS, SIX, LOCK = '{"dependencies": {"ms": "2"}}', "six==1.17.0", {"/package-lock.json": "{}"}
 UV = '[project]\nname = "a"\ndependencies = ["Tea-Prices>=1"]\n[tool.uv.sources]\n'
@@ -33,24 +33,28 @@ JS, HERE, PIP = {"index.js": ""}, "WORKDIR /app/code/apps/orders", "wrapper/inst
     ({"main.py": "", "/common/a.py": ""}, []),
     (MEMBER | UVS, [f"RUN cd code/apps/orders && python ../../../{PIP} uv.lock pip install "]),
 )
-def test_packages_are_those_of_the_nearest_manifest_or_of_the_workspace(files, steps):
-    """Paths are in the function's folder, or begin at the top."""
+def test_installs_from_nearest_manifest_or_workspace(files, steps):
+    """Paths are relative to the function folder. A leading slash means the repository root."""
     named = {path[1:] if path[0] == "/" else f"apps/orders/{path}": text for path, text in files.items()}
-    made = context({".funcfolder": "apps/orders\n", **named})
-    found = [line for line in made.dockerfile.splitlines() if line.startswith(("RUN", "WORKDIR /app/code/"))]
-    *found, last = [line for line in found if "compileall" not in line and "hasInstallScript" not in line]
-    assert all(re.match(step, line) for line, step in zip(found, steps, strict=True)), found
-    assert (last, made.handler) == (HERE, "index.handler" if "index.js" in files else "main.handler")
+    build_context = context({".funcfolder": "apps/orders\n", **named})
+    lines = [
+        line
+        for line in build_context.dockerfile.splitlines()
+        if line.startswith(("RUN", "WORKDIR /app/code/"))
+    ]
+    *lines, last = [line for line in lines if "compileall" not in line and "hasInstallScript" not in line]
+    assert all(re.match(step, line) for line, step in zip(lines, steps, strict=True)), lines
+    assert (last, build_context.handler) == (HERE, "index.handler" if "index.js" in files else "main.handler")
 
 
 @cases("", ".", "..", "../orders", "/orders", "orders/", "prices", "a b", "$(ls)")
-def test_funcfolder_has_to_be_a_folder_of_the_code(said):
-    with refused("must be an uploaded directory"):
+def test_funcfolder_must_be_uploaded_directory(said):
+    with expect_error("must be an uploaded directory"):
         context({".funcfolder": said, "orders/main.py": "", "a b/main.py": "", "$(ls)/main.py": ""})
 
 
-def package(said, text="require('@shop/prices/tea')", file="index.js", group="dependencies"):
-    return {"package.json": json.dumps({group: {"@shop/prices": said}}), file: text}
+def package(specifier, text="require('@shop/prices/tea')", file="index.js", group="dependencies"):
+    return {"package.json": json.dumps({group: {"@shop/prices": specifier}}), file: text}
 
 
 OUTSIDE = "refers to ../libs/prices…, which is outside the uploaded files; move it into"
@@ -82,6 +86,6 @@ PATH = '{ path = "../libs/prices" }'
     (package("file:../libs/prices", "import type { Tea } from '@shop/prices'", "index.ts"), ""),
     (package("file:../libs/prices", file="index.test.js"), ""),
 )
-def test_a_package_outside_of_the_folder_is_refused_if_it_is_needed(files, problem):
-    with refused(problem, InvalidManifest):
+def test_rejects_required_package_outside_folder(files, problem):
+    with expect_error(problem, InvalidManifest):
         monorepos.check_local_packages(code(files), NODEJS if "package.json" in files else PYTHON)

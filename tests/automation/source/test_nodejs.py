@@ -1,4 +1,4 @@
-"""JavaScript and TypeScript projects: their packages, their own builds, and what has to be compiled."""
+"""Tests for JavaScript and TypeScript projects: dependencies, build scripts and compilation."""
 
 import json
 import re
@@ -8,7 +8,7 @@ from automation.source import nodejs, nodejs_project
 from automation.source.language_versions import Toolchain
 from automation.source.languages import detect
 from tests.automation.source.projects import JS, code, context, in_order
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 SLIM = Toolchain(base_image="node:24-slim", mirror="http://npm.local/")
 NPM, PNPM = {"package-lock.json": '{"packages": {}}'}, {"pnpm-lock.yaml": "lockfileVersion: '9.0'\n"}
@@ -47,7 +47,7 @@ def dockerfile(files, entry="parser.js", tools=SLIM):
     (project({".npmrc": "//a.b/:_authToken=${NPM_TOKEN}\n"}), "npm install"),
     (project(dependencies={"a": f"owner/name#{'1f' * 20}"}), "npm install"),
 )
-def test_the_tool_that_wrote_the_lock_installs_it(files, command):
+def test_selects_package_manager_from_lockfile(files, command):
     assert command in dockerfile(files)
 
 
@@ -60,7 +60,7 @@ def test_the_tool_that_wrote_the_lock_installs_it(files, command):
     project(berry() | {".yarnrc.yml": "nodeLinker: node-modules\n"}),
     project(PNPM),
 )
-def test_packages_that_depend_on_manifests_alone_are_a_layer_before_the_code(files):
+def test_installs_dependencies_before_copying_code(files):
     before = dockerfile(files).partition("\nCOPY code ./\n")[0]
     copied = re.search(r"COPY (.*) \S+\nRUN .*(--ignore-scripts|SCRIPTS=false)", before)[1]
     assert {*copied.split()} == {f"code/{name}" for name in files if name != "parser.js"}
@@ -82,11 +82,11 @@ def test_packages_that_depend_on_manifests_alone_are_a_layer_before_the_code(fil
     project({"pnpm-lock.yaml": "", ".pnpmfile.cjs": ""}),
     project({"pnpm-lock.yaml": "lockfileVersion: 5.4\n  requiresBuild: true\n"}),
 )
-def test_packages_that_need_more_than_manifests_are_installed_after_the_code(files):
+def test_installs_after_code_when_manifests_are_insufficient(files):
     assert in_order(dockerfile(files), "\nCOPY code ./\n", "\nRUN ")
 
 
-def test_uploaded_packages_are_replaced_and_nothing_is_installed_without_dependencies():
+def test_replaces_uploaded_modules_and_skips_empty_install():
     uploaded = dict.fromkeys(["node_modules/ms/index.js", "packages/a/node_modules/b/c.js"], "1")
     uploaded["packages/a/package.json"] = "{}"
     files = project(uploaded, workspaces=["packages/*"])
@@ -95,12 +95,16 @@ def test_uploaded_packages_are_replaced_and_nothing_is_installed_without_depende
     assert "npm" not in dockerfile(project({"package.json": '{"type": "module"}'}))
 
 
-def test_prepare_runs_after_the_installation_and_may_fail():
-    made = context(project(SCRIPTED, scripts={"prepare": "husky", "postinstall": "node a.js"}), SLIM)
-    unprepared = json.loads(made.files["manifests/unprepared/package.json"])
+def test_prepare_script_runs_after_install():
+    build_context = context(project(SCRIPTED, scripts={"prepare": "husky", "postinstall": "node a.js"}), SLIM)
+    unprepared = json.loads(build_context.files["manifests/unprepared/package.json"])
     assert unprepared["scripts"] == {"postinstall": "node a.js"}
-    assert made.files["manifests/own/package.json"] == made.files["code/package.json"]
-    steps = [line.split()[1] for line in made.dockerfile.splitlines() if line.startswith(("COPY m", "RUN"))]
+    assert build_context.files["manifests/own/package.json"] == build_context.files["code/package.json"]
+    steps = [
+        line.split()[1]
+        for line in build_context.dockerfile.splitlines()
+        if line.startswith(("COPY m", "RUN"))
+    ]
     assert steps == ["manifests/unprepared", "npm", "manifests/own", "cp"]
 
 
@@ -109,10 +113,10 @@ def test_prepare_runs_after_the_installation_and_may_fail():
     ("src/app.ts src/app.js", "", "src/app.ts.handler"),
     ("app.js b.js", "app.orders", "app.orders"),
 )
-def test_handlers_have_the_path_of_their_file(paths, named, handler):
-    found, own = nodejs.generate_files(code(paths), SLIM, paths.split()[0], named)
-    assert found == handler
-    assert f'ENV HANDLER="{handler}"' in own["Dockerfile"].decode()
+def test_handler_name_includes_file_path(paths, named, handler):
+    actual, generated = nodejs.generate_files(code(paths), SLIM, paths.split()[0], named)
+    assert actual == handler
+    assert f'ENV HANDLER="{handler}"' in generated["Dockerfile"].decode()
 
 
 PLAIN = "export const handler = (event: { n: number }): number => event.n;"
@@ -153,12 +157,12 @@ NO_COMPILER, TOKEN = "npm install --save-dev typescript", "//a.b/:_authToken=abc
         "sets main to dist/index.js, which does not exist",
     ),
 )
-def test_a_project_that_cannot_be_built_is_refused_with_the_remedy(files, problem):
-    with refused(problem):
+def test_rejects_unbuildable_project(files, problem):
+    with expect_error(problem):
         context(files, SLIM)
 
 
-def test_repositories_are_cloned_where_the_image_has_git():
+def test_allows_git_dependencies_when_image_has_git():
     files = project(dependencies={"a": "git+ssh://git@a.b/c.git"})
     assert "npm install" in dockerfile(files, tools=replace(SLIM, base_image="node:22"))
 
@@ -169,19 +173,21 @@ def test_repositories_are_cloned_where_the_image_has_git():
     ({"packageManager": "yarn@1.22.22"}, "yarn install --production=false", "-- yarn run build"),
     ({"packageManager": "yarn@4.9.1"}, "yarn install --no-immutable", "-- yarn run build"),
 )
-def test_a_projects_own_build_writes_its_main_file_in_a_stage_of_its_own(package, install, run):
-    made = context(compiled(SOURCE | {"jest.config.js": "", "tsconfig.json": "{}"}, **package), SLIM)
-    before, _, function = made.dockerfile.partition("\nFROM ")
-    assert (made.handler, in_order(before, install, run)) == ("dist/index.handler", True)
+def test_build_script_runs_in_separate_stage(package, install, run):
+    build_context = context(compiled(SOURCE | {"jest.config.js": "", "tsconfig.json": "{}"}, **package), SLIM)
+    before, _, function = build_context.dockerfile.partition("\nFROM ")
+    assert (build_context.handler, in_order(before, install, run)) == ("dist/index.handler", True)
     assert before.endswith('rm -rf "node_modules"')
     assert "npm" not in function, "nothing but developers' packages"
 
 
-def test_developers_packages_of_a_workspace_stay_in_the_build_stage():
+def test_workspace_dev_dependencies_stay_in_build_stage():
     files = {f"apps/a/{path}": text for path, text in compiled().items()}
-    made = context(files | {".funcfolder": "apps/a", "package.json": '{"workspaces": ["apps/*"]}'}, SLIM)
-    assert "RUN cd code/apps/a && npm run build" in made.dockerfile
-    assert '&& rm -rf "node_modules" && rm -rf "../../node_modules"\nFROM ' in made.dockerfile
+    build_context = context(
+        files | {".funcfolder": "apps/a", "package.json": '{"workspaces": ["apps/*"]}'}, SLIM
+    )
+    assert "RUN cd code/apps/a && npm run build" in build_context.dockerfile
+    assert '&& rm -rf "node_modules" && rm -rf "../../node_modules"\nFROM ' in build_context.dockerfile
 
 
 BESIDE_A_LIBRARY = {"src/index.ts": "export * from './a'", "handler.ts": f"import a from './src'\n{PLAIN}"}
@@ -206,13 +212,13 @@ OF_THE_BUILD = "rm -rf dist && node --no-warnings ./build.js --minify"
     written_beside=(compiled({"index.ts": ENUM, "tsconfig.json": "{}"}, main="index.js"), "", "index.js"),
     not_to_main=(compiled({"src/index.ts": ENUM, "tsconfig.json": "{}"}, main="a.js"), "", "src/index.ts"),
 )
-def test_the_build_is_run_only_without_a_handler_in_the_sources(files, named, entry):
+def test_runs_build_only_without_source_handler(files, named, entry):
     assert detect(code(files), None, named).entry == entry
 
 
 @cases("src/indx.handler", "indx.handler")
-def test_a_misspelt_handler_is_refused_without_a_build(named):
-    with refused("its file was not found"):
+def test_rejects_misspelled_handler_before_build(named):
+    with expect_error("its file was not found"):
         context(compiled(), named=named)
 
 
@@ -220,9 +226,9 @@ def test_a_misspelt_handler_is_refused_without_a_build(named):
     *((path, True) for path in (".", "./dist", "./dist/tea.js")),
     *((path, False) for path in ("./src/tea", "./src/mine", "./settings", "../dist/index.js", "tea")),
 )
-def test_the_build_runs_for_a_handler_that_imports_what_it_writes(imported, builds):
-    made = context(compiled({"handler.js": f"require('{imported}');\n{JS}", "src/tea.js": ""}), SLIM)
-    assert (made.handler, "run build" in made.dockerfile) == ("handler.handler", builds)
+def test_runs_build_when_handler_imports_output(imported, builds):
+    build_context = context(compiled({"handler.js": f"require('{imported}');\n{JS}", "src/tea.js": ""}), SLIM)
+    assert (build_context.handler, "run build" in build_context.dockerfile) == ("handler.handler", builds)
 
 
 @cases(
@@ -237,11 +243,11 @@ def test_the_build_runs_for_a_handler_that_imports_what_it_writes(imported, buil
     ("dist/index", {"prepare": "rimraf dist && tsc"}, "prepare"),
     ("./dist/index", {"bundle": "esbuild src/index.ts > dist/index.js"}, "bundle"),
 )
-def test_a_handler_in_src_is_compiled_where_no_script_writes_main(main, scripts, runs):
+def test_compiles_source_when_no_script_writes_main(main, scripts, runs):
     files = {"src/index.ts": ENUM, "tsconfig.json": '{"compilerOptions": {"outDir": "dist"}}'}
-    made = context(compiled(files, main=f"{main}.js", scripts=scripts), SLIM)
-    assert made.handler == f"{main.removeprefix('./') if runs else 'src/index'}.handler"
-    assert (f"run {runs} " if runs else "compile_typescript") in made.dockerfile
+    build_context = context(compiled(files, main=f"{main}.js", scripts=scripts), SLIM)
+    assert build_context.handler == f"{main.removeprefix('./') if runs else 'src/index'}.handler"
+    assert (f"run {runs} " if runs else "compile_typescript") in build_context.dockerfile
 
 
 PATHS = '{"baseUrl": ".", "paths": {"*": ["types/*"], "@/*": ["src/*"], "lib": ["./lib.ts"]}}'
@@ -272,7 +278,7 @@ def with_handler(line, others):
     ("", {"package.json": COMMONJS, "src/package.json": MODULE}),
     ("", {"package.json": COMMONJS, "src/index.ts": "exports.handler = require('node:fs').read"}),
 )
-def test_typescript_that_node_runs_has_no_build_stage(line, others):
+def test_plain_typescript_skips_build_stage(line, others):
     entry = "index.js" if "index.js" in others else "src/index.ts"
     assert "AS build" not in dockerfile(with_handler(line, others), entry)
 
@@ -299,7 +305,7 @@ def test_typescript_that_node_runs_has_no_build_stage(line, others):
     ("", {"package.json": COMMONJS}),
     ("", {"package.json": MODULE, "src/package.json": COMMONJS}),
 )
-def test_typescript_that_node_cannot_run_is_compiled_in_a_build_stage(line, others):
+def test_unsupported_typescript_uses_build_stage(line, others):
     before, _, function = dockerfile(with_handler(line, others), "src/index.ts").partition("\nFROM ")
     assert " --registry=http://npm.local/ esbuild@" in before
     assert before.endswith("RUN cd code && node ../wrapper/compile_typescript.js src/index.ts")
@@ -308,12 +314,12 @@ def test_typescript_that_node_cannot_run_is_compiled_in_a_build_stage(line, othe
 
 
 @cases(("node:20-slim", False), ("node:22.17", False), ("node:22.18", True), ("node:22", True), ("own", True))
-def test_typescript_is_always_compiled_for_older_versions_of_node(image, plain):
+def test_compiles_typescript_for_older_node(image, plain):
     assert nodejs_project.runs_without_compiling(code(SOURCE), "src/index.ts", image) is plain
 
 
 @cases(True, False)
-def test_typescripts_own_compiler_is_installed_for_decorator_metadata(wanted):
+def test_installs_tsc_for_decorator_metadata(wanted):
     settings = {"tsconfig.json": json.dumps({"compilerOptions": {"emitDecoratorMetadata": wanted}})}
     files = with_handler("@Injectable()\nclass A {}", settings)
     assert (" typescript@" in dockerfile(files, "src/index.ts")) is wanted

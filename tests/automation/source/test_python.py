@@ -1,4 +1,4 @@
-"""Python projects: the file that names their packages, the layer of those before the code, and refusals."""
+"""Tests for Python projects: dependency manifests, layer order and validation."""
 
 import re
 
@@ -6,7 +6,7 @@ from automation.source import python
 from automation.source.handler_files import InvalidManifest
 from automation.source.language_versions import Toolchain
 from tests.automation.source.projects import code
-from tests.automation.tables import cases, refused
+from tests.automation.tables import cases, expect_error
 
 PACKAGES = '[project]\nname = "orders"\nversion = "1"\ndependencies = ["idna==3.10"]\n'
 BUILT = '[build-system]\nrequires = ["hatchling"]\n'
@@ -24,7 +24,7 @@ HASHED = "one==1.0 \\\n    --hash=sha256:0\n"
 
 
 def installs(files, image="python:3.11-slim"):
-    """Return the files that packages are installed from before the code is copied, a bar, and those after."""
+    """Return the installed manifests in order. A `|` marks where the code is copied."""
     text = python.generate_files(code(files), Toolchain(base_image=image), "parser.py")[1][
         "Dockerfile"
     ].decode()
@@ -43,7 +43,7 @@ def installs(files, image="python:3.11-slim"):
     *("idna==3.10\n".encode(encoding) for encoding in ("utf-8-sig", "utf-16", "utf-32")),
     long_enough_to_stop_a_search_across_lines=HASHED * 4000 + "\n" * 20_000 + "a",
 )
-def test_requirements_from_an_index_alone_are_a_layer_before_the_code(text):
+def test_installs_index_requirements_before_copying_code(text):
     assert installs({LIST: text}) == "requirements.txt |"
 
 
@@ -52,7 +52,7 @@ def test_requirements_from_an_index_alone_are_a_layer_before_the_code(text):
     *("-e ./libs/shop", "-e .", "libs/shop", ".", ".[all]", "idna.whl", "  ./wheels/a.whl"),
     *("wheels/idna-3.10-py3-none-any.whl", "idna @ file:///app/idna.whl", "--what-is-next a", "${PACKAGE}"),
 )
-def test_requirements_that_could_name_a_file_on_any_line_are_installed_with_the_whole_project(line):
+def test_installs_local_requirements_after_copying_code(line):
     assert installs({LIST: f"one==1.0\n\n{line}\r\ntwo==1.0\n", "idna.whl": ""}) == "| requirements.txt"
     assert installs({LIST: f"one==1.0\n# {line.splitlines()[-1]}\r\n"}) == "requirements.txt |"
 
@@ -83,7 +83,7 @@ LOCKED = {PROJECT: PACKAGES, "uv.lock": UV}
     ({LIST: "# none\n \n", PROJECT: PACKAGES}, "pyproject.toml |"),
     (LOCKED | {LIST: "idna", "Pipfile": PIPFILE}, "requirements.txt,uv.lock,Pipfile,pyproject.toml |"),
 )
-def test_the_first_file_that_names_packages_counts(files, expected):
+def test_selects_dependency_manifest_by_priority(files, expected):
     assert installs(files) == expected
 
 
@@ -109,12 +109,12 @@ def test_the_first_file_that_names_packages_counts(files, expected):
         "add requirements.txt to the same directory",
     ),
 )
-def test_packages_that_cannot_be_installed_are_refused_with_the_remedy(files, problem):
-    with refused(problem, InvalidManifest):
+def test_rejects_uninstallable_dependencies(files, problem):
+    with expect_error(problem, InvalidManifest):
         installs(files)
 
 
-def test_repositories_are_cloned_where_the_image_has_git():
+def test_allows_git_dependencies_when_image_has_git():
     assert installs({LIST: GIT}, "python:3.12") == "| requirements.txt"
 
 
@@ -127,5 +127,5 @@ def test_repositories_are_cloned_where_the_image_has_git():
     ("pyproject.toml requirements-dev.txt", ""),
     ("requirements.md data/requirements.txt", ""),
 )
-def test_lists_that_no_tool_reads_by_itself_are_found(paths, unread):
+def test_finds_nonstandard_requirements_files(paths, unread):
     assert python.find_ignored_requirements(code(paths)) == unread

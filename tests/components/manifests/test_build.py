@@ -1,4 +1,4 @@
-"""What a build is declared as: its executor, monitor and scanner, and the Job that scans images that run."""
+"""Tests for build manifests: executor, monitor, scanner and the rescan Job."""
 
 from dataclasses import replace
 
@@ -32,34 +32,37 @@ def pod(**values):
 
 
 @pytest.mark.parametrize(("finished", "ignored"), [(False, []), (True, ["metadata", "spec"])])
-def test_a_job_is_deleted_before_the_next_is_created_and_kept_once_it_has_finished(finished, ignored):
-    made = declare(lambda: BuildComponent("build", replace(BUILD, finished=finished)))
-    sent = made.requests["build-job"]
-    assert made.identities() == [
+def test_job_replacement_and_ignored_changes(finished, ignored):
+    declared = declare(lambda: BuildComponent("build", replace(BUILD, finished=finished)))
+    sent = declared.requests["build-job"]
+    assert declared.identities() == [
         ("knative-lambda:components:BuildComponent", "build", "knative-lambda-test"),
         ("kubernetes:batch/v1:Job", "build-job", "build"),
     ]
-    assert (made["build-job"], made.outputs["build"]) == (kaniko.job(BUILD), {"job_name": BUILD.job_name})
+    assert (declared["build-job"], declared.outputs["build"]) == (
+        kaniko.job(BUILD),
+        {"job_name": BUILD.job_name},
+    )
     assert BuildComponent.__annotations__.keys() == {"job_name"}
     assert sent.deleteBeforeReplace is sent.deleteBeforeReplaceDefined is True
     assert sent.ignoreChanges == ignored
 
 
-def test_the_job_says_what_it_builds_ends_in_time_and_is_begun_again_only_if_its_node_is_lost():
-    """EKS's webhook puts credentials into every container of a pod but the named ones."""
-    own = labels("build") | IDS
-    own |= {"build.notifi.network/build-id": "b1", "build.notifi.network/content-hash": HASH[:63]}
+def test_job_labels_deadline_and_retry_policy():
+    """The EKS webhook injects credentials into every container except the listed ones."""
+    expected_labels = labels("build") | IDS
+    expected_labels |= {"build.notifi.network/build-id": "b1", "build.notifi.network/content-hash": HASH[:63]}
     that(kaniko.job(BUILD)).has(f"""
         metadata name: {BUILD.job_name}
         metadata namespace: knative-lambda-dev
-        metadata labels: {own}
+        metadata labels: {expected_labels}
         metadata annotations:
             {{pulumi.com/skipAwait: "true", pulumi.com/deletionPropagationPolicy: background}}
         spec activeDeadlineSeconds: 1800
         spec ttlSecondsAfterFinished: 3600
         spec backoffLimit: 1
         spec podFailurePolicy rules * action: [Count, FailJob]
-        spec template metadata labels: {own}
+        spec template metadata labels: {expected_labels}
         spec template metadata annotations:
             eks.amazonaws.com/skip-containers: cloudevents-sidecar
             karpenter.sh/do-not-disrupt: "true"
@@ -70,7 +73,7 @@ def test_the_job_says_what_it_builds_ends_in_time_and_is_begun_again_only_if_its
     """)
 
 
-def test_the_executor_is_told_what_to_build_and_is_root_with_just_what_unpacking_layers_needs():
+def test_executor_arguments_and_capabilities():
     that(pod()["containers"][0]).has(f"""
         image: registry.test/kaniko:v1
         args:
@@ -98,7 +101,7 @@ def test_the_executor_is_told_what_to_build_and_is_root_with_just_what_unpacking
     """)
 
 
-def test_the_monitor_knows_what_it_watches_and_where_it_reports():
+def test_monitor_environment():
     monitor = pod()["containers"][1]
     assert (monitor["image"], monitor["command"]) == (BUILD.monitor_image, ["python", "-m", "monitor"])
     assert variables(monitor) == {
@@ -123,7 +126,7 @@ def test_the_monitor_knows_what_it_watches_and_where_it_reports():
     that(pod(traceparent="00-a-b-01")).has("containers 1 env TRACEPARENT value: 00-a-b-01")
 
 
-def test_only_the_monitor_reaches_the_api_and_only_the_executor_has_the_registrys_login():
+def test_api_token_and_registry_login_are_isolated():
     that(pod(push_secret="push")).has(f"""
         serviceAccountName: kaniko-builder
         automountServiceAccountToken: false
@@ -146,14 +149,14 @@ def test_only_the_monitor_reaches_the_api_and_only_the_executor_has_the_registry
     """)
 
 
-def test_s3_compatible_storage_is_reached_with_keys_from_the_secret():
+def test_s3_compatible_storage_uses_secret_keys():
     executor = pod(**MINIO)["containers"][0]
     assert variables(executor) == STORAGE | TO_OUTPUT
     assert executor["args"][-2:] == ["--insecure", "--insecure-pull"]
 
 
-def test_pods_reach_the_registry_by_a_name_of_their_own():
-    """Nodes pull what is reported; a scanner, which is a pod, what was pushed."""
+def test_pods_use_push_registry_address():
+    """Nodes pull the reported image. The scanner is a pod, so it pulls the pushed image."""
     that(pod(push_registry="images.svc:5000")).has("""
         containers 0 args 2: --destination=images.svc:5000/functions:1
         containers 0 args 5: --cache-repo=images.svc:5000/cache
@@ -162,9 +165,14 @@ def test_pods_reach_the_registry_by_a_name_of_their_own():
     """)
 
 
-def test_ecr_beside_other_storage_is_opened_by_the_pods_role():
-    given = {"image": f"{ECR}/f:1", "region": "auto", "s3_path_style": False, "scan": ScanArgs(image="trivy")}
-    template = kaniko.job(replace(BUILD, **MINIO, **given))["spec"]["template"]
+def test_ecr_with_other_storage_uses_pod_role():
+    overrides = {
+        "image": f"{ECR}/f:1",
+        "region": "auto",
+        "s3_path_style": False,
+        "scan": ScanArgs(image="trivy"),
+    }
+    template = kaniko.job(replace(BUILD, **MINIO, **overrides))["spec"]["template"]
     (fetcher,), executor = template["spec"]["initContainers"], template["spec"]["containers"][0]
     assert variables(executor) == {"AWS_REGION": "eu-west-1"} | TO_OUTPUT
     assert variables(fetcher) == STORAGE | {"AWS_REGION": "auto", "S3_FORCE_PATH_STYLE": "false"}
@@ -188,12 +196,12 @@ def test_ecr_beside_other_storage_is_opened_by_the_pods_role():
         {"static_keys": False},
     ],
 )
-def test_builds_with_one_set_of_credentials_fetch_their_context_themselves(others):
-    made = pod(**MINIO | {"image": f"{ECR}/f:1"} | others)
-    that(made).has("{initContainers: null, containers 0 args 0: --context=s3://contexts/key}")
+def test_single_credential_build_has_no_fetch_container(others):
+    spec = pod(**MINIO | {"image": f"{ECR}/f:1"} | others)
+    that(spec).has("{initContainers: null, containers 0 args 0: --context=s3://contexts/key}")
 
 
-def test_an_image_with_other_code_is_made_by_the_platforms_own_image_without_root():
+def test_image_reuse_runs_platform_image_without_root():
     logins = {"push_secret": "push", "packages_secret": "packages"}
     that(pod(**MINIO, **logins, reused_image=REUSED, push_registry="images.svc")).has(f"""
         containers kaniko image: registry.test/monitor:1
@@ -209,14 +217,14 @@ def test_an_image_with_other_code_is_made_by_the_platforms_own_image_without_roo
 
 
 @pytest.mark.parametrize("storage", [{}, MINIO])
-def test_an_image_with_other_code_is_pushed_to_ecr_with_the_pods_role(storage):
+def test_image_reuse_pushes_to_ecr_with_pod_role(storage):
     replacer = pod(**storage, image=f"{ECR}/f:1", reused_image=f"{ECR}/f@sha256:{HASH}")["containers"][0]
     that(variables(replacer)).has("{ECR_REGION: eu-west-1, AWS_ACCESS_KEY_ID: null}")
 
 
 @pytest.mark.parametrize("most", [100, 500, 2000, 8000])
-def test_a_pod_that_replaces_code_may_use_no_more_cpu_than_a_build(most):
-    """The environment's quota is made for builds."""
+def test_image_reuse_cpu_does_not_exceed_build(most):
+    """The environment's quota is sized for builds."""
 
     def limit(**values):
         made = pod(executor=replace(BUILD.executor, cpu_limits=most), **values)
@@ -225,9 +233,9 @@ def test_a_pod_that_replaces_code_may_use_no_more_cpu_than_a_build(most):
     assert limit(reused_image=REUSED) <= limit()
 
 
-def test_a_build_keeps_its_compiler_beside_the_executor_and_changed_code_is_compiled_with_it():
-    given = {**MINIO, "compiler": "compiled-1", "push_secret": "push"}
-    (keeper,), changed = pod(**given)["initContainers"], pod(**given, reused_image=REUSED)
+def test_build_caches_compiler_for_code_changes():
+    overrides = {**MINIO, "compiler": "compiled-1", "push_secret": "push"}
+    (keeper,), changed = pod(**overrides)["initContainers"], pod(**overrides, reused_image=REUSED)
     assert (keeper["restartPolicy"], keeper["securityContext"]) == ("Always", RESTRICTED)
     assert variables(keeper) == TO_OUTPUT | {"DOCKER_CONFIG": "/kaniko/.docker", "INSECURE_REGISTRY": "true"}
     assert keeper["args"] == changed["containers"][0]["args"][-1:] == ["registry.test/cache:compiled-1"]
@@ -235,13 +243,13 @@ def test_a_build_keeps_its_compiler_beside_the_executor_and_changed_code_is_comp
     assert "initContainers" not in changed
 
 
-def test_the_scanner_has_no_rights_and_no_keys_and_shares_its_folder_with_the_monitor_alone():
-    made = pod(**MINIO, scan=ScanArgs(image="trivy"), push_secret="push")
-    _, monitor, scanner = map(variables, made["containers"])
+def test_scanner_is_unprivileged_and_isolated():
+    spec = pod(**MINIO, scan=ScanArgs(image="trivy"), push_secret="push")
+    _, monitor, scanner = map(variables, spec["containers"])
     downward = {"POD_NAME": "pod", "POD_NAMESPACE": "ns", "KUBERNETES_API_URL": "https://api.test"}
     watched = settings_from(monitor | downward).scan
     assert not [name for name in scanner if "KEY" in name or "SECRET" in name]
-    that(made["containers"]).has(f"""
+    that(spec["containers"]).has(f"""
         0 volumeMounts scan: null
         1 volumeMounts scan mountPath: {watched.folder}
         2 name: {watched.container}
@@ -255,7 +263,7 @@ def test_the_scanner_has_no_rights_and_no_keys_and_shares_its_folder_with_the_mo
     """)
 
 
-def test_images_that_run_are_scanned_one_after_the_other_by_the_name_that_pods_know():
+def test_rescan_job_uses_push_registry():
     args = rescan.RescanArgs(
         namespace="ns",
         stacks=("fn-a", "fn-b"),

@@ -1,4 +1,4 @@
-"""What a function is declared as, and a run of it as a Job."""
+"""Tests for the manifests of functions and Job runs."""
 
 import json
 import subprocess
@@ -41,22 +41,22 @@ def declared(**values):
     return declare(lambda: FunctionComponent("fn", replace(FUNCTION, **values)))
 
 
-def test_types_names_parents_and_their_order_are_a_contract():
-    made = declared()
-    assert made.identities() == [
+def test_resource_identities_and_order_are_stable():
+    resources = declared()
+    assert resources.identities() == [
         ("knative-lambda:components:FunctionComponent", "fn", "knative-lambda-test"),
         ("kubernetes:core/v1:ConfigMap", "fn-config", "fn"),
         ("kubernetes:core/v1:ServiceAccount", "fn-identity", "fn"),
         ("kubernetes:serving.knative.dev/v1:Service", "fn-service", "fn"),
         ("kubernetes:eventing.knative.dev/v1:Trigger", "fn-trigger", "fn"),
     ]
-    assert made.depends_on("fn-service") == ["fn-config", "fn-identity"]
-    assert made.depends_on("fn-trigger") == ["fn-service"]
+    assert resources.depends_on("fn-service") == ["fn-config", "fn-identity"]
+    assert resources.depends_on("fn-trigger") == ["fn-service"]
     assert "fn-trigger" not in declared(trigger=False), "without Knative Eventing"
-    assert made.outputs["fn"] == dict.fromkeys(FunctionComponent.__annotations__, "lambda-tp1-p1")
+    assert resources.outputs["fn"] == dict.fromkeys(FunctionComponent.__annotations__, "lambda-tp1-p1")
 
 
-def test_a_function_has_an_account_without_token_and_the_configuration_that_its_wrapper_reads():
+def test_service_account_and_config_map():
     that(declared()).has(f"""
         fn-identity metadata: {{name: lambda-tp1-p1, {OURS}, labels: {LABELS}}}
         fn-identity automountServiceAccountToken: false
@@ -87,7 +87,7 @@ def test_a_function_has_an_account_without_token_and_the_configuration_that_its_
         ({"log_level": "debug"}, {"LOG_LEVEL": "debug"}),
     ],
 )
-def test_a_changed_configuration_is_told_and_makes_a_new_revision(values, told):
+def test_configuration_change_creates_revision(values, told):
     def revision(args):
         return function.knative_service(args)["spec"]["template"]["metadata"]
 
@@ -96,7 +96,7 @@ def test_a_changed_configuration_is_told_and_makes_a_new_revision(values, told):
     assert revision(FUNCTION) == revision(FUNCTION) != revision(changed)
 
 
-def test_a_function_scales_to_zero_has_no_rights_and_is_reached_inside_the_cluster_only():
+def test_service_is_private_unprivileged_and_scales_to_zero():
     service = declared()["fn-service"]
     del service["spec"]["template"]["metadata"]["annotations"]["build.notifi.network/config-hash"]
     assert service["metadata"]["labels"] == LABELS | {"networking.knative.dev/visibility": "cluster-local"}
@@ -128,12 +128,12 @@ def test_a_function_scales_to_zero_has_no_rights_and_is_reached_inside_the_clust
 
 
 @pytest.mark.parametrize(("seconds", "first_byte"), [(270, None), (271, 301), (300, 330)])
-def test_a_long_call_may_take_its_time_to_begin_its_answer(seconds, first_byte):
+def test_long_timeout_sets_response_start_timeout(seconds, first_byte):
     spec = function.knative_service(replace(FUNCTION, timeout_seconds=seconds))["spec"]["template"]["spec"]
     assert (spec["timeoutSeconds"], spec.get("responseStartTimeoutSeconds")) == (seconds + 30, first_byte)
 
 
-def test_the_trigger_takes_the_functions_start_events_and_leaves_delivery_to_the_broker():
+def test_trigger_filters_start_events():
     that(declared()["fn-trigger"]).has(f"""
         metadata name: lambda-tp1-p1
         metadata annotations:
@@ -164,14 +164,14 @@ def test_the_trigger_takes_the_functions_start_events_and_leaves_delivery_to_the
         ({"container_concurrency": 1, "max_scale": 1, "start_events_url": "http://service.test"}, 50),
     ],
 )
-def test_a_trigger_sends_no_more_at_once_than_its_subscriber_takes(scaling, at_once):
+def test_trigger_parallelism_matches_subscriber_capacity(scaling, at_once):
     trigger = function.start_trigger(replace(FUNCTION, **scaling))
     assert trigger["metadata"]["annotations"]["rabbitmq.eventing.knative.dev/parallelism"] == str(at_once)
 
 
-def test_a_schedule_is_a_ping_source_that_sends_a_call_of_the_function_to_the_broker():
-    made = declared(schedules=(("nightly", "0 3 * * *", "Europe/Berlin", '{"a":1}'),))
-    that(made["fn-schedule-nightly"]).has(f"""
+def test_schedule_creates_ping_source():
+    resources = declared(schedules=(("nightly", "0 3 * * *", "Europe/Berlin", '{"a":1}'),))
+    that(resources["fn-schedule-nightly"]).has(f"""
         metadata: {{name: lambda-tp1-p1.nightly, {OURS}, labels: {LABELS}}}
         spec schedule: 0 3 * * *
         spec timezone: Europe/Berlin
@@ -185,9 +185,9 @@ def test_a_schedule_is_a_ping_source_that_sends_a_call_of_the_function_to_the_br
     """)
 
 
-def test_a_run_is_the_function_beside_its_caller_with_what_the_run_asks_for_and_each_variable_once():
-    own = replace(FUNCTION, secret_variables=(("LOG_LEVEL", "function-a", "level"),))
-    job = job_run.job(replace(RUN, function=own))["spec"]
+def test_run_job_uses_function_as_sidecar():
+    function_args = replace(FUNCTION, secret_variables=(("LOG_LEVEL", "function-a", "level"),))
+    job = job_run.job(replace(RUN, function=function_args))["spec"]
     (container,) = job["template"]["spec"]["initContainers"]
     assert job["activeDeadlineSeconds"] == 7200 + 600
     assert len(set(at(container, "env", "*", "name"))) == len(container["env"])
@@ -205,7 +205,7 @@ def event_of(job):
     return job_run.event_of(caller)
 
 
-def test_the_next_try_is_a_job_that_waits_its_turn_has_the_connections_and_tells_of_itself():
+def test_retry_job_is_suspended_and_keeps_connections():
     first = job_run.job(replace(RUN, function=replace(FUNCTION, connections=("orders-db",))))
     again = job_run.retry_job(first, "run-2")
     that(again["metadata"]).has('{name: run-2, annotations build.notifi.network/try: "2"}')
@@ -218,7 +218,7 @@ def test_the_next_try_is_a_job_that_waits_its_turn_has_the_connections_and_tells
 
 
 @pytest.mark.parametrize("letter", "aéжשعกあ中한😀$")
-def test_each_try_begins_with_the_largest_event_of_each_script(letter):
+def test_largest_event_fits_in_every_script(letter):
     payload = letter * (MAX_PAYLOAD_BYTES // len(letter.encode()))
     first = job_run.job(replace(RUN, event=json.dumps({"data": {"payload": payload}}, ensure_ascii=False)))
     for job in (first, job_run.retry_job(first, "run-2")):
@@ -226,14 +226,14 @@ def test_each_try_begins_with_the_largest_event_of_each_script(letter):
         assert json.loads(seen)["data"]["payload"] == payload
 
 
-def test_half_a_character_survives_the_next_try():
+def test_lone_surrogate_survives_retry():
     first = job_run.job(replace(RUN, event='{"data": {"payload": "\\ud83d"}}'))
     assert json.loads(event_of(job_run.retry_job(first, "run-2")).encode())["data"]["payload"] == "\ud83d"
 
 
 @given(st.text("$$$()({}ABaz\\ \n'\"%é😀", min_size=1))
 @example("pa$$word $$(A) $(A) $$$ $$HOME ${HOME}")
-def test_each_container_is_told_what_was_meant_whatever_kubernetes_reads_in_it(text):
+def test_env_values_survive_kubernetes_expansion(text):
     def containers(made):
         return made["spec"]["template"]["spec"]["containers"]
 

@@ -1,4 +1,4 @@
-"""Which connections an environment's pods may make and take, by evaluating the policies."""
+"""Tests that evaluate an environment's NetworkPolicies against expected connections."""
 
 import json
 
@@ -10,7 +10,7 @@ from components.manifests.function_connections import Connection, NoPods, servic
 from components.manifests.mesh import MESHES
 from components.manifests.metadata import function_labels, platform_labels
 from components.manifests.network_policies import network_policies
-from tests.components.declaring import environment, having, parse
+from tests.components.declaring import environment, environment_with, parse
 from tests.components.facts import that
 from tests.components.netpol import OURS, Address, Pod, allows, network_args
 
@@ -54,12 +54,12 @@ PODS = {
 
 def connections(table):
     """Return (source, target, port) of lines such as `source -> target 80 443, other target 53`."""
-    found = []
+    rows = []
     for source, _, targets in (line.strip().partition(" -> ") for line in table.strip().splitlines()):
         for words in map(str.split, targets.split(", ")):
             target = " ".join(word for word in words if not word.isdigit())
-            found += [(source, target, int(word)) for word in words if word.isdigit()]
-    return found
+            rows += [(source, target, int(word)) for word in words if word.isdigit()]
+    return rows
 
 
 ALLOWED = connections("""
@@ -133,7 +133,7 @@ FURTHER = {
     "acme of stock": connected("stock", third_party="acme"),
     "acme": connected(third_party="acme"),
 }
-"""What only the tests below know; tests/node tries PODS in a cluster."""
+"""Endpoints for this module only. tests/node checks PODS in a cluster."""
 
 
 def policies(**values):
@@ -141,43 +141,46 @@ def policies(**values):
     return [*network_policies(network_args(**values), pods).values()]
 
 
-def let_through(made, rows, protocol="TCP"):
+def allowed_rows(policy_list, rows, protocol="TCP"):
     ends = PODS | FURTHER
-    return [row for row in rows if allows(made, ends[row[0]], ends[row[1]], row[2], protocol)]
+    return [row for row in rows if allows(policy_list, ends[row[0]], ends[row[1]], row[2], protocol)]
 
 
-def check(made, *, opens="", closes=""):
-    assert let_through(made, connections(opens) + connections(closes)) == connections(opens)
+def check(policy_list, *, opens="", closes=""):
+    assert allowed_rows(policy_list, connections(opens) + connections(closes)) == connections(opens)
 
 
-def test_connections_of_the_contract_are_allowed_and_others_are_denied():
-    assert let_through(policies(), ALLOWED + DENIED) == ALLOWED
-    assert let_through([], DENIED) == DENIED, "the denials come from the policies, not from the evaluator"
+def test_allows_only_documented_connections():
+    assert allowed_rows(policies(), ALLOWED + DENIED) == ALLOWED
+    assert allowed_rows([], DENIED) == DENIED, "the denials come from the policies, not from the evaluator"
 
 
 @pytest.mark.parametrize("values", [{}, {"mesh": MESHES["istio"]}, {"mesh": MESHES["linkerd"]}])
-def test_a_trial_reaches_nothing(values):
+def test_replay_test_has_no_egress(values):
     ports = (53, 80, 443, 5432, 6443, 8080, 15008, 15012)
     rows = [("trial of db", target, port) for target in PODS | FURTHER for port in ports]
-    assert let_through(policies(**values), rows) == let_through(policies(**values), rows, "UDP") == []
+    assert allowed_rows(policies(**values), rows) == allowed_rows(policies(**values), rows, "UDP") == []
 
 
-def test_each_policy_is_declared_and_seen_in_the_table():
-    """So tests/node, which tries the table in a cluster, fails without it. `dns` selects all pods as well."""
+def test_every_policy_is_declared_and_covered():
+    """tests/node runs the table in a cluster, so it fails if a policy is missing.
+
+    `dns` also selects all pods.
+    """
     keys = "default-deny dns functions builds service dead-letters broker-ingress dispatchers source"
     names = environment().outputs["platform-network"]["policies"]
     assert names == [f"knative-lambda-{key}" for key in keys.split()]
     that(environment()).has("network-default-deny spec: {podSelector: {}, policyTypes: [Ingress, Egress]}")
-    for policy in (made := policies())[1:]:
-        assert let_through([each for each in made if each is not policy], ALLOWED + DENIED) != ALLOWED
+    for policy in (policy_list := policies())[1:]:
+        assert allowed_rows([each for each in policy_list if each is not policy], ALLOWED + DENIED) != ALLOWED
 
 
 @pytest.mark.parametrize("protocol", ["UDP", "TCP"])
 @pytest.mark.parametrize("source", ["function", "build", "service", "dispatcher"])
-def test_dns_is_reached_wherever_it_is(source, protocol):
+def test_dns_is_reachable_at_any_address(source, protocol):
     """Cloud DNS for GKE has the address of the metadata service."""
     rows = connections(f"{source} -> dns 53, dns of auto mode 53, dns cache 53, metadata 53")
-    assert let_through(policies(), rows, protocol) == rows
+    assert allowed_rows(policies(), rows, protocol) == rows
 
 
 INDEXES = {
@@ -204,15 +207,15 @@ OPENED = [
 
 
 @pytest.mark.parametrize(("values", "sources", "targets"), OPENED)
-def test_an_address_opens_just_its_port_for_just_those_who_need_it(values, sources, targets):
-    """And never at the metadata service. Builds reach port 80 of the internet anyway."""
-    places = ["aws", "data", "tenant", "metadata", "metadata ipv6", "pod identity"]
-    places = places[3:] if "pod_identity" in values else places[:-1]
+def test_configured_address_opens_only_its_port(values, sources, targets):
+    """The metadata service stays closed. Builds can always reach port 80 on the internet."""
+    destinations = ["aws", "data", "tenant", "metadata", "metadata ipv6", "pod identity"]
+    destinations = destinations[3:] if "pod_identity" in values else destinations[:-1]
     ports = {80, 443, 4317, 4318, 4873, 5000, 5443, 8000, 8080, 8081, 8443, 9000}
     pods = ("function", "build", "service", "dispatcher", "dead letters")
-    tried = [(source, place, port) for source in pods for place in places for port in ports]
-    new = let_through(policies(**values), tried)
-    opened = set(new) - set(let_through(policies(), new))
+    tried = [(source, place, port) for source in pods for place in destinations for port in ports]
+    new = allowed_rows(policies(**values), tried)
+    opened = set(new) - set(allowed_rows(policies(), new))
     assert opened == {row for source in sources.split() for row in connections(f"{source} -> {targets}")}
 
 
@@ -237,7 +240,7 @@ def https(networks):
         (https("10.0.0.0/8, 2600:1f14::/32"), "function", "api server 443, aws ipv6 443", "aws 443"),
         *((TLS, each, "rabbitmq 5671", "rabbitmq 5672") for each in ("service", "dead letters", "source")),
         *((TLS, each, "rabbitmq 5671", "rabbitmq 5672") for each in ("broker ingress", "dispatcher")),
-        # Knative's namespace reaches the port without signatures only where a gateway there needs it.
+        # Knative's namespace reaches the unsigned port only if a gateway there needs it.
         (KNATIVE, "activator", "service 8080", ""),
         (KNATIVE | TLS, "activator", "", "service 8080"),
         (KNATIVE | TLS | {"subscriber_uri": "http://service.test"}, "activator", "service 8080", ""),
@@ -249,31 +252,31 @@ def test_a_setting_opens_and_closes_connections(values, source, opens, closes):
     check(policies(**values), opens=f"{source} -> {opens}", closes=f"{source} -> {closes}")
 
 
-def test_a_consumer_stands_for_brokers_dispatchers_and_sources():
+def test_consumer_replaces_broker_dispatchers_and_sources():
     senders = ("function", "build", "service", "dead letters", "prometheus")
     others = ("stranger", "tenant", "dispatcher")
-    made, into = policies(consumer=True), [(source, "consumer", 8080) for source in senders + others]
-    assert let_through(made, into) == into[: len(senders)]
-    check(made, opens="consumer -> service 8080 8082, rabbitmq 5672, gateway 8081, activator 8012")
-    check(made, closes="consumer -> aws 443, api server 6443, dead letters 8080")
-    check(made, closes="dispatcher -> service 8080")
+    policy_list, into = policies(consumer=True), [(source, "consumer", 8080) for source in senders + others]
+    assert allowed_rows(policy_list, into) == into[: len(senders)]
+    check(policy_list, opens="consumer -> service 8080 8082, rabbitmq 5672, gateway 8081, activator 8012")
+    check(policy_list, closes="consumer -> aws 443, api server 6443, dead letters 8080")
+    check(policy_list, closes="dispatcher -> service 8080")
 
 
-def test_a_range_that_holds_no_metadata_address_has_no_exceptions():
-    """The API server refuses exceptions outside their range."""
+def test_cidr_without_metadata_address_has_no_exceptions():
+    """The API server rejects exceptions outside the range."""
     rules = network_policies(network_args(api_server_cidr="10.0.0.0/28"))["builds"]["spec"]["egress"]
     assert rules[-1]["to"] == [{"ipBlock": {"cidr": "10.0.0.0/28"}}]
 
 
 @pytest.mark.parametrize("mesh", MESHES.values(), ids=MESHES)
-def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(mesh):
-    """Pods without a mesh, such as Prometheus, come as before."""
+def test_mesh_port_follows_allowed_connections(mesh):
+    """Pods outside the mesh, such as Prometheus, connect as usual."""
     inside = {name for name, end in PODS.items() if isinstance(end, Pod)} - {"dns"}
     pods = [(source, target, mesh.port) for source, target, _ in ALLOWED if target in inside]
     pairs = [("tenant", "service"), ("function", "rabbitmq"), ("build", "service")]
     strangers = [(source, target, mesh.port) for source, target in pairs]
-    assert let_through(policies(mesh=mesh), ALLOWED + pods + strangers) == ALLOWED + pods
-    assert let_through(policies(), pods) == []
+    assert allowed_rows(policies(mesh=mesh), ALLOWED + pods + strangers) == ALLOWED + pods
+    assert allowed_rows(policies(), pods) == []
 
 
 @pytest.mark.parametrize(
@@ -284,17 +287,19 @@ def test_pods_of_a_mesh_reach_those_that_they_may_by_its_port(mesh):
         ("contour", {"app": "envoy"}),
     ],
 )
-def test_with_a_domain_only_the_gateways_pods_reach_functions(ingress, labels):
+def test_only_gateway_pods_reach_public_functions(ingress, labels):
     settings = parse(functionDomain="fn.example.com", knativeIssuer="letsencrypt", knativeIngress=ingress)
     policy = network_policies(component_args.network(settings, OURS))["functions"]
     assert policy["spec"]["ingress"][0]["from"][1]["podSelector"] == {"matchLabels": labels}
 
 
-def test_probes_of_istio_are_let_through():
-    that(having(mesh="istio")).has("network-mesh spec ingress * from 0: [ipBlock: {cidr: 169.254.7.127/32}]")
+def test_istio_probes_are_allowed():
+    that(environment_with(mesh="istio")).has(
+        "network-mesh spec ingress * from 0: [ipBlock: {cidr: 169.254.7.127/32}]"
+    )
 
 
-def test_rabbitmq_is_reached_by_its_clients_and_its_operator_only():
+def test_only_clients_and_operator_reach_rabbitmq():
     opens = """
         dead letters -> node 5671
         notifi -> node 5671
@@ -321,17 +326,17 @@ def test_rabbitmq_is_reached_by_its_clients_and_its_operator_only():
         ({"gitopsEnabled": "true", "gitopsNamespace": "flux"}, "dispatcher -> flux 9292"),
     ],
 )
-def test_keys_of_a_stack_reach_its_policies(keys, row):
+def test_stack_keys_configure_policies(keys, row):
     def ours(made):
         found = [one for name, one in made.of_kind("NetworkPolicy").items() if "-network-" in name]
         return [{**one, "metadata": {"namespace": OURS}} for one in found]
 
-    check(ours(having(**keys)), opens=row)
+    check(ours(environment_with(**keys)), opens=row)
     check(ours(environment()), closes=row)
 
 
-def test_functions_reach_the_connections_that_they_name():
-    said = {
+def test_functions_reach_declared_connections():
+    configured = {
         "orders-db": "postgres.data.svc:5432",
         "mail": "0.0.0.0/0:587",
         "stock": {"to": "203.0.113.0/24:80", "thirdParties": ["acme"]},
@@ -353,12 +358,12 @@ def test_functions_reach_the_connections_that_they_name():
         acme -> office 80
         function -> database 15432, office 8080
     """
-    places = parse(functionConnections=json.dumps(said)).functions.places
+    places = parse(functionConnections=json.dumps(configured)).functions.places
     check(policies(connections=places), opens=opens, closes=closes)
 
 
-def test_a_connection_leads_to_the_pods_that_its_service_has_now():
-    that(having("functionConnections")["network-connection-orders-db"]).has("""
+def test_connection_selects_pods_of_service():
+    that(environment_with("functionConnections")["network-connection-orders-db"]).has("""
         spec egress * ports: [[{protocol: TCP, port: 15432}]]
         spec egress 0 to * podSelector matchLabels: [app: data/postgres]
     """)
@@ -376,7 +381,7 @@ SELECTOR = {"app": "postgres"}
         ([{"port": 5432, "targetPort": "sql"}], "sql"),
     ],
 )
-def test_policies_get_the_port_of_the_pods(ports, port):
+def test_policy_uses_target_port(ports, port):
     assert service_backends(DATABASE, {"selector": SELECTOR, "ports": ports}) == {
         "labels": SELECTOR,
         "port": port,
@@ -394,13 +399,13 @@ def test_policies_get_the_port_of_the_pods(ports, port):
         (None, "selects no pods"),
     ],
 )
-def test_a_service_that_no_policy_can_open_is_refused(spec, told):
+def test_rejects_service_without_pods_or_port(spec, told):
     what = "orders-db refers to the Service postgres in the namespace data"
     with pytest.raises(NoPods, match=f"{what}.*{told}"):
         service_backends(DATABASE, spec)
 
 
-def test_with_cilium_only_dns_and_the_api_server_are_reached_on_nodes():
+def test_cilium_nodes_expose_only_dns_and_api():
     """Cilium matches a node only by a rule without `to`."""
     on_nodes = {
         name: {port["port"] for rule in rules if "to" not in rule for port in rule["ports"]}

@@ -1,4 +1,4 @@
-"""Wrong settings, and what the refusal says of them."""
+"""Tests for invalid settings and their error messages."""
 
 from string import Template
 
@@ -11,7 +11,7 @@ from components.settings import KEYS, PlatformSettings, SettingsError
 from tests.components import examples
 from tests.components.declaring import configured, declare, parse
 
-REFUSED = r"""
+INVALID_SETTINGS = r"""
 allowedRegistries=a:70000 -> 'a:70000' is not a registry
 allowedRegistries=ghcr.io,https://x -> 'https://x' is not a registry; expected a comma-separated list of host
 allowedRegistries=ghcr.io -> does not include .* in .*/knative-lambdas-dev; add
@@ -161,11 +161,11 @@ def problems(**keys):
     return ()
 
 
-@pytest.mark.parametrize("row", REFUSED.strip().splitlines())
-def test_a_wrong_value_is_refused_with_what_is_allowed(row):
-    said, told = Template(row).substitute(vars(examples)).split(" -> ")
-    with pytest.raises(SettingsError, match=told):
-        parse(**dict(each.split("=", 1) for each in said.split(" + ")))
+@pytest.mark.parametrize("row", INVALID_SETTINGS.strip().splitlines())
+def test_rejects_invalid_value(row):
+    assignments, pattern = Template(row).substitute(vars(examples)).split(" -> ")
+    with pytest.raises(SettingsError, match=pattern):
+        parse(**dict(each.split("=", 1) for each in assignments.split(" + ")))
 
 
 @pytest.mark.parametrize(
@@ -183,9 +183,11 @@ def test_a_wrong_value_is_refused_with_what_is_allowed(row):
         ("environment=x quotaRequestsCores=9 quotaLimitsCores=8", "environment quotaRequestsCores"),
     ],
 )
-def test_mistakes_are_reported_all_at_once(said, named):
-    found = problems(**dict(each.split("=") for each in said.split()))
-    assert [problem.removeprefix("unknown key ").split()[0].rstrip(";") for problem in found] == named.split()
+def test_reports_all_errors_at_once(said, named):
+    errors = problems(**dict(each.split("=") for each in said.split()))
+    assert [
+        problem.removeprefix("unknown key ").split()[0].rstrip(";") for problem in errors
+    ] == named.split()
 
 
 @pytest.mark.parametrize(
@@ -208,7 +210,7 @@ def test_mistakes_are_reported_all_at_once(said, named):
         ),
     ],
 )
-def test_a_secret_that_the_service_would_not_take_is_refused_without_being_told(key, text, told):
+def test_rejects_invalid_secret_without_leaking_it(key, text, told):
     with pytest.raises(SettingsError, match=f"{key}, line {told}") as refused:
         configured(read_stack, {"environment": "dev", key: text})
     assert text.splitlines()[-1].split()[0] not in str(refused.value)
@@ -225,7 +227,7 @@ def test_a_secret_that_the_service_would_not_take_is_refused_without_being_told(
         ("namespace", "stack configuration:\n- environment is not set; set it to one of local, dev,"),
     ],
 )
-def test_a_stack_is_refused_without_a_trace_and_without_its_secret(key, told):
+def test_stack_error_has_no_traceback_or_secret(key, told):
     with pytest.raises(pulumi.RunError, match=told) as refused:
         declare(read_stack, {f"knative-lambda:{key}": "very-secret"})
     assert "very-secret" not in str(refused.value)
@@ -241,7 +243,7 @@ TEXT = st.text("aA09:/[].@-_, \n\0ä²", min_size=1)
 @example(key="storageEndpoint", text="https://[")
 @example(key="registryAddress", text="[")
 @example(key="registryRetentionDays", text="\N{SUPERSCRIPT TWO}")
-def test_any_text_is_a_value_or_is_refused_by_the_name_of_its_key(key, text):
-    found = problems(**{key: text})
-    assert all(key in problem for problem in found)
-    assert "Invalid" not in "".join(found).replace(text, "")
+def test_errors_always_name_their_key(key, text):
+    errors = problems(**{key: text})
+    assert all(key in problem for problem in errors)
+    assert "Invalid" not in "".join(errors).replace(text, "")

@@ -1,4 +1,4 @@
-"""What the keys of a stack come to: their defaults, and the values that are set."""
+"""Tests for the defaults and parsed values of stack keys."""
 
 import dataclasses
 import json
@@ -22,7 +22,7 @@ from tests.docs.generate import stack_keys
 
 STACKS = ROOT / "stacks"
 SECRETS = {name: object() for name, key in KEYS.items() if key.is_secret}
-MEANT = {
+PARSED_VALUES = {
     "awsAccountId": "210987654321",
     "functionRolloutSteps": (10, 50),
     "gitopsLifecycleResources": (
@@ -34,26 +34,26 @@ MEANT = {
     "observabilityLabels": (("release", "kps"), ("a.b/c", "d")),
     "observabilityOtlpEndpoint": "http://alloy.observability.svc:4317",
 }
-"""Texts of EVERY_KEY that are no plain word, number, flag or list of words."""
+"""Expected values for EVERY_KEY entries that are not plain words, numbers, flags or word lists."""
 ON_ITS_REGISTRY = {"registryAddress": "registry.test", "buildExecutorImage": "registry.test/kaniko"}
 ONLY_ITS_REGISTRY = {**ON_ITS_REGISTRY, "allowedRegistries": "registry.test"}
 
 
 def by_key(settings):
-    found = {name: getattr(settings, key.group) if key.group else settings for name, key in KEYS.items()}
-    return {name: getattr(group, KEYS[name].field) for name, group in found.items()}
+    groups = {name: getattr(settings, key.group) if key.group else settings for name, key in KEYS.items()}
+    return {name: getattr(group, KEYS[name].field) for name, group in groups.items()}
 
 
-def meant(key, default, text):
-    if key in MEANT or not text:
-        return MEANT.get(key, default)
+def expected_value(key, default, text):
+    if key in PARSED_VALUES or not text:
+        return PARSED_VALUES.get(key, default)
     if isinstance(default, tuple):
         return tuple(part.strip() for part in text.split(","))
     return text if isinstance(default, str) else json.loads(text)
 
 
-def of_stack(config):
-    """Return the settings that a program reads of a stack's configuration."""
+def settings_from_config(config):
+    """Return the settings that a program reads from a stack configuration."""
     read = []
     declare(lambda: read.append(PlatformSettings.from_config(pulumi.Config())), config)
     return read[0]
@@ -65,8 +65,8 @@ def test_every_key_has_its_default():
 
 
 def test_every_key_reaches_its_setting():
-    given = {key: meant(key, *row) for key, row in TABLE.items()}
-    assert by_key(PlatformSettings.parse(EVERY_KEY, SECRETS)) == given | SECRETS
+    expected = {key: expected_value(key, *row) for key, row in TABLE.items()}
+    assert by_key(PlatformSettings.parse(EVERY_KEY, SECRETS)) == expected | SECRETS
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_every_key_reaches_its_setting():
         ({"environment": "local", "allowedRegistries": '["a", "b"]'}, {"allowedRegistries": ("a", "b")}),
     ],
 )
-def test_keys_follow_from_others(keys, following):
+def test_derived_defaults(keys, following):
     assert following.items() <= by_key(parse(**keys)).items()
 
 
@@ -104,7 +104,7 @@ def test_keys_follow_from_others(keys, following):
         ({"buildMaxFileMib": "2"}, "SOURCE_MAX_FILE_BYTES", "2097152"),
     ],
 )
-def test_the_service_is_told_what_is_not_its_own_default(keys, variable, told):
+def test_control_plane_variables_from_keys(keys, variable, told):
     assert parse(**keys).variables()[variable] == told
 
 
@@ -119,7 +119,7 @@ def test_the_service_is_told_what_is_not_its_own_default(keys, variable, told):
         ({**ONLY_ITS_REGISTRY, "scanImage": "registry.test/trivy"}, "registry.test/trivy", True),
     ],
 )
-def test_images_are_scanned_where_trivy_is_allowed_and_builds_where_somebody_asks(keys, image, of_builds):
+def test_scan_defaults_follow_allowed_registries(keys, image, of_builds):
     scan = parse(**keys).scan
     assert (scan.image, scan.of_builds) == (image, of_builds)
 
@@ -136,36 +136,36 @@ def test_images_are_scanned_where_trivy_is_allowed_and_builds_where_somebody_ask
         ({"to": "::/0:25", "allFunctions": True}, {"network": "::/0", "all_functions": True}),
     ],
 )
-def test_a_connection_leads_to_a_service_or_a_network(said, place):
+def test_parses_service_and_network_connections(said, place):
     places = parse(functionConnections=json.dumps({"one": said})).functions.places
     assert places == (Connection(name="one", port=25, **place),)
 
 
-def test_keys_take_the_place_of_an_environments_numbers():
-    own = parse(environment="stg", quotaPods="70", quotaLimitsGib="64").capacity
+def test_keys_override_environment_capacity():
+    overridden = parse(environment="stg", quotaPods="70", quotaLimitsGib="64").capacity
     fewer = parse(environment="prd", serviceMaxReplicas="2").capacity
-    assert own == dataclasses.replace(parse(environment="stg").capacity, pods=70, limits_gib=64)
+    assert overridden == dataclasses.replace(parse(environment="stg").capacity, pods=70, limits_gib=64)
     assert (fewer.service_min_pods, fewer.service_pods) == (2, 2)
     assert parse(environment="local", quotaPods="70").capacity is None
 
 
-def test_secrets_come_from_a_store_only_if_there_is_one_and_it_has_them():
+def test_stored_secrets_require_secret_store():
     held = parse(secretsStored="storage, rabbitmq", secretsStore="vault").secrets
     assert (held.holds("storage"), held.holds("state")) == (True, False)
     assert not parse(secretsStored="storage, rabbitmq").secrets.holds("storage")
 
 
-def test_a_token_in_fluxs_namespace_needs_no_triggers():
+def test_flux_token_secret_needs_no_triggers():
     assert parse(gitopsEnabled="true", gitopsTokenSecret="from-the-store").gitops.triggers == 0
 
 
 @pytest.mark.parametrize("region", ["auto", "fr-par", "gra", "fsn1", "us-west-004", "nyc3", "RegionOne"])
-def test_regions_of_s3_compatible_storage_have_any_name(region):
+def test_s3_compatible_storage_accepts_any_region(region):
     settings = parse(storageEndpoint="https://s3.test", storageRegion=region)
     assert (settings.storage_region, settings.aws.region) == (region, "us-west-2")
 
 
-def test_every_region_of_aws_is_known_with_its_partition():
+def test_all_aws_regions_map_to_partitions():
     load = create_loader().load_data
     for partition in load("endpoints")["partitions"]:
         end = at(load("partitions"), "partitions", partition["partition"], "outputs", "dnsSuffix")
@@ -177,12 +177,15 @@ def test_every_region_of_aws_is_known_with_its_partition():
 
 
 @pytest.mark.parametrize(("own", "region"), [("", "eu-west-1"), ("us-east-1", "us-east-1")])
-def test_the_region_is_the_providers_unless_the_stack_has_its_own(own, region):
+def test_region_defaults_to_provider_region(own, region):
     ours = {"knative-lambda:environment": "local", "knative-lambda:awsRegion": own}
-    assert of_stack({**ours, "aws:region": "eu-west-1", "kubernetes:context": "other"}).aws.region == region
+    assert (
+        settings_from_config({**ours, "aws:region": "eu-west-1", "kubernetes:context": "other"}).aws.region
+        == region
+    )
 
 
-def test_a_secret_is_read_and_not_shown():
+def test_secret_is_hidden_from_repr():
     seen = []
 
     def program():
@@ -195,47 +198,49 @@ def test_a_secret_is_read_and_not_shown():
 
 
 @pytest.mark.parametrize("name", ["dev", "stg", "prd"])
-def test_a_stack_file_is_refused_until_it_has_the_account_that_its_comments_ask_for(name):
+def test_stack_file_requires_aws_account(name):
     text = (STACKS / f"Pulumi.{name}.yaml").read_text()
     completed = re.sub(r"^  # (?=[\w-]+:\w+: )", "  ", text, flags=re.MULTILINE)
     with pytest.raises(SettingsError, match="awsAccountId is required for ECR") as refused:
-        of_stack(yaml.safe_load(text)["config"])
+        settings_from_config(yaml.safe_load(text)["config"])
     assert len(refused.value.problems) == 1
     assert set(re.findall(r"\d{12}", text)) == {ACCOUNT}, "nobody's account"
-    assert of_stack(yaml.safe_load(completed)["config"]) == parse(environment=name)
+    assert settings_from_config(yaml.safe_load(completed)["config"]) == parse(environment=name)
 
 
-def test_the_local_stack_is_one_persons():
+def test_local_stack_shares_all_sources():
     config = yaml.safe_load((STACKS / "Pulumi.local.yaml").read_text())["config"]
-    assert of_stack(config) == parse(environment="local", awsAccountId="", functionSharedSources="*")
+    assert settings_from_config(config) == parse(
+        environment="local", awsAccountId="", functionSharedSources="*"
+    )
 
 
-def test_the_stack_to_try_means_the_registry_and_the_storage_that_try_yaml_makes():
+def test_try_stack_matches_try_manifests():
     objects = yaml.safe_load_all((STACKS / "try.yaml").read_text())
-    made = {(one["kind"], one["metadata"]["name"]): one for one in objects}
+    manifests = {(one["kind"], one["metadata"]["name"]): one for one in objects}
     config = yaml.safe_load((STACKS / "Pulumi.try.yaml").read_text())["config"]
     keys = {key.removeprefix("knative-lambda:"): text for key, text in config.items()}
-    found = by_key(PlatformSettings.parse(keys, {"storageSecretAccessKey": object()}))
+    values = by_key(PlatformSettings.parse(keys, {"storageSecretAccessKey": object()}))
 
     def container(name):
-        return made["Deployment", name]["spec"]["template"]["spec"]["containers"][0]
+        return manifests["Deployment", name]["spec"]["template"]["spec"]["containers"][0]
 
     def address(name):
-        meta, spec = made["Service", name]["metadata"], made["Service", name]["spec"]
+        meta, spec = manifests["Service", name]["metadata"], manifests["Service", name]["spec"]
         return f"{name}.{meta['namespace']}.svc.cluster.local:{spec['ports'][0]['port']}"
 
-    buckets = " ".join(found[f"storage{use}Bucket"] for use in ("Source", "Context", "State"))
-    assert (found["storageProvider"], found["registryProvider"]) == ("s3-compatible", "oci")
-    assert found["registryPushAddress"] == address("registry")
-    assert found["registryAddress"] == f"localhost:{container('registry')['ports'][0]['hostPort']}"
-    assert found["storageEndpoint"] == f"http://{address('storage')}"
-    told = variables(container("storage"))
-    assert found["storageAccessKeyId"] == told["ROOT_ACCESS_KEY"]
-    assert (found["storageRegion"] or found["awsRegion"]) == told["VGW_REGION"]
+    buckets = " ".join(values[f"storage{use}Bucket"] for use in ("Source", "Context", "State"))
+    assert (values["storageProvider"], values["registryProvider"]) == ("s3-compatible", "oci")
+    assert values["registryPushAddress"] == address("registry")
+    assert values["registryAddress"] == f"localhost:{container('registry')['ports'][0]['hostPort']}"
+    assert values["storageEndpoint"] == f"http://{address('storage')}"
+    env = variables(container("storage"))
+    assert values["storageAccessKeyId"] == env["ROOT_ACCESS_KEY"]
+    assert (values["storageRegion"] or values["awsRegion"]) == env["VGW_REGION"]
     assert f"mkdir -p {buckets}\n" in container("storage")["command"][2]
 
 
-def test_the_stack_files_are_where_the_project_says():
+def test_stack_files_are_in_configured_directory():
     project = yaml.safe_load((ROOT / "Pulumi.yaml").read_text())
     assert (project["name"], project["stackConfigDir"]) == ("knative-lambda", "stacks")
     assert {path.name.split(".")[1] for path in STACKS.glob("Pulumi.*.yaml")} == {*ENVIRONMENTS, "try"}

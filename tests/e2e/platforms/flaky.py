@@ -1,4 +1,4 @@
-"""Stands before a real server and fails a share of requests, as networks and overloaded servers do."""
+"""A proxy that fails a share of requests, like a bad network or an overloaded server."""
 
 import random
 import socket
@@ -11,14 +11,14 @@ from aiohttp import web
 from yarl import URL
 
 FAULTS = ("reset", "refused", "unavailable", "answer lost", "done and refused")
-"""The connection is reset before anything happened; 500; 503; reset once the server has done it; 502 then."""
+"""In order: reset before forwarding, 500, 503, reset after forwarding, 502 after forwarding."""
 
 _STATUSES = {"refused": 500, "unavailable": 503, "done and refused": 502}
-_OF_A_CONNECTION = {"connection", "transfer-encoding", "keep-alive"}
+_HOP_BY_HOP_HEADERS = {"connection", "transfer-encoding", "keep-alive"}
 
 
-class Flaky:
-    """An HTTP proxy; `share` of the requests fail, but for those that `spared` says."""
+class FlakyProxy:
+    """An HTTP proxy that fails `share` of the requests, except those that `spared` matches."""
 
     def __init__(self, target, seed, spared=lambda request: False):
         self.share, self.counts = 0.0, Counter()
@@ -29,7 +29,7 @@ class Flaky:
         connector = aiohttp.TCPConnector(limit=0, force_close=True)
         self._http = aiohttp.ClientSession(connector=connector, timeout=timeout, auto_decompress=False)
         app = web.Application(client_max_size=2**30)
-        app.router.add_route("*", "/{path:.*}", self._answer)
+        app.router.add_route("*", "/{path:.*}", self._handle)
         self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=1)
         await self._runner.setup()
         await web.TCPSite(self._runner, "127.0.0.1", 0).start()
@@ -40,12 +40,12 @@ class Flaky:
         await self._runner.cleanup()
         await self._http.close()
 
-    def through(self, url):
-        """Return a URL of the server as it is reached through here."""
+    def proxied_url(self, url):
+        """Return the proxy's URL for a URL of the target."""
         parts = urlsplit(url)
         return f"{self.url}{parts.path}"
 
-    async def _answer(self, request):
+    async def _handle(self, request):
         fails = self._random.random() < self.share and not self._spared(request)
         fault = self._random.choice(FAULTS) if fails else "none"
         self.counts[fault] += 1
@@ -56,30 +56,32 @@ class Flaky:
             return web.Response(status=_STATUSES[fault])
         url = URL(self._target + request.raw_path, encoded=True)
         headers = {
-            name: text for name, text in request.headers.items() if name.lower() not in _OF_A_CONNECTION
+            name: text for name, text in request.headers.items() if name.lower() not in _HOP_BY_HOP_HEADERS
         }
-        async with self._http.request(request.method, url, headers=headers, data=body) as answer:
+        async with self._http.request(request.method, url, headers=headers, data=body) as upstream:
             if fault == "none":
-                return await _passed_on(request, answer)
-            await answer.read()
+                return await _stream_response(request, upstream)
+            await upstream.read()
         return _reset(request) if fault == "answer lost" else web.Response(status=_STATUSES[fault])
 
 
-async def _passed_on(request, answer):
-    """Stream the answer: a watch has no end."""
-    headers = [(name, text) for name, text in answer.headers.items() if name.lower() not in _OF_A_CONNECTION]
-    response = web.StreamResponse(status=answer.status, reason=answer.reason, headers=headers)
+async def _stream_response(request, upstream):
+    """Stream the response, because a watch never ends."""
+    headers = [
+        (name, text) for name, text in upstream.headers.items() if name.lower() not in _HOP_BY_HOP_HEADERS
+    ]
+    response = web.StreamResponse(status=upstream.status, reason=upstream.reason, headers=headers)
     await response.prepare(request)
-    async for piece in answer.content.iter_any():
-        await response.write(piece)
+    async for chunk in upstream.content.iter_any():
+        await response.write(chunk)
     await response.write_eof()
     return response
 
 
 def _reset(request):
-    """Close the connection by a reset, as a process that dies does."""
+    """Reset the connection, as a crashing process does."""
     if request.transport is not None:
-        at_once = struct.pack("ii", 1, 0)
-        request.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, at_once)
+        linger = struct.pack("ii", 1, 0)
+        request.transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
         request.transport.abort()
     return web.Response()

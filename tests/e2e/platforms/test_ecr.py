@@ -1,4 +1,4 @@
-"""Images in ECR, and all else in storage that AWS does not know: each is opened with its own credentials."""
+"""Tests ECR together with non-AWS object storage, each with its own credentials."""
 
 import json
 
@@ -36,7 +36,7 @@ async def client(tmp_path, address):
         await session.stop()
 
 
-async def test_a_function_is_built_for_ecr_from_a_context_elsewhere(client, tmp_path):
+async def test_builds_for_ecr_from_external_storage(client, tmp_path):
     folder = tmp_path / "apart"
     folder.mkdir()
     (folder / "parser.py").write_text("def handler(event):\n    return {'said': event['say']}\n")

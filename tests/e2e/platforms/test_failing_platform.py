@@ -1,6 +1,6 @@
-"""API server, storage with the state, and broker fail 30 % of the service's requests, over real connections.
+"""Tests the control plane while 30 % of its API server, storage and Broker requests fail.
 
-Nothing is lost by that, and no event is answered with success whose work is not done.
+No event is lost, and no event is acknowledged before its work is done.
 """
 
 import asyncio
@@ -15,20 +15,20 @@ from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECRET_KEY
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from tests.e2e.platforms.flaky import Flaky
+from tests.e2e.platforms.flaky import FlakyProxy
 
 SHARE = 0.3
 THIRD_PARTY = "chaos"
 BUILT = ["build.started", "function.created", "service.created", "build.completed"]
-TOLD = {
+EXPECTED_EVENTS = {
     "updated": [*BUILT, "function.updated", "service.updated"],
     "deleted": [*BUILT, "function.deleted", "service.deleted"],
 }
-"""What subscribers have to hear of each function in the end, whatever failed meanwhile."""
+"""The lifecycle events that subscribers must eventually receive for each function."""
 
 
-class World:
-    """A local platform whose service reaches everything through proxies that can be made to fail."""
+class FlakyPlatform:
+    """A local platform whose control plane reaches its dependencies through flaky proxies."""
 
     def __init__(self, session, client, recorder, http, proxies):
         self.session, self.client, self.recorder = session, client, recorder
@@ -43,8 +43,8 @@ class World:
         async with self.http.put(url, data=f"def handler(event):\n    return {version}\n") as response:
             response.raise_for_status()
 
-    async def insist(self, kind, parser):
-        """Send an event until it is answered with success, as a Trigger and a patient person do."""
+    async def send_until_accepted(self, kind, parser):
+        """Retry an event until it succeeds, as a Trigger does."""
         headers = {
             "Ce-Specversion": "1.0",
             "Ce-Id": str(uuid.uuid4()),
@@ -54,29 +54,29 @@ class World:
         body = {"third_party_id": THIRD_PARTY, "parser_id": parser}
         while True:
             async with self.http.post(self.session.addresses.service, json=body, headers=headers) as response:
-                answer = await response.json()
+                reply = await response.json()
             if response.status == 200:
-                return answer
-            assert response.status in (409, 500, 503), answer
+                return reply
+            assert response.status in (409, 500, 503), reply
             await asyncio.sleep(0.2)
 
     async def build(self, parser, version):
-        """Have a version of the code built, and return once the function answers by it."""
+        """Build a version of the code, and wait until the function serves it."""
         await self.put(parser, version)
-        started = await self.insist("build.start", parser)
+        started = await self.send_until_accepted("build.start", parser)
         jobs = await self.objects(JOBS, parser)
         assert started["job_name"] in [job["metadata"]["name"] for job in jobs], "it said that it has started"
-        while await self.called(parser) != version:
+        while await self.invoke(parser) != version:
             await asyncio.sleep(0.2)
 
-    async def called(self, parser):
-        """Return the function's result; None as long as there is none."""
+    async def invoke(self, parser):
+        """Return the function's result, or None if it is not available yet."""
         headers = {"Host": f"lambda-{THIRD_PARTY}-{parser}.{NAMESPACE}.localhost"}
         async with self.http.post(self.session.addresses.gateway, json={}, headers=headers) as response:
             return (await response.json())["result"]["body"] if response.status == 200 else None
 
-    async def told(self, parser, *types):
-        """Return once the broker has had all of these lifecycle events of a function."""
+    async def wait_for_events(self, parser, *types):
+        """Wait until the Broker has received these lifecycle events of a function."""
         for type_ in types:
             wanted = (f"io.knative.lambda.lifecycle.{type_}", f"{THIRD_PARTY}/{parser}")
             await self.recorder.first(
@@ -84,7 +84,7 @@ class World:
             )
 
     async def replay_dead_letters(self):
-        """Do as the schedule of an environment does: what was refused six times comes again."""
+        """Replay dead letters periodically, as an environment's schedule does."""
         url = f"{self.session.addresses.dead_letter_api}/api/dlq/replay"
         token = (self.session.data / "api-token").read_text().strip()
         headers = {"Authorization": f"Bearer {token}"}
@@ -105,7 +105,7 @@ class World:
 
 
 def settings_of(session, storage, api, broker):
-    """Return the settings that lead the service through the proxies; the state is in the storage, too."""
+    """Return the settings that route the control plane and its state through the proxies."""
     kubeconfig = json.loads((session.data / "service-kubeconfig").read_text())
     kubeconfig["clusters"][0]["cluster"]["server"] = api.url
     flaky = session.data / "flaky-kubeconfig"
@@ -117,13 +117,13 @@ def settings_of(session, storage, api, broker):
         "AWS_ACCESS_KEY_ID": ACCESS_KEY,
         "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
         "KUBECONFIG": str(flaky),
-        "BROKER_URL": broker.through(session.addresses.broker),
+        "BROKER_URL": broker.proxied_url(session.addresses.broker),
         "MAX_CONCURRENT_JOBS": "0",
     }
 
 
-async def deliver_again_soon(client):
-    """Have events delivered as the Broker says, but for its waits, which begin with a whole second."""
+async def shorten_retry_backoff(client):
+    """Give every Trigger the Broker's delivery policy with a shorter backoff."""
     (broker,) = (await client.api("GET", TRIGGERS.replace("triggers", "brokers")))["items"]
     delivery = broker["spec"]["delivery"] | {"backoffDelay": "PT0.1S", "retryAfterMax": "PT0.5S"}
     for trigger in (await client.api("GET", TRIGGERS))["items"]:
@@ -131,8 +131,8 @@ async def deliver_again_soon(client):
         await client.api("PUT", f"{TRIGGERS}/{trigger['metadata']['name']}", trigger)
 
 
-def is_of_a_build(request):
-    """Kaniko fetches its context itself and fails the build if it cannot: that is not the service's part."""
+def is_context_download(request):
+    """Kaniko downloads its own context and fails the build on error, which is not under test."""
     return request.method == "GET" and "/build-context/" in request.path
 
 
@@ -144,39 +144,39 @@ async def world(tmp_path):
         addresses = await session.start()
         targets = (addresses.storage, addresses.api, addresses.eventing)
         proxies = [
-            await stack.enter_async_context(Flaky(target, seed, is_of_a_build))
+            await stack.enter_async_context(FlakyProxy(target, seed, is_context_download))
             for seed, target in enumerate(targets)
         ]
         session.service_environment = settings_of(session, *proxies)
         await session.restart_service()
         client = await stack.enter_async_context(Client(addresses, session.token))
-        await deliver_again_soon(client)
+        await shorten_retry_backoff(client)
         recorder = await stack.enter_async_context(EventRecorder(client))
         http = await stack.enter_async_context(aiohttp.ClientSession())
-        yield World(session, client, recorder, http, proxies)
+        yield FlakyPlatform(session, client, recorder, http, proxies)
 
 
-async def lives(world, parser):
-    """What is done to a function, and what has to be so as soon as an event is answered with success."""
+async def run_lifecycle(world, parser):
+    """Deploy a function, then update or delete it, and check each acknowledged event's effect."""
     await world.build(parser, 1)
     await world.told(parser, "build.completed")
     if parser == "updated":
         await world.build(parser, 2)
         return
-    await world.insist("service.delete", parser)
+    await world.send_until_accepted("service.delete", parser)
     assert [await world.objects(path, parser) for path in (SERVICES, TRIGGERS, JOBS)] == [[], [], []]
     assert world.contexts(parser) == []
 
 
 @pytest.mark.long
-async def test_answered_requests_are_carried_out_and_none_is_lost(world):
+async def test_no_acknowledged_event_is_lost(world):
     world.fail(SHARE)
     replays = asyncio.create_task(world.replay_dead_letters())
     try:
         async with asyncio.timeout(240):
-            await asyncio.gather(*(lives(world, parser) for parser in TOLD))
+            await asyncio.gather(*(run_lifecycle(world, parser) for parser in EXPECTED_EVENTS))
             world.fail(0)
-            await asyncio.gather(*(world.told(parser, *types) for parser, types in TOLD.items()))
+            await asyncio.gather(*(world.told(parser, *types) for parser, types in EXPECTED_EVENTS.items()))
     finally:
         replays.cancel()
 

@@ -1,4 +1,4 @@
-"""What a newcomer types after `make run`: its hints, the tutorial, the recipes and the starting points."""
+"""Tests a newcomer's first steps after `make run`: hints, tutorial, recipes and templates."""
 
 import hmac
 import json
@@ -14,7 +14,7 @@ import pytest
 
 from console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
-from tests.kn_lambda.world import at_home, entered
+from tests.kn_lambda.world import isolate_home, run_command_line
 from tests.runtimes.toolchains import GO_SETTINGS
 
 pytestmark = pytest.mark.long
@@ -26,11 +26,11 @@ from local import __main__, commands
 commands.examples = lambda console: [commands.Example.load(commands.EXAMPLES / "hello")]
 sys.exit(__main__.main())
 """
-"""What `make run` starts, without the examples that nobody calls here."""
+"""The program of `make run`, without the examples that these tests do not invoke."""
 
 
 class Terminal:
-    """A shell of somebody with an empty home, and without `kn-lambda` on the PATH."""
+    """A shell with an empty home and without `kn-lambda` on the PATH."""
 
     def __init__(self, home, folder):
         self.output = home / f"terminal-{folder.name}.txt"
@@ -45,8 +45,8 @@ class Terminal:
                 stderr=output,
             )
 
-    def types(self, command, status=0):
-        """Return what a command prints."""
+    def run_command(self, command, status=0):
+        """Run a command and return its output."""
         before = len(self.output.read_text())
         self.shell.stdin.write(f'{{ {command}\n}} </dev/null\necho "[status $?]"\n')
         self.shell.stdin.flush()
@@ -54,29 +54,35 @@ class Terminal:
         assert int(end[2]) == status, f"{command}\n{end[1]}"
         return end[1]
 
-    def sees(self, text, command):
-        """Type a command again until it prints the text: events take their time."""
-        until(lambda: text in self.types(command), self.output.read_text, seconds=60, pause=1)
+    def wait_for_output(self, text, command):
+        """Repeat a command until its output contains the text."""
+        until(lambda: text in self.run_command(command), self.output.read_text, seconds=60, pause=1)
 
 
 def variables(home):
-    own = {name: value for name, value in os.environ.items() if not name.startswith(("KN_LAMBDA", "XDG_"))}
-    path = [each for each in own["PATH"].split(":") if not os.path.exists(f"{each}/kn-lambda")]
-    # Else Go would compile its standard library for this home.
-    return {**own, "HOME": str(home), "PATH": ":".join(path), "GOCACHE": GO_SETTINGS["GOCACHE"]}
+    inherited = {
+        name: value for name, value in os.environ.items() if not name.startswith(("KN_LAMBDA", "XDG_"))
+    }
+    path = [
+        directory
+        for directory in inherited["PATH"].split(":")
+        if not os.path.exists(f"{directory}/kn-lambda")
+    ]
+    # Otherwise Go would recompile its standard library for this home.
+    return {**inherited, "HOME": str(home), "PATH": ":".join(path), "GOCACHE": GO_SETTINGS["GOCACHE"]}
 
 
-def until(found, told=str, seconds=500, pause=0.05):
+def until(condition, describe=str, seconds=500, pause=0.05):
     deadline = time.monotonic() + seconds
-    while not (result := found()):
-        assert time.monotonic() < deadline, told()
+    while not (result := condition()):
+        assert time.monotonic() < deadline, describe()
         time.sleep(pause)
     return result
 
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
-    """A home with a platform that runs, and its start message in `run.txt`."""
+    """A home with a running platform, whose startup message is in `run.txt`."""
     home = tmp_path_factory.mktemp("home")
     with (home / "run.txt").open("w") as log:
         command = [sys.executable, "-c", MAKE_RUN, "--work", home / ".local", "run"]
@@ -107,41 +113,41 @@ def commands(block):
     return re.findall(r"^.*<<'EOF'\n(?s:.*?)^EOF$|^.+$", block, re.MULTILINE)
 
 
-def hint(said):
-    return re.search(r"^  next[^:]*: (.+)$", said, re.MULTILINE)[1]
+def hint(output):
+    return re.search(r"^  next[^:]*: (.+)$", output, re.MULTILINE)[1]
 
 
-def test_the_tutorial_shows_what_its_commands_print(terminal):
+def test_tutorial_output_matches_commands(terminal):
     start, *parts = re.findall(r"^```(sh|text)\n(.*?)\n```", TUTORIAL, re.DOTALL | re.MULTILINE)
     assert start == ("sh", "make run")
 
-    last = said = ""
+    last = output = ""
     for kind, block in parts:
         if kind == "sh":
             for last in commands(block):
-                said = terminal.types(last)
-        elif block not in said:
-            assert last.startswith("kn-lambda"), said
+                output = terminal.types(last)
+        elif block not in output:
+            assert last.startswith("kn-lambda"), output
             terminal.sees(block, last)
 
     assert "unchanged: 3 of 3" in terminal.types("kn-lambda deploy --changed")
     terminal.types("kn-lambda plan confirm --expect-no-changes")
 
 
-def test_the_hints_of_the_start_work_when_they_are_copied(home, terminal):
+def test_startup_hints_work(home, terminal):
     console, call, new, gated, *_ = re.findall(r"^  (\S*kn-lambda .*)$", (home / "run.txt").read_text(), re.M)
 
     assert "/console#ticket=" in terminal.types(console)
     assert "Hello, you!" in terminal.types(call)
     assert "Hello, Ada!" in terminal.types(hint(terminal.types(new).partition("is ready")[2]))
     approve = hint(terminal.types(gated, status=4))
-    refused = terminal.types(approve.replace(" --context reviewer", ""), status=3)
-    assert f"see: {approve}" in refused
+    rejected = terminal.types(approve.replace(" --context reviewer", ""), status=3)
+    assert f"see: {approve}" in rejected
     terminal.types(approve)
     terminal.sees('"phase": "ready"', ".venv/bin/kn-lambda get four-eyes -o json")
 
 
-def test_the_recipes_with_code_answer(terminal):
+def test_recipes_deploy_and_respond(terminal):
     for name, title, file in (
         ("hook", "Receive a webhook", "app"),
         ("aws", "Migrate an AWS Lambda function", "lambda_function"),
@@ -164,7 +170,7 @@ def test_the_recipes_with_code_answer(terminal):
     assert json.loads(terminal.types("kn-lambda invoke aws")).keys() == {"request", "left"}
 
 
-ANSWERS = {
+EXPECTED_RESPONSES = {
     "call": "Hello, Ada!",
     "event": "order 17",
     "http": "Hello, Ada!",
@@ -177,20 +183,24 @@ ANSWERS = {
 @pytest.mark.parametrize(
     ("language", "program"), [("python", "bash"), ("nodejs", "node"), ("typescript", "node"), ("go", "go")]
 )
-def test_every_starting_point_answers_its_own_event(home, language, program, tmp_path, monkeypatch, capsys):
-    def types(line):
-        status, out, err = entered(line, capsys)
+def test_every_template_handles_its_event(home, language, program, tmp_path, monkeypatch, capsys):
+    def run_cli(line):
+        status, out, err = run_command_line(line, capsys)
         assert status == 0, err
         return out
 
     if not shutil.which(program):
         pytest.skip(f"{program} is not installed")
-    names = {f"{name}-{language}": name for name, one in TEMPLATES.items() if language not in one.lacks}
-    at_home(monkeypatch, home, tmp_path)
+    names = {
+        f"{name}-{language}": name
+        for name, definition in TEMPLATES.items()
+        if language not in definition.lacks
+    }
+    isolate_home(monkeypatch, home, tmp_path)
     for name, template in names.items():
-        types(f"init {name} --template {template} --language {language}")
+        run_cli(f"init {name} --template {template} --language {language}")
 
-    types(f"deploy {' '.join(names)}")
+    run_cli(f"deploy {' '.join(names)}")
 
     for name, template in names.items():
-        assert ANSWERS[template] in types(f"invoke {name} @{name}/event.json")
+        assert EXPECTED_RESPONSES[template] in run_cli(f"invoke {name} @{name}/event.json")

@@ -1,4 +1,4 @@
-"""Clients that compete and replicas that are killed; `make bench-events` has more of both, for longer."""
+"""Tests concurrent clients while replicas are killed. `make bench-events` runs a larger version."""
 
 import pytest
 
@@ -10,8 +10,8 @@ from emulator.ports import Ports
 
 @pytest.mark.long
 @pytest.mark.parametrize("states", [lambda: (UNLIMITED, Ports()), states_in_bucket], ids=["folder", "bucket"])
-async def test_every_function_is_as_its_latest_event_said_whatever_is_killed(states, monkeypatch):
-    # As many clients for each function as there, and replicas that die sooner.
+async def test_latest_event_wins_despite_kills(states, monkeypatch):
+    # As many clients per function as in the benchmark, but replicas are killed sooner.
     for name, value in {
         "FUNCTIONS": 4,
         "CLIENTS": 8,
@@ -20,8 +20,8 @@ async def test_every_function_is_as_its_latest_event_said_whatever_is_killed(sta
     }.items():
         monkeypatch.setattr(kills, name, value)
 
-    told = await with_platform((), kills.kills(5), *states())
+    report = await with_platform((), kills.kills(5), *states())
 
-    assert told["kills"] >= 1
-    assert told["kills_locks_left"] == 0
-    assert told["kills_answers"]["updated"] >= 1
+    assert report["kills"] >= 1
+    assert report["kills_locks_left"] == 0
+    assert report["kills_answers"]["updated"] >= 1

@@ -1,4 +1,4 @@
-"""Nothing that the command line starts outlives it."""
+"""Tests that no child process outlives the local platform's CLI."""
 
 import os
 import signal
@@ -15,7 +15,7 @@ from tests.runtimes.toolchains import GO_SETTINGS
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = ("-m", "local")
 WITH_DEPENDENCIES = ("block-summary", "block-age-nodejs", "block-size-go")
-"""One example of each language. tests/runtimes/test_examples.py has the answers of the others."""
+"""One example per language. tests/runtimes/test_examples.py checks the others."""
 WITH_EXAMPLES = """
 import sys
 from pathlib import Path
@@ -49,8 +49,8 @@ def wait_for_children(demo: subprocess.Popen, count: int, seconds: float = 100) 
     while time.monotonic() < end:
         if demo.poll() is not None:
             raise AssertionError(f"it ended with {demo.returncode} before that:\n{demo.stdout.read()}")
-        if len(found := descendants(demo.pid)) >= count:
-            return found
+        if len(children := descendants(demo.pid)) >= count:
+            return children
         time.sleep(0.05)
     demo.kill()
     raise AssertionError(f"{count} processes were not started within {seconds} s:\n{demo.stdout.read()}")
@@ -58,7 +58,7 @@ def wait_for_children(demo: subprocess.Popen, count: int, seconds: float = 100) 
 
 @pytest.mark.long
 @pytest.mark.timeout(400)  # Go compiles its standard library once a machine
-def test_the_demo_prints_a_table_and_right_answers_and_leaves_no_process(tmp_path):
+def test_demo_succeeds_and_leaves_no_process(tmp_path):
     examples = tmp_path / "examples"
     examples.mkdir()
     for name in WITH_DEPENDENCIES:
@@ -80,7 +80,7 @@ def test_the_demo_prints_a_table_and_right_answers_and_leaves_no_process(tmp_pat
 
 
 @pytest.mark.long
-def test_killing_the_command_line_takes_its_processes_with_it(tmp_path):
+def test_killing_cli_kills_its_children(tmp_path):
     with start_demo(tmp_path) as demo:
         children = wait_for_children(demo, 2)
         demo.send_signal(signal.SIGKILL)

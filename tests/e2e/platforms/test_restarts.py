@@ -1,4 +1,4 @@
-"""Functions, and what they need, outlive the platform, however it ended, and the loss of their objects."""
+"""Tests that functions survive platform restarts and the loss of their objects."""
 
 import asyncio
 import contextlib
@@ -17,7 +17,7 @@ from local.client import JOBS, SERVICES, TRIGGERS, Client
 from local.deploy import TENANT, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from tests.e2e.conftest import new_parser, objects
+from tests.e2e.conftest import new_function, objects
 
 pytestmark = pytest.mark.long
 
@@ -27,7 +27,7 @@ BY_HAND = f"{CORE}/secrets/by-hand"
 
 @contextlib.asynccontextmanager
 async def platform(work, taken=""):
-    """Run the platform of a folder, while somebody else has the port of an address that it had."""
+    """Run the platform in a folder, optionally with one of its previous ports in use."""
     session = Session(data=work / "run", cache=work / "cache")
     async with contextlib.AsyncExitStack() as stack:
         if taken:
@@ -38,27 +38,28 @@ async def platform(work, taken=""):
         yield session, await stack.enter_async_context(Client(session.addresses, session.token))
 
 
-async def answers(functions, client):
-    """Call functions by events, and return what they answered."""
+async def invoke_all(functions, client):
+    """Invoke functions by event and return their responses."""
     async with EventRecorder(client) as recorder:
         calls = [
-            Deployment(Example(one.folder, {}, {}), client, recorder, lambda _: None) for one in functions
+            Deployment(Example(function.folder, {}, {}), client, recorder, lambda _: None)
+            for function in functions
         ]
-        await asyncio.gather(*(one.call() for one in calls))
-    return [one.result for one in calls]
+        await asyncio.gather(*(call.call() for call in calls))
+    return [call.result for call in calls]
 
 
 async def specs(client):
-    return [found["spec"] for found in (await client.api("GET", SERVICES))["items"]]
+    return [service["spec"] for service in (await client.api("GET", SERVICES))["items"]]
 
 
 async def lose_and_restore(functions, session, client):
-    """Delete all objects of the functions and the image of one, and have them brought back."""
+    """Delete all objects of the functions and one image, then restore them."""
     image = (await specs(client))[0]["template"]["spec"]["containers"][0]["image"]
     ImageStore(session.data / "images").remove("sha256:" + image.rpartition(":")[2])
     for path in (SERVICES, TRIGGERS, f"{CORE}/configmaps", f"{CORE}/serviceaccounts", JOBS):
-        for found in [each for one in functions for each in await objects(client, path, one.id)]:
-            await client.api("DELETE", f"{path}/{found['metadata']['name']}")
+        for resource in [item for one in functions for item in await objects(client, path, one.id)]:
+            await client.api("DELETE", f"{path}/{resource['metadata']['name']}")
 
     token = (session.data / "api-token").read_text().strip()
     with Service(Settings(server=session.addresses.service, token=token)) as service:
@@ -70,32 +71,32 @@ async def lose_and_restore(functions, session, client):
     assert sorted(revisions) == [1, 2], "one was built again"
 
 
-async def test_functions_answer_after_a_kill_a_loss_a_copy_and_a_move(tmp_path):
-    """One story, as each start takes seconds."""
+async def test_functions_survive_kill_loss_copy_and_move(tmp_path):
+    """This is a single scenario because each platform start takes seconds."""
     work, copied, moved = (tmp_path / name for name in ("first", "copied", "moved"))
     async with platform(work) as (first, client):
         async with EventRecorder(client) as recorder:
             codes = (f"def handler(event): return {number}" for number in (1, 2))
-            functions = [new_parser(tmp_path, client, recorder).write(code) for code in codes]
-            await asyncio.gather(*(one.deployment().deploy() for one in functions))
+            functions = [new_function(tmp_path, client, recorder).write(code) for code in codes]
+            await asyncio.gather(*(function.deployment().deploy() for function in functions))
         await client.api("POST", f"{CORE}/secrets", {"metadata": {"name": "by-hand"}})
         before = await specs(client)
         for pid in first.pids.values():
             os.kill(pid, signal.SIGKILL)
-    (work / "run.lock").write_text("")  # This process lives on, which a killed command line does not.
+    (work / "run.lock").write_text("")  # Clear the lock: unlike a killed CLI, this process is still alive.
 
     async with platform(work) as (session, client):
         assert (session.addresses, await specs(client)) == (first.addresses, before)
-        assert await answers(functions, client) == [1, 2]
+        assert await invoke_all(functions, client) == [1, 2]
         await lose_and_restore(functions, session, client)
-        assert await answers(functions, client) == [1, 2]
+        assert await invoke_all(functions, client) == [1, 2]
 
     shutil.copytree(work, copied)
-    async with platform(copied, taken=first.addresses.api) as (_, client):  # as beside the first one
+    async with platform(copied, taken=first.addresses.api) as (_, client):  # as if the first one still ran
         await client.api("GET", BY_HAND)
-        assert await answers(functions, client) == [1, 2]
+        assert await invoke_all(functions, client) == [1, 2]
 
-    (work.rename(moved) / "run" / OBJECTS).unlink()  # as of an earlier version
+    (work.rename(moved) / "run" / OBJECTS).unlink()  # as in an earlier version
     async with platform(moved, taken=first.addresses.eventing) as (session, client):
         assert session.addresses.eventing != first.addresses.eventing
-        assert await answers(functions, client) == [1, 2]
+        assert await invoke_all(functions, client) == [1, 2]

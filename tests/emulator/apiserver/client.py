@@ -1,4 +1,4 @@
-"""A bare client of a Kubernetes API server, and objects to send it."""
+"""A minimal Kubernetes API client, and factories for test objects."""
 
 import json
 import time
@@ -16,18 +16,18 @@ KNATIVE = {"spec": {"template": {"spec": {"containers": [{"image": "x:1"}]}}}}
 
 
 @dataclass
-class Answer:
-    """`answer["spec.containers.0.name"]` is a field of the body, or None."""
+class ApiResponse:
+    """A response. `response["spec.containers.0.name"]` is a field of the body, or None."""
 
     status: int
     body: Any
     headers: Any = None
 
     def __getitem__(self, path):
-        found = self.body
+        value = self.body
         for step in path.split("."):
-            found = found[int(step)] if isinstance(found, list) else (found or {}).get(step)
-        return found
+            value = value[int(step)] if isinstance(value, list) else (value or {}).get(step)
+        return value
 
     @property
     def version(self):
@@ -35,15 +35,15 @@ class Answer:
 
     @property
     def names(self):
-        names = (one["metadata"]["name"] for one in self["items"])
+        names = (item["metadata"]["name"] for item in self["items"])
         return [name for name in names if name != "kube-root-ca.crt"]
 
     @property
     def causes(self):
         causes = self["details.causes"] or ()
-        return {one["field"]: one["reason"].removeprefix("FieldValue") for one in causes}
+        return {cause["field"]: cause["reason"].removeprefix("FieldValue") for cause in causes}
 
-    def says(self, status, text=""):
+    def matches(self, status, text=""):
         return self.status == status and text in f"{self['reason']}: {self['message']}"
 
 
@@ -71,7 +71,7 @@ class Api:
         reply = self._open(*request, **query)
         text = reply.read().decode()
         reply.release_conn()
-        return Answer(reply.status, json.loads(text) if text.startswith("{") else text, reply.headers)
+        return ApiResponse(reply.status, json.loads(text) if text.startswith("{") else text, reply.headers)
 
     def get(self, resource, **query):
         return self.send("GET", resource, **query)
@@ -94,36 +94,36 @@ class Api:
     @contextmanager
     def watch(self, resource, **query):
         with closing(self._open("GET", resource, **{"watch": 1, "timeoutSeconds": 20, **query})) as reply:
-            yield (Answer(reply.status, json.loads(line)) for line in reply)
+            yield (ApiResponse(reply.status, json.loads(line)) for line in reply)
 
-    def until(self, resource, holds=lambda answer: answer.status == 200):
-        """Ask until the answer is right: the controllers of a real server take their time."""
+    def until(self, resource, condition=lambda answer: answer.status == 200):
+        """Poll until the condition holds. A real server's controllers are asynchronous."""
         end = time.monotonic() + 100
-        while not holds(answer := self.get(resource)):
-            assert time.monotonic() < end, answer
+        while not condition(response := self.get(resource)):
+            assert time.monotonic() < end, response
             time.sleep(0.05)
-        return answer
+        return response
 
-    def gone(self, *resources):
+    def wait_until_gone(self, *resources):
         for resource in resources:
-            self.until(resource, lambda answer: answer.status == 404)
+            self.until(resource, lambda response: response.status == 404)
 
 
-def made(kind, name="a", metadata=None, **fields):
-    """Return an object; `kind` has its apiVersion before it, unless that is `v1`."""
+def make_object(kind, name="a", metadata=None, **fields):
+    """Return an object. `kind` is prefixed with its apiVersion, unless that is `v1`."""
     version, _, kind = kind.rpartition("/")
     metadata = {"name": name, **(metadata or {})}
     return {"apiVersion": version or "v1", "kind": kind, "metadata": metadata, **fields}
 
 
 def configmap(name="a", data=None, **metadata):
-    return made("ConfigMap", name, metadata, **({"data": data} if data else {}))
+    return make_object("ConfigMap", name, metadata, **({"data": data} if data else {}))
 
 
 def job(*containers, pod=None, **spec):
     """Return a Job whose pod never runs: it is suspended."""
     template = {"spec": {"restartPolicy": "Never", "containers": list(containers or [WEB]), **(pod or {})}}
-    return made("batch/v1/Job", spec={"suspend": True, "template": template, **spec})
+    return make_object("batch/v1/Job", spec={"suspend": True, "template": template, **spec})
 
 
 def deployment(*containers, labels=None, **pod):
@@ -131,9 +131,9 @@ def deployment(*containers, labels=None, **pod):
     labels = labels or {"app": "a"}
     template = {"metadata": {"labels": labels}, "spec": {"containers": list(containers), **pod}}
     spec = {"replicas": 0, "selector": {"matchLabels": labels}, "template": template}
-    return made("apps/v1/Deployment", spec=spec)
+    return make_object("apps/v1/Deployment", spec=spec)
 
 
 def binding(role="a", kind="Role", name="a", subjects=()):
     reference = {"apiGroup": "rbac.authorization.k8s.io", "kind": kind, "name": role}
-    return made(f"{RBAC}/{kind}Binding", name, roleRef=reference, subjects=list(subjects))
+    return make_object(f"{RBAC}/{kind}Binding", name, roleRef=reference, subjects=list(subjects))

@@ -1,4 +1,4 @@
-"""Servers to test against: the local one, and a real one, which shows that the tests ask for the truth."""
+"""API servers to test against: the emulator, and a real one that validates the tests."""
 
 import json
 import secrets
@@ -11,10 +11,10 @@ import pytest
 import urllib3
 import yaml
 
-from tests.emulator.apiserver.client import Api, made
+from tests.emulator.apiserver.client import Api, make_object
 from tests.emulator.apiserver.running import local_server
 
-PATIENT = {"maxsize": 8, "retries": False, "timeout": 20}
+POOL_OPTIONS = {"maxsize": 8, "retries": False, "timeout": 20}
 
 
 @pytest.fixture(scope="session")
@@ -25,30 +25,30 @@ def running():
 
 @pytest.fixture(scope="session")
 def pool():
-    with urllib3.PoolManager(**PATIENT) as manager:
+    with urllib3.PoolManager(**POOL_OPTIONS) as manager:
         yield manager
 
 
 @pytest.fixture(scope="session")
 def real_server(real_kubeconfig):
-    """A throw-away server, trusted by the certificate that it shows now."""
+    """A disposable server, trusted by the certificate that it presents."""
     config = yaml.safe_load(Path(real_kubeconfig).read_text())
     parts = ("context", "cluster", "user")
-    named = {part: {one["name"]: one[part] for one in config[f"{part}s"]} for part in parts}
+    named = {part: {entry["name"]: entry[part] for entry in config[f"{part}s"]} for part in parts}
     context = named["context"][config["current-context"]]
     url, token = named["cluster"][context["cluster"]]["server"], named["user"][context["user"]].get("token")
     if not token:
         pytest.skip(f"the kubeconfig {real_kubeconfig} has no token for {context['user']}")
-    shown = ssl.get_server_certificate((urlsplit(url).hostname, urlsplit(url).port or 443), timeout=5)
-    trust = ssl.create_default_context(cadata=shown)
+    certificate = ssl.get_server_certificate((urlsplit(url).hostname, urlsplit(url).port or 443), timeout=5)
+    trust = ssl.create_default_context(cadata=certificate)
     trust.check_hostname, trust.verify_flags = False, ssl.VERIFY_X509_PARTIAL_CHAIN
-    with urllib3.PoolManager(**PATIENT, ssl_context=trust, assert_hostname=False) as pool:
+    with urllib3.PoolManager(**POOL_OPTIONS, ssl_context=trust, assert_hostname=False) as pool:
         yield Api(url, token, pool)
 
 
 def in_a_new_namespace(api):
     api = replace(api, namespace=f"contract-{secrets.token_hex(4)}")
-    assert api.post("/api/v1/namespaces", made("Namespace", api.namespace)).status == 201
+    assert api.post("/api/v1/namespaces", make_object("Namespace", api.namespace)).status == 201
     api.until("serviceaccounts/default")
     api.until("configmaps/kube-root-ca.crt")
     yield api

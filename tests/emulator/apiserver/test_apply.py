@@ -1,16 +1,28 @@
-"""Server-side apply: ownership of fields, conflicts, removal, and what managedFields says about it all."""
+"""Tests server-side apply: field ownership, conflicts, removal and managedFields."""
 
 import pytest
 
-from tests.emulator.apiserver.client import DEPLOYMENTS, JOBS, SIDE, WEB, configmap, deployment, job, made
+from tests.emulator.apiserver.client import (
+    DEPLOYMENTS,
+    JOBS,
+    SIDE,
+    WEB,
+    configmap,
+    deployment,
+    job,
+    make_object,
+)
 
 DEPLOYMENT, CONTAINERS = f"{DEPLOYMENTS}/a", "spec.template.spec.containers"
 
 
-def owners(answer):
-    """Return fieldsV1 by manager; a plain writer has ` Update` behind its name."""
-    entries = answer["metadata.managedFields"] or ()
-    return {f"{one['manager']} {one['operation']}".removesuffix(" Apply"): one["fieldsV1"] for one in entries}
+def owners(response):
+    """Return fieldsV1 by manager. Managers that do not apply have the suffix ` Update`."""
+    entries = response["metadata.managedFields"] or ()
+    return {
+        f"{entry['manager']} {entry['operation']}".removesuffix(" Apply"): entry["fieldsV1"]
+        for entry in entries
+    }
 
 
 def fields(leaves="", **branches):
@@ -35,40 +47,40 @@ def pairs(text):
         ([("one", "k=1 rest=1"), ("plain", "k=2")], "k=2 rest=1", {"one": "rest", "plain Update": "k"}),
     ],
 )
-def test_managers_own_what_they_said_last_unless_another_took_it(api, steps, data, owned):
+def test_managers_own_last_applied_fields(api, steps, data, owned):
     for number, (manager, text) in enumerate(steps):
         if manager == "plain":
-            answer = api.patch("configmaps/a", {"data": pairs(text)}, fieldManager=manager)
+            response = api.patch("configmaps/a", {"data": pairs(text)}, fieldManager=manager)
         else:
             force = str(manager == "forced").lower()
-            answer = api.apply("configmaps/a", configmap("a", pairs(text)), manager, force=force)
-        assert answer.status == (200 if number else 201)
-    assert answer["data"] == pairs(data)
-    assert owners(answer) == {manager: fields(data=fields(keys)) for manager, keys in owned.items()}
+            response = api.apply("configmaps/a", configmap("a", pairs(text)), manager, force=force)
+        assert response.status == (200 if number else 201)
+    assert response["data"] == pairs(data)
+    assert owners(response) == {manager: fields(data=fields(keys)) for manager, keys in owned.items()}
 
 
-def test_an_apply_that_says_nothing_new_is_dry_or_is_refused_changes_nothing(api):
+def test_noop_dry_run_and_rejected_apply_change_nothing(api):
     def apply(value, manager="one", *, force="false", **metadata):
         return api.apply("configmaps/a", configmap("a", {"k": value}, **metadata), manager, force=force)
 
-    assert apply("0", uid="unknown").says(409, "uid mismatch")
+    assert apply("0", uid="unknown").matches(409, "uid mismatch")
     old = apply("0")
     created = apply("1", uid=old["metadata.uid"])
     assert apply("1").body == api.apply("configmaps/a", configmap(), "two").body == created.body
     assert api.apply("configmaps/a", configmap("a", {"k": "2"}), dryRun="All")["data"] == {"k": "2"}
     assert apply("2", force="true", uid="unknown").status in (409, 422)
-    for answer, status, text in [
+    for response, status, text in [
         (apply("2", "two"), 409, 'Conflict: Apply failed with 1 conflict: conflict with "one": .data.k'),
         (apply("2", resourceVersion=old.version), 409, ""),
         (apply("2", managedFields=[{"manager": "x"}]), 400, "metadata.managedFields must be nil"),
         (apply("2", ""), 422, "fieldManager: Required value: is required"),
     ]:
-        assert answer.says(status, text), answer
+        assert response.matches(status, text), response
     assert ".spec.nosuch: field not declared in schema" in api.apply(f"{JOBS}/a", job(nosuch=1))["message"]
     assert (old.status, created["data"], api.get("configmaps/a").body) == (201, {"k": "1"}, created.body)
 
 
-def test_a_plain_writer_is_another_manager_until_its_fields_are_handed_over_or_reset(api):
+def test_update_manager_conflicts_until_transferred(api):
     created = api.post("configmaps", configmap("a", {"k": "1", "gone": "1"}), fieldManager="one")
     cause = {"reason": "FieldManagerConflict", "message": 'conflict with "one" using v1', "field": ".data.k"}
     assert api.apply("configmaps/a", configmap("a", {"k": "2"}))["details.causes"] == [cause]
@@ -80,21 +92,26 @@ def test_a_plain_writer_is_another_manager_until_its_fields_are_handed_over_or_r
     assert owners(api.put("configmaps/a", configmap("a", {"k": "2"}, managedFields=[{}]))) == {}
 
 
-def test_items_of_keyed_lists_are_owned_one_by_one_atomic_lists_whole_and_defaults_by_nobody(api):
+def test_list_ownership_follows_list_type(api):
     api.apply(DEPLOYMENT, deployment(WEB | {"args": ["a"], "imagePullPolicy": "Never"}, SIDE))
-    refused = api.apply(DEPLOYMENT, deployment(WEB | {"args": ["a", "b"]}, SIDE | {"image": "side:2"}), "two")
-    assert sorted(refused.causes) == [f'.{CONTAINERS}[name="side"].image', f'.{CONTAINERS}[name="web"].args']
-    assert refused.says(409, 'Apply failed with 2 conflicts: conflicts with "one":\n- .spec')
+    rejected = api.apply(
+        DEPLOYMENT, deployment(WEB | {"args": ["a", "b"]}, SIDE | {"image": "side:2"}), "two"
+    )
+    assert sorted(rejected.causes) == [f'.{CONTAINERS}[name="side"].image', f'.{CONTAINERS}[name="web"].args']
+    assert rejected.matches(409, 'Apply failed with 2 conflicts: conflicts with "one":\n- .spec')
 
     pod = {"spec": {"containers": [{"name": "extra", "image": "x:1"}]}}
-    api.apply(DEPLOYMENT, made("apps/v1/Deployment", spec={"template": pod}), "two")
-    left = {one["name"]: one["imagePullPolicy"] for one in api.apply(DEPLOYMENT, deployment(WEB))[CONTAINERS]}
+    api.apply(DEPLOYMENT, make_object("apps/v1/Deployment", spec={"template": pod}), "two")
+    left = {
+        container["name"]: container["imagePullPolicy"]
+        for container in api.apply(DEPLOYMENT, deployment(WEB))[CONTAINERS]
+    }
     assert [*left.items()] == [("web", "IfNotPresent"), ("extra", "IfNotPresent")]
     policy = api.apply(DEPLOYMENT, deployment(WEB | {"imagePullPolicy": "Never"}), "three")
     assert policy[f"{CONTAINERS}.0.imagePullPolicy"] == "Never"
 
 
-def test_labels_and_finalizers_are_owned_one_by_one(api):
+def test_labels_and_finalizers_are_owned_per_item(api):
     api.apply("configmaps/a", configmap(labels={"x": "1"}, finalizers=["example.com/one"]))
     both = api.apply("configmaps/a", configmap(labels={"y": "2"}, finalizers=["example.com/two"]), "two")
     left = api.apply("configmaps/a", configmap())
@@ -110,32 +127,34 @@ BODY = deployment(WEB | {"ports": [{"containerPort": 80}]})
 PORT = {'k:{"containerPort":80,"protocol":"TCP"}': fields(". containerPort")}
 
 
-def test_a_post_owns_all_that_the_object_has_with_its_defaults(api):
+def test_post_owns_all_fields_and_defaults(api):
     spec = owners(api.post(DEPLOYMENTS, BODY, fieldManager="one"))["one Update"]["f:spec"]
     web = spec["f:template"]["f:spec"]["f:containers"]['k:{"name":"web"}']
     assert spec.items() >= fields("progressDeadlineSeconds replicas revisionHistoryLimit selector").items()
     assert "f:maxSurge" in spec["f:strategy"]["f:rollingUpdate"]
     assert web.items() >= fields(". image imagePullPolicy name resources terminationMessagePath").items()
-    assert web["f:ports"].items() >= {key: one | fields("protocol") for key, one in PORT.items()}.items()
+    assert web["f:ports"].items() >= {key: port | fields("protocol") for key, port in PORT.items()}.items()
 
 
-def test_an_apply_owns_only_what_it_says_and_the_status_is_owned_apart(api):
+def test_apply_owns_only_given_fields(api):
     status = {"status": {"collisionCount": 3}}
     created = api.apply(DEPLOYMENT, BODY | status)
     pod = fields(containers={'k:{"name":"web"}': fields(". image name", ports=PORT)})
     spec = fields("replicas selector", template=fields(metadata=fields(labels=fields("app")), spec=pod))
     assert (owners(created)["one"], created["status.collisionCount"]) == (fields(spec=spec), None)
 
-    answer = api.apply(f"{DEPLOYMENT}/status", made("apps/v1/Deployment", **status), "two")
-    (entry,) = (one for one in answer["metadata.managedFields"] if one["manager"] == "two")
-    assert (answer["status.collisionCount"], entry["subresource"]) == (3, "status")
+    response = api.apply(f"{DEPLOYMENT}/status", make_object("apps/v1/Deployment", **status), "two")
+    (entry,) = (
+        candidate for candidate in response["metadata.managedFields"] if candidate["manager"] == "two"
+    )
+    assert (response["status.collisionCount"], entry["subresource"]) == (3, "status")
     assert entry["fieldsV1"] == fields(status=fields("collisionCount"))
 
 
-def test_a_configuration_may_be_yaml_and_have_whole_floats_or_string_data(api):
+def test_apply_accepts_yaml_floats_and_string_data(api):
     text = b"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\ndata:\n  day: 2020-01-01\n  num: '1'\n"
     assert api.apply("configmaps/a", text)["data"] == {"day": "2020-01-01", "num": "1"}
     assert api.apply(f"{JOBS}/a", job(backoffLimit=3.0))["spec.backoffLimit"] == 3
-    created, again = (api.apply("secrets/a", made("Secret", stringData={"a": "x"})) for _ in range(2))
+    created, again = (api.apply("secrets/a", make_object("Secret", stringData={"a": "x"})) for _ in range(2))
     assert (created["data"], owners(created)) == ({"a": "eA=="}, {"one": fields(stringData=fields("a"))})
     assert again.version == created.version

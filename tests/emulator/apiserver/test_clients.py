@@ -1,6 +1,6 @@
-"""kubectl against the local server, over HTTPS.
+"""Tests kubectl against the local API server over HTTPS.
 
-What kubectl has left there is mostly read without it, as each call takes a tenth of a second.
+Results are mostly read without kubectl, because each call takes a tenth of a second.
 """
 
 import json
@@ -13,11 +13,24 @@ from dataclasses import replace
 import pytest
 
 from emulator.apiserver.protobuf import MAGIC
-from tests.emulator.apiserver.client import JOBS, KNATIVE, KSERVICES, RBAC, SIDE, WEB, deployment, job, made
+from tests.emulator.apiserver.client import (
+    JOBS,
+    KNATIVE,
+    KSERVICES,
+    RBAC,
+    SIDE,
+    WEB,
+    deployment,
+    job,
+    make_object,
+)
 from tests.on_the_path import needs
 
 PROTOBUF = "vnd.kubernetes.protobuf"
-KSERVICE, POD = made("serving.knative.dev/v1/Service", **KNATIVE), made("Pod", spec={"containers": [WEB]})
+KSERVICE, POD = (
+    make_object("serving.knative.dev/v1/Service", **KNATIVE),
+    make_object("Pod", spec={"containers": [WEB]}),
+)
 
 
 @pytest.fixture
@@ -37,7 +50,7 @@ def kubectl(kubeconfig, local_api, tmp_path_factory):
 def test_kubectl_applies_compares_and_deletes(kubectl, local_api):
     new, kept = ({"name": name, "image": f"{name}:1"} for name in ("new", "kept"))
     one, two = deployment(WEB, kept, SIDE), deployment(new, WEB | {"image": "web:2"}, kept)
-    for line, stdin, told in [
+    for line, stdin, pattern in [
         ("apply -f -", one | {"nosuch": 1}, 'failed: .*unknown field "nosuch"'),
         ("apply -f -", one, "deployment.apps/a created"),
         ("diff -f -", one, "$"),
@@ -45,7 +58,7 @@ def test_kubectl_applies_compares_and_deletes(kubectl, local_api):
         ("apply --server-side --field-manager=two -f -", one, 'failed: .*conflict with "kubectl.*image'),
         ("delete deploy a", None, 'deployment.apps "a" deleted'),
     ]:
-        assert re.match(told, said := kubectl(line, stdin)), (line, said)
+        assert re.match(pattern, output := kubectl(line, stdin)), (line, output)
 
 
 @pytest.mark.long
@@ -53,14 +66,14 @@ def test_kubectl_applies_compares_and_deletes(kubectl, local_api):
 def test_kubectl_shows_explains_and_waits(kubectl, local_api):
     uid = local_api.post(JOBS, job())["metadata.uid"]
     about = {"kind": "Job", "name": "a", "namespace": local_api.namespace, "uid": uid}
-    local_api.post("events", made("Event", involvedObject=about, reason="Tested", message="seen"))
+    local_api.post("events", make_object("Event", involvedObject=about, reason="Tested", message="seen"))
     local_api.post("pods", POD)
     local_api.post(KSERVICES, KSERVICE)
     ready = {"url": "http://fn", "conditions": [{"type": "Ready", "status": "True"}]}
     local_api.patch(f"{KSERVICES}/a/status", {"status": ready})
     pods = "NAME READY STATUS RESTARTS AGE\npod/a 0/1 Pending 0 .s"
     services = "NAME URL LATESTCREATED LATESTREADY READY REASON\nservice.serving.knative.dev/a http://fn True"
-    for line, told in [
+    for line, pattern in [
         ("get pods,events,ksvc", f"{pods}.* Tested job/a seen.*{services}"),
         ("get all -o wide", "DURATION AGE CONTAINERS IMAGES\njob.batch/a Running 0/1 .*s web web:1"),
         ("describe job a", "Image: web:1.*Tested.*seen"),
@@ -71,24 +84,24 @@ def test_kubectl_shows_explains_and_waits(kubectl, local_api):
         ("auth can-i create pods", "^yes$"),
         ("get pods --as=somebody", "^failed: .*does not support impersonation"),
     ]:
-        assert re.search(told, said := kubectl(line), re.DOTALL), (line, said)
+        assert re.search(pattern, output := kubectl(line), re.DOTALL), (line, output)
 
 
 @pytest.mark.long
 @needs("kubectl")
-def test_kubectl_describes_a_pod_that_is_going_and_a_replica_set_without_a_number(kubectl, local_api):
+def test_kubectl_describes_terminating_pod_and_replica_set(kubectl, local_api):
     local_api.post("pods", POD | {"metadata": {"name": "a", "finalizers": ["example.com/hold"]}})
     local_api.delete("pods/a")
     spec = deployment(WEB)["spec"] | {"replicas": None}
-    local_api.post("apps/v1/replicasets", made("apps/v1/ReplicaSet", spec=spec))
-    said = kubectl("describe pod/a rs/a")
+    local_api.post("apps/v1/replicasets", make_object("apps/v1/ReplicaSet", spec=spec))
+    output = kubectl("describe pod/a rs/a")
     local_api.patch("pods/a", {"metadata": {"finalizers": None}})
-    assert re.search("Status: Terminating.*0 current / 1 desired", said, re.DOTALL), said
+    assert re.search("Status: Terminating.*0 current / 1 desired", output, re.DOTALL), output
 
 
 @pytest.mark.long
 @needs("kubectl")
-def test_kubectl_creates_small_kinds_by_protobuf_and_is_told_a_way_for_others(kubectl, local_api):
+def test_kubectl_create_uses_protobuf_or_gets_hint(kubectl, local_api):
     rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list"]}
     for line, resource, path, value in [
         ("serviceaccount a", "serviceaccounts/a", "kind", "ServiceAccount"),
@@ -105,7 +118,7 @@ def test_kubectl_creates_small_kinds_by_protobuf_and_is_told_a_way_for_others(ku
     assert kubectl("apply -f -", written) == "job.batch/a created"
 
 
-def test_protobuf_leaves_out_fields_that_were_never_set_and_is_read_whole_or_refused(local_api):
+def test_protobuf_omits_unset_fields_and_rejects_malformed(local_api):
     def field(number, value):
         return bytes([number << 3 | 2, len(value)]) + value
 
@@ -113,9 +126,16 @@ def test_protobuf_leaves_out_fields_that_were_never_set_and_is_read_whole_or_ref
         return MAGIC + field(1, field(1, b"v1") + field(2, kind)) + field(2, content)
 
     metadata = field(1, field(1, b"s") + field(2, b"") + field(5, b""))
-    whole = body(metadata + field(2, field(1, b"a") + field(2, b"\xff")) + field(3, b""))
-    wrong = [b"{}", MAGIC, whole[:-1], body(b"\x08\x01"), body(b"", b"Pod"), body(field(1, field(14, b"x")))]
-    *refused, secret = (local_api.post("secrets", one, media=PROTOBUF) for one in [*wrong, whole])
-    assert [one.status for one in refused] == [400, 400, 400, 400, 415, 415]
+    valid = body(metadata + field(2, field(1, b"a") + field(2, b"\xff")) + field(3, b""))
+    invalid = [
+        b"{}",
+        MAGIC,
+        valid[:-1],
+        body(b"\x08\x01"),
+        body(b"", b"Pod"),
+        body(field(1, field(14, b"x"))),
+    ]
+    *rejected, secret = (local_api.post("secrets", payload, media=PROTOBUF) for payload in [*invalid, valid])
+    assert [response.status for response in rejected] == [400, 400, 400, 400, 415, 415]
     assert (secret["data"], secret["type"]) == ({"a": "/w=="}, "Opaque")
     assert secret["metadata.generateName"] is None

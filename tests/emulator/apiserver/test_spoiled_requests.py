@@ -1,4 +1,4 @@
-"""Any spoiled request is refused or stored, and never an error of the server."""
+"""Tests that a malformed request is rejected or stored, and never causes a server error."""
 
 import copy
 import functools
@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import CONFIGMAP, kind_of
 from emulator.apiserver.store import Store, Write
-from tests.emulator.apiserver.client import KNATIVE, WEB, binding, configmap, deployment, job, made
+from tests.emulator.apiserver.client import KNATIVE, WEB, binding, configmap, deployment, job, make_object
 from tests.searching import examples
 
 pytestmark = pytest.mark.long
@@ -28,19 +28,19 @@ BODIES = [
     configmap("a", {"k": "v"}),
     job(),
     deployment(RICH, volumes=[{"name": "v", "projected": {"sources": [{"configMap": {}}]}}]),
-    made("serving.knative.dev/v1/Service", **KNATIVE),
+    make_object("serving.knative.dev/v1/Service", **KNATIVE),
     binding(subjects=[{"kind": "ServiceAccount", "name": "s", "namespace": "default"}]),
 ]
 
 
-def places(value):
+def field_paths(value):
     """Yield the path of everything in a document."""
     for key in value if isinstance(value, dict) else range(len(value)) if isinstance(value, list) else ():
-        yield from [(key,), *((key, *below) for below in places(value[key]))]
+        yield from [(key,), *((key, *below) for below in field_paths(value[key]))]
 
 
 def attempt(call, *arguments, **options):
-    """Return the reason of a refusal that is a documented answer; any other error is a bug."""
+    """Return the reason of a documented rejection. Any other error is a bug."""
     try:
         call(*arguments, **options)
     except ApiError as error:
@@ -52,11 +52,11 @@ def attempt(call, *arguments, **options):
 
 @given(st.sampled_from(BODIES), st.integers(1, 2), st.data())
 @settings(max_examples=examples(100))
-def test_a_spoiled_object_is_refused_or_stored_by_every_way_of_writing(good, count, data):
+def test_malformed_object_is_rejected_or_stored(good, count, data):
     good = good | {"metadata": {"name": "a", "namespace": "default"}}
     kind, body, store = kind_of(good), copy.deepcopy(good), Store()
     for _ in range(count):
-        *parents, last = data.draw(st.sampled_from(list(places(body))))
+        *parents, last = data.draw(st.sampled_from(list(field_paths(body))))
         functools.reduce(operator.getitem, parents, body)[last] = data.draw(JUNK)
     attempt(Store().create, kind, body, Write("one", strict=True))
     attempt(Store().create, kind, body)
@@ -71,7 +71,7 @@ def test_a_spoiled_object_is_refused_or_stored_by_every_way_of_writing(good, cou
 
 
 @given(JUNK | st.lists(st.fixed_dictionaries({"op": JUNK, "path": JUNK | st.just("/data/k"), "value": JUNK})))
-def test_a_patch_of_any_json_is_applied_or_refused(patch):
+def test_arbitrary_patch_is_applied_or_rejected(patch):
     store = Store()
     store.create(CONFIGMAP, configmap("a", {"k": "v"}, namespace="default"))
     for how in ("merge", "json", "strategic"):

@@ -1,4 +1,4 @@
-"""The store as controllers in the same process use it: Knative's kinds, watches, and its file."""
+"""Tests the in-process store: Knative's kinds, watches and persistence."""
 
 import os
 
@@ -40,14 +40,14 @@ def patch(store, kind, name="a", how="merge", **changes):
     return store.patch(kind, "default", name, changes, how)
 
 
-def refusal(call, *arguments, **options):
-    with pytest.raises(ApiError) as refused:
+def rejection(call, *arguments, **options):
+    with pytest.raises(ApiError) as raised:
         call(*arguments, **options)
-    return f"{refused.value.code} {refused.value.reason}: {refused.value.message}"
+    return f"{raised.value.code} {raised.value.reason}: {raised.value.message}"
 
 
-def version(one):
-    return int(one["metadata"]["resourceVersion"])
+def version(resource):
+    return int(resource["metadata"]["resourceVersion"])
 
 
 def owned_by(owner):
@@ -56,11 +56,11 @@ def owned_by(owner):
 
 
 def values(store):
-    found = store.list(CONFIGMAP, "default", fields="metadata.name!=kube-root-ca.crt")
-    return {one["metadata"]["name"]: one.get("data", {}).get("k") for one in found}
+    configmaps = store.list(CONFIGMAP, "default", fields="metadata.name!=kube-root-ca.crt")
+    return {item["metadata"]["name"]: item.get("data", {}).get("k") for item in configmaps}
 
 
-def test_every_kind_can_be_created_listed_and_deleted_with_its_dependents_at_once():
+def test_every_kind_can_be_created_listed_deleted():
     store = Store()
     for kind in KINDS.values():
         created = create(store, kind, unknown="is dropped")
@@ -69,26 +69,26 @@ def test_every_kind_can_be_created_listed_and_deleted_with_its_dependents_at_onc
         inside = {"namespace": "a"} if kind is NAMESPACE else {}
         create(store, SECRET, "dependent", owned_by(created) | inside)
         store.delete(kind, "default", "a")
-        assert (refusal(store.get, kind, "default", "a")[:3], store.list(SECRET)) == ("404", [])
+        assert (rejection(store.get, kind, "default", "a")[:3], store.list(SECRET)) == ("404", [])
     assert store.list(CONFIGMAP, "a") == []
 
 
-def test_objects_are_copied_in_stay_as_they_were_handed_out_and_share_one_count_of_versions():
+def test_objects_are_copied_and_share_revision_counter():
     store, body = Store(), {"metadata": {"name": "a", "namespace": "default"}, "data": {"k": "1"}}
     first, body["data"]["k"] = store.create(CONFIGMAP, body), "2"
     assert (values(store), "uid" in body["metadata"]) == ({"a": "1"}, False)
     store.update(CONFIGMAP, body)
-    assert (first["data"], refusal(store.update, CONFIGMAP, first)[:12]) == ({"k": "1"}, "409 Conflict")
+    assert (first["data"], rejection(store.update, CONFIGMAP, first)[:12]) == ({"k": "1"}, "409 Conflict")
 
     pod = create(store, POD)
     running, again = (store.update_status(POD, "default", "a", {"phase": "Running"}) for _ in range(2))
     assert (running["status"], running["spec"]) == ({"phase": "Running"}, pod["spec"])
     assert version(pod) - 2 == version(first) == version(again) - 3 == store.storage.revision - 3
-    assert refusal(store.update_status, POD, "default", "gone", {}).startswith("404")
-    assert "field is immutable" in refusal(patch, store, POD, spec={"restartPolicy": "Never"})
+    assert rejection(store.update_status, POD, "default", "gone", {}).startswith("404")
+    assert "field is immutable" in rejection(patch, store, POD, spec={"restartPolicy": "Never"})
 
 
-def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
+def test_knative_kinds_are_defaulted_and_validated():
     def apply(manager, image="x:1"):
         spec = {"template": {"spec": {"containers": [{"image": image}]}}}
         return store.apply(KSERVICE, "default", "a", {"spec": spec}, Write(manager))
@@ -101,19 +101,19 @@ def test_knatives_kinds_get_what_their_webhooks_fill_in_and_refuse():
     assert created["spec"]["template"] == {"spec": spec | {"containers": [container]}}
     assert created["spec"]["traffic"] == [{"latestRevision": True, "percent": 100}]
     assert (apply("one") is created, created["metadata"]["generation"]) == (True, 1)
-    for told, begin, text in [
-        (refusal(apply, "two", "y:1"), "409", 'conflict with "one": .spec.template.spec.containers'),
-        (refusal(create, store, KSERVICE, "b", spec={}), "400", "field(s): spec.template.spec.containers"),
-        (refusal(create, store, TRIGGER, "b", spec={}), "400", "got none: spec.subscriber.ref"),
-        (refusal(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
-        (refusal(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
-        (refusal(store.apply, JOB, "default", "a", job({}), Write("a")), "500", "list without key"),
+    for error, status, text in [
+        (rejection(apply, "two", "y:1"), "409", 'conflict with "one": .spec.template.spec.containers'),
+        (rejection(create, store, KSERVICE, "b", spec={}), "400", "field(s): spec.template.spec.containers"),
+        (rejection(create, store, TRIGGER, "b", spec={}), "400", "got none: spec.subscriber.ref"),
+        (rejection(patch, store, KSERVICE, how="strategic", spec={}), "415", ""),
+        (rejection(patch, store, TRIGGER, spec={"broker": "other"}), "400", "Immutable fields changed"),
+        (rejection(store.apply, JOB, "default", "a", job({}), Write("a")), "500", "list without key"),
     ]:
-        assert (told[:3], text in told) == (begin, True), told
+        assert (error[:3], text in error) == (status, True), error
 
 
 @pytest.mark.parametrize("propagation", ["Background", "Foreground"])
-def test_a_namespace_takes_along_what_it_owns_elsewhere(propagation):
+def test_namespace_deletion_removes_external_dependents(propagation):
     create(store := Store(), name="elsewhere", metadata=owned_by(create(store, NAMESPACE)))
     store.delete(NAMESPACE, None, "a", propagation=propagation)
     assert (values(store), store.find(NAMESPACE, None, "a")) == ({}, None)
@@ -124,23 +124,23 @@ def path(tmp_path):
     return tmp_path / "objects.jsonl"
 
 
-def test_the_next_store_has_all_but_pods_and_events_goes_on_counting_and_has_watches_list_again(path):
+def test_reopened_store_restores_objects_and_revision(path):
     store = Store(path)
     secret = create(store, SECRET, stringData={"key": "ü"})
     for kind in (CONFIGMAP, POD, EVENT):
         create(store, kind)
     patch(store, CONFIGMAP, data={"k": "2"})
-    for _ in range(2):  # the second one reads what the first has written anew
+    for _ in range(2):  # the second store reads the file that the first one rewrote
         create(store, name="deleted")
         last, store = version(store.delete(CONFIGMAP, "default", "deleted")), Store(path)
         assert (store.get(SECRET, "default", "a"), values(store)) == (secret, {"a": "2"})
         assert (store.list(POD), store.list(EVENT), store.storage.revision) == ([], [], last)
     store.watch(CONFIGMAP, since=str(last)).close()
     for since in (str(last - 1), str(last + 1), "nonsense"):
-        assert refusal(store.watch, CONFIGMAP, since=since).startswith("410 Expired: too old resource")
+        assert rejection(store.watch, CONFIGMAP, since=since).startswith("410 Expired: too old resource")
 
 
-def test_a_file_that_ends_anywhere_holds_all_that_was_answered_before(path):
+def test_truncated_file_keeps_acknowledged_writes(path):
     store = Store(path)
     states = [(path.stat().st_size, {})]
     for change, more in [(create, {}), (create, {"name": "b"}), (patch, {"data": {"k": "2"}}), (None, {})]:
@@ -153,16 +153,16 @@ def test_a_file_that_ends_anywhere_holds_all_that_was_answered_before(path):
 
 
 @pytest.mark.parametrize("kind", [CONFIGMAP, NAMESPACE])
-def test_a_deletion_that_was_broken_off_is_finished(path, kind):
+def test_interrupted_deletion_is_finished(path, kind):
     store = Store(path)
     create(store, name="dependent", metadata=owned_by(create(store, kind)))
     size = path.stat().st_size
     store.delete(kind, "default", "a")
     os.truncate(path, path.read_bytes().index(b"\n", size) + 1)
-    assert (values(again := Store(path)), refusal(again.get, kind, "default", "a")[:3]) == ({}, "404")
+    assert (values(again := Store(path)), rejection(again.get, kind, "default", "a")[:3]) == ({}, "404")
 
 
-def test_a_full_disk_refuses_the_write_and_harms_no_other(path, monkeypatch):
+def test_full_disk_fails_only_that_write(path, monkeypatch):
     store = Store(path)
     create(store, name="before")
     with monkeypatch.context() as full:
@@ -173,12 +173,12 @@ def test_a_full_disk_refuses_the_write_and_harms_no_other(path, monkeypatch):
     assert list(values(store)) == list(values(Store(path))) == ["after", "before"]
 
 
-def test_quantities_are_read_and_kept_as_by_the_real_server():
-    kept = {"1024Mi": "1Gi", "1000m": "1", "0.5": "500m", ".5Gi": "512Mi", "1000k": "1M"}
-    kept |= {"1.1Gi": "1181116006400m"}
-    kept |= {"1000Ki": "1000Ki", "2Ki": "2Ki", "1e3": "1e3", 2: "2", 0.1: "100m", "0": "0", "0Mi": "0"}
-    kept |= dict.fromkeys(["", "Mi", "1Q", "one", "1 Gi", "--1"])
-    assert {text: canonical(text) for text in kept} == kept
+def test_quantities_are_canonicalized():
+    expected = {"1024Mi": "1Gi", "1000m": "1", "0.5": "500m", ".5Gi": "512Mi", "1000k": "1M"}
+    expected |= {"1.1Gi": "1181116006400m"}
+    expected |= {"1000Ki": "1000Ki", "2Ki": "2Ki", "1e3": "1e3", 2: "2", 0.1: "100m", "0": "0", "0Mi": "0"}
+    expected |= dict.fromkeys(["", "Mi", "1Q", "one", "1 Gi", "--1"])
+    assert {text: canonical(text) for text in expected} == expected
     assert [number(text) for text in ("500m", "2", "64Mi", "1G", "1.5")] == [0.5, 2, 64 << 20, 1e9, 1.5]
     with pytest.raises(ValueError, match="invalid quantity '12 pigs'"):
         number("12 pigs")

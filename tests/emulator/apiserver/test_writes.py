@@ -1,4 +1,4 @@
-"""Creating, replacing and patching objects: what the server adds, and what it refuses in which words."""
+"""Tests create, replace and patch: defaults, validation and error messages."""
 
 import pytest
 
@@ -13,7 +13,7 @@ from tests.emulator.apiserver.client import (
     configmap,
     deployment,
     job,
-    made,
+    make_object,
 )
 
 POD, STRATEGIC = "spec.template.spec", "strategic-merge"
@@ -21,7 +21,7 @@ FIRST = f"{POD}.containers[0]"
 MORE = {"app": "a", "more": "1"}
 
 
-def test_an_object_keeps_its_identity_and_gets_a_version_for_each_change(api):
+def test_changes_keep_uid_and_bump_version(api):
     dry = api.post("configmaps", configmap(), dryRun="All")
     created = api.post("configmaps", configmap("a", {"k": "v"}, labels={}, finalizers=[], annotations=None))
     assert (dry.status, bool(dry["metadata.uid"]), created.status) == (201, True, 201)
@@ -32,20 +32,20 @@ def test_an_object_keeps_its_identity_and_gets_a_version_for_each_change(api):
         api.patch("configmaps/a", {"data": {"k": "v"}}),
         api.patch("configmaps/a", [], "json"),
     ]
-    assert [(one.status, one.version) for one in same] == [(200, created.version)] * 3
+    assert [(response.status, response.version) for response in same] == [(200, created.version)] * 3
 
     replaced = api.put("configmaps/a", configmap("a", {"other": "w"}))
     assert (replaced["data"], int(replaced.version) > int(created.version)) == ({"other": "w"}, True)
     assert all(replaced[path] == created[path] for path in ("metadata.uid", "metadata.creationTimestamp"))
     stale = 'Conflict: Operation cannot be fulfilled on configmaps "a": the object has been modified'
-    assert api.put("configmaps/a", created.body).says(409, stale)
-    assert api.patch("configmaps/a", configmap(resourceVersion=created.version)).says(409, stale)
+    assert api.put("configmaps/a", created.body).matches(409, stale)
+    assert api.patch("configmaps/a", configmap(resourceVersion=created.version)).matches(409, stale)
 
 
-def test_wrong_requests_are_refused_in_the_real_servers_words_and_change_nothing(api):
+def test_bad_requests_get_real_server_errors(api):
     created, unknown = api.post("configmaps", configmap("a", {"x": "1"})), configmap("b") | {"nosuch": 1}
     failing = [{"op": op, "path": "/data/x", "value": op} for op in ("replace", "test")]
-    for answer, status, text in [
+    for response, status, text in [
         (api.get("configmaps/b"), 404, 'NotFound: configmaps "b" not found'),
         (api.get(f"{JOBS}/b"), 404, 'jobs.batch "b" not found'),
         (api.patch("configmaps/b", {"data": {}}), 404, ""),
@@ -56,20 +56,20 @@ def test_wrong_requests_are_refused_in_the_real_servers_words_and_change_nothing
         (api.put("configmaps", configmap()), 405, ""),
         (api.put("configmaps/a", configmap("b")), 400, ""),
         (api.post("configmaps", configmap("b", namespace="default")), 400, ""),
-        (api.post("configmaps", made("Secret")), 400, ""),
+        (api.post("configmaps", make_object("Secret")), 400, ""),
         *((api.post("configmaps", body), 400, "BadRequest") for body in (b"{nope", b"[]", b'{"data": NaN}')),
         (api.post("configmaps", configmap("b", {"k": "x" * (1 << 20) + "x"})), 422, "Too long"),
         (api.post("configmaps", configmap("b", annotations={"k": "x" * (256 << 10)})), 422, "Too long"),
         (api.post("configmaps", unknown, fieldValidation="Strict"), 400, 'unknown field "nosuch"'),
         (api.post("configmaps", configmap("b"), dryRun="Maybe"), 422, ""),
-        (api.post("secrets", made("Secret", data={"k": "%%%"})), 400, "illegal base64 data"),
+        (api.post("secrets", make_object("Secret", data={"k": "%%%"})), 400, "illegal base64 data"),
         (api.post(JOBS, job(backoffLimit="3")), 400, "spec.backoffLimit"),
         (api.patch("configmaps/a", failing, "json"), 422, "Invalid"),
         (api.send("PATCH", "configmaps/a", {"data": {}}), 415, "UnsupportedMediaType"),
         (api.get("configmaps", labelSelector="a==b==c"), 400, ""),
         (api.get("configmaps", fieldSelector="data.k=v"), 400, ""),
     ]:
-        assert answer.says(status, text), answer
+        assert response.matches(status, text), response
     assert (api.get("configmaps").names, api.get("configmaps/a").body) == (["a"], created.body)
     assert api.get("configmaps/b")["details"] == {"name": "b", "kind": "configmaps"}
     assert api.get(f"{JOBS}/b")["details"] == {"name": "b", "group": "batch", "kind": "jobs"}
@@ -77,7 +77,7 @@ def test_wrong_requests_are_refused_in_the_real_servers_words_and_change_nothing
     assert (api.post("configmaps", unknown).status, api.get("configmaps/b")["nosuch"]) == (201, None)
 
 
-def test_invalid_objects_are_refused_with_each_cause(api):
+def test_invalid_objects_are_rejected_with_causes(api):
     greedy = WEB | {"resources": {"requests": {"cpu": "2"}, "limits": {"cpu": "1"}}}
     names = ["Upper", "under_score", "-dash", "dot.", "a" * 254]
     labels = [{"bad key": "v"}, {"k": "a" * 64}, {"k": "not a value"}, {"Bad.Prefix/k": "v"}]
@@ -87,8 +87,11 @@ def test_invalid_objects_are_refused_with_each_cause(api):
     misspelt = binding() | {"roleRef": {"kind": "role", "name": "a"}}
     far = WEB | {"ports": [{"containerPort": 70000}]}
     for resource, body, causes, text in [
-        *(("configmaps", configmap(one), {"metadata.name": "Invalid"}, f'"{one}" is') for one in names),
-        *(("configmaps", configmap(labels=one), {"metadata.labels": "Invalid"}, "") for one in labels),
+        *(("configmaps", configmap(name), {"metadata.name": "Invalid"}, f'"{name}" is') for name in names),
+        *(
+            ("configmaps", configmap(labels=label_set), {"metadata.labels": "Invalid"}, "")
+            for label_set in labels
+        ),
         ("configmaps", configmap(""), {"metadata.name": "Required"}, "name or generateName is required"),
         ("configmaps", configmap("a", {"a/b": "x"}), {"data[a/b]": "Invalid"}, ""),
         (f"{RBAC}/rolebindings", misspelt, {"roleRef.kind": "NotSupported"}, '"role"'),
@@ -101,8 +104,12 @@ def test_invalid_objects_are_refused_with_each_cause(api):
         (JOBS, endless, needed, 'Job.batch "a" is invalid: ['),
         (JOBS, endless, needed, 'restartPolicy: Required value: valid values: "OnFailure", "Never"'),
     ]:
-        answer = api.post(resource, body)
-        assert (answer.says(422, text), answer["reason"], answer.causes) == (True, "Invalid", causes), answer
+        response = api.post(resource, body)
+        assert (response.matches(422, text), response["reason"], response.causes) == (
+            True,
+            "Invalid",
+            causes,
+        ), response
 
 
 @pytest.mark.parametrize(
@@ -110,18 +117,28 @@ def test_invalid_objects_are_refused_with_each_cause(api):
     [
         (JOBS, job(WEB), job(WEB | {"image": "web:2"}), {"spec.template": "Invalid"}),
         (DEPLOYMENTS, deployment(WEB), deployment(WEB, labels=MORE), {"spec.selector": "Invalid"}),
-        ("configmaps", made("ConfigMap", immutable=True), configmap("a", {"k": "2"}), {"data": "Forbidden"}),
-        ("secrets", made("Secret", type="one"), made("Secret", type="two"), {"type": "Invalid"}),
+        (
+            "configmaps",
+            make_object("ConfigMap", immutable=True),
+            configmap("a", {"k": "2"}),
+            {"data": "Forbidden"},
+        ),
+        (
+            "secrets",
+            make_object("Secret", type="one"),
+            make_object("Secret", type="two"),
+            {"type": "Invalid"},
+        ),
         (f"{RBAC}/rolebindings", binding("one"), binding("other"), {"roleRef": "Invalid"}),
     ],
 )
-def test_immutable_fields_stay_whatever_the_way_of_writing(api, resource, first, second, causes):
+def test_immutable_fields_cannot_change(api, resource, first, second, causes):
     assert api.post(resource, first).status == 201
-    for answer in (api.patch(f"{resource}/a", second), api.apply(f"{resource}/a", second, force="true")):
-        assert (answer.status, answer.causes) == (422, causes), answer
+    for response in (api.patch(f"{resource}/a", second), api.apply(f"{resource}/a", second, force="true")):
+        assert (response.status, response.causes) == (422, causes), response
 
 
-def test_a_job_and_its_pod_get_the_defaults_that_clients_rely_on(api):
+def test_job_and_pod_get_defaults(api):
     container = WEB | {"readinessProbe": {"httpGet": {"port": 8080}}, "ports": [{"containerPort": 8080}]}
     container["env"] = [{"name": "N", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}]
     container["resources"] = {"limits": {"cpu": "1000m", "memory": "1024Mi"}}
@@ -154,9 +171,9 @@ def test_a_job_and_its_pod_get_the_defaults_that_clients_rely_on(api):
     assert {path: created[f"spec.{path}"] for path in expected} == expected
 
 
-def test_the_server_fills_in_names_secrets_and_namespaces(api):
+def test_defaults_names_secrets_and_namespaces(api):
     names = {api.post("configmaps", configmap("", generateName="gen-"))["metadata.name"] for _ in range(3)}
-    secret = api.post("secrets", made("Secret", stringData={"a": "x"}))
+    secret = api.post("secrets", make_object("Secret", stringData={"a": "x"}))
     namespace = api.get(f"/api/v1/namespaces/{api.namespace}")
     assert [(name[:4], len(name)) for name in names] == [("gen-", 9)] * 3
     assert (secret["data"], secret["stringData"], secret["type"]) == ({"a": "eA=="}, None, "Opaque")
@@ -164,22 +181,22 @@ def test_the_server_fills_in_names_secrets_and_namespaces(api):
     assert namespace["metadata.labels"]["kubernetes.io/metadata.name"] == api.namespace
 
 
-def test_status_and_spec_are_written_apart_and_only_the_spec_counts_as_a_generation(api):
+def test_only_spec_changes_bump_generation(api):
     budgets, spec = "policy/v1/poddisruptionbudgets", {"minAvailable": 1, "selector": {}}
     status, more = {"status": {"disruptionsAllowed": 3}}, {"spec": {"minAvailable": 9}}
-    for answer, expected in [
-        (api.post(budgets, made("policy/v1/PodDisruptionBudget", spec=spec, **status)), (1, 1, False)),
+    for response, expected in [
+        (api.post(budgets, make_object("policy/v1/PodDisruptionBudget", spec=spec, **status)), (1, 1, False)),
         (api.patch(f"{budgets}/a", status | {"metadata": {"labels": {"a": "b"}}}), (1, 1, False)),
         (api.patch(f"{budgets}/a/status", status | more), (1, 1, True)),
     ]:
-        has_status = answer["status.disruptionsAllowed"] == 3
-        assert (answer["metadata.generation"], answer["spec.minAvailable"], has_status) == expected
+        has_status = response["status.disruptionsAllowed"] == 3
+        assert (response["metadata.generation"], response["spec.minAvailable"], has_status) == expected
     assert api.patch(f"{budgets}/a", more)["metadata.generation"] == 2
 
 
-def test_merge_patches_and_json_patches_change_what_they_name(api):
-    held = ["example.com/one", "example.com/two"]
-    metadata = {"annotations": {"a.b/c": "1"}, "finalizers": held}
+def test_merge_and_json_patches_apply(api):
+    finalizers = ["example.com/one", "example.com/two"]
+    metadata = {"annotations": {"a.b/c": "1"}, "finalizers": finalizers}
     api.post("configmaps", configmap("a", {"x": "1", "drop": "2"}, **metadata))
     merged = api.patch("configmaps/a", {"data": {"drop": None, "y": "3"}})
     operations = [
@@ -193,13 +210,13 @@ def test_merge_patches_and_json_patches_change_what_they_name(api):
         {"op": "replace", "path": "/metadata/annotations/a.b~1c", "value": "2"},
     ]
     patched, again = (api.patch("configmaps/a", operations, "json") for _ in range(2))
-    without = {"$deleteFromPrimitiveList/finalizers": held[:1], "finalizers": held[1:]}
+    without = {"$deleteFromPrimitiveList/finalizers": finalizers[:1], "finalizers": finalizers[1:]}
     less = api.patch("configmaps/a", {"metadata": without}, STRATEGIC)
     api.patch("configmaps/a", {"metadata": {"finalizers": None}})
 
     assert (merged["data"], patched["data"]) == ({"x": "1", "y": "3"}, {"copy": "9", "z": "3"})
     assert (patched["metadata.labels"], patched["metadata.annotations"]) == ({"a-b": "c"}, {"a.b/c": "2"})
-    assert (again.status, less["metadata.finalizers"]) == (422, ["example.com/between", held[1]])
+    assert (again.status, less["metadata.finalizers"]) == (422, ["example.com/between", finalizers[1]])
 
 
 def env(**values):
@@ -217,21 +234,23 @@ def env(**values):
         (STRATEGIC, [{"name": "web"}], [{"name": "side"}, {"name": "web"}], ["side:1", "web:1 A=1 B=2"]),
     ],
 )
-def test_only_a_strategic_patch_merges_lists_by_name(api, how, containers, order, expected):
-    def in_words(container):
-        variables = sorted(f"{one['name']}={one['value']}" for one in container.get("env", ()))
+def test_only_strategic_patch_merges_lists(api, how, containers, order, expected):
+    def summarize(container):
+        variables = sorted(f"{variable['name']}={variable['value']}" for variable in container.get("env", ()))
         return " ".join([container["image"], *variables])
 
     api.post(DEPLOYMENTS, deployment(WEB | {"env": env(A="1", B="2")}, SIDE))
     patch = {"containers": containers, "volumes": [{"name": "tmp", "emptyDir": {}}]}
     patch |= {"$setElementOrder/containers": order} if order else {}
     pod = api.patch(f"{DEPLOYMENTS}/a", {"spec": {"template": {"spec": patch}}}, how)[POD]
-    assert ([*map(in_words, pod["containers"])], pod["volumes"]) == (expected, patch["volumes"])
+    assert ([*map(summarize, pod["containers"])], pod["volumes"]) == (expected, patch["volumes"])
 
 
-def test_a_strategic_patch_replaces_conditions_of_the_same_type(api):
+def test_strategic_patch_replaces_conditions_by_type(api):
     api.post(DEPLOYMENTS, deployment(WEB))
     for status in ("False", "True"):
         conditions = [{"type": "Custom", "status": status, "reason": "Test", "message": ""}]
-        answer = api.patch(f"{DEPLOYMENTS}/a/status", {"status": {"conditions": conditions}}, STRATEGIC)
-    assert [one["status"] for one in answer["status.conditions"] if one["type"] == "Custom"] == ["True"]
+        response = api.patch(f"{DEPLOYMENTS}/a/status", {"status": {"conditions": conditions}}, STRATEGIC)
+    assert [
+        condition["status"] for condition in response["status.conditions"] if condition["type"] == "Custom"
+    ] == ["True"]

@@ -1,6 +1,6 @@
-"""Builds are real: commands are processes, pip is one, packages come from a folder of wheels made here.
+"""Fixtures for real builds, which run real commands and install locally made wheels.
 
-The executor itself runs in the tests' process, but for tests of signals and of several at once.
+The executor runs in the test process, except in tests of signals and concurrency.
 """
 
 import atexit
@@ -26,8 +26,8 @@ BASE, EXECUTOR, DESTINATION = "python:3.11-slim", "kaniko/executor:local", "regi
 
 
 @functools.cache
-def pythons():
-    """Return a folder for the base image's Python, which no build changes: it is made once a process."""
+def shared_python_folder():
+    """Return the folder for the base image's Python, which builds share and do not change."""
     folder = tempfile.mkdtemp(prefix="python-of-builds-")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     return folder
@@ -40,9 +40,9 @@ class Builder:
         self.root, self.images, self.cache = root, ImageStore(root / "images"), root / "cache"
         make_wheel(root, "greeting", "1.0.0", "WORD = 'hello'\n")
         self.cache.mkdir()
-        (self.cache / "python").symlink_to(pythons())
-        places = {"repo_root": REPO, "cache_dir": self.cache}
-        register_builder_images(self.images, kaniko_image=EXECUTOR, base_images=[BASE], **places)
+        (self.cache / "python").symlink_to(shared_python_folder())
+        locations = {"repo_root": REPO, "cache_dir": self.cache}
+        register_builder_images(self.images, kaniko_image=EXECUTOR, base_images=[BASE], **locations)
         self.executor = self.images.resolve(EXECUTOR).config
         wheels = {"PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(root)}
         caches = {"NPM_CONFIG_CACHE": f"{root}/npm", "GOMODCACHE": f"{root}/modules"}
@@ -70,13 +70,13 @@ class Builder:
             for number, handler in handlers.items():
                 signal.signal(number, handler)
 
-    def built(self, *arguments, to=DESTINATION, **variables):
-        """Return the image of a build that has to succeed."""
+    def build_image(self, *arguments, to=DESTINATION, **variables):
+        """Run a build that must succeed, and return its image."""
         assert self.run(*arguments, to=to, **variables) == 0, self.log
         return self.images.resolve(to)
 
-    def failure(self, *arguments, **more):
-        """Return the last line of a build that has to fail and leave nothing."""
+    def expect_build_failure(self, *arguments, **more):
+        """Run a build that must fail and leave nothing behind, and return its last log line."""
         images = self.images.list()
         assert self.run(*arguments, **more) == 1, self.log
         assert (self.images.list(), list(self.cache.glob("work/*"))) == (images, [])
@@ -90,12 +90,12 @@ def builder(tmp_path):
 
 @pytest.fixture(scope="session")
 def shared_builder(tmp_path_factory):
-    """One for tests that need no empty cache: as on a platform, only its first build compiles a wrapper."""
+    """A builder for tests that need no empty cache. Only its first build compiles a wrapper."""
     return Builder(tmp_path_factory.mktemp("builder"))
 
 
 def make_wheel(folder, name, version, source):
-    """Write a pure wheel, as small as pip takes it."""
+    """Write a minimal pure-Python wheel."""
     info = f"{name}-{version}.dist-info"
     with zipfile.ZipFile(folder / f"{name}-{version}-py3-none-any.whl", "w") as wheel:
         wheel.writestr(f"{name}/__init__.py", source)

@@ -1,4 +1,4 @@
-"""A project's way as on the platform: its context as the service makes it, and the call of its image."""
+"""Helpers that assemble a project's build context and invoke its image."""
 
 import functools
 from contextlib import closing
@@ -26,15 +26,17 @@ def base_image(builder, language):
     """Register the language's base images and return the one for builds."""
     if language == "python":
         return BASE
-    if why := installed_languages.missing().get(language):
-        pytest.skip(why)
+    if reason := installed_languages.missing().get(language):
+        pytest.skip(reason)
     if language == "go":
         fill_go_cache()
-    found = installed_languages.installed()[language]
-    digest = builder.images.register_builtin(found.images[0], programs_image(found.folder, found.env))
-    for reference in found.images[1:]:
+    installed = installed_languages.installed()[language]
+    digest = builder.images.register_builtin(
+        installed.images[0], programs_image(installed.folder, installed.env)
+    )
+    for reference in installed.images[1:]:
         builder.images.tag(reference, digest)
-    return found.images[0]
+    return installed.images[0]
 
 
 def assemble(builder, files, **tools):
@@ -49,13 +51,13 @@ def assemble(builder, files, **tools):
 
 
 def context(builder, files, **tools):
-    """Return where a project's context is."""
+    """Write a project's build context and return its URL."""
     with assemble(builder, files, **tools).archive as archive:
         (builder.root / "context.tar.gz").write_bytes(archive.read())
     return f"tar://{builder.root}/context.tar.gz"
 
 
-def answer(image, data=None):
+def invoke_image(image, data=None):
     """Start an image as the node would, and call it."""
     command = [part.replace("/app", f"{image.rootfs}/app") for part in image.config.entrypoint]
     folder = image.rootfs / image.config.workdir.lstrip("/")

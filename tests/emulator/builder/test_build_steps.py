@@ -1,4 +1,4 @@
-"""What the instructions of a Dockerfile make of an image, and which of them the cache spares."""
+"""Tests Dockerfile instructions and the layer cache."""
 
 import contextlib
 import os
@@ -50,13 +50,13 @@ FILES = {"source": "hello", "own": "1"}
 
 
 def files(image):
-    """Return what an image has: the mode and content of each file by its path."""
-    found = [path for path in image.rootfs.rglob("*") if path.is_file()]
-    told = {path: f"{path.stat().st_mode & 0o777:o} {path.read_text()}" for path in found}
-    return {str(path.relative_to(image.rootfs)): text for path, text in told.items()}
+    """Return the mode and content of each file in an image, by path."""
+    paths = [path for path in image.rootfs.rglob("*") if path.is_file()]
+    descriptions = {path: f"{path.stat().st_mode & 0o777:o} {path.read_text()}" for path in paths}
+    return {str(path.relative_to(image.rootfs)): text for path, text in descriptions.items()}
 
 
-def test_instructions_change_the_image_as_docker_says(builder):
+def test_instructions_follow_docker_semantics(builder):
     image = builder.built(builder.context(EVERYTHING, {"code/x": "1", "code/y": "2"}), "--build-arg=NAME=you")
     config = image.config
 
@@ -64,15 +64,15 @@ def test_instructions_change_the_image_as_docker_says(builder):
     assert (config.labels, config.workdir, config.user) == ({"a": "b c", "d": "e"}, "/srv/sub", "1000:1000")
     assert (config.entrypoint, config.cmd) == (("/bin/sh", "-c", "[1]"), ("one", "two"))
     assert config.exposed_ports == ("80/tcp", "53/udp")
-    made = {"x": "750 1", "y": "750 2", "said": "644 hello you again\n", "a b": "644 "}
-    assert files(image).items() >= {f"srv/sub/{name}": text for name, text in made.items()}.items()
+    expected = {"x": "750 1", "y": "750 2", "said": "644 hello you again\n", "a b": "644 "}
+    assert files(image).items() >= {f"srv/sub/{name}": text for name, text in expected.items()}.items()
     assert sorted(os.listdir(image.rootfs / "flat")) == ["x", "y"]
 
 
-def test_an_image_has_files_of_its_base_and_of_earlier_stages_and_leaves_them_alone(builder):
+def test_base_and_stage_files_are_copied_unchanged(builder):
     base = builder.built(builder.context(STAGES, FILES), to="team/base:1")
     derived = builder.built(builder.context("FROM team/base:1\nRUN printf 2 >> own\nENTRYPOINT []"))
-    contents = [{path: text[4:] for path, text in files(one).items()} for one in (base, derived)]
+    contents = [{path: text[4:] for path, text in files(image).items()} for image in (base, derived)]
 
     assert contents[0] == {"app/program": "HELLO", "app/notes/source": "hello", "app/own": "1"}
     assert (contents[1], files(base)["app/program"]) == (contents[0] | {"app/own": "12"}, "755 HELLO")
@@ -119,7 +119,7 @@ def test_an_image_has_files_of_its_base_and_of_earlier_stages_and_leaves_them_al
         ("RUN mkfifo pipe", "failed to take snapshot: 'app/pipe' is a device, socket or pipe"),
     ],
 )
-def test_a_failed_build_says_why_on_its_last_line(shared_builder, steps, told):
+def test_failed_build_logs_reason_last(shared_builder, steps, told):
     line = shared_builder.failure(shared_builder.context(steps, FILES))
     assert (line.startswith("error building image: "), told in line) == (True, True), line
 
@@ -139,14 +139,14 @@ def test_words_are_expanded_as_docker_does(word, expected):
 
 
 @given(st.lists(st.text("FROMa\\\n #\"'$ä{}[]=:-<")), st.sampled_from(["ENV", "COPY", "RUN", ""]))
-def test_quoted_words_come_back_whatever_is_in_them_and_any_text_is_parsed_or_refused(words, instruction):
+def test_quoting_round_trips_and_parser_never_crashes(words, instruction):
     assert [expand(word, {}) for word in split_words(shlex.join(words))] == words
     with contextlib.suppress(DockerfileError):
         assert parse(f"FROM base\n{instruction} {' '.join(words)}").stages
 
 
 @pytest.mark.parametrize("steps", [INSTALL, STAGES], ids=["one stage", "two stages"])
-def test_a_command_runs_again_only_after_a_change_before_it_or_without_the_cache(builder, steps):
+def test_cached_command_reruns_only_after_change(builder, steps):
     def build(*flags, **changes):
         image = builder.built(builder.context(steps, FILES | changes), *flags)
         return image.digest, "Running:" in builder.log
@@ -160,20 +160,20 @@ def test_a_command_runs_again_only_after_a_change_before_it_or_without_the_cache
     assert build() == (usual, True)
 
 
-def test_a_layer_outlives_its_image_but_not_its_time_to_live_or_a_changed_instruction(builder, monkeypatch):
-    def told(steps=INSTALL):
+def test_layer_cache_expires_by_ttl_or_change(builder, monkeypatch):
+    def build_markers(steps=INSTALL):
         builder.built(builder.context(steps, FILES), "--cache", "--cache-ttl=1h")
         return [text for text in (*ran, *cached, "extracting") if text in builder.log]
 
     ran, cached = ["Running:"], ["Using caching version of cmd: RUN cp"]
-    assert [told(), told()] == [ran, cached]
+    assert [build_markers(), build_markers()] == [ran, cached]
     builder.images.remove(builder.images.list()[-1].digest)
-    assert [told(), told(INSTALL.replace("A=1", "A=2"))] == [[*cached, "extracting"], ran]
+    assert [build_markers(), build_markers(INSTALL.replace("A=1", "A=2"))] == [[*cached, "extracting"], ran]
     monkeypatch.setattr(time, "time", lambda now=time.time: now() + 3601)
-    assert [told(), told()] == [ran, cached]
+    assert [build_markers(), build_markers()] == [ran, cached]
 
 
-def test_all_that_commands_did_comes_back_from_the_cache_and_later_steps_leave_it_alone(builder):
+def test_cached_layers_restore_all_changes(builder):
     steps = """COPY code ./
         RUN rm -r old && echo new > kept && ln -s kept link && mkdir -m 700 empty && echo one > d/made
         COPY salt ./
@@ -181,8 +181,8 @@ def test_all_that_commands_did_comes_back_from_the_cache_and_later_steps_leave_i
         COPY --chmod=755 salt more d/
     """
     for salt in "1231":
-        given = {"code/old/x": "", "code/kept": "old", "code/d/x": "", "salt": salt, "more/x": "2"}
-        context = builder.context(steps + f"LABEL n={len(builder.images.list())}", given)
+        context_files = {"code/old/x": "", "code/kept": "old", "code/d/x": "", "salt": salt, "more/x": "2"}
+        context = builder.context(steps + f"LABEL n={len(builder.images.list())}", context_files)
         app = builder.built(context, "--cache").rootfs / "app"
         assert sorted(os.listdir(app)) == ["d", "empty", "kept", "link", "salt"]
         assert ((app / "kept").read_text(), os.readlink(app / "link")) == ("new\nsecond\n", "kept")

@@ -20,9 +20,9 @@ from tests.waiting import wait_for
 
 def archive(**member):
     """Return a context whose image has the file `x`, with one more member of these attributes."""
-    packed, more = io.BytesIO(), tarfile.TarInfo("more")
+    buffer, more = io.BytesIO(), tarfile.TarInfo("more")
     contents = {"Dockerfile": f"FROM {BASE}\nCOPY x x".encode(), "x": os.urandom(5000)}
-    with tarfile.open(fileobj=packed, mode="w:gz") as tar:
+    with tarfile.open(fileobj=buffer, mode="w:gz") as tar:
         for name, content in contents.items():
             entry = tarfile.TarInfo(name)
             entry.size = len(content)
@@ -30,10 +30,10 @@ def archive(**member):
         for name, value in member.items():
             setattr(more, name, value)
         tar.addfile(more)
-    return packed.getvalue()
+    return buffer.getvalue()
 
 
-def test_the_flags_of_a_builds_job_work_and_the_log_reads_like_kanikos(builder, tmp_path):
+def test_accepts_job_flags_and_logs_like_kaniko(builder, tmp_path):
     flags = f"--dockerfile own --digest-file={tmp_path}/digest --insecure --push-retry=3 --cache=true"
     digest = builder.built(builder.context("", {"own": f"FROM {BASE}\nRUN echo said"}), *flags.split()).digest
     lines = [rf"INFO\[\d{{4}}\] Retrieving image manifest {BASE}", r"Running: \[/bin/sh -c echo said\]\nsaid"]
@@ -53,45 +53,45 @@ def test_the_flags_of_a_builds_job_work_and_the_log_reads_like_kanikos(builder, 
         ("--dockerfile=nosuch", "error resolving dockerfile path"),
     ],
 )
-def test_wrong_flags_are_named(shared_builder, flag, told):
+def test_error_names_invalid_flag(shared_builder, flag, told):
     assert told in shared_builder.failure(shared_builder.context(""), flag)
 
 
-def test_a_failed_command_ends_as_with_kaniko_and_leaves_no_layer(builder):
-    told = "error building stage: failed to execute command: waiting for process to exit: exit status 3"
+def test_failed_command_leaves_no_layer(builder):
+    message = "error building stage: failed to execute command: waiting for process to exit: exit status 3"
     context = builder.context("RUN echo why >&2; exit 3")
-    assert builder.failure(context, "--cache") == f"error building image: {told}"
+    assert builder.failure(context, "--cache") == f"error building image: {message}"
     assert ("\nwhy\n" in builder.log, os.listdir(builder.cache / "layers")) == (True, [])
 
 
-def test_a_context_is_an_archive_in_a_file_or_in_object_storage(builder, tmp_path):
+def test_reads_context_from_file_or_s3(builder, tmp_path):
     file = tmp_path / "objects/contexts/a.tar.gz"
     file.parent.mkdir(parents=True)
     file.write_bytes(archive())
     with serving(ObjectStore(tmp_path / "objects")) as store:
         builder.environ |= {"S3_ENDPOINT": store.url, "S3_FORCE_PATH_STYLE": "true", "AWS_REGION": "x"}
         builder.environ |= {"AWS_ACCESS_KEY_ID": "local", "AWS_SECRET_ACCESS_KEY": "local-secret"}
-        images = [builder.built(place) for place in (f"tar://{file}", "s3://contexts/a.tar.gz")]
+        images = [builder.built(url) for url in (f"tar://{file}", "s3://contexts/a.tar.gz")]
         missing = builder.failure("s3://contexts/none")
         denied = builder.failure("s3://contexts/a.tar.gz", AWS_SECRET_ACCESS_KEY="wrong")
 
-    assert ({one.digest for one in images}, os.listdir(images[0].rootfs)) == ({images[0].digest}, ["x"])
+    assert ({image.digest for image in images}, os.listdir(images[0].rootfs)) == ({images[0].digest}, ["x"])
     assert re.match("error resolving source context: failed to get s3://contexts/none.*NoSuchKey", missing)
     assert ("status code: 403" in denied, "SignatureDoesNotMatch" in denied) == (True, True)
 
 
-def test_an_archive_that_reaches_out_or_is_damaged_is_refused(builder, tmp_path):
+def test_rejects_escaping_or_corrupt_archive(builder, tmp_path):
     link = archive(type=tarfile.SYMTYPE, linkname=str(tmp_path))
-    for packed in (archive(name="../../evil"), link, archive()[:2500], b"garbage" + archive()):
-        (tmp_path / "context").write_bytes(packed)
+    for content in (archive(name="../../evil"), link, archive()[:2500], b"garbage" + archive()):
+        (tmp_path / "context").write_bytes(content)
         assert "resolving source context: failed to unpack" in builder.failure(f"tar://{tmp_path}/context")
 
 
-def test_commands_get_the_package_settings_of_pod_and_user_and_nothing_else(tmp_path, monkeypatch):
+def test_commands_get_only_package_settings(tmp_path, monkeypatch):
     monkeypatch.setenv("PIP_INDEX_URL", index := "https://user:password@packages.example")
     builder = Builder(tmp_path)
-    given = {"AWS_SECRET_ACCESS_KEY": "x", "TOKEN": "x", "HTTPS_PROXY": "z", "HOME": "/pod"}
-    rootfs = builder.built(builder.context("ENV OWN=1\nRUN env > seen"), **given).rootfs
+    pod_env = {"AWS_SECRET_ACCESS_KEY": "x", "TOKEN": "x", "HTTPS_PROXY": "z", "HOME": "/pod"}
+    rootfs = builder.build_image(builder.context("ENV OWN=1\nRUN env > seen"), **pod_env).rootfs
     seen = dict(line.partition("=")[::2] for line in (rootfs / "app/seen").read_text().splitlines())
 
     wanted = {"OWN": "1", "PIP_INDEX_URL": index, "HTTPS_PROXY": "z", "HOME": os.environ["HOME"]}
@@ -114,7 +114,7 @@ def spawn(builder, context, tag):
         (signal.SIGKILL, "echo $$ > {}; exec sleep 300", -9),
     ],
 )
-def test_a_command_ends_with_its_builder_which_may_clean_up(builder, tmp_path, number, command, status):
+def test_command_ends_with_builder(builder, tmp_path, number, command, status):
     (pid := tmp_path / "pid").touch()
     images = builder.images.list()
     with spawn(builder, builder.context(f"RUN {command.format(pid)}"), DESTINATION) as process:
@@ -125,7 +125,7 @@ def test_a_command_ends_with_its_builder_which_may_clean_up(builder, tmp_path, n
     assert (process.returncode, is_clean, builder.images.list()) == (status, status > 0, images)
 
 
-def test_a_command_ends_though_the_signal_comes_as_it_starts(tmp_path, monkeypatch):
+def test_signal_during_start_kills_command(tmp_path, monkeypatch):
     started, start = [], subprocess.Popen
 
     def interrupted(*arguments, **options):
@@ -139,7 +139,7 @@ def test_a_command_ends_though_the_signal_comes_as_it_starts(tmp_path, monkeypat
     assert started[0].returncode == -signal.SIGKILL
 
 
-def test_builders_that_need_the_same_layer_at_once_run_its_command_once(builder, tmp_path):
+def test_concurrent_builders_run_shared_layer_once(builder, tmp_path):
     steps = f"RUN echo ran >> {tmp_path}/runs; sleep 0.3\nCOPY code ./"
     codes = {"a:1": "same", "b:1": "same", "c:1": "other"}
     processes = [spawn(builder, builder.context(steps, {"code": codes[tag]}), tag) for tag in codes]

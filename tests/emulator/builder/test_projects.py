@@ -1,4 +1,4 @@
-"""Projects with packages become functions that answer, in every language. Registries are the tests' own."""
+"""Tests building and invoking projects with dependencies, using local registries."""
 
 import json
 import re
@@ -10,7 +10,7 @@ import pytest
 
 from components.manifests.kaniko import PACKAGE_FILES
 from tests.certificates import Certificate
-from tests.emulator.builder.functions import GREETING, answer, context
+from tests.emulator.builder.functions import GREETING, context, invoke_image
 from tests.projects import PROJECTS
 from tests.registries import MODULE, PASSWORD, USER, go_sum, serving
 
@@ -29,8 +29,8 @@ GO = {
 @pytest.fixture
 def registry(tmp_path):
     (tmp_path / "packages").mkdir()
-    with serving(tmp_path / "packages") as made:
-        yield made
+    with serving(tmp_path / "packages") as server:
+        yield server
 
 
 BACKEND = r"""
@@ -66,12 +66,12 @@ def handler(event):
 
 
 @pytest.mark.long
-def test_python_has_editable_packages_with_commands_the_wrappers_bytecode_and_nothing_of_ours(shared_builder):
+def test_python_image_supports_editable_packages(shared_builder):
     monorepo = PROJECTS["a folder of a monorepo, with a package beside it"].files
     files = monorepo | {"shop/backend.py": BACKEND, "apps/orders/parser.py": SEES}
     image = shared_builder.built(context(shared_builder, files), "--cache")
     assert (image.rootfs / f"app/wrapper/__pycache__/main.{sys.implementation.cache_tag}.pyc").exists()
-    assert answer(image) == ["hello", 3, "3", "tea", "3", True, None]
+    assert invoke_image(image) == ["hello", 3, "3", "tea", "3", True, None]
 
 
 SHARED = {
@@ -100,14 +100,14 @@ WINDOWS = {path: "\ufeff" + text.replace("\n", "\r\n") for path, text in REPLACE
 
 @pytest.mark.long
 @pytest.mark.parametrize(("files", "folder"), [(VENDOR, "vendor/example.com/shared"), (WINDOWS, "lib")])
-def test_go_builds_a_project_with_what_lies_in_its_folder(shared_builder, files, folder):
+def test_go_builds_with_vendored_or_replaced_modules(shared_builder, files, folder):
     files = files | {f"{folder}/{name}": text for name, text in SHARED.items()} | {"tables/prices.json": "{}"}
     image = shared_builder.built(context(shared_builder, files, mirror="off"), "--cache")
-    assert answer(image, [1, 2]) == [2, "{}", "hello"]
+    assert invoke_image(image, [1, 2]) == [2, "{}", "hello"]
 
 
 @pytest.mark.long
-def test_javascript_is_installed_with_its_scripts_and_without_what_only_developers_have(builder, registry):
+def test_javascript_runs_scripts_without_dev_dependencies(builder, registry):
     scripts = {"postinstall": "node patch.js", "prepare": "rm -rf dist && not-installed-compiler"}
     files = package(scripts=scripts, dependencies={"greeting": "1.0.0"}) | {
         "parser.js": "exports.handler = () => [require('greeting').word, require('./dist')]",
@@ -117,13 +117,13 @@ def test_javascript_is_installed_with_its_scripts_and_without_what_only_develope
     }
     image = builder.built(context(builder, files, mirror=registry.mirror("nodejs")))
     assert "The prepare script failed: the function is built without it" in builder.log
-    assert answer(image) == ["hello!", "built at home"]
+    assert invoke_image(image) == ["hello!", "built at home"]
     assert (image.rootfs / "app/code/package.json").read_text() == files["package.json"]
 
 
 @pytest.mark.long
-def test_a_projects_own_build_has_its_developers_packages_and_has_to_write_its_main(builder, registry):
-    def writing(main):
+def test_build_script_must_write_main(builder, registry):
+    def context_with_main(main):
         files = package(main=main, scripts={"build": "node build.js"}, devDependencies={"greeting": "1.0.0"})
         files |= {"build.js": script, "index.test.js": "", "src/index.js": "", "src/other.js": ""}
         return context(builder, files, mirror=registry.mirror("nodejs"))
@@ -131,9 +131,9 @@ def test_a_projects_own_build_has_its_developers_packages_and_has_to_write_its_m
     script = """const fs = require('fs'), { word } = require('greeting'); fs.mkdirSync('dist');
         const handler = `() => ['${word}', ...require('fs').readdirSync('.').sort()]`;
         fs.writeFileSync('dist/main.js', `exports.handler = ${handler}`)"""
-    kept = ["build.js", "dist", "index.test.js", "package.json", "src"]
-    assert answer(builder.built(writing("dist/main.js"))) == ["hello", *kept]
-    builder.failure(writing("lib/main.js"))
+    expected_files = ["build.js", "dist", "index.test.js", "package.json", "src"]
+    assert invoke_image(builder.built(context_with_main("dist/main.js"))) == ["hello", *expected_files]
+    builder.failure(context_with_main("lib/main.js"))
     assert "\nerror: the script build has not written lib/main.js\n" in builder.log
 
 
@@ -149,18 +149,18 @@ def test_typescript_is_compiled(builder, npm_registry):
         "src/index.ts": "import { word } from './word';\nexport const handler = () => word;",
         "src/word.ts": "enum Word { Hello = 'hello' }\nexport const word: Word = Word.Hello;",
     }
-    assert answer(builder.built(context(builder, files))) == "hello"
+    assert invoke_image(builder.built(context(builder, files))) == "hello"
 
 
 @pytest.mark.long
 @pytest.mark.timeout(400)
 @pytest.mark.parametrize("tool", ["yarn@1.22.22", "pnpm@9.15.9"])
-def test_packages_of_other_tools_are_a_layer_that_the_next_build_uses_again(builder, npm_registry, tool):
-    for number, told in [(1, "No cached layer found for cmd"), (2, "Using caching version of cmd:")]:
+def test_yarn_and_pnpm_installs_are_cached(builder, npm_registry, tool):
+    for number, log_text in [(1, "No cached layer found for cmd"), (2, "Using caching version of cmd:")]:
         files = package(packageManager=tool, dependencies={"ms": "2.1.3"})
         files["parser.js"] = f"exports.handler = () => [require('ms')('1s'), {number}]"
-        assert answer(builder.built(context(builder, files), "--cache")) == [1000, number]
-        assert any(told in line and " install " in line for line in builder.log.splitlines())
+        assert invoke_image(builder.built(context(builder, files), "--cache")) == [1000, number]
+        assert any(log_text in line and " install " in line for line in builder.log.splitlines())
 
 
 def private(tool):
@@ -189,12 +189,12 @@ NETRC = "machine {} login {{user}} password {{password}}\n"
     ],
     ids=["pip by netrc", "npm", "go", "pip by its settings", "yarn"],
 )
-def test_packages_are_a_layer_without_their_credentials(builder, request, files, name, settings, mirror):
+def test_package_layer_has_no_credentials(builder, request, files, name, settings, mirror):
     if "yarn" in name:
         request.getfixturevalue("npm_registry")
     folder, certificate = builder.root, Certificate(builder.root, "localhost")
     (folder / "packages").mkdir()
-    # Go protects its modules from writing, and so from pytest's clearing up.
+    # Go makes its modules read-only, which would break pytest's cleanup.
     request.addfinalizer(lambda: subprocess.run(["chmod", "-R", "u+w", folder], check=True))
     builder.environ |= {"PIP_NO_INDEX": "0", "PIP_FIND_LINKS": ""}
     builder.environ |= {"SSL_CERT_FILE": str(certificate.file)} if files is GO else {}
@@ -203,13 +203,20 @@ def test_packages_are_a_layer_without_their_credentials(builder, request, files,
     tls = certificate.server() if files is GO else None
     with serving(folder / "packages", private=True, tls=tls) as registry:
         index = registry.mirror("python").removeprefix(registry.url)
-        known = {"host": registry.url.partition("//")[2], "index": index, "user": USER, "password": PASSWORD}
-        (folder / name).write_text(settings.format(folder=folder, **known))
+        placeholders = {
+            "host": registry.url.partition("//")[2],
+            "index": index,
+            "user": USER,
+            "password": PASSWORD,
+        }
+        (folder / name).write_text(settings.format(folder=folder, **placeholders))
         for code in (files, changed):
             registry.asked.clear()
-            place = context(builder, code, mirror=mirror.format(**known), private=True)
-            image = builder.built(place, "--cache", *flags)
+            url = context(builder, code, mirror=mirror.format(**placeholders), private=True)
+            image = builder.built(url, "--cache", *flags)
             assert bool(registry.asked) == ("Using caching" not in builder.log) == (code is files)
 
-    assert not any(PASSWORD.encode() in one.read_bytes() for one in image.rootfs.rglob("*") if one.is_file())
-    assert answer(image) == "hello!"
+    assert not any(
+        PASSWORD.encode() in path.read_bytes() for path in image.rootfs.rglob("*") if path.is_file()
+    )
+    assert invoke_image(image) == "hello!"

@@ -1,6 +1,6 @@
-"""Ordinary projects answer, and their image with other code put in is the one that a build gives.
+"""Tests that replacing the code layer of an image gives the same image as a full build.
 
-tests/node builds and calls the same projects in pods.
+tests/node builds and invokes the same projects in pods.
 """
 
 import gzip
@@ -16,32 +16,32 @@ from automation.adapters.compiler_cache import compile_context
 from automation.adapters.registry_client import Repository
 from automation.source import go, image_layers
 from tests import image_registry
-from tests.emulator.builder.functions import GREETING, answer, assemble
+from tests.emulator.builder.functions import GREETING, assemble, invoke_image
 from tests.projects import PROJECTS, Project
 
 ALL = {**PROJECTS, "a package from an index": Project(GREETING, "hello")}
 EDITABLE = ("an editable package with a command", "a folder of a monorepo, with a package beside it")
-"""Projects in which something else than the code comes last. test_projects.py builds such a one."""
+"""Projects whose last layer is not the code. test_projects.py builds one of them."""
 COMPILED = ("a module of a monorepo in Go", "a Go module with a package and a file")
 LONG = dict.fromkeys((*COMPILED, "a package from an index"), pytest.mark.long)
 UNUSUAL = {"new/folder/ä file.txt": "new", "run.sh": "#!/bin/sh\n", "long/" * 30 + "name.txt": "long"}
 
 
-def earlier(files):
-    """Return a project as it was before: with another text in one file, and with a file that is gone now."""
+def previous_version(files):
+    """Return an earlier version of a project, with one changed file and one extra file."""
     source = min((path for path in files if path.endswith((".py", ".js", ".go"))), key=len)
     comment = "# earlier\n" if source.endswith(".py") else "// earlier\n"
     return files | {source: files[source] + comment, "gone.csv": ""}
 
 
-def unpacked(archive, folder):
+def extract(archive, folder):
     archive.seek(0)
     with tarfile.open(fileobj=archive) as files:
         files.extractall(folder, filter="fully_trusted")
     return folder
 
 
-def packed(folder):
+def compress(folder):
     with tarfile.open(fileobj=(raw := io.BytesIO()), mode="w:gz", compresslevel=1) as files:
         files.add(folder, arcname="")
     return raw.getvalue()
@@ -57,16 +57,18 @@ def contents(folder):
 def configuration(image, dockerfile):
     """Return an image's configuration with the history that Kaniko writes."""
     last = dockerfile[dockerfile.rfind("\nFROM") + 1 :].splitlines()
-    kept = [line for line in last if line in image_layers.CODE_FOLDERS or line.startswith("COPY --from")]
-    history = [{"created_by": line, "empty_layer": line not in kept} for line in last]
+    layer_lines = [
+        line for line in last if line in image_layers.CODE_FOLDERS or line.startswith("COPY --from")
+    ]
+    history = [{"created_by": line, "empty_layer": line not in layer_lines} for line in last]
     settings = {"Env": [f"{name}={value}" for name, value in image.config.env.items()]}
     settings |= {"Entrypoint": list(image.config.entrypoint), "WorkingDir": image.config.workdir}
-    rootfs = {"type": "layers", "diff_ids": ["sha256:below", *(f"sha256:{line}" for line in kept)]}
+    rootfs = {"type": "layers", "diff_ids": ["sha256:below", *(f"sha256:{line}" for line in layer_lines)]}
     return {"config": settings, "rootfs": rootfs, "history": [{"created_by": "the base"}, *history]}
 
 
-def program_of(archive, builder, folder):
-    """Return the program that a context's code is compiled to, with this machine's Go for the kept one."""
+def compile_program(archive, builder, folder):
+    """Compile a context's code, using this machine's Go instead of the cached toolchain."""
     archive.seek(0)
     (file := folder / "context.tar.gz").write_bytes(archive.read())
     root = subprocess.check_output(["go", "env", "GOROOT"], text=True).strip()
@@ -76,27 +78,29 @@ def program_of(archive, builder, folder):
 
 def layers_of(archive, builder, folder):
     """Return the layers of a context's image up to that of the code, without compiling a program."""
-    dockerfile = (unpacked(archive, folder) / "Dockerfile").read_text()
+    dockerfile = (extract(archive, folder) / "Dockerfile").read_text()
     stage = dockerfile[dockerfile.rfind("\nFROM") + 1 :]
-    place = next(line for line in reversed(stage.splitlines()) if line in image_layers.CODE_FOLDERS)
-    (folder / "Dockerfile").write_text(stage.rpartition(place)[0])
-    image_layers.write_code_layer(archive, image_layers.CODE_FOLDERS[place], 0, code := io.BytesIO())
-    return [packed(builder.built(folder, "--cache").rootfs), code.getvalue()]
+    copy_line = next(line for line in reversed(stage.splitlines()) if line in image_layers.CODE_FOLDERS)
+    (folder / "Dockerfile").write_text(stage.rpartition(copy_line)[0])
+    image_layers.write_code_layer(archive, image_layers.CODE_FOLDERS[copy_line], 0, code := io.BytesIO())
+    return [compress(builder.built(folder, "--cache").rootfs), code.getvalue()]
 
 
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=LONG.get(name, ())) for name in ALL if name not in EDITABLE]
 )
-def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(shared_builder, tmp_path, name):
+def test_code_only_image_equals_full_build(shared_builder, tmp_path, name):
     builder, project = shared_builder, ALL[name]
-    old, new = assemble(builder, earlier(project.files)), assemble(builder, project.files | UNUSUAL)
+    old, new = assemble(builder, previous_version(project.files)), assemble(builder, project.files | UNUSUAL)
     with old.archive, new.archive, image_registry.serving() as registry:
-        folder = unpacked(new.archive, tmp_path / "new")
+        folder = extract(new.archive, tmp_path / "new")
         dockerfile, built = (folder / "Dockerfile").read_text(), builder.built(folder, "--cache")
-        assert answer(built, project.data) == project.answer
+        assert invoke_image(built, project.data) == project.answer
         assert old.below_code == new.below_code != ""
 
-        program = program_of(new.archive, builder, tmp_path) if go.parse_compilation(dockerfile) else None
+        program = (
+            compile_program(new.archive, builder, tmp_path) if go.parse_compilation(dockerfile) else None
+        )
         layers = layers_of(old.archive, builder, tmp_path / "old") + [b"program"] * bool(program)
         digest = registry.add(layers, configuration(built, dockerfile), "old")
         repository = Repository(urllib3.PoolManager(), registry.address, "functions", dict, insecure=True)
@@ -105,7 +109,7 @@ def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(shared_bu
 
     layers, config = registry.image(pushed.digest)
     for layer in layers:
-        unpacked(io.BytesIO(layer), tmp_path / "pushed")
+        extract(io.BytesIO(layer), tmp_path / "pushed")
     assert contents(tmp_path / "pushed") == contents(built.rootfs)
     assert config["config"] == configuration(built, dockerfile)["config"]
     unpacked_code = image_registry.digest_of(gzip.decompress(layers[1]))
@@ -114,7 +118,7 @@ def test_a_project_answers_and_changed_code_gives_the_image_of_a_build(shared_bu
 
 
 @pytest.mark.parametrize("name", EDITABLE)
-def test_a_project_with_an_editable_package_is_always_built(shared_builder, name):
-    made = assemble(shared_builder, ALL[name].files)
-    made.archive.close()
-    assert made.below_code == ""
+def test_editable_package_forces_full_build(shared_builder, name):
+    assembled = assemble(shared_builder, ALL[name].files)
+    assembled.archive.close()
+    assert assembled.below_code == ""

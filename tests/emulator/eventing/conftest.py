@@ -1,4 +1,4 @@
-"""Real brokers and real subscribers on loopback; the API server's Store is the real one, in this process."""
+"""Fixtures with Brokers and subscribers on loopback, and an in-process API server store."""
 
 import asyncio
 import json
@@ -18,7 +18,7 @@ FUNCTION = {"ref": {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "
 
 
 class Subscriber:
-    """Answers with these statuses, the last one again and again, while `open` is set."""
+    """Responds with these statuses, repeating the last one. It blocks while `open` is clear."""
 
     def __init__(self, statuses=(202,), headers=None, body=b""):
         self.statuses, self.headers, self.body = list(statuses), headers, body
@@ -33,17 +33,17 @@ class Subscriber:
         status = self.statuses.pop(0) if self.statuses[1:] else self.statuses[0]
         return web.Response(status=status, headers=self.headers, body=self.body)
 
-    async def gets(self, count=1):
-        """Wait for so many requests; return their headers, without `ce-`, with `path` and `body`."""
+    async def wait_for_requests(self, count=1):
+        """Wait for `count` requests. Return their headers without `ce-`, plus `path` and `body`."""
         await until(lambda: len(self.received) >= count)
         assert len(self.received) == count
         return self.received
 
     async def ids(self, count=1):
-        return [one["id"] for one in await self.gets(count)]
+        return [request["id"] for request in await self.wait_for_requests(count)]
 
 
-class World:
+class EventingHarness:
     """A store, eventing on it, and a client."""
 
     def __init__(self, data):
@@ -58,19 +58,19 @@ class World:
         self.eventing = Eventing(self.store, data_dir=self.data, **options)
 
     async def restart(self, **options):
-        """Begin again on the same data, with a store that knows only the Broker `default`."""
+        """Restart on the same data, with a store that has only the Broker `default`."""
         await self.eventing.stop()
         self._make(**options)
         self.broker()
         await self.eventing.start()
 
-    async def subscriber(self, *answers, **how):
-        made = Subscriber(*answers, **how)
-        self.runners.append(runner := web.ServerRunner(web.Server(made.handle), shutdown_timeout=0.1))
+    async def subscriber(self, *responses, **options):
+        subscriber = Subscriber(*responses, **options)
+        self.runners.append(runner := web.ServerRunner(web.Server(subscriber.handle), shutdown_timeout=0.1))
         await runner.setup()
         await web.TCPSite(runner, "127.0.0.1", 0).start()
-        made.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
-        return made
+        subscriber.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
+        return subscriber
 
     def make(self, kind, name, spec, **metadata):
         self.store.create(kind, {"metadata": {"name": name, "namespace": NS, **metadata}, "spec": spec})
@@ -88,41 +88,43 @@ class World:
         self.store.update_status(KSERVICE, NS, "fn", {"address": {"url": url}})
 
     async def trigger(self, to, name="t", says="Ready: True", parallelism=50, wants=None, **spec):
-        """Make a Trigger for a URL or a destination, and return its status when it says this."""
+        """Create a Trigger for a URL or destination, and return its status once it matches."""
         spec = {"broker": "default", "subscriber": {"uri": to} if isinstance(to, str) else to, **spec}
-        notes = {"rabbitmq.eventing.knative.dev/parallelism": str(parallelism)}
-        self.make(TRIGGER, name, spec | {"filter": {"attributes": wants or {}}}, annotations=notes)
+        annotations = {"rabbitmq.eventing.knative.dev/parallelism": str(parallelism)}
+        self.make(TRIGGER, name, spec | {"filter": {"attributes": wants or {}}}, annotations=annotations)
         return await self.ready(name, says)
 
-    async def takes(self, name="t", *answers, headers=None, body=b"", **trigger):
+    async def subscribe(self, name="t", *responses, headers=None, body=b"", **trigger):
         """Return a subscriber whose Trigger is ready."""
-        made = await self.subscriber(*answers, headers=headers, body=body)
-        await self.trigger(made.url, name, **trigger)
-        return made
+        subscriber = await self.subscriber(*responses, headers=headers, body=body)
+        await self.trigger(subscriber.url, name, **trigger)
+        return subscriber
 
-    async def ready(self, name, says="Ready: True", kind=TRIGGER):
-        """Return an object's status when a field or a condition (`type: status reason message`) begins so."""
+    async def ready(self, name, expected="Ready: True", kind=TRIGGER):
+        """Return the status once a field or condition (`type: status reason message`) has this prefix."""
 
-        def found():
+        def matching_status():
             status = self.store.get(kind, NS, name).get("status", {})
             lines = [f"{field}: {value}" for field, value in status.items()]
-            told = status.get("conditions", ())
-            lines += [f"{c['type']}: {c['status']} {c.get('reason')} {c.get('message')}" for c in told]
-            return any(line.startswith(says) for line in lines) and status
+            conditions = status.get("conditions", ())
+            lines += [f"{c['type']}: {c['status']} {c.get('reason')} {c.get('message')}" for c in conditions]
+            return any(line.startswith(expected) for line in lines) and status
 
-        return await until(found)
+        return await until(matching_status)
 
     async def post(self, *, broker="default", body=b'{"n": 7}', **attributes):
         return (await self.send(f"/{NS}/{broker}", binary(**attributes), body))[0]
 
     async def send(self, path, headers=None, body=None, method="POST"):
-        async with self.client.request(method, self.eventing.url + path, data=body, headers=headers) as got:
-            return got.status, await got.text()
+        async with self.client.request(
+            method, self.eventing.url + path, data=body, headers=headers
+        ) as response:
+            return response.status, await response.text()
 
-    async def letters(self, count=1):
-        """Wait until so many dead letters are kept, and return their events."""
+    async def wait_for_dead_letters(self, count=1):
+        """Wait until `count` dead letters are stored, and return their events."""
         await until(lambda: len(list(self.data.glob("dead-letters/[!.]*"))) == count)
-        return [one["event"] for one in json.loads((await self.send("/dead-letters", method="GET"))[1])]
+        return [entry["event"] for entry in json.loads((await self.send("/dead-letters", method="GET"))[1])]
 
     async def close(self):
         await self.eventing.stop()
@@ -132,21 +134,21 @@ class World:
 
 
 def binary(**attributes):
-    given = {"specversion": "1.0", "id": "e1", "source": "network.notifi.acme", "type": "test", **attributes}
-    return {"content-type": "application/json"} | {f"ce-{name}": value for name, value in given.items()}
+    merged = {"specversion": "1.0", "id": "e1", "source": "network.notifi.acme", "type": "test", **attributes}
+    return {"content-type": "application/json"} | {f"ce-{name}": value for name, value in merged.items()}
 
 
 @pytest.fixture
 async def world(tmp_path):
-    made = World(tmp_path / "eventing")
-    await made.restart()
-    yield made
-    await made.close()
+    harness = EventingHarness(tmp_path / "eventing")
+    await harness.restart()
+    yield harness
+    await harness.close()
 
 
 @pytest.fixture
 def nowhere():
     """The URL of a port that refuses connections."""
-    with socket.socket() as held:
-        held.bind(("127.0.0.1", 0))
-        yield f"http://127.0.0.1:{held.getsockname()[1]}"
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{reserved.getsockname()[1]}"

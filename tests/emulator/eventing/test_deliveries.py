@@ -1,4 +1,4 @@
-"""What Triggers deliver, how often, and what becomes of an event that nobody takes."""
+"""Tests Trigger delivery, retries and dead letters."""
 
 import asyncio
 import json
@@ -17,7 +17,7 @@ TWICE_MORE = {"retry": 2, "backoffPolicy": "linear", "backoffDelay": "PT0S"}
 REPLY = json.dumps({"specversion": "1.0", "id": "r", "source": "f", "type": "done", "data": [1]}).encode()
 
 
-async def test_each_trigger_gets_what_it_wants_as_it_was_sent(world):
+async def test_triggers_receive_matching_events_unchanged(world):
     of_a = {"all": [{"prefix": {"type": "a"}}, {"not": {"exact": {"subject": "p3"}}}]}
     one, two = await world.subscriber(), await world.takes("two", filters=[of_a])
     host = one.url.replace("http://127.0.0.1", f"fn.{NS}.localhost")
@@ -27,41 +27,55 @@ async def test_each_trigger_gets_what_it_wants_as_it_was_sent(world):
         headers = binary(id=name, type=kind, subject=subject, ext="ä %E2%82%AC") | others
         assert await world.send(f"/{NS}/default", headers, b'{"a": 1}') == (202, "")
 
-    (got,) = await one.gets()
+    (received,) = await one.wait_for_requests()
     assert sorted(await two.ids(2)) == ["1", "2"]
-    assert (got["body"], got["host"], got["path"], got["id"]) == (b'{"a": 1}', host, "/events", "2")
-    assert got.items() >= {"ext": "%C3%A4%20%E2%82%AC", "content-type": "application/json"}.items()
-    assert (got["traceparent"], got["x-request-id"], got["prefer"]) == ("00-1-2-01", "r", "reply")
-    assert not {"authorization", "knativebrokerttl"} & got.keys()
+    assert (received["body"], received["host"], received["path"], received["id"]) == (
+        b'{"a": 1}',
+        host,
+        "/events",
+        "2",
+    )
+    assert received.items() >= {"ext": "%C3%A4%20%E2%82%AC", "content-type": "application/json"}.items()
+    assert (received["traceparent"], received["x-request-id"], received["prefer"]) == (
+        "00-1-2-01",
+        "r",
+        "reply",
+    )
+    assert not {"authorization", "knativebrokerttl"} & received.keys()
 
 
-async def test_parallelism_limits_a_slow_trigger_which_holds_up_no_other(world):
+async def test_slow_trigger_does_not_block_others(world):
     slow, quick = await world.takes("slow", parallelism=3), await world.takes("quick", parallelism=1)
     slow.open.clear()
     for number in "0123456789":
         await world.post(id=number)
-    assert ("".join(await quick.ids(10)), len({one["over"] for one in quick.received})) == ("0123456789", 1)
-    await slow.gets(3)
+    assert ("".join(await quick.ids(10)), len({request["over"] for request in quick.received})) == (
+        "0123456789",
+        1,
+    )
+    await slow.wait_for_requests(3)
     slow.open.set()
-    await slow.gets(10)
+    await slow.wait_for_requests(10)
 
 
 @pytest.mark.parametrize(
     ("headers", "body"),
     [(binary(id="r", type="done"), b"[1]"), ({"Content-Type": "application/cloudevents+json"}, REPLY)],
 )
-async def test_a_reply_that_is_an_event_goes_back_into_the_broker(world, headers, body):
+async def test_reply_event_is_published_to_broker(world, headers, body):
     await world.takes("function", [200], headers=headers, body=body, wants={"type": "test"})
     listener = await world.takes(wants={"type": "done"})
     await world.post()
-    assert [(one["id"], one["body"]) for one in await listener.gets()] == [("r", b"[1]")]
+    assert [(request["id"], request["body"]) for request in await listener.wait_for_requests()] == [
+        ("r", b"[1]")
+    ]
 
 
-async def test_an_event_that_goes_in_circles_ends_as_a_dead_letter(world):
+async def test_event_loop_ends_as_dead_letter(world):
     echo = await world.takes(headers=binary())
     await world.post(knativebrokerttl="5")
     assert b"hop limit" in b64decode((await world.letters())[0]["knativeerrordata"])
-    await echo.gets(4)
+    await echo.wait_for_requests(4)
 
 
 @pytest.mark.parametrize(
@@ -73,48 +87,52 @@ async def test_an_event_that_goes_in_circles_ends_as_a_dead_letter(world):
         (200, {"ce-specversion": "1.0"}, 3, 502, b"the reply is malformed"),
     ],
 )
-async def test_the_sink_gets_an_event_with_the_reason_in_the_end(world, status, headers, tries, code, why):
+async def test_dead_letter_sink_gets_event_and_reason(world, status, headers, tries, code, why):
     sink = await world.subscriber()
     delivery = TWICE_MORE | {"deadLetterSink": {"uri": sink.url}}
     subscriber = await world.takes("t", [status], headers=headers, body=b"no", delivery=delivery)
     await world.post()
 
-    (got,) = await sink.gets()
-    assert (got["knativeerrordest"], got["knativeerrorcode"]) == (subscriber.url, str(code))
-    assert got["body"] == b'{"n": 7}'
-    assert (b64decode(got["knativeerrordata"])[: len(why)], len(subscriber.received)) == (why, tries)
+    (received,) = await sink.wait_for_requests()
+    assert (received["knativeerrordest"], received["knativeerrorcode"]) == (subscriber.url, str(code))
+    assert received["body"] == b'{"n": 7}'
+    assert (b64decode(received["knativeerrordata"])[: len(why)], len(subscriber.received)) == (why, tries)
 
 
-async def test_a_retry_waits_as_long_as_it_is_asked_to_and_a_success_leaves_no_letter(world):
+async def test_retry_honors_retry_after(world):
     delivery = TWICE_MORE | {"retryAfterMax": "PT0.1S"}
     slower = {"Retry-After": "60"}
     subscriber = await world.takes("t", [503, 200], headers=slower, delivery=delivery, parallelism=1)
     await world.post()
     await world.post(id="next")
-    first, second, third = await subscriber.gets(3)
+    first, second, third = await subscriber.wait_for_requests(3)
     assert (second["at"] - first["at"] > 0.09, third["id"], await world.letters(0)) == (True, "next", [])
 
 
-async def test_the_brokers_sink_serves_triggers_without_one_and_may_be_the_built_in_store(world, nowhere):
+async def test_broker_sink_is_default_for_triggers(world, nowhere):
     sink = "http://broker.localhost/dead-letters"
     world.broker("other", delivery={"retry": 0, "deadLetterSink": {"uri": sink}})
     assert (await world.trigger(nowhere, broker="other"))["deadLetterSinkUri"] == sink
     await world.post(broker="other")
-    (letter,) = await world.letters()
-    assert (letter["id"], letter["data"], letter["knativeerrorcode"]) == ("e1", {"n": 7}, "500")
-    assert b64decode(letter["knativeerrordata"]).startswith(b"dispatch error")
+    (dead_letter,) = await world.letters()
+    assert (dead_letter["id"], dead_letter["data"], dead_letter["knativeerrorcode"]) == (
+        "e1",
+        {"n": 7},
+        "500",
+    )
+    assert b64decode(dead_letter["knativeerrordata"]).startswith(b"dispatch error")
 
     await world.trigger(sink, "direct")
     await world.post()
     assert "knativeerrorcode" not in (await world.letters(2))[1], "the ingress is reached without its port"
 
 
-async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_slow(world):
+async def test_timed_out_event_is_stored_without_sink(world):
     (await world.takes(delivery={"timeout": "PT0.05S"})).open.clear()
     await world.send(f"/{NS}/default", binary() | {"content-type": "text/plain"}, b"7")
-    (letter,) = await world.letters()
-    assert letter["data_base64"] == "Nw=="
-    assert b64decode(letter["knativeerrordata"]) == b"no response within 0.05 s"
+    (dead_letter,) = await world.letters()
+    assert dead_letter["data_base64"] == "Nw=="
+    assert b64decode(dead_letter["knativeerrordata"]) == b"no response within 0.05 s"
 
 
 @pytest.mark.parametrize(
@@ -132,14 +150,17 @@ async def test_without_a_sink_the_letter_is_kept_also_of_a_receiver_that_is_too_
         ({"retryAfterMax": "PT0S"}, 503, "10", [1, 2, 4, 8]),
     ],
 )
-def test_waits_grow_as_the_policy_says_and_retry_after_only_stretches_them(spec, status, asked, waits):
+def test_backoff_follows_policy_and_retry_after(spec, status, asked, waits):
     policy = compile_policy({"backoffPolicy": "exponential", "backoffDelay": "PT1S"} | spec, None)
-    wish = Response(status, {"retry-after": asked}, b"").retry_after(datetime(2026, 1, 1, tzinfo=UTC))
-    assert [policy.wait(attempt, wish) for attempt in range(4)] == waits
+    retry_after = Response(status, {"retry-after": asked}, b"").retry_after(datetime(2026, 1, 1, tzinfo=UTC))
+    assert [policy.wait(attempt, retry_after) for attempt in range(4)] == waits
 
 
-def test_a_triggers_policy_goes_before_the_brokers_and_that_before_the_default():
-    assert [compile_policy(own, {"retry": 2}).retry for own in ({"retry": 1}, {})] == [1, 2]
+def test_trigger_policy_overrides_broker_and_default():
+    assert [compile_policy(trigger_policy, {"retry": 2}).retry for trigger_policy in ({"retry": 1}, {})] == [
+        1,
+        2,
+    ]
     assert compile_policy(None, None) == Policy(10, exponential=True, delay=0.2, timeout=300)
 
 
@@ -151,43 +172,51 @@ def test_a_triggers_policy_goes_before_the_brokers_and_that_before_the_default()
         *({"timeout": text} for text in ("", "30", 5, "P", "PT", "10s", "PT1", "P1DT", "PT-1S", "P1Y")),
     ],
 )
-def test_a_policy_that_cannot_be_used_is_refused(spec):
+def test_rejects_invalid_policy(spec):
     with pytest.raises(PolicyError, match=r"delivery\."):
         compile_policy(spec, None)
 
 
-async def test_the_program_for_dead_letters_works_on_the_brokers_folder_as_on_a_queue(world):
-    async def ask(path, **body):
+async def test_dead_letter_service_works_on_broker_folder(world):
+    async def call_api(path, **body):
         token = {"authorization": f"Bearer {(world.data.parent / 'api-token').read_text().strip()}"}
-        how = {"method": "POST", "json": body} if body else {"method": "GET"}
-        answer = await asyncio.to_thread(program.client.request, url=f"/api/dlq{path}", headers=token, **how)
-        return answer.raise_for_status().json()
+        options = {"method": "POST", "json": body} if body else {"method": "GET"}
+        response = await asyncio.to_thread(
+            program.client.request, url=f"/api/dlq{path}", headers=token, **options
+        )
+        return response.raise_for_status().json()
 
     world.broker(BROKER)
     subscriber = await world.takes("t", [500, 202], broker=BROKER, delivery={"retry": 0})
     await world.post(broker=BROKER)
     await world.letters()
     urls = dict.fromkeys(["api", "storage", "service", "eventing", "gateway"], world.eventing.url)
-    here = Addresses(**urls, dead_letter_api="http://127.0.0.1:0", data=str(world.data.parent))
-    variables = dead_letter_environment(here) | {"LOG_LEVEL": "info", "DRAIN_DELAY_SECONDS": "0"}
+    addresses = Addresses(**urls, dead_letter_api="http://127.0.0.1:0", data=str(world.data.parent))
+    variables = dead_letter_environment(addresses) | {"LOG_LEVEL": "info", "DRAIN_DELAY_SECONDS": "0"}
     program = await asyncio.to_thread(Sink, variables)
     try:
-        (letter,) = (await ask("/letters"))["letters"]
-        assert letter.items() >= {"event_id": "e1", "category": "transient", "cause": "system_error"}.items()
-        assert '"n": 7' in (await ask(f"/letters/{letter['id']}"))["data"]
-        assert (await ask("/replay", force=False))["replayed"] == 1
-        again = (await subscriber.gets(2))[1]
+        (dead_letter,) = (await call_api("/letters"))["letters"]
+        assert (
+            dead_letter.items()
+            >= {"event_id": "e1", "category": "transient", "cause": "system_error"}.items()
+        )
+        assert '"n": 7' in (await call_api(f"/letters/{dead_letter['id']}"))["data"]
+        assert (await call_api("/replay", force=False))["replayed"] == 1
+        again = (await subscriber.wait_for_requests(2))[1]
         assert (again["id"], again["replaycount"], "knativeerrorcode" in again) == ("e1", "1", False)
         assert await world.letters(0) == []
 
         assert (await asyncio.to_thread(program.post)).status_code == 202
         await world.send("/dead-letters", binary(id="p", replaycount="3"), b"x")
-        (poison,) = (await ask("/letters?place=poison"))["letters"]
-        assert (poison["event_id"], poison["category"], (await ask(""))["waiting"]) == ("p", "poison", 1)
+        (poison,) = (await call_api("/letters?place=poison"))["letters"]
+        assert (poison["event_id"], poison["category"], (await call_api(""))["waiting"]) == ("p", "poison", 1)
 
         await world.eventing.stop()
-        report = await ask("/replay", force=True)
-        assert (report["replayed"], report["failed"], (await ask("/letters"))["total"]) == (0, 1, 1)
-        assert ((await ask("/purge", confirm=True))["purged"], (await ask("/letters"))["total"]) == (1, 0)
+        report = await call_api("/replay", force=True)
+        assert (report["replayed"], report["failed"], (await call_api("/letters"))["total"]) == (0, 1, 1)
+        assert (
+            (await call_api("/purge", confirm=True))["purged"],
+            (await call_api("/letters"))["total"],
+        ) == (1, 0)
     finally:
         await asyncio.to_thread(program.close)

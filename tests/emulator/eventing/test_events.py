@@ -1,4 +1,4 @@
-"""Which messages a broker takes as events, and for whom."""
+"""Tests which messages a Broker accepts, and Trigger filters."""
 
 import contextlib
 import json
@@ -18,7 +18,7 @@ STRUCTURED = {"Content-Type": "application/cloudevents+json; charset=utf-8"}
 BATCH = {"Content-Type": "application/cloudevents-batch+json"}
 
 
-async def test_structured_events_are_taken_alone_and_in_batches(world):
+async def test_accepts_structured_and_batched_events(world):
     listener = await world.takes(parallelism=1)
     bodies = [
         ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
@@ -32,21 +32,24 @@ async def test_structured_events_are_taken_alone_and_in_batches(world):
     first, *others = [EVENT | extra | {"n": 5, "b": True} for extra, _ in bodies]
     assert await world.send(f"/{NS}/default", STRUCTURED, json.dumps(first)) == (202, "")
     assert await world.send(f"/{NS}/default", BATCH, json.dumps(others)) == (202, "")
-    got = [(one["body"], one["n"], one["b"]) for one in await listener.gets(len(bodies))]
-    assert got == [(body, "5", "true") for _, body in bodies]
+    received = [
+        (request["body"], request["n"], request["b"])
+        for request in await listener.wait_for_requests(len(bodies))
+    ]
+    assert received == [(body, "5", "true") for _, body in bodies]
 
 
 @pytest.mark.parametrize("time", ["2026-01-31T12:00:00.123456780+00:00", "2016-12-31t23:59:60z"])
-def test_a_time_is_passed_on_as_it_was_written(time):
+def test_time_attribute_is_preserved(time):
     structured = {"content-type": "application/cloudevents+json"}, json.dumps(EVENT | {"time": time}).encode()
     for message in (structured, (binary(time=time), b""), (binary(time=f'"{time}"'), b"")):
         (event,) = decode(*message)
         assert event.to_http().headers["ce-time"] == event.to_document()["time"] == time
 
 
-async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
+async def test_rejects_invalid_events_with_reason(world):
     listener = await world.takes()
-    for headers, body, told in [
+    for headers, body, reason in [
         ({"Content-Type": "application/json"}, "{}", "ce-specversion header is missing"),
         ({"ce-specversion": "1.0"}, "", "attribute: 'id'; Missing required attribute: 'source'; Missing"),
         (binary(id=""), "", "'id' must not be None or empty"),
@@ -67,12 +70,12 @@ async def test_requests_that_are_no_event_are_refused_with_the_reason(world):
         (BATCH, json.dumps([EVENT, EVENT | {"id": ""}]), "'id' must not be None or empty"),
     ]:
         status, text = await world.send(f"/{NS}/default", headers, body)
-        assert (status, told in text) == (400, True), text
+        assert (status, reason in text) == (400, True), text
     await world.post(id="the only one")
     assert await listener.ids() == ["the%20only%20one"]
 
 
-async def test_only_a_post_to_a_broker_is_an_event_even_if_nobody_wants_it(world):
+async def test_accepts_only_post_to_existing_broker(world):
     for method, path, status in [
         ("POST", f"/{NS}/default", 202),
         *(("POST", path, 404) for path in ("/", f"/{NS}/no", "/other/default", f"/{NS}", f"/{NS}/default/x")),
@@ -84,7 +87,7 @@ async def test_only_a_post_to_a_broker_is_an_event_even_if_nobody_wants_it(world
         assert (await world.send(path, binary(), b"{}", method))[0] == status, (method, path)
 
 
-async def test_bodies_up_to_the_limit_are_taken_until_the_broker_is_gone(world):
+async def test_rejects_oversized_body_and_deleted_broker(world):
     async def pieces():
         for _ in range(17):
             yield bytes(1 << 14)
@@ -92,7 +95,7 @@ async def test_bodies_up_to_the_limit_are_taken_until_the_broker_is_gone(world):
     listener = await world.takes()
     bodies = bytes(1 << 18), bytes((1 << 18) + 1), pieces()
     assert [await world.post(body=body) for body in bodies] == [202, 413, 413]
-    assert len((await listener.gets())[0]["body"]) == 1 << 18
+    assert len((await listener.wait_for_requests())[0]["body"]) == 1 << 18
     world.store.delete(BROKER, NS, "default")
     await until(lambda: not world.journal.exists())
     assert await world.post() == 404
@@ -125,7 +128,7 @@ def test_filters_match_as_in_knative(spec, wanted, unwanted):
     "wrong",
     ["x", {"cesql": "x ="}, {}, {"exact": {}}, {"all": []}, {"not": []}, {"exact": {"a": 1}}, A | {"b": 2}],
 )
-def test_filters_that_cannot_be_used_are_refused(wrong):
+def test_rejects_invalid_filters(wrong):
     with pytest.raises(InvalidFilter):
         compile_filter({"filters": [wrong]})
 
@@ -135,7 +138,7 @@ HEADERS = st.sampled_from(["ce-id", "ce-specversion", "content-type", "ce-time",
 
 
 @given(TEXT, st.none() | st.binary(min_size=1, max_size=30), st.dictionaries(HEADERS, TEXT))
-def test_an_event_survives_its_encodings_and_any_message_is_an_event_or_refused(text, data, headers):
+def test_encodings_round_trip_and_decode_never_crashes(text, data, headers):
     event = Message({"id": text, "source": "s", "type": "t", "x": text, "time": "2026-01-31T12:00:00Z"}, data)
     assert decode(**vars(event.to_http())) == [event] == [Message.from_entry(event.to_entry())]
     assert event.to_document().items() >= {"specversion": "1.0", **event.attributes}.items()

@@ -1,4 +1,4 @@
-"""Brokers, Triggers and PingSources: what they say of themselves, also after changes and restarts."""
+"""Tests the status of Brokers, Triggers and PingSources across changes and restarts."""
 
 import asyncio
 from datetime import UTC, datetime, timedelta
@@ -17,7 +17,7 @@ CORE_SERVICE = {"ref": {"apiVersion": "v1", "kind": "Service", "name": "fn"}}
 DEFAULT_BROKER = {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": "default"}}
 
 
-async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
+async def test_brokers_and_triggers_report_addresses(world):
     world.make(SERVICE, "fn", {"ports": [{"port": 8080}]})
     delivery = {"deadLetterSink": {"uri": "http://sink/"}}
     status = await world.trigger(CORE_SERVICE | {"uri": "/a"}, delivery=delivery)
@@ -28,7 +28,7 @@ async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
     assert status["subscriberUri"] == f"http://fn.{NS}.svc.cluster.local:8080/a"
     assert status["deadLetterSinkUri"] == "http://sink/"
     names = "BrokerReady DeadLetterSinkResolved DependencyReady Ready SubscriberResolved SubscriptionReady"
-    assert [one["type"] for one in status["conditions"]] == names.split()
+    assert [condition["type"] for condition in status["conditions"]] == names.split()
     world.function()
     world.move_function("http://fn.localhost")
     await world.ready("t", "subscriberUri: http://fn.localhost/a")
@@ -46,12 +46,12 @@ async def test_brokers_and_triggers_are_ready_with_their_addresses(world):
         ({"delivery": {"deadLetterSink": {"uri": "no"}}}, "DeadLetterSinkResolved: False", "uri is 'no'"),
     ],
 )
-async def test_a_trigger_names_what_cannot_be_used(world, nowhere, spec, says, why):
+async def test_trigger_status_names_invalid_field(world, nowhere, spec, says, why):
     await world.trigger(nowhere, says=says, **spec)
     assert why in str(await world.ready("t", "Ready: False"))
 
 
-async def test_a_trigger_waits_for_its_broker_and_its_subscriber_keeps_the_events_and_follows_a_move(world):
+async def test_trigger_waits_for_broker_and_subscriber(world):
     first, second = await world.subscriber(), await world.subscriber()
     await world.trigger(FUNCTION, broker="late", says='Ready: False BrokerDoesNotExist Broker "late" does')
     world.broker("late")
@@ -60,14 +60,14 @@ async def test_a_trigger_waits_for_its_broker_and_its_subscriber_keeps_the_event
     world.function()
     await world.ready("t", "SubscriberResolved: False Unable to get the Subscriber's URI address not set")
     world.move_function(first.url)
-    await first.gets()
+    await first.wait_for_requests()
     world.move_function(second.url)
     await world.ready("t", f"subscriberUri: {second.url}")
     await world.post(broker="late", id="moved")
     assert (await second.ids(), await first.ids()) == (["moved"], ["early"])
 
 
-async def test_a_trigger_that_is_changed_or_deleted_gets_nothing_more_by_its_old_self(world):
+async def test_trigger_change_and_deletion_take_effect(world):
     changed, gone = await world.takes(wants={"type": "old"}), await world.takes("gone", parallelism=1)
     gone.open.clear()
     assert (await world.post(), await world.post(), await gone.ids()) == (202, 202, ["e1"])
@@ -80,13 +80,15 @@ async def test_a_trigger_that_is_changed_or_deleted_gets_nothing_more_by_its_old
     await until(lambda: not list(Journal(world.journal).pending()))
 
 
-async def test_after_a_restart_events_come_that_waited_or_were_cut_off_and_no_others(world):
+async def test_restart_redelivers_only_pending_events(world):
     await world.trigger(FUNCTION, "waits", says="Ready: False")
     done, slow = await world.takes("done"), await world.takes("slow", parallelism=1)
     slow.open.clear()
     await world.post(id="1", body=b"\0binary")
     await world.post(id="2", body=None)
-    await until(lambda: slow.received and all(one[1] != "done" for one in Journal(world.journal).pending()))
+    await until(
+        lambda: slow.received and all(entry[1] != "done" for entry in Journal(world.journal).pending())
+    )
     await world.restart()
 
     slow.open.set()
@@ -98,11 +100,11 @@ async def test_after_a_restart_events_come_that_waited_or_were_cut_off_and_no_ot
     assert (sorted(await done.ids(3)), await slow.ids(4)) == (["1", "2", "3"], ["1", "1", "2", "3"])
 
 
-async def test_a_stop_lets_a_delivery_under_way_end(world):
+async def test_stop_finishes_in_flight_delivery(world):
     subscriber = await world.takes()
     subscriber.open.clear()
     await world.post()
-    await subscriber.gets()
+    await subscriber.wait_for_requests()
     asyncio.get_running_loop().call_soon(subscriber.open.set)
     await world.eventing.stop()
     assert (world.journal.stat().st_size > 0, list(Journal(world.journal).pending())) == (True, [])
@@ -115,26 +117,26 @@ def short_journals():
 
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 9), st.sampled_from("ab")), max_size=40))
-def test_the_journal_has_what_is_not_acknowledged_also_after_half_a_line(tmp_path_factory, operations):
+def test_journal_keeps_unacknowledged_after_torn_write(tmp_path_factory, operations):
     path, expected = tmp_path_factory.mktemp("journal") / "j.jsonl", {}
     journal = Journal(path)
     for is_put, number, queue in operations:
         if is_put:
-            made = journal.put({"n": number}, {queue, "b"})
-            expected[made, queue] = expected[made, "b"] = {"n": number}
+            sequence = journal.put({"n": number}, {queue, "b"})
+            expected[sequence, queue] = expected[sequence, "b"] = {"n": number}
         else:
             journal.ack(number, queue)
             expected.pop((number, queue), None)
     journal.close()
     with path.open("a") as file:
         file.write('{"put": 2, "que')
-    for one in (journal, again := Journal(path)):
-        assert {(number, queue): message for number, queue, message in one.pending()} == expected
+    for reader in (journal, again := Journal(path)):
+        assert {(number, queue): message for number, queue, message in reader.pending()} == expected
     assert again.put({}, "a") > max(expected, default=[0])[0]
     again.close()
 
 
-def test_the_journal_does_not_grow_with_what_is_delivered(tmp_path):
+def test_journal_is_compacted(tmp_path):
     journal = Journal(tmp_path / "j.jsonl")
     for _ in range(100):
         journal.ack(journal.put({}, "a"), "a")
@@ -143,7 +145,7 @@ def test_the_journal_does_not_grow_with_what_is_delivered(tmp_path):
 
 
 class Clock:
-    """Stands at noon until it is moved."""
+    """A clock that stays at noon until a test advances it."""
 
     time = datetime(2026, 1, 31, 12, tzinfo=UTC)
 
@@ -160,50 +162,57 @@ async def clock(world):
     return made
 
 
-async def pinged(world, name, *answers, **spec):
+async def subscribe_to_pings(world, name, *responses, **spec):
     """Return a subscriber whose PingSource is ready."""
-    subscriber = await world.subscriber(*answers)
+    subscriber = await world.subscriber(*responses)
     world.make(PINGSOURCE, name, {"sink": {"uri": subscriber.url}, **spec})
     await world.ready(name, kind=PINGSOURCE)
     return subscriber
 
 
-async def test_a_ping_comes_at_its_second_by_its_present_schedule(world, clock):
-    changed = await pinged(world, "changed", schedule="1 0 12 * * *", contentType="text/plain", data="hi")
-    gone = await pinged(world, "gone", schedule="1 0 12 * * *")
+async def test_ping_follows_current_schedule(world, clock):
+    changed = await subscribe_to_pings(
+        world, "changed", schedule="1 0 12 * * *", contentType="text/plain", data="hi"
+    )
+    gone = await subscribe_to_pings(world, "gone", schedule="1 0 12 * * *")
     world.change(PINGSOURCE, "changed", schedule="30 0 12 * * *")
     world.store.delete(PINGSOURCE, NS, "gone")
-    witness = await pinged(world, "witness", schedule="29 0 12 * * *")
+    witness = await subscribe_to_pings(world, "witness", schedule="29 0 12 * * *")
 
     clock.time += timedelta(seconds=29)
-    await witness.gets()
+    await witness.wait_for_requests()
     assert changed.received == gone.received == []
     clock.time += timedelta(seconds=1)
-    (event,) = await changed.gets()
+    (event,) = await changed.wait_for_requests()
     assert (event["type"], event["time"]) == ("dev.knative.sources.ping", "2026-01-31T12:00:30Z")
     assert (event["source"], event["body"]) == (f"/apis/v1/namespaces/{NS}/pingsources/changed", b"hi")
 
 
-async def test_a_ping_is_sent_until_it_is_taken_and_missed_ones_are_not_made_up_for(world, clock):
-    subscriber = await pinged(world, "p", [503, 503, 202], ceOverrides={"extensions": {"who": "me"}})
+async def test_ping_retries_and_skips_missed_ticks(world, clock):
+    subscriber = await subscribe_to_pings(
+        world, "p", [503, 503, 202], ceOverrides={"extensions": {"who": "me"}}
+    )
     clock.time += timedelta(hours=1)
-    await subscriber.gets(3)
+    await subscriber.wait_for_requests(3)
     clock.time += timedelta(minutes=1)
     *tries, last = await subscriber.ids(4)
     assert (len(set(tries)), last in tries) == (1, False)
-    assert [one["time"][11:16] + one["who"] for one in subscriber.received[2:]] == ["12:01me", "13:01me"]
+    assert [request["time"][11:16] + request["who"] for request in subscriber.received[2:]] == [
+        "12:01me",
+        "13:01me",
+    ]
 
 
-async def test_a_broker_can_be_the_sink_of_a_ping_and_the_subscriber_of_a_trigger(world, clock):
+async def test_broker_can_be_sink_and_subscriber(world, clock):
     subscriber = await world.takes()
     world.broker("first")
     await world.trigger(DEFAULT_BROKER, "over", broker="first")
-    await pinged(world, "p", sink={"ref": DEFAULT_BROKER["ref"] | {"name": "first"}})
+    await subscribe_to_pings(world, "p", sink={"ref": DEFAULT_BROKER["ref"] | {"name": "first"}})
     clock.time += timedelta(minutes=1)
-    assert (await subscriber.gets())[0]["type"] == "dev.knative.sources.ping"
+    assert (await subscriber.wait_for_requests())[0]["type"] == "dev.knative.sources.ping"
 
 
-async def test_a_ping_source_that_cannot_send_says_so(world, nowhere):
+async def test_invalid_ping_source_is_not_ready(world, nowhere):
     for name, spec, reason in [
         ("a", {"schedule": "x"}, "InvalidSpec"),
         ("b", {"timezone": "Nowhere"}, "InvalidSpec"),

@@ -1,4 +1,4 @@
-"""What a container sees and may do: variables, volumes, paths and addresses, and nothing of the platform."""
+"""Tests a container's variables, volumes, paths, addresses and isolation."""
 
 import json
 import os
@@ -15,7 +15,9 @@ from emulator.node.paths import PathMap
 from emulator.node.pod_addresses import real_port
 from tests.emulator.node.world import NS, python, running_node, shell, until
 
-TELL = "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"
+PRINT_CONTEXT = (
+    "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"
+)
 LISTEN = """
 import os, socket
 server = socket.create_server((os.environ["HOST"] if "{}" == "httpGet" else "", int(os.environ["PORT"])))
@@ -29,10 +31,10 @@ def field(path):
     return {"fieldRef": {"fieldPath": path}}
 
 
-async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the_platform(world):
+async def test_env_comes_only_from_pod_spec(world):
     world.make(CONFIGMAP, "settings", data={"level": "debug", "color": "blue"})
     world.make(SECRET, "keys", stringData={"access": "s3cret"})
-    given = {
+    cases = {
         "NAME": (field("metadata.name"), "informed"),
         "SPACE": (field("metadata.namespace"), NS),
         "TP": (field("metadata.labels['tp']"), "acme"),
@@ -45,19 +47,19 @@ async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the
         "OF_EMPTY": ("a$(EMPTY)", "a"),
         "color": ("red", "red"),
     }
-    variables = {name: source for name, (source, _) in given.items()}
+    variables = {name: source for name, (source, _) in cases.items()}
     variables |= {"IP": field("status.podIP"), "UID": field("metadata.uid")}
     variables["MAYBE"] = {"secretKeyRef": {"name": "no", "key": "no", "optional": True}}
-    whole = [{"configMapRef": {"name": "settings"}}, {"secretRef": {"name": "keys"}, "prefix": "KEY_"}]
+    env_from = [{"configMapRef": {"name": "settings"}}, {"secretRef": {"name": "keys"}, "prefix": "KEY_"}]
     metadata = {"labels": {"tp": "acme"}, "annotations": {"note.x/y": "n"}}
-    container = shell("", "main", variables, command=["env"], envFrom=whole)
+    container = shell("", "main", variables, command=["env"], envFrom=env_from)
     pod = world.run(container, name="informed", metadata=metadata)
 
     env = dict(line.split("=", 1) for line in (await pod.output()).splitlines())
     assert all(env.pop(name).startswith(str(world.folder)) for name in ("PATH", "HOME", "TMPDIR"))
     assert env.pop("IP") == env.pop("HOST") == pod["podIP"]
     assert env.pop("UID") == pod.get()["metadata"]["uid"]
-    assert env == {name: value for name, (_, value) in given.items()} | {
+    assert env == {name: value for name, (_, value) in cases.items()} | {
         "level": "debug",
         "KEY_access": "s3cret",
         "FROM_IMAGE": "yes",
@@ -69,7 +71,7 @@ async def test_variables_come_from_the_spec_fields_and_objects_and_none_from_the
     }
 
 
-async def test_a_pod_waits_for_its_volume_and_its_image_and_says_for_which(world):
+async def test_pod_waits_for_volume_and_image(world):
     container = shell("cat /late/k", mounts={"late": "/late"}, image="absent:1")
     pod = world.run(container, volumes={"late": {"configMap": {"name": "late"}}})
     await until(lambda: "FailedMount" in pod.events())
@@ -82,7 +84,7 @@ async def test_a_pod_waits_for_its_volume_and_its_image_and_says_for_which(world
     assert await pod.output() == "here"
 
 
-async def test_a_container_waits_for_the_source_of_a_variable(world):
+async def test_container_waits_for_env_source(world):
     pod = world.run(shell("echo $K", variables={"K": {"secretKeyRef": {"name": "late", "key": "k"}}}))
     await pod.has("main.state.waiting.message", 'secret "late" not found')
     assert pod["main.state.waiting.reason"] == "CreateContainerConfigError"
@@ -92,18 +94,18 @@ async def test_a_container_waits_for_the_source_of_a_variable(world):
     assert await pod.output() == "here\n"
 
 
-async def test_an_image_brings_program_folder_and_variables_and_logs_name_files_as_inside(world):
-    image = world.image("app:1", TELL, cmd=("default",), env={"DATA": "/app/main.py:/x"})
+async def test_image_provides_command_workdir_and_env(world):
+    image = world.image("app:1", PRINT_CONTEXT, cmd=("default",), env={"DATA": "/app/main.py:/x"})
     plain = world.run({"name": "main", "image": "app:1"})
-    given = world.run({"name": "main", "image": "app:1", "args": ["/app/main.py", "s3://b/app"]})
+    with_args = world.run({"name": "main", "image": "app:1", "args": ["/app/main.py", "s3://b/app"]})
 
     assert await plain.output() == "/app default /app/main.py:/x False\n"
-    assert await given.output() == "/app /app/main.py s3://b/app /app/main.py:/x True\n"
+    assert await with_args.output() == "/app /app/main.py s3://b/app /app/main.py:/x True\n"
     assert all(f" {image.rootfs}/app/main.py:/x " in log.read_text() for log in world.folder.rglob("0.log"))
     assert plain["main.imageID"] == image.digest
 
 
-async def test_volumes_hold_what_their_sources_say(world):
+async def test_volumes_contain_their_sources(world):
     world.make(CONFIGMAP, "settings", data={"a": "1", "b": "2"})
     world.make(SECRET, "keys", stringData={"k": "v"})
     volumes = {
@@ -118,7 +120,7 @@ async def test_volumes_hold_what_their_sources_say(world):
     assert await pod.output() == './sub/b\n2vx="y"'
 
 
-async def test_a_token_is_for_the_container_that_mounts_it_and_ends_with_its_pod(world):
+async def test_token_is_scoped_to_mount_and_pod(world):
     sources = [
         {"serviceAccountToken": {"path": "token", "expirationSeconds": 3600}},
         {"configMap": {"name": "kube-root-ca.crt", "items": [{"key": "ca.crt", "path": "ca.crt"}]}},
@@ -135,7 +137,7 @@ async def test_a_token_is_for_the_container_that_mounts_it_and_ends_with_its_pod
     assert world.tokens.authenticate(token) is None
 
 
-async def test_only_files_in_volumes_outlive_a_container_and_they_are_no_other_pods(world):
+async def test_only_volumes_survive_container_restart(world):
     script = "ls $HOME; test -e $TMPDIR/seen && exit; touch $TMPDIR/seen $HOME/seen; exit 1"
     for _ in range(2):
         pod = world.run(shell(script, mounts={"v": "/tmp"}), volumes={"v": {}}, restartPolicy="OnFailure")
@@ -154,12 +156,12 @@ async def test_only_files_in_volumes_outlive_a_container_and_they_are_no_other_p
         ("no path", None),
     ],
 )
-def test_paths_of_volumes_are_replaced_and_all_else_stays(text, expected):
+def test_translates_only_volume_paths(text, expected):
     paths = PathMap({"/work": Path("/real"), "/work/deep": Path("/deeper")}, Path("/nowhere"))
     assert paths.translate(text) == (expected or text)
 
 
-def test_an_images_own_paths_of_this_machine_stay(tmp_path):
+def test_keeps_host_paths_of_image(tmp_path):
     (tmp_path / "bin").mkdir()
     paths = PathMap({str(tmp_path): Path("/real")}, Path("/nowhere"))
     text = f"{tmp_path}/bin:{tmp_path}/no:{tmp_path}"
@@ -167,9 +169,11 @@ def test_an_images_own_paths_of_this_machine_stay(tmp_path):
     assert paths.translate(text) == "/real/bin:/real/no:/real"
 
 
-async def test_a_container_has_no_packages_of_ours_gains_no_privileges_and_gives_way_if_it_ends(world):
+async def test_container_is_isolated_and_unprivileged(world):
     bare = world.run(shell("python -c 'import aiohttp'; grep NoNewPrivs /proc/self/status"))
-    batch, web = (world.run(shell("echo; exec sleep 600"), restartPolicy=how) for how in ("Never", "Always"))
+    batch, web = (
+        world.run(shell("echo; exec sleep 600"), restartPolicy=policy) for policy in ("Never", "Always")
+    )
     assert (await bare.output()).endswith("No module named 'aiohttp'\nNoNewPrivs:\t1\n")
     assert await batch.first_line() == await web.first_line() == ""
     assert os.getpriority(os.PRIO_PROCESS, batch.pid) > os.getpriority(os.PRIO_PROCESS, web.pid)
@@ -177,11 +181,11 @@ async def test_a_container_has_no_packages_of_ours_gains_no_privileges_and_gives
 
 @pytest.mark.skipif(not confinement.is_supported(), reason="needs Landlock of Linux 5.19 or newer")
 @pytest.mark.parametrize(("is_read_only", "written"), [(False, "yes"), (True, "no")])
-async def test_a_read_only_container_writes_to_its_volumes_and_to_tmp_alone(is_read_only, written):
+async def test_read_only_container_writes_only_to_volumes(is_read_only, written):
     write = "f=$(mktemp -p $folder 2>&-) && mv $f $f.moved && rm $f.moved && echo yes || echo no"
     script = f"for folder in . /data $HOME $TMPDIR /tmp; do {write}; done"
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as place:  # below /tmp all could be written
-        async with running_node(Path(place)) as world:
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as folder:  # everything under /tmp is writable
+        async with running_node(Path(folder)) as world:
             world.image("app:1", "")
             context = {"readOnlyRootFilesystem": is_read_only}
             container = shell(script, mounts={"v": "/data"}, image="app:1", securityContext=context)
@@ -193,9 +197,9 @@ async def test_a_read_only_container_writes_to_its_volumes_and_to_tmp_alone(is_r
     ("own", "probe", "taken"),
     [(False, "httpGet", False), (True, "httpGet", True), (True, "tcpSocket", False)],
 )
-async def test_ports_are_mapped_where_pods_would_meet_somebody(tmp_path, own, probe, taken):
-    with socket.create_server(("", 0)) as somebody:
-        port = somebody.getsockname()[1] if taken else 8080
+async def test_ports_are_remapped_on_conflict(tmp_path, own, probe, taken):
+    with socket.create_server(("", 0)) as listener:
+        port = listener.getsockname()[1] if taken else 8080
         readiness = {probe: {"port": port}, "periodSeconds": 3600}
         more = {"ports": [{"containerPort": port}], "readinessProbe": readiness}
         async with running_node(tmp_path, own_addresses=own) as world:
@@ -206,7 +210,7 @@ async def test_ports_are_mapped_where_pods_would_meet_somebody(tmp_path, own, pr
             assert (pods[0]["podIP"] == pods[1]["podIP"] == "127.0.0.1") is not own
 
 
-async def test_a_function_is_told_of_a_connection_that_a_cluster_would_close(world, monkeypatch):
+async def test_warns_of_connection_that_cluster_blocks(world, monkeypatch):
     monkeypatch.setattr(closed_connections, "_INITIAL_POLL_SECONDS", 0.02)
     with socket.create_server(("127.0.0.1", 0)) as broker, socket.create_server(("127.0.0.1", 0)) as database:
         allowed, closed = broker.getsockname(), database.getsockname()
@@ -216,6 +220,6 @@ async def test_a_function_is_told_of_a_connection_that_a_cluster_would_close(wor
         )
         container = python(script, variables={"BROKER_URL": f"http://127.0.0.1:{allowed[1]}/broker"})
         pod = world.run(container, metadata={"labels": {"serving.knative.dev/revision": "hello-00001"}})
-        told = json.loads(await pod.first_line())
-    assert told["level"] == "warning"
-    assert f"would block the connection to 127.0.0.1:{closed[1]}:" in told["message"]
+        warning = json.loads(await pod.first_line())
+    assert warning["level"] == "warning"
+    assert f"would block the connection to 127.0.0.1:{closed[1]}:" in warning["message"]

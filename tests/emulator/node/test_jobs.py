@@ -1,4 +1,4 @@
-"""Jobs: on a real node, and what is decided about them at a given time."""
+"""Tests Jobs on a running node, and the Job controller's decisions."""
 
 from datetime import UTC, datetime, timedelta
 
@@ -13,7 +13,7 @@ LOST_NODE = {"action": "Count", "onPodConditions": [{"type": "DisruptionTarget"}
 POLICY = {"rules": [LOST_NODE, {"action": "FailJob", "onExitCodes": {"operator": "NotIn", "values": [0, 3]}}]}
 
 
-async def test_a_job_completes_with_pods_of_its_own_and_goes_after_its_time_to_live(world):
+async def test_job_completes_and_expires_after_ttl(world):
     job = world.job("true", completions=3, parallelism=2, ttlSecondsAfterFinished=3600)
     await job.has("conditions.Complete.reason", "CompletionsReached")
     assert (job["succeeded"], job["active"], job["failed"], len(job.pods())) == (3, None, None, 3)
@@ -28,14 +28,14 @@ async def test_a_job_completes_with_pods_of_its_own_and_goes_after_its_time_to_l
 
 
 @pytest.mark.parametrize("earlier", [0, 2])
-async def test_failed_pods_are_replaced_up_to_the_limit_with_those_of_an_earlier_platform(world, earlier):
+async def test_backoff_limit_counts_earlier_failures(world, earlier):
     job = world.job("exit 1", backoffLimit=2)
     world.store.update_status(JOB, NS, job.name, {"failed": earlier})
     await job.has("conditions.Failed.reason", "BackoffLimitExceeded")
     assert (job["failed"], len(job.pods())) == (3, 3 - earlier)
 
 
-async def test_a_job_over_its_deadline_fails_after_its_pods_had_their_grace(world, tmp_path):
+async def test_deadline_fails_job_after_grace_period(world, tmp_path):
     job = world.job(f"trap 'touch {tmp_path}/bye; exit' TERM; sleep 600 & echo; wait", backoffLimit=0)
     await (await until(job.pods))[0].first_line()
     job.patch(spec={"activeDeadlineSeconds": 1})
@@ -44,7 +44,7 @@ async def test_a_job_over_its_deadline_fails_after_its_pods_had_their_grace(worl
     await until(lambda: not job.pods())
 
 
-async def test_a_suspended_job_has_no_pods_and_no_failure(world, tmp_path):
+async def test_suspended_job_has_no_pods(world, tmp_path):
     job = world.job(f"test -e {tmp_path}/go || exec sleep 600", suspend=True, backoffLimit=0)
     await job.has("conditions.Suspended.status", "True")
     assert job.pods() == []
@@ -58,7 +58,7 @@ async def test_a_suspended_job_has_no_pods_and_no_failure(world, tmp_path):
     assert job["failed"] is None
 
 
-async def test_a_lost_pod_is_made_again_and_a_job_beyond_the_limit_waits_until_another_is_deleted(world):
+async def test_replaces_lost_pod_and_queues_excess_jobs(world):
     first = world.job("exec sleep 600", parallelism=2)
     await first.has("ready", 2)
     await (lost := first.pods()[0]).delete()
@@ -90,14 +90,17 @@ def decide(spec, pods, seconds, gone=None, status=None):
     )
 
 
-def in_words(decided):
+def summarize(decided):
     words = ["create"] * decided.create + ["delete"] * len(decided.delete) + ["remove"] * decided.remove
-    words += [f"{one['type']}:{one['reason']}" for one in decided.status.get("conditions", ())[-1:]]
+    words += [
+        f"{condition['type']}:{condition['reason']}"
+        for condition in decided.status.get("conditions", ())[-1:]
+    ]
     return " ".join(words + ([f"wake:{(decided.wake_at - START).seconds}"] if decided.wake_at else []))
 
 
 RUNNING, SUCCEEDED, FAILED = pod("Running"), pod("Succeeded"), pod("Failed")
-GOING = pod("Running", deletionTimestamp="1")
+TERMINATING = pod("Running", deletionTimestamp="1")
 
 
 @pytest.mark.parametrize(
@@ -120,21 +123,26 @@ GOING = pod("Running", deletionTimestamp="1")
         ({"podFailurePolicy": POLICY}, [pod("Failed", code=3)], 10, "create"),
         ({"activeDeadlineSeconds": 60}, [RUNNING], 59.9, "wake:60"),
         ({"activeDeadlineSeconds": 60}, [RUNNING], 60, "delete FailureTarget:DeadlineExceeded"),
-        ({"activeDeadlineSeconds": 60}, [GOING], 60, "FailureTarget:DeadlineExceeded"),
+        ({"activeDeadlineSeconds": 60}, [TERMINATING], 60, "FailureTarget:DeadlineExceeded"),
     ],
 )
-def test_a_jobs_next_step_is_the_same_whether_failed_pods_are_there_or_gone(spec, pods, seconds, expected):
-    gone, others = DeletedPods(), [one for one in pods if one["status"]["phase"] != "Failed"]
-    for one in pods[len(others) :]:
-        gone = gone.with_pod(one)
-    assert in_words(decide(spec, pods, seconds)) == in_words(decide(spec, others, seconds, gone)) == expected
+def test_decision_ignores_removal_of_failed_pods(spec, pods, seconds, expected):
+    gone, others = (
+        DeletedPods(),
+        [candidate for candidate in pods if candidate["status"]["phase"] != "Failed"],
+    )
+    for candidate in pods[len(others) :]:
+        gone = gone.with_pod(candidate)
+    assert (
+        summarize(decide(spec, pods, seconds)) == summarize(decide(spec, others, seconds, gone)) == expected
+    )
 
 
-def test_a_job_remembers_its_start_its_failure_and_its_end():
+def test_job_status_keeps_start_failure_and_end():
     spec = {"activeDeadlineSeconds": 60, "ttlSecondsAfterFinished": 100}
     begun = decide(spec, [], 5, status={}).status
     failing = decide(spec, [RUNNING], 65, status=begun).status
     failed = decide({}, [], 70, DeletedPods(failed=1), failing).status
     assert (begun["startTime"], begun["active"], failed["failed"]) == ("2026-01-01T00:00:05Z", 1, 1)
-    assert in_words(decide(spec, [], 169, status=failed)) == "Failed:DeadlineExceeded wake:170"
+    assert summarize(decide(spec, [], 169, status=failed)) == "Failed:DeadlineExceeded wake:170"
     assert decide(spec, [], 170, status=failed).remove

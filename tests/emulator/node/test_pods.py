@@ -1,4 +1,4 @@
-"""A pod's way from Pending to its end. Pods that take seconds run beside each other."""
+"""Tests the pod lifecycle. Slow pods run concurrently."""
 
 import asyncio
 import os
@@ -12,7 +12,7 @@ from emulator import log_files
 from emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
 from emulator.node import kubernetes_events, probes
 from tests.emulator.node.world import NS, alive, python, running_node, shell, until
-from tests.tinyserver import Answer, TinyServer
+from tests.tinyserver import Response, TinyServer
 
 FALLBACK = {"terminationMessagePolicy": "FallbackToLogsOnError"}
 SMALL = {"resources": {"limits": {"memory": "24Mi"}}}
@@ -32,11 +32,11 @@ importlib.import_module(sys.argv[2]).run(main())
 """
 
 
-async def ended(pids):
+async def wait_until_exited(pids):
     await until(lambda: not any(map(alive, pids.split())))
 
 
-async def test_the_end_of_a_container_is_told_with_code_reason_and_message(world):
+async def test_termination_has_code_reason_and_message(world):
     rootfs = world.images.resolve("sh").rootfs
     ends = [
         (shell("echo hello", **FALLBACK), 0, "Completed", None),
@@ -55,21 +55,23 @@ async def test_the_end_of_a_container_is_told_with_code_reason_and_message(world
         assert (end["startedAt"] <= end["finishedAt"], pod["conditions.Ready.status"]) == (True, "False")
 
 
-async def test_a_running_pod_is_ready_and_its_log_is_followed_to_its_end_which_is_that_of_its_children(world):
+async def test_follows_log_until_pod_and_children_exit(world):
     pod = world.run(shell("trap 'echo last; exit' USR1; sleep 600 & echo $!; wait"))
     child = await pod.first_line()
     await pod.has("main.ready")
     conditions = ["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"]
-    assert {one["type"]: one["status"] for one in pod["conditions"]} == dict.fromkeys(conditions, "True")
+    assert {condition["type"]: condition["status"] for condition in pod["conditions"]} == dict.fromkeys(
+        conditions, "True"
+    )
     assert (pod["phase"], pod["podIP"][:4]) == ("Running", "127.")
     assert pod.events() == {"Scheduled", "Pulled", "Started"}
 
     asyncio.get_running_loop().call_soon(os.kill, pod.pid, signal.SIGUSR1)
     assert await pod.log(follow=True) == f"{child}\nlast\n"
-    await ended(child)
+    await wait_until_exited(child)
 
 
-async def test_a_crash_loop_backs_off_and_each_start_has_an_empty_tmp(world):
+async def test_crash_loop_backs_off_with_fresh_tmp(world):
     pod = world.run(shell("ls $TMPDIR; touch $TMPDIR/seen; echo boom; exit 2"), restartPolicy="Always")
     await until(lambda: pod["main.state.waiting"] and pod["main.restartCount"] >= 2)
     assert (pod["main.lastState.terminated.exitCode"], "BackOff" in pod.events()) == (2, True)
@@ -78,7 +80,7 @@ async def test_a_crash_loop_backs_off_and_each_start_has_an_empty_tmp(world):
     await pod.delete()
 
 
-async def test_init_containers_run_one_after_the_other_and_then_the_others_together(world):
+async def test_init_containers_run_in_order(world):
     init = [shell(f"echo {name} >> /work/order", name, mounts={"work": "/work"}) for name in ("one", "two")]
     meet = "touch /{0}/{0}; until test -e /{0}/{1}; do sleep 0.01; done; cat /{0}/order"
     pair = [shell(meet.format(own, other), own, mounts={"work": f"/{own}"}) for own, other in ("ab", "ba")]
@@ -86,13 +88,16 @@ async def test_init_containers_run_one_after_the_other_and_then_the_others_toget
     stuck = world.run(shell("echo never"), initContainers=[shell("exit 7", "first")])
 
     assert await ordered.output("b") == "one\ntwo\n"
-    assert [one["state"]["terminated"]["exitCode"] for one in ordered["initContainerStatuses"]] == [0, 0]
+    assert [status["state"]["terminated"]["exitCode"] for status in ordered["initContainerStatuses"]] == [
+        0,
+        0,
+    ]
     await stuck.has("phase", "Failed")
     assert stuck["conditions.Initialized.status"] == "False"
     assert stuck["main.state.waiting.reason"] == "PodInitializing"
 
 
-async def test_a_sidecar_holds_the_others_back_until_it_has_started_and_ends_with_them(world, tmp_path):
+async def test_sidecar_starts_first_and_ends_last(world, tmp_path):
     wait = f"until test -e {tmp_path}/up; do sleep 0.01; done"
     startup = {"exec": {"command": ["sh", "-c", wait]}, "timeoutSeconds": 60}
     side = shell("exec sleep 600", "side", restartPolicy="Always", startupProbe=startup)
@@ -105,27 +110,32 @@ async def test_a_sidecar_holds_the_others_back_until_it_has_started_and_ends_wit
     assert pod["initContainerStatuses.side.state.terminated"]
 
 
-async def test_probes_decide_on_readiness_start_and_life(tmp_path, monkeypatch):
+async def test_probes_control_readiness_startup_and_liveness(tmp_path, monkeypatch):
     monkeypatch.setattr(probes, "_period", lambda probe: 0.05)
 
-    def probed(**given):
-        strict = {name: {"failureThreshold": 1, "timeoutSeconds": 20, **one} for name, one in given.items()}
+    def run_with_probes(**probe_specs):
+        strict = {
+            name: {"failureThreshold": 1, "timeoutSeconds": 20, **spec} for name, spec in probe_specs.items()
+        }
         container = shell("exec sleep 600", ports=[{"containerPort": 8080}], **strict)
         return world.run(container, restartPolicy="Always")
 
     with TinyServer() as server:
         async with running_node(tmp_path, own_addresses=False) as world:
-            http, server.handler = {"httpGet": {"port": server.port}}, lambda _: Answer(503)
-            web, mute = probed(readinessProbe=http), probed(startupProbe={"tcpSocket": {"port": 8080}})
+            http, server.handler = {"httpGet": {"port": server.port}}, lambda _: Response(503)
+            web, mute = (
+                run_with_probes(readinessProbe=http),
+                run_with_probes(startupProbe={"tcpSocket": {"port": 8080}}),
+            )
             is_up = {"exec": {"command": ["test", "-e", f"{tmp_path}/up"]}, "failureThreshold": 600}
-            slow = probed(startupProbe=is_up, livenessProbe={"exec": {"command": ["false"]}})
+            slow = run_with_probes(startupProbe=is_up, livenessProbe={"exec": {"command": ["false"]}})
             await until(lambda: len(server.requests) > 1 and slow["phase"] == "Running")
             assert (web["main.ready"], slow["main.started"], slow["main.ready"]) == (False, False, False)
 
-            server.handler = lambda _: Answer(200)
+            server.handler = lambda _: Response(200)
             (tmp_path / "up").touch()
             await web.has("main.ready")
-            server.handler = lambda _: Answer(400)
+            server.handler = lambda _: Response(400)
             await slow.has("main.ready")
             await web.has("main.ready", False)
             for killed in (mute, slow):
@@ -134,7 +144,7 @@ async def test_probes_decide_on_readiness_start_and_life(tmp_path, monkeypatch):
             assert "Killing" in mute.events()
 
 
-async def test_a_pod_that_has_to_end_gets_sigterm_and_after_its_grace_sigkill(world, tmp_path):
+async def test_termination_sends_sigterm_then_sigkill(world, tmp_path):
     polite = world.run(shell(f"trap 'sleep 0.1; touch {tmp_path}/bye; exit' TERM; sleep 600 & echo; wait"))
     stubborn = world.run(shell(STUBBORN), terminationGracePeriodSeconds=1)
     late = world.run(shell("echo $$$$; exec sleep 600"), activeDeadlineSeconds=1)
@@ -144,35 +154,35 @@ async def test_a_pod_that_has_to_end_gets_sigterm_and_after_its_grace_sigkill(wo
     assert (tmp_path / "bye").exists()
     assert "Killing" in polite.events()
     assert late["reason"] == "DeadlineExceeded"
-    await ended(pids)
+    await wait_until_exited(pids)
 
 
-async def test_a_pod_that_is_deleted_before_it_began_is_just_gone(world):
+async def test_pod_deleted_before_start_is_removed(world):
     first = world.run(shell("sleep 600"), name="brief")
     world.store.delete(POD, NS, "brief")
     assert not first.get()
     assert await world.run(shell("echo second"), name="brief").output() == "second\n"
 
 
-async def test_processes_end_with_a_node_that_stops(tmp_path):
+async def test_stopping_node_kills_processes(tmp_path):
     async with running_node(tmp_path) as world:
         pids = await world.run(shell(STUBBORN)).first_line()
         assert [alive(pid) for pid in pids.split()] == [True, True]
-    await ended(pids)
+    await wait_until_exited(pids)
 
 
 @pytest.mark.parametrize(("loop", "number"), [("asyncio", signal.SIGTERM), ("uvloop", signal.SIGKILL)])
-async def test_processes_end_with_a_platform_that_is_killed(tmp_path, loop, number):
+async def test_killing_platform_kills_processes(tmp_path, loop, number):
     command = sys.executable, "-c", PLATFORM, tmp_path, loop
     platform = await asyncio.create_subprocess_exec(*command, stdout=PIPE)
     pids = (await platform.stdout.readline()).decode()
     assert [alive(pid) for pid in pids.split()] == [True, True]
     platform.send_signal(number)
     await platform.wait()
-    await ended(pids)
+    await wait_until_exited(pids)
 
 
-async def test_equal_events_are_counted_and_the_oldest_are_forgotten(world):
+async def test_events_are_aggregated_and_capped(world):
     recorder, about = kubernetes_events.Recorder(world.store, "test"), world.make(CONFIGMAP).get()
     for reason in ("First", "Second", "Second", *map(str, range(499))):
         recorder.record(about, reason, "text")
@@ -180,11 +190,11 @@ async def test_equal_events_are_counted_and_the_oldest_are_forgotten(world):
     assert (counts.get("First"), counts["Second"], len(counts)) == (None, 2, 500)
 
 
-def test_a_log_of_over_10_mib_keeps_its_newer_half_and_goes_on(tmp_path):
+def test_oversized_log_keeps_newer_half(tmp_path):
     line = b"x" * 1023 + b"\n"
     with (tmp_path / "0.log").open("ab", buffering=0) as writer:
         writer.write(line * 10241)
         log_files.shorten(tmp_path / "0.log")
         writer.write(b"newest\n")
-    kept = b"[5122 earlier lines are left out]\n" + line * 5119 + b"newest\n"
-    assert (tmp_path / "0.log").read_bytes() == kept
+    expected = b"[5122 earlier lines are left out]\n" + line * 5119 + b"newest\n"
+    assert (tmp_path / "0.log").read_bytes() == expected

@@ -1,4 +1,4 @@
-"""A real node with its Job controller on a real store, and the ways in which tests act and look."""
+"""A running node and Job controller on an in-process store, with helpers for tests."""
 
 import asyncio
 import itertools
@@ -18,8 +18,8 @@ NS = "lambda"
 async def until(condition, describe=str):
     """Wait until the condition is true, and return its value."""
     for _ in range(4000):
-        if found := condition():
-            return found
+        if value := condition():
+            return value
         await asyncio.sleep(0.005)
     raise AssertionError(f"it did not come about in 20 s: {describe()}")
 
@@ -33,10 +33,10 @@ def alive(pid):
 
 
 def shell(script, name="main", variables=None, mounts=None, **more):
-    """Return a container. `variables` are texts or sources by name, `mounts` are paths by volume."""
+    """Return a container. `variables` maps names to strings or sources; `mounts` maps volumes to paths."""
     env = [
-        {"name": key, "value" if isinstance(one, str) else "valueFrom": one}
-        for key, one in (variables or {}).items()
+        {"name": key, "value" if isinstance(value, str) else "valueFrom": value}
+        for key, value in (variables or {}).items()
     ]
     volumes = [{"name": volume, "mountPath": path} for volume, path in (mounts or {}).items()]
     command = ["/bin/sh", "-c", script]
@@ -47,7 +47,7 @@ def python(script, **more):
     return shell("", command=["python", "-Suc", script], **more)
 
 
-class Live:
+class LiveObject:
     """An object in the store.
 
     `live["conditions.Ready.status"]` is a field of its status now, or None; `main` is its first container.
@@ -60,45 +60,49 @@ class Live:
         return self.store.find(self.kind, NS, self.name) or {}
 
     def __getitem__(self, path):
-        found = self.get().get("status", {})
-        found = found | {"main": (found.get("containerStatuses") or [None])[0]}
+        value = self.get().get("status", {})
+        value = value | {"main": (value.get("containerStatuses") or [None])[0]}
         for step in path.split("."):
-            if isinstance(found, list):
-                found = {one.get("type") or one["name"]: one for one in found}
-            found = (found or {}).get(step)
-        return found
+            if isinstance(value, list):
+                value = {item.get("type") or item["name"]: item for item in value}
+            value = (value or {}).get(step)
+        return value
 
-    async def has(self, path, value=True):
+    async def wait_for_field(self, path, value=True):
         await until(lambda: self[path] == value, self.get)
 
     def patch(self, **changes):
         self.store.patch(self.kind, NS, self.name, changes)
 
-    async def delete(self, **how):
-        self.store.delete(self.kind, NS, self.name, **how)
+    async def delete(self, **options):
+        self.store.delete(self.kind, NS, self.name, **options)
         await until(lambda: not self.get())
 
     def events(self):
-        return {one["reason"] for one in self.store.list(EVENT) if one["involvedObject"]["name"] == self.name}
+        return {
+            event["reason"]
+            for event in self.store.list(EVENT)
+            if event["involvedObject"]["name"] == self.name
+        }
 
     def pods(self):
         """Return the pods that it controls."""
-        found = [one for one in self.store.list(POD) if controller_of(one)["name"] == self.name]
-        return [Pod(self.world, POD, one["metadata"]["name"]) for one in found]
+        owned = [pod for pod in self.store.list(POD) if controller_of(pod)["name"] == self.name]
+        return [Pod(self.world, POD, pod["metadata"]["name"]) for pod in owned]
 
 
-class Pod(Live):
+class Pod(LiveObject):
     @property
     def pid(self):
         return int(self["main.containerID"].removeprefix("process://"))
 
-    async def log(self, container="main", **how):
-        pieces = self.world.node.logs(NS, self.name, container, **how)
-        return b"".join([piece async for piece in pieces]).decode()
+    async def log(self, container="main", **options):
+        chunks = self.world.node.logs(NS, self.name, container, **options)
+        return b"".join([chunk async for chunk in chunks]).decode()
 
     async def first_line(self):
-        """Follow the log of a container that goes on, up to its first line."""
-        await self.has("main.started")
+        """Return the first log line of a running container."""
+        await self.wait_for_field("main.started")
         lines = self.world.node.logs(NS, self.name, "main", follow=True)
         line = await anext(lines)
         await lines.aclose()
@@ -106,30 +110,32 @@ class Pod(Live):
 
     async def output(self, container="main"):
         """Wait until the pod has succeeded, and return a log."""
-        await self.has("phase", "Succeeded")
+        await self.wait_for_field("phase", "Succeeded")
         return await self.log(container)
 
 
-class World:
+class NodeHarness:
     def __init__(self, folder, **options):
         self.folder, self.store, self.tokens = folder, Store(), Tokens()
         self.images = ImageStore(folder / "images")
         self.store.create(NAMESPACE, {"metadata": {"name": NS}})
         self.images.register_builtin("sh", ImageConfig(env={"FROM_IMAGE": "yes"}))
         fast = NodeOptions(backoff_seconds=(0.05, 0.2), retry_seconds=0.05, stop_grace_seconds=0.2, **options)
-        places = {"api_url": "http://api:8001", "data_dir": folder}
-        self.node = Node(self.store, self.tokens, self.images, options=fast, **places)
+        locations = {"api_url": "http://api:8001", "data_dir": folder}
+        self.node = Node(self.store, self.tokens, self.images, options=fast, **locations)
         self.jobs, self.numbers = JobController(self.store, backoff_seconds=(0.01, 0.01)), itertools.count()
 
     def make(self, kind, name="", metadata=None, **fields):
         name = name or f"{kind.singular}-{next(self.numbers)}"
         self.store.create(kind, {"metadata": {"name": name, "namespace": NS, **(metadata or {})}, **fields})
-        return (Pod if kind is POD else Live)(self, kind, name)
+        return (Pod if kind is POD else LiveObject)(self, kind, name)
 
-    def run(self, *parts, name="", metadata=None, volumes=None, **spec):
+    def run(self, *containers, name="", metadata=None, volumes=None, **spec):
         """Make a pod of containers; `volumes` are sources by name."""
         spec["volumes"] = [{"name": name, **source} for name, source in (volumes or {}).items()]
-        return self.make(POD, name, metadata, spec={"restartPolicy": "Never", "containers": [*parts], **spec})
+        return self.make(
+            POD, name, metadata, spec={"restartPolicy": "Never", "containers": [*containers], **spec}
+        )
 
     def job(self, script, **spec):
         template = {"spec": {"restartPolicy": "Never", "containers": [shell(script)]}}
@@ -139,14 +145,14 @@ class World:
         """Add an image with the program `/app/main.py`; return its folder."""
         (self.folder / "rootfs/app").mkdir(parents=True)
         (self.folder / "rootfs/app/main.py").write_text(program)
-        made = ImageConfig(entrypoint=("python", "-S", "main.py"), workdir="/app", **config)
-        self.images.tag(tag, self.images.add(self.folder / "rootfs", made))
+        image_config = ImageConfig(entrypoint=("python", "-S", "main.py"), workdir="/app", **config)
+        self.images.tag(tag, self.images.add(self.folder / "rootfs", image_config))
         return self.images.resolve(tag)
 
 
 @asynccontextmanager
 async def running_node(folder, **options):
-    world = World(folder, **options)
+    world = NodeHarness(folder, **options)
     await world.node.start()
     await world.jobs.start()
     try:

@@ -1,4 +1,4 @@
-"""Buckets and objects as boto3 sees them, and as people see them in the folder."""
+"""Tests buckets and objects through boto3 and in the store's folder."""
 
 import io
 import os
@@ -23,7 +23,7 @@ KEYS = ["a", "a.txt", "b.x", "b/1", "b/2", "b/c/1", "b0", "c/x y"]
 
 
 class Bucket:
-    """The bucket `code`. A call that is refused returns the error's code."""
+    """The bucket `code`. A rejected call returns its error code."""
 
     def __init__(self, s3, folder):
         self.s3, self.folder = s3, folder
@@ -38,11 +38,11 @@ class Bucket:
         return self("put_object", key, Body=body, **arguments)
 
     def read(self, key, **arguments):
-        found = self("get_object", key, **arguments)
-        return found if isinstance(found, str) else found["Body"].read()
+        response = self("get_object", key, **arguments)
+        return response if isinstance(response, str) else response["Body"].read()
 
     def keys(self):
-        return [one["Key"] for one in self("list_objects_v2").get("Contents", ())]
+        return [entry["Key"] for entry in self("list_objects_v2").get("Contents", ())]
 
 
 @pytest.fixture(scope="module")
@@ -60,7 +60,7 @@ def bucket(served):
     assert [os.listdir(served.folder.with_name(name)) for name in (".tmp", ".uploads")] == [[], []]
 
 
-def test_an_object_is_replaced_whole_and_comes_back_as_it_was_put_also_after_a_restart(bucket):
+def test_object_round_trips_across_restart(bucket):
     bucket.put("a/b.py", b"1" * 100_000)
     put = bucket.put("a/b.py", ContentType="text/x-python", Metadata={"a": "b"})
     with serving(ObjectStore(bucket.folder.parent)) as second, closing(client(second.url)) as s3:
@@ -71,13 +71,13 @@ def test_an_object_is_replaced_whole_and_comes_back_as_it_was_put_also_after_a_r
     assert (head["ContentType"], head["Metadata"]) == ("text/x-python", {"a": "b"})
 
 
-def test_what_people_put_or_edit_in_the_folder_shows_at_once(bucket):
+def test_files_edited_on_disk_are_served(bucket):
     bucket.put("edited", b"old", Metadata={"of": "old"})
     assert bucket.read("edited") == b"old"
     for name in ("by hand", "edited"):
         (bucket.folder / name).write_bytes(b"hello")
         assert (bucket.read(name), bucket("head_object", name)["Metadata"]) == (b"hello", {})
-    assert [one["ETag"] for one in bucket("list_objects_v2")["Contents"]] == [HELLO, HELLO]
+    assert [entry["ETag"] for entry in bucket("list_objects_v2")["Contents"]] == [HELLO, HELLO]
 
 
 @pytest.mark.parametrize(
@@ -95,7 +95,7 @@ def test_what_people_put_or_edit_in_the_folder_shows_at_once(bucket):
         ({"Key": "a"}, "NoSuchKey"),
     ],
 )
-def test_reading_heeds_ranges_and_conditions(bucket, arguments, answer):
+def test_get_honors_ranges_and_conditions(bucket, arguments, answer):
     bucket.put("a/b")
     assert bucket.read("a/b", **arguments) == answer
 
@@ -111,7 +111,7 @@ def test_reading_heeds_ranges_and_conditions(bucket, arguments, answer):
         ("a/b/c/d/e", {}, "KeyConflict"),
     ],
 )
-def test_a_write_that_is_refused_changes_nothing(bucket, key, arguments, code):
+def test_rejected_write_changes_nothing(bucket, key, arguments, code):
     bucket.put("a/b", IfNoneMatch="*")
     assert (bucket.put(key, b"new", **arguments), bucket.read("a/b")) == (code, b"hello")
     assert bucket.put("a/b", b"next", IfMatch=HELLO)["ETag"] != HELLO
@@ -130,7 +130,7 @@ def test_a_write_that_is_refused_changes_nothing(bucket, key, arguments, code):
         ("delete_object", "IfMatch", HELLO, EMPTY),
     ],
 )
-def test_copies_and_deletions_heed_conditions(bucket, operation, condition, refused, allowed):
+def test_copy_and_delete_honor_conditions(bucket, operation, condition, refused, allowed):
     bucket.put("source")
     bucket.put("a", b"")
     source = {"CopySource": "code/source"} if operation == "copy_object" else {}
@@ -143,7 +143,7 @@ def test_copies_and_deletions_heed_conditions(bucket, operation, condition, refu
 @pytest.mark.parametrize(
     "key", ["a b+c/d&e=f", "ä/ü", "q?x#y", "%41", "a//b", "a/", "../up", "./x", "~*'()!", "n\nl"]
 )
-def test_any_key_goes_in_and_out_and_deleting_twice_is_a_success(bucket, key):
+def test_any_key_round_trips(bucket, key):
     bucket.put(key)
     assert bucket.read(key) == b"hello"
     assert bucket.keys() == [key]
@@ -152,7 +152,7 @@ def test_any_key_goes_in_and_out_and_deleting_twice_is_a_success(bucket, key):
     assert (bucket("head_object", key), os.listdir(bucket.folder)) == ("404", [])
 
 
-def test_objects_are_copied_with_their_metadata_or_new_ones_and_deleted_together(bucket):
+def test_copies_metadata_and_deletes_in_batch(bucket):
     source, keys = {"Bucket": "code", "Key": "a/ä ö"}, ["a/ä ö", "copy", "d & e", "missing"]
     bucket.put("a/ä ö", Metadata={"k": "v"})
     bucket("copy_object", "copy", CopySource=source)
@@ -161,17 +161,17 @@ def test_objects_are_copied_with_their_metadata_or_new_ones_and_deleted_together
     assert bucket.read("copy") == b"hello"
 
     deleted = bucket("delete_objects", Delete={"Objects": [{"Key": key} for key in keys]})["Deleted"]
-    assert ([one["Key"] for one in deleted], bucket.keys()) == (keys, [])
+    assert ([entry["Key"] for entry in deleted], bucket.keys()) == (keys, [])
 
 
-def test_a_large_file_goes_in_parts_and_comes_back_in_one(bucket):
+def test_multipart_upload_round_trips(bucket):
     content, received = os.urandom(9 << 20), io.BytesIO()
     bucket.s3.upload_fileobj(io.BytesIO(content), "code", "big")
     bucket.s3.download_fileobj("code", "big", received)
     assert (received.getvalue() == content, bucket("head_object", "big")["ETag"][-3:]) == (True, '-2"')
 
 
-def test_an_upload_in_parts_names_wrong_ones_and_can_be_aborted(bucket):
+def test_multipart_upload_validates_parts_and_aborts(bucket):
     upload = {"Key": "big", "UploadId": bucket("create_multipart_upload", "big")["UploadId"]}
     etag = bucket("upload_part", PartNumber=1, Body=b"1", **upload)["ETag"]
     wrong = {"Parts": [{"PartNumber": 2, "ETag": etag}]}
@@ -181,14 +181,14 @@ def test_an_upload_in_parts_names_wrong_ones_and_can_be_aborted(bucket):
     assert (bucket("abort_multipart_upload", **upload), bucket.keys()) == ("NoSuchUpload", [])
 
 
-def test_buckets_are_folders_that_are_made_once_and_deleted_only_empty(bucket):
+def test_bucket_lifecycle(bucket):
     bucket("create_bucket", Bucket="more", CreateBucketConfiguration={"LocationConstraint": "us-west-2"})
     bucket.put("a/b")
     assert [one["Name"] for one in bucket.s3.list_buckets()["Buckets"]] == ["code", "more"]
     assert bucket("head_bucket")["ResponseMetadata"]["HTTPStatusCode"] == 200
     assert bucket("get_bucket_location")["LocationConstraint"] is None
-    refusals = [bucket(name) for name in ("create_bucket", "delete_bucket", "get_bucket_acl")]
-    assert refusals == ["BucketAlreadyOwnedByYou", "BucketNotEmpty", "NotImplemented"]
+    errors = [bucket(name) for name in ("create_bucket", "delete_bucket", "get_bucket_acl")]
+    assert errors == ["BucketAlreadyOwnedByYou", "BucketNotEmpty", "NotImplemented"]
 
     bucket("delete_object", "a/b")
     bucket("delete_bucket")
@@ -212,32 +212,36 @@ def test_buckets_are_folders_that_are_made_once_and_deleted_only_empty(bucket):
         (V2, {"Prefix": "nosuch/"}, [[]]),
     ],
 )
-def test_listings_are_in_byte_order_and_without_empty_folders(bucket, operation, arguments, pages):
+def test_listing_is_sorted_and_skips_empty_folders(bucket, operation, arguments, pages):
     for name in ("empty/deep", "b/c", "c"):
         (bucket.folder / name).mkdir(parents=True)
     for key in KEYS:
         (bucket.folder / key).touch()
     listed = bucket.s3.get_paginator(operation).paginate(Bucket="code", **arguments)
-    entries = [one.get("Contents", []) + one.get("CommonPrefixes", []) for one in listed]
-    assert [[one.get("Key") or one["Prefix"] for one in found] for found in entries] == pages
+    entries = [response.get("Contents", []) + response.get("CommonPrefixes", []) for response in listed]
+    assert [
+        [entry.get("Key") or entry["Prefix"] for entry in page_entries] for page_entries in entries
+    ] == pages
     assert bucket("list_objects_v2", StartAfter="b/2")["KeyCount"] == 3
 
 
 @given(ANY_KEYS, st.sampled_from(["", "/", "ab"]), st.text("ab/", max_size=2), st.integers(1, 4))
-def test_pages_of_any_size_hold_what_one_page_holds(keys, delimiter, prefix, size):
-    def cut(after, size):
+def test_pagination_is_independent_of_page_size(keys, delimiter, prefix, size):
+    def list_all(after, size):
         rest = sorted(key for key in keys if key.startswith(prefix) and key > after)
-        found = page(rest, prefix=prefix, delimiter=delimiter, after=after, max_keys=size)
-        return sorted([*found.keys, *found.prefixes, *(cut(found.last, size) if found.truncated else ())])
+        result = page(rest, prefix=prefix, delimiter=delimiter, after=after, max_keys=size)
+        return sorted(
+            [*result.keys, *result.prefixes, *(list_all(result.last, size) if result.truncated else ())]
+        )
 
-    assert cut("", size) == cut("", 1000)
+    assert list_all("", size) == list_all("", 1000)
 
 
 @given(st.text("./%25FE07\0\x7f\n aä€", min_size=1, max_size=20))
 @example("/../a//%2F/%2E%2E/%252F")
-def test_every_key_has_a_path_of_its_own_inside_of_its_bucket(key):
+def test_keys_map_to_distinct_safe_paths(key):
     path, name = to_path(key), key.replace("/", "") or "a%2E"
-    assert [from_name(one) for one in path.split("/")] == key.split("/")
+    assert [from_name(segment) for segment in path.split("/")] == key.split("/")
     assert (posixpath.normpath(f"/bucket/{path}"), min(path) >= " ") == (f"/bucket/{path}", True)
     assert from_name(name) is None or to_path(f"x/{from_name(name)}") == f"x/{name}"
     assert to_path("100% sure/Ä b-1_2/a%20b.py") == "100% sure/Ä b-1_2/a%20b.py"

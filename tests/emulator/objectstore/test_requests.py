@@ -1,4 +1,4 @@
-"""Requests as they are on the wire: signatures, streamed bodies, and what no client library sends."""
+"""Tests raw requests: signatures, streamed bodies and malformed input."""
 
 import hashlib
 import os
@@ -30,13 +30,13 @@ def store(tmp_path_factory):
 
 @pytest.fixture
 def ask(store):
-    """Send a request, given as `METHOD /path`; return the status, the body and the headers of the answer."""
+    """Sends a request given as `METHOD /path`, and returns the status, body and headers."""
 
     def send(line, body=b"", headers=None):
         with closing(HTTPConnection("127.0.0.1", store.port, timeout=10)) as connection:
             connection.request(*line.split(), body, headers or {})
-            answer = connection.getresponse()
-            return answer.status, answer.read(), answer.headers
+            response = connection.getresponse()
+            return response.status, response.read(), response.headers
 
     yield send
     send("DELETE /code/a")
@@ -52,7 +52,7 @@ def ask(store):
         (CHUNKS % b";chunk-signature=00", STREAM, None),
     ],
 )
-def test_bodies_without_a_signature_are_taken(ask, body, headers, encoding):
+def test_accepts_unsigned_bodies(ask, body, headers, encoding):
     assert ask("PUT /code/a", body, headers)[0] == 200
     head, part = ask("HEAD /code/a"), ask("GET /code/a", headers={"Range": "bytes=1-"})
     assert (head[:2], head[2]["Content-Length"], head[2]["Content-Encoding"]) == ((200, b""), "9", encoding)
@@ -69,9 +69,9 @@ def test_bodies_without_a_signature_are_taken(ask, body, headers, encoding):
         *((BODY, {"Authorization": one}, "Version 4") for one in ("AWS a:b", "AWS4-HMAC-SHA256 x", "")),
     ],
 )
-def test_a_wrong_upload_is_refused_and_leaves_nothing(ask, body, headers, told):
-    status, refusal, _ = ask("PUT /code/a", body, headers)
-    assert (status, told in refusal.decode(), ask("HEAD /code/a")[0]) == (400, True, 404)
+def test_rejected_upload_stores_nothing(ask, body, headers, told):
+    status, error, _ = ask("PUT /code/a", body, headers)
+    assert (status, told in error.decode(), ask("HEAD /code/a")[0]) == (400, True, 404)
 
 
 @pytest.mark.parametrize(
@@ -87,21 +87,25 @@ def test_a_wrong_upload_is_refused_and_leaves_nothing(ask, body, headers, told):
         (400, "signature_version='s3v4'", "GET", "/code/a?AWSAccessKeyId=local&Signature=x&Expires=1"),
     ],
 )
-def test_errors_are_xml_with_the_reason(ask, status, told, method, paths):
+def test_errors_are_xml_with_reason(ask, status, told, method, paths):
     for path in paths.split():
-        found, body, headers = ask(f"{method} {path}")
-        assert (found, headers["Content-Type"], told in body.decode()) == (status, "application/xml", True)
+        actual_status, body, headers = ask(f"{method} {path}")
+        assert (actual_status, headers["Content-Type"], told in body.decode()) == (
+            status,
+            "application/xml",
+            True,
+        )
 
 
 @pytest.mark.parametrize(
     "body", [b"<nonsense", b"<Other/>", b"<Delete/>", b"<Delete><Object/></Delete>", None]
 )
-def test_documents_that_are_malformed_or_too_large_are_refused(ask, body):
-    status, refusal, _ = ask("POST /code?delete", body or bytes((2 << 20) + 1))
-    assert (status, (b"MalformedXML" if body else b"EntityTooLarge") in refusal) == (400, True)
+def test_rejects_malformed_or_oversized_xml(ask, body):
+    status, error, _ = ask("POST /code?delete", body or bytes((2 << 20) + 1))
+    assert (status, (b"MalformedXML" if body else b"EntityTooLarge") in error) == (400, True)
 
 
-def test_a_signature_holds_for_its_keys_its_path_and_its_time(store, ask):
+def test_signature_covers_key_path_and_time(store, ask):
     def presigned(seconds=60, **keys):
         with closing(client(store.url, signature_version="s3v4", **keys)) as s3:
             url = s3.generate_presigned_url("get_object", {"Bucket": "code", "Key": "a b"}, seconds)
@@ -111,7 +115,7 @@ def test_a_signature_holds_for_its_keys_its_path_and_its_time(store, ask):
     assert ask(presigned())[:2] == (200, BODY)
     old = {"x-amz-date": "20200131T120000Z"}
     old["Authorization"] = "AWS4-HMAC-SHA256 Credential=local/x, SignedHeaders=host, Signature=0"
-    for told, answer in [
+    for reason, response in [
         (b"SignatureDoesNotMatch", ask(presigned().replace("a%20b", "b"))),
         (b"SignatureDoesNotMatch", ask(presigned(secret="nope"))),
         (b"InvalidAccessKeyId", ask(presigned(access="nobody"))),
@@ -120,10 +124,10 @@ def test_a_signature_holds_for_its_keys_its_path_and_its_time(store, ask):
         (b"RequestTimeTooSkewed", ask("PUT /code/a", BODY, old)),
         (b"s date or expiry", ask("PUT /code/a", BODY, old | {"x-amz-date": "today"})),
     ]:
-        assert (answer[0], told in answer[1]) == (403, True), told
+        assert (response[0], reason in response[1]) == (403, True), reason
 
 
-def test_a_body_that_is_signed_chunk_by_chunk_is_taken_unless_it_was_changed(store, ask):
+def test_verifies_chunk_signatures(store, ask):
     signed = {"X-Amz-Content-SHA256": "STREAMING-AWS4-HMAC-SHA256-PAYLOAD"}
     request = AWSRequest("PUT", f"{store.url}/code/a", signed)
     signer = SigV4Auth(Credentials("local", "local-secret"), "s3", "us-west-2")
@@ -131,17 +135,17 @@ def test_a_body_that_is_signed_chunk_by_chunk_is_taken_unless_it_was_changed(sto
     head = ["AWS4-HMAC-SHA256-PAYLOAD", request.context["timestamp"], signer.credential_scope(request)]
     signature, body = request.headers["Authorization"].rpartition("=")[2], b""
     for chunk in (BODY[:5], BODY[5:], b""):
-        hashes = (hashlib.sha256(one).hexdigest() for one in (b"", chunk))
+        hashes = (hashlib.sha256(data).hexdigest() for data in (b"", chunk))
         signature = signer.signature("\n".join([*head, signature, *hashes]), request)
         body += b"%x;chunk-signature=%s\r\n%s\r\n" % (len(chunk), signature.encode(), chunk)
 
-    status, refusal, _ = ask("PUT /code/a", body.replace(b"\n6789", b"\n0000"), dict(request.headers))
-    assert (status, b"SignatureDoesNotMatch" in refusal, ask("GET /code/a")[0]) == (403, True, 404)
+    status, error, _ = ask("PUT /code/a", body.replace(b"\n6789", b"\n0000"), dict(request.headers))
+    assert (status, b"SignatureDoesNotMatch" in error, ask("GET /code/a")[0]) == (403, True, 404)
     assert (ask("PUT /code/a", body, dict(request.headers))[0], ask("GET /code/a")[1]) == (200, BODY)
 
 
 @pytest.mark.parametrize(("body", "status"), [(b"whole", 200), (b"wh", 404)])
-def test_a_client_that_waits_is_told_to_go_on_and_half_a_body_leaves_nothing(store, ask, body, status):
+def test_expect_continue_and_truncated_body(store, ask, body, status):
     with socket.create_connection(("127.0.0.1", store.port), timeout=10) as raw:
         raw.sendall(b"PUT /code/a HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
         assert raw.recv(100).startswith(b"HTTP/1.1 100 Continue")

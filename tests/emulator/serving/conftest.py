@@ -12,10 +12,10 @@ import pytest
 from emulator.apiserver.kinds import KSERVICE, REVISION
 from emulator.apiserver.store import Write
 from emulator.serving import Serving, ServingOptions
-from tests.emulator.node.world import NS, Live, running_node, until
+from tests.emulator.node.world import NS, LiveObject, running_node, until
 
 
-class Function(Live):
+class Function(LiveObject):
     """The Service `fn`, and its gateway."""
 
     async def serve(self):
@@ -27,30 +27,32 @@ class Function(Live):
         """Apply the Service. Idle pods stay, unless `scale` has other annotations."""
         container = {"image": image, "env": [{"name": "VERSION", "value": version}]}
         container["readinessProbe"] = {"httpGet": {"path": "/"}}
-        notes = {"window": "1h"} if scale is None else scale
-        metadata = {"annotations": {f"autoscaling.knative.dev/{name}": text for name, text in notes.items()}}
+        annotations = {"window": "1h"} if scale is None else scale
+        metadata = {
+            "annotations": {f"autoscaling.knative.dev/{name}": text for name, text in annotations.items()}
+        }
         template = {"metadata": metadata, "spec": {"containers": [container], **spec}}
         service = {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "metadata": {"name": "fn"}}
         service["spec"] = {"template": template, **({"traffic": traffic} if traffic else {})}
         self.store.apply(KSERVICE, NS, "fn", service, Write("test"))
 
     async def deploy(self, *arguments, **more):
-        """Apply the Service, and return its newest revision when that has its traffic."""
+        """Apply the Service, and return its latest revision once that receives traffic."""
         self.apply(*arguments, **more)
-        await self.has("observedGeneration", self.get()["metadata"]["generation"])
-        await self.has("conditions.Ready.status", "True")
-        return Live(self.world, REVISION, self["latestReadyRevisionName"])
+        await self.wait_for_field("observedGeneration", self.get()["metadata"]["generation"])
+        await self.wait_for_field("conditions.Ready.status", "True")
+        return LiveObject(self.world, REVISION, self["latestReadyRevisionName"])
 
     def request(self, path="/", method="GET", host="fn.lambda.localhost", headers=None, **more):
         url = f"http://127.0.0.1:{self.serving.gateway.port}{path}"
         return self.client.request(method, url, headers={"Host": host, **(headers or {})}, **more)
 
     async def send(self, *arguments, **more):
-        """Return the answer's JSON, with the HTTP status as `code`."""
-        async with self.request(*arguments, **more) as answer:
-            return json.loads(await answer.read() or "{}") | {"code": answer.status}
+        """Return the JSON response, with the HTTP status as `code`."""
+        async with self.request(*arguments, **more) as response:
+            return json.loads(await response.read() or "{}") | {"code": response.status}
 
-    async def begin(self, count, path="/held"):
+    async def start_requests(self, count, path="/held"):
         """Send requests; return their tasks when the gateway has them all."""
         before = self.serving.gateway.requests
         tasks = [asyncio.create_task(self.send(path)) for _ in range(count)]
@@ -61,12 +63,12 @@ class Function(Live):
         return Counter([(await self.send(**more))["version"] for _ in range(count)])
 
     def held(self):
-        """Return how many requests for `/held` each pod has got."""
+        """Return how many `/held` requests each pod has received."""
         return [log.read_text().count("held") for log in self.world.folder.rglob("*.log")]
 
     @contextmanager
     def closed(self, gate):
-        """Hold back the `start` of pods, or the answers that are `held`."""
+        """Block pod startup (`start`) or responses (`held`) within this context."""
         (self.world.folder / gate).touch()
         yield
         (self.world.folder / gate).unlink()
@@ -75,9 +77,9 @@ class Function(Live):
 @pytest.fixture
 async def fn(tmp_path):
     async with running_node(tmp_path) as world, aiohttp.ClientSession() as client:
-        made, program = Function(world, KSERVICE, "fn"), Path(__file__).with_name("function.py")
-        made.image = world.image("function:v1", program.read_text(), env={"GATES": str(tmp_path)})
-        made.client = client
-        await made.serve()
-        yield made
-        await made.serving.stop()
+        function, program = Function(world, KSERVICE, "fn"), Path(__file__).with_name("function.py")
+        function.image = world.image("function:v1", program.read_text(), env={"GATES": str(tmp_path)})
+        function.client = client
+        await function.serve()
+        yield function
+        await function.serving.stop()

@@ -1,4 +1,4 @@
-"""The function of these tests: it answers with what it got. It imports little, since it starts often."""
+"""The test function, which echoes each request. It imports little because it starts often."""
 
 import json
 import os
@@ -17,7 +17,9 @@ def serve(connection):
     with connection, connection.makefile("rb") as stream:
         while line := stream.readline():
             method, target, _ = line.decode().split()
-            headers = dict(one.decode().strip().lower().split(": ") for one in iter(stream.readline, b"\r\n"))
+            headers = dict(
+                header.decode().strip().lower().split(": ") for header in iter(stream.readline, b"\r\n")
+            )
             body = stream.read(int(headers.get("content-length", 0)))
             is_chunked = "transfer-encoding" in headers
             while is_chunked and (chunk := stream.read(int(stream.readline(), 16) + 2)[:-2]):
@@ -35,8 +37,8 @@ def serve(connection):
                 wait_for("held")
             seen = {"target": target, "length": len(body), "pid": os.getpid()}
             seen["version"] = os.environ["VERSION"]
-            answer = json.dumps(headers | seen).encode() if method != "HEAD" else b""
-            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(answer), answer))
+            response = json.dumps(headers | seen).encode() if method != "HEAD" else b""
+            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(response), response))
     return None
 
 

@@ -1,4 +1,4 @@
-"""The way of a request through the gateway to a pod, and the pods that requests bring."""
+"""Tests request routing through the gateway, and autoscaling."""
 
 import asyncio
 import json
@@ -18,7 +18,7 @@ from tests.components.examples import FUNCTION
 from tests.emulator.node.world import alive, until
 
 
-async def test_hosts_reach_the_pod_as_a_domain_mapping_and_queue_proxy_pass_them_on(fn):
+async def test_host_headers_match_knative(fn):
     public, inner, probe = "fn.example.com", "fn.lambda.svc.cluster.local", {"K-Kubelet-Probe": "x"}
     await fn.deploy()
     fn.serving.gateway.mapped[public] = "lambda", "fn"
@@ -35,7 +35,7 @@ async def test_hosts_reach_the_pod_as_a_domain_mapping_and_queue_proxy_pass_them
         assert seen["x-forwarded-for"] == "127.0.0.1"
 
 
-async def test_requests_and_answers_are_passed_on_as_they_are_and_to_the_pod_whatever_the_target_says(fn):
+async def test_proxies_requests_and_responses_unchanged(fn):
     async def pieces():
         for _ in range(10):
             yield bytes(10_000)
@@ -53,9 +53,9 @@ async def test_requests_and_answers_are_passed_on_as_they_are_and_to_the_pod_wha
     ]:
         assert (await fn.send(**request)).items() >= seen.items()
     with fn.closed("held"):
-        answer = await fn.request("/stream")
-        assert await answer.content.readexactly(5) == b"first"
-    assert await answer.read() == b"last"
+        response = await fn.request("/stream")
+        assert await response.content.readexactly(5) == b"first"
+    assert await response.read() == b"last"
 
     other = f"127.0.0.1:{fn.serving.gateway.port}"
     for line, seen in [
@@ -72,14 +72,14 @@ async def test_requests_and_answers_are_passed_on_as_they_are_and_to_the_pod_wha
         assert json.loads(body).items() >= seen.items()
 
 
-async def test_a_function_that_crashes_gives_502_and_further_requests_wait_for_it(fn):
+async def test_crash_returns_502_and_later_requests_wait(fn):
     await fn.deploy(scale={"window": "1h", "max-scale": "1"})
-    answers = [await fn.send("/crash") for _ in range(3)] + await asyncio.gather(fn.send(), fn.send())
-    assert [one["code"] for one in answers] == [502, 502, 502, 200, 200]
-    assert "closed the connection" in answers[0]["message"]
+    responses = [await fn.send("/crash") for _ in range(3)] + await asyncio.gather(fn.send(), fn.send())
+    assert [response["code"] for response in responses] == [502, 502, 502, 200, 200]
+    assert "closed the connection" in responses[0]["message"]
 
 
-async def test_an_answer_that_is_cut_off_is_not_passed_off_as_whole_and_its_pod_is_avoided(fn):
+async def test_truncated_response_fails_and_pod_is_avoided(fn):
     revision = await fn.deploy(scale={"min-scale": "2"})
     await revision.has("actualReplicas", 2)
     first = await fn.send()
@@ -88,14 +88,14 @@ async def test_an_answer_that_is_cut_off_is_not_passed_off_as_whole_and_its_pod_
     assert (await fn.send())["pid"] != first["pid"]
 
 
-async def test_a_request_that_takes_too_long_gets_504(fn):
+async def test_slow_request_gets_504(fn):
     await fn.deploy(timeoutSeconds=1)
     with fn.closed("held"):
-        answer = await fn.send("/held")
-    assert (answer["code"], answer["message"]) == (504, "no response within 1 s")
+        response = await fn.send("/held")
+    assert (response["code"], response["message"]) == (504, "no response within 1 s")
 
 
-async def test_an_idle_function_scales_to_zero_and_requests_wait_for_its_start_up_to_a_limit(fn):
+async def test_scales_to_zero_and_queues_cold_starts(fn):
     revision = await fn.deploy(scale={})
     pid = (await fn.send())["pid"]
     await until(lambda: not revision.pods())
@@ -103,24 +103,24 @@ async def test_an_idle_function_scales_to_zero_and_requests_wait_for_its_start_u
     assert revision["conditions.Ready.status"] == fn["conditions.Ready.status"] == "True"
 
     with fn.closed("start"):
-        waiting, refused = await fn.begin(20, "/"), await fn.send()
-    answers = await asyncio.gather(*waiting)
-    assert refused["code"] == 503
-    assert refused["message"] == "20 requests are already queued for this revision; try again later"
-    assert len({one["pid"] for one in answers}) == 1
+        waiting, rejected = await fn.begin(20, "/"), await fn.send()
+    responses = await asyncio.gather(*waiting)
+    assert rejected["code"] == 503
+    assert rejected["message"] == "20 requests are already queued for this revision; try again later"
+    assert len({response["pid"] for response in responses}) == 1
 
 
-async def test_load_brings_pods_up_to_max_scale_each_within_its_limit_and_idleness_takes_them_away(fn):
+async def test_scales_up_to_max_and_back_down(fn):
     revision = await fn.deploy(scale={"max-scale": "3"}, containerConcurrency=2)
     with fn.closed("held"):
         load = await fn.begin(12)
         await until(lambda: fn.held() == [2, 2, 2])
         assert (await until(lambda: revision["desiredReplicas"]), len(revision.pods())) == (3, 3)
-    assert {one["code"] for one in await asyncio.gather(*load)} == {200}
+    assert {response["code"] for response in await asyncio.gather(*load)} == {200}
     await until(lambda: not revision.pods())
 
 
-async def test_a_sender_that_goes_away_gives_its_place_back(fn):
+async def test_client_disconnect_frees_slot(fn):
     await fn.deploy(scale={"window": "1h", "max-scale": "1"}, containerConcurrency=1)
     with fn.closed("held"):
         for task in reversed(await fn.begin(2)):
@@ -128,7 +128,7 @@ async def test_a_sender_that_goes_away_gives_its_place_back(fn):
         assert (await fn.send())["code"] == 200
 
 
-async def test_min_scale_keeps_pods_and_replaces_a_deleted_one_until_it_is_lowered(fn):
+async def test_min_scale_keeps_and_replaces_pods(fn):
     revision = await fn.deploy(scale={"min-scale": "2"})
     gone, stays = revision.pods()
     await gone.delete()
@@ -139,21 +139,21 @@ async def test_min_scale_keeps_pods_and_replaces_a_deleted_one_until_it_is_lower
     await until(lambda: not revision.pods())
 
 
-async def waiting(throttler, count):
+async def start_waiters(throttler, count):
     tasks = [asyncio.create_task(throttler.acquire()) for _ in range(count)]
     await asyncio.sleep(0)
     return tasks
 
 
-async def test_waiting_requests_are_served_in_order_unless_they_are_cancelled_or_failed():
+async def test_throttler_serves_waiters_in_order():
     demands, backend = [], Backend("one", 80)
     throttler = Throttler(1, 10, lambda: demands.append(1))
     throttler.add(backend)
-    cancelled, first, second = await waiting(throttler, 3)
+    cancelled, first, second = await start_waiters(throttler, 3)
     throttler.set_ready(backend, True)
-    cancelled.cancel()  # in the moment of its success
+    cancelled.cancel()  # just as it acquires the backend
     assert await first is backend
-    (late,) = await waiting(throttler, 1)
+    (late,) = await start_waiters(throttler, 1)
     throttler.release(backend)
     assert (await second, late.done(), throttler.concurrency, len(demands)) == (backend, False, 2, 4)
     throttler.fail_waiting(Unavailable("broken"))
@@ -161,20 +161,22 @@ async def test_waiting_requests_are_served_in_order_unless_they_are_cancelled_or
         await late
 
 
-async def test_the_least_loaded_pod_is_next_its_last_request_is_told_and_load_is_a_mean_over_time():
+async def test_throttler_balances_and_averages_load():
     throttler, idle = Throttler(0, 10, list), []
     for name in "ab":
         throttler.add(Backend(name, 80, ready=True, on_idle=lambda: idle.append(throttler.concurrency)))
-    taken = [await throttler.acquire() for _ in range(4)]
+    acquired = [await throttler.acquire() for _ in range(4)]
     assert (throttler.mean_concurrency() < 4, throttler.mean_concurrency()) == (True, pytest.approx(4))
-    for backend in taken:
+    for backend in acquired:
         throttler.release(backend)
-    assert ([one.host for one in taken], idle) == (["a", "b", "a", "b"], [1, 0])
+    assert ([chosen.host for chosen in acquired], idle) == (["a", "b", "a", "b"], [1, 0])
 
 
 def scaling(limit=0, **annotations):
-    notes = {f"autoscaling.knative.dev/{name.replace('_', '-')}": text for name, text in annotations.items()}
-    revision = {"metadata": {"annotations": notes}, "spec": {"containerConcurrency": limit}}
+    prefixed = {
+        f"autoscaling.knative.dev/{name.replace('_', '-')}": text for name, text in annotations.items()
+    }
+    revision = {"metadata": {"annotations": prefixed}, "spec": {"containerConcurrency": limit}}
     return Scaling.of(revision, idle_seconds=30)
 
 
@@ -190,17 +192,17 @@ def scaling(limit=0, **annotations):
         (scaling(scale_down_delay="0s", scale_to_zero_pod_retention_period="1.5h"), {"idle_seconds": 5400}),
     ],
 )
-def test_annotations_are_read_and_nonsense_counts_as_absent(read, differences):
+def test_invalid_annotations_use_defaults(read, differences):
     defaults = {"min_scale": 0, "max_scale": 0, "initial_scale": 1, "activation_scale": 1}
     assert vars(read) == defaults | {"target": 70, "concurrency_limit": 0, "idle_seconds": 30} | differences
 
 
-def test_the_scale_down_delay_is_that_of_the_function_whatever_the_platforms_is():
+def test_function_scale_down_delay_overrides_default():
     template = knative_service(FUNCTION)["spec"]["template"]
     assert Scaling.of(template, idle_seconds=1234).idle_seconds == FUNCTION.scale_down_delay_seconds
 
 
-def test_growing_is_at_once_and_shrinking_after_the_idle_time():
+def test_scales_up_immediately_and_down_after_idle():
     scaler = Autoscaler(scaling(10, target_utilization_percentage="100"))
     steps = [(0, 35, 4), (1, 0, 4), (29.9, 12, 4), (31.1, 0, 2), (59, 0, 2), (60, 0, 0), (61, 1, 1)]
     steps += [(81, 0, 1)]
@@ -208,20 +210,20 @@ def test_growing_is_at_once_and_shrinking_after_the_idle_time():
 
 
 @given(st.lists(st.floats(0, 500), max_size=40), st.integers(0, 3), st.integers(3, 9))
-def test_the_scale_stays_within_its_bounds_and_covers_the_load(loads, least, most):
+def test_scale_is_bounded_and_covers_load(loads, least, most):
     scaler = Autoscaler(scaling(10, min_scale=str(least), max_scale=str(most)))
     for now, load in enumerate(loads):
         assert max(least, min(most, load / 7 - 0.01)) <= scaler.observe(now, load) <= most
     assert scaler.observe(100, 0) == least
 
 
-def test_a_host_names_a_service_and_its_namespace_or_nothing():
+def test_parses_service_and_namespace_from_host():
     hosts = "fn.space.svc.cluster.local:80 fn.space.svc fn.space FN.Space.LOCALHOST:8 fn.space.localhost."
     others = ["127.0.0.1:80", "localhost:80", "[::1]:80", "", ":", "a.", "..localhost"]
     assert (set(map(parse_host, hosts.split())), set(map(parse_host, others))) == ({("space", "fn")}, {None})
 
 
 @given(st.lists(st.integers(0, 50), max_size=5))
-def test_traffic_is_split_exactly_by_its_shares(shares):
+def test_traffic_split_is_exact(shares):
     split = Split([Target(str(index), share, latest=False) for index, share in enumerate(shares)])
     assert Counter(int(split.pick()) for _ in range(sum(shares))) == Counter(dict(enumerate(shares)))

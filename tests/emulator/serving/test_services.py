@@ -1,4 +1,4 @@
-"""Revisions, traffic and what a Service says about them."""
+"""Tests revisions, traffic and Service status."""
 
 import asyncio
 from dataclasses import replace
@@ -9,10 +9,10 @@ from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROU
 from emulator.apiserver.store import Write
 from emulator.serving.manifests import pod_of
 from tests.components.examples import FUNCTION
-from tests.emulator.node.world import NS, Live, until
+from tests.emulator.node.world import NS, LiveObject, until
 
 
-async def test_a_new_service_says_what_knative_says_and_pins_its_image(fn):
+async def test_new_service_has_knative_status(fn):
     with fn.closed("start"):
         fn.apply()
         await until(lambda: fn.store.list(POD, fields="status.phase=Running"))
@@ -22,7 +22,7 @@ async def test_a_new_service_says_what_knative_says_and_pins_its_image(fn):
     assert fn["url"] == fn["address.url"] == f"http://fn.{NS}.localhost:{fn.serving.gateway.port}"
     assert fn["latestCreatedRevisionName"] == revision.name == "fn-00001"
     assert fn["traffic"] == [{"revisionName": "fn-00001", "percent": 100, "latestRevision": True}]
-    conditions = [one["type"] for one in fn["conditions"] if one["lastTransitionTime"]]
+    conditions = [condition["type"] for condition in fn["conditions"] if condition["lastTransitionTime"]]
     assert conditions == ["ConfigurationsReady", "Ready", "RoutesReady"]
     assert revision["containerStatuses"] == [{"name": "user-container", "imageDigest": image}]
     assert revision.pods()[0].get()["spec"]["containers"][0]["image"] == image
@@ -31,10 +31,10 @@ async def test_a_new_service_says_what_knative_says_and_pins_its_image(fn):
     assert revision.get()
 
 
-async def test_a_rollout_loses_no_request_and_lets_a_running_one_end_on_the_old_revision(fn):
+async def test_rollout_drains_without_losing_requests(fn):
     async def client():
-        while (answer := await fn.send(method="POST", data=b"x"))["version"] != "three":
-            assert answer["code"] == 200
+        while (response := await fn.send(method="POST", data=b"x"))["version"] != "three":
+            assert response["code"] == 200
 
     old = await fn.deploy("one", containerConcurrency=4)
     with fn.closed("held"):
@@ -47,14 +47,14 @@ async def test_a_rollout_loses_no_request_and_lets_a_running_one_end_on_the_old_
     await until(lambda: not old.pods())
 
 
-async def test_a_revision_that_cannot_start_gets_503_and_never_the_traffic(fn):
+async def test_failed_revision_never_gets_traffic(fn):
     fn.apply("broken")
     await fn.has("conditions.RoutesReady.status", "False")
-    answer = await fn.send(host=f"fn-00001.{NS}")
-    assert (answer["code"], "cannot import the parser" in answer["message"]) == (503, True)
+    response = await fn.send(host=f"fn-00001.{NS}")
+    assert (response["code"], "cannot import the parser" in response["message"]) == (503, True)
     assert fn["conditions.RoutesReady.reason"] == "RevisionMissing"
     await fn.deploy("two")
-    await until(lambda: not Live(fn.world, REVISION, "fn-00001").pods())
+    await until(lambda: not LiveObject(fn.world, REVISION, "fn-00001").pods())
 
     fn.apply("broken")
     await fn.has("conditions.Ready.reason", "RevisionFailed")
@@ -64,13 +64,13 @@ async def test_a_revision_that_cannot_start_gets_503_and_never_the_traffic(fn):
     assert await fn.versions(2) == {"two": 2}
 
 
-async def test_a_missing_image_or_revision_is_named_and_traffic_stays_where_it_is(fn):
+async def test_missing_image_or_revision_keeps_traffic(fn):
     fn.apply(image="absent:v1")
     await fn.has("conditions.ConfigurationsReady.reason", "RevisionFailed")
     assert 'Unable to fetch image "absent:v1"' in fn["conditions.Ready.message"]
-    assert Live(fn.world, REVISION, "fn-00001")["conditions.Ready.reason"] == "ContainerMissing"
-    answer = await fn.send(host=f"fn-00001.{NS}")
-    assert (answer["code"], 'Unable to fetch image "absent:v1"' in answer["message"]) == (503, True)
+    assert LiveObject(fn.world, REVISION, "fn-00001")["conditions.Ready.reason"] == "ContainerMissing"
+    response = await fn.send(host=f"fn-00001.{NS}")
+    assert (response["code"], 'Unable to fetch image "absent:v1"' in response["message"]) == (503, True)
     fn.world.images.tag("absent:v1", fn.image.digest)
     await fn.has("conditions.Ready.status", "True")
 
@@ -81,7 +81,7 @@ async def test_a_missing_image_or_revision_is_named_and_traffic_stays_where_it_i
     assert await fn.versions(2) == {"one": 2}
 
 
-async def test_a_deleted_service_takes_everything_along_gets_no_new_pod_and_can_be_made_again(fn):
+async def test_deleted_service_cascades_and_can_be_recreated(fn):
     for version, propagation in [("one", "Foreground"), ("again", "Background")]:
         revision = await fn.deploy(version, traffic=[{"latestRevision": True, "percent": 100, "tag": "blue"}])
         assert await fn.versions(1, host=f"blue-fn.{NS}") == {version: 1}
@@ -93,7 +93,7 @@ async def test_a_deleted_service_takes_everything_along_gets_no_new_pod_and_can_
         assert [(await fn.send(host=f"{name}.{NS}"))["code"] for name in ("fn", "blue-fn")] == [404, 404]
 
 
-async def test_traffic_is_split_by_percent_also_when_the_platform_starts_again(fn):
+async def test_traffic_split_survives_restart(fn):
     traffic = [{"revisionName": "fn-00001", "percent": 60, "tag": "old"}, {"percent": 40}]
     revisions = await fn.deploy("one"), await fn.deploy("two", traffic=traffic)
     assert fn["traffic"][0]["url"] == f"http://old-fn.{NS}.localhost:{fn.serving.gateway.port}"
@@ -105,42 +105,46 @@ async def test_traffic_is_split_by_percent_also_when_the_platform_starts_again(f
     assert await fn.versions() == {"one": 6, "two": 4}
     changes.close()
     async for change in changes:
-        shares = {one["revisionName"]: one["percent"] for one in change.object["status"]["traffic"]}
+        shares = {target["revisionName"]: target["percent"] for target in change.object["status"]["traffic"]}
         assert shares == {"fn-00001": 60, "fn-00002": 40}
 
 
-async def test_the_platforms_canary_gets_its_percent_once_it_is_ready_and_nothing_if_it_fails(fn):
+async def test_canary_gets_traffic_only_when_ready(fn):
     def apply(number, version, **rollout):
-        """Apply a function's own Service, without what needs objects that are not here."""
-        own = {"function_name": "fn", "namespace": NS, "image": "function:v1"}
-        own["variables"] = (("VERSION", version),)
-        service = knative_service(replace(FUNCTION, **own, number=number, **{"pending": True, **rollout}))
+        """Apply a function's Service, without the fields that need other objects."""
+        overrides = {"function_name": "fn", "namespace": NS, "image": "function:v1"}
+        overrides["variables"] = (("VERSION", version),)
+        service = knative_service(
+            replace(FUNCTION, **overrides, number=number, **{"pending": True, **rollout})
+        )
         spec = service["spec"]["template"]["spec"]
         del spec["serviceAccountName"], spec["volumes"]
         for name in ("envFrom", "securityContext", "volumeMounts"):
             del spec["containers"][0][name]
         fn.store.apply(KSERVICE, NS, "fn", service, Write("test"))
 
-    async def seen(number, what):
+    async def wait_for_rollout(number, attribute):
         await until(
-            lambda: (one := service_observation(fn.get())) and one.number == number and getattr(one, what)
+            lambda: (
+                (one := service_observation(fn.get())) and one.number == number and getattr(one, attribute)
+            )
         )
         return service_observation(fn.get())
 
     apply(1, "one")
-    assert (await seen(1, "ready")).revision == "fn-00001"
+    assert (await wait_for_rollout(1, "ready")).revision == "fn-00001"
     apply(2, "broken", percent=50, stable_revision="fn-00001")
-    failed = await seen(2, "failed_since")
+    failed = await wait_for_rollout(2, "failed_since")
     assert failed.ready is False
     assert "cannot import the parser" in failed.message
     assert await fn.versions() == {"one": 10}
     apply(3, "one", percent=0, stable_revision="fn-00001")
-    await seen(3, "ready")
+    await wait_for_rollout(3, "ready")
 
     with fn.closed("start"):
         apply(4, "two", percent=20, stable_revision="fn-00001")
         assert await fn.versions() == {"one": 10}
-    await seen(4, "ready")
+    await wait_for_rollout(4, "ready")
     assert await fn.versions() == {"one": 8, "two": 2}
     assert await fn.versions(1, host=f"canary-fn.{NS}") == {"two": 1}
     apply(4, "two", percent=100, pending=False)
@@ -148,13 +152,13 @@ async def test_the_platforms_canary_gets_its_percent_once_it_is_ready_and_nothin
     assert await fn.versions() == {"two": 10}
 
 
-async def test_the_name_of_a_pod_tells_its_revision_however_long_that_is(fn):
+async def test_pod_name_contains_long_revision_name(fn):
     revision, name = (await fn.deploy()).get(), f"{'f' * 50}-00001"
     pod = pod_of(revision | {"metadata": revision["metadata"] | {"name": name}}, {"user-container": "x:1"})
     assert pod["metadata"]["name"].rpartition("-deployment-")[0] == name
 
 
-async def test_a_revision_that_was_ready_fails_and_blocks_the_route_until_it_is_left_out(fn):
+async def test_failed_revision_blocks_route_until_removed(fn):
     old = await fn.deploy("one")
     with fn.closed("one"):  # this version exits at every start
         await fn.send("/crash")
@@ -164,7 +168,7 @@ async def test_a_revision_that_was_ready_fails_and_blocks_the_route_until_it_is_
         )
         await fn.has("latestReadyRevisionName", "fn-00002")
         assert fn["conditions.RoutesReady.message"] == 'Revision "fn-00001" failed to become ready.'
-        assert [one["revisionName"] for one in fn["traffic"]] == [old.name]
+        assert [target["revisionName"] for target in fn["traffic"]] == [old.name]
 
         await fn.deploy("two")
         assert await fn.versions(2) == {"two": 2}

@@ -1,4 +1,4 @@
-"""What only Go has: handlers take data by their types, odd results, panics, memory, and clean-up."""
+"""Tests Go-specific behavior: typed handlers, unusual results, panics, memory and cleanup."""
 
 import contextlib
 import subprocess
@@ -6,12 +6,12 @@ import subprocess
 import pytest
 
 from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import EVENT, FOR_GOOD, INVALID, FunctionProcess
+from tests.runtimes.process import EVENT, INVALID, PERMANENT, FunctionProcess
 
 
 @pytest.fixture
 def taking(shared):
-    """The function that is called in one of many ways."""
+    """Returns the function whose handler has the given signature."""
     return lambda takes, event="data": shared("go", "kinds", TAKES=takes, HANDLER_EVENT=event)
 
 
@@ -28,7 +28,7 @@ def taking(shared):
         ("context", [([1], "e-1")]),
     ],
 )
-def test_data_reaches_a_handler_whose_type_takes_it(taking, takes, calls):
+def test_decodes_data_into_handler_type(taking, takes, calls):
     assert [(data, taking(takes).send(data).result) for data, _ in calls] == calls
 
 
@@ -42,7 +42,7 @@ def test_data_reaches_a_handler_whose_type_takes_it(taking, takes, calls):
         ("event", "mixed", "dGVh/w==", "tea"),
     ],
 )
-def test_data_that_is_not_json_reaches_a_handler_as_it_is(taking, takes, event, of_bytes, of_text):
+def test_passes_non_json_data_unchanged(taking, takes, event, of_bytes, of_text):
     function, kind = taking(takes, event), "application/octet-stream"
     assert function.request("POST", "/", b"tea\xff", EVENT | {"content-type": kind}).result == of_bytes
     assert function.send_structured(data_base64="dGVh/w==", datacontenttype=kind).result == of_bytes
@@ -50,14 +50,14 @@ def test_data_that_is_not_json_reaches_a_handler_as_it_is(taking, takes, event, 
 
 
 @pytest.mark.parametrize("event", ["data", "mixed"])
-def test_the_sdks_type_gets_the_whole_event_and_a_struct_like_it_unless_the_data_is_like_it(taking, event):
+def test_event_shaped_types_get_whole_event(taking, event):
     alike = {"source": "shop", "type": "order", "data": "tea"}
-    found = [taking("event", event).send(data).result for data in ("tea", {"type": "green"}, alike)]
-    assert found == ["tea", {"type": "green"}, "tea" if event == "data" else alike]
+    results = [taking("event", event).send(data).result for data in ("tea", {"type": "green"}, alike)]
+    assert results == ["tea", {"type": "green"}, "tea" if event == "data" else alike]
     assert taking("sdk", event).send(alike).result == "network.notifi.acme"
 
 
-def test_data_of_another_type_and_a_panic_while_it_is_decoded_end_the_call_only(taking):
+def test_decode_error_or_panic_fails_only_invocation(taking):
     assert taking("list").send({"a": 1}).failure == INVALID
     for reply in (taking("broken").send({}), taking("broken").send({})):
         assert (reply.status, reply.message) == (422, "panic: no such index")
@@ -72,7 +72,7 @@ def test_data_of_another_type_and_a_panic_while_it_is_decoded_end_the_call_only(
         ("raw", {"statusCode": 200, "body": {"a": 1}}),
     ],
 )
-def test_answers_for_api_gateways_and_bytes_say_what_they_are(taking, kind, result):
+def test_encodes_gateway_and_byte_results(taking, kind, result):
     assert taking("answer").send(kind).data["result"] == result
 
 
@@ -84,12 +84,12 @@ def test_answers_for_api_gateways_and_bytes_say_what_they_are(taking, kind, resu
         ("itself", "not JSON-serializable: unsupported value: +Inf;"),
     ],
 )
-def test_an_answer_that_cannot_be_sent_says_why_and_is_not_tried_again(taking, kind, told):
-    assert (reply := taking("answer").send(kind)).failure == FOR_GOOD
+def test_unserializable_result_fails_permanently(taking, kind, told):
+    assert (reply := taking("answer").send(kind)).failure == PERMANENT
     assert told in reply.message
 
 
-def test_a_panic_after_the_answer_names_its_call(functions):
+def test_late_panic_names_its_invocation(functions):
     function = functions.run("go", "kinds", TAKES="answer", GODEBUG="tracebacklabels=1")
     reply = function.send("late")
     assert (reply.status, function.exit_status()) == (200, 2)
@@ -98,7 +98,7 @@ def test_a_panic_after_the_answer_names_its_call(functions):
         assert label in trace.replace('"', "")  # Go 1.26 quotes the names
 
 
-def test_garbage_is_collected_before_the_containers_memory_runs_out(taking):
+def test_memory_limit_follows_container(taking):
     if subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode:
         pytest.skip("a container's limit cannot be laid out here: no mounts are allowed")
     free = taking("limit")
@@ -110,7 +110,7 @@ def test_garbage_is_collected_before_the_containers_memory_runs_out(taking):
 
 
 @side_by_side(["exits"], ["returns"], ["no"], ["for ever"], languages=["go"])
-def test_the_end_waits_for_the_functions_clean_up_alone_and_not_for_ever(run, waits):
+def test_shutdown_waits_bounded_time_for_cleanup(run, waits):
     function = run("cleanup", WAITS=waits, DRAIN_SECONDS="0.3" if waits == "for ever" else "")
     function.send({"a": 1})
     assert (function.stop(), "flushed" in function.lines) == (0, waits in ("exits", "returns"))

@@ -1,4 +1,4 @@
-"""TypeScript that Node.js does not run by itself is compiled in the build, and then runs as at home."""
+"""Tests compiling TypeScript that Node.js cannot run directly."""
 
 import json
 import re
@@ -107,7 +107,7 @@ def build(compile_, functions, tmp_path):
         pytest.param(MODULE, {}, [6, 4, "green", "ba", 5, "night"], id="module-by-its-syntax"),
     ],
 )
-def test_projects_run_as_at_home_and_errors_name_the_lines_that_were_written(build, source, package, answer):
+def test_compiled_project_runs_with_source_maps(build, source, package, answer):
     function = build({**FILES, "src/index.ts": source, "package.json": json.dumps(package)}).started()
     assert function.send({"job": "night"}).result == answer
     if source is COMMONJS:
@@ -116,7 +116,7 @@ def test_projects_run_as_at_home_and_errors_name_the_lines_that_were_written(bui
         assert re.search(r"src/lib/prices.ts:5:.*src/index.ts:11:", stack, re.DOTALL)
 
 
-def test_packages_of_its_workspace_are_compiled_with_it(build, tmp_path):
+def test_compiles_workspace_packages(build, tmp_path):
     packages = {
         "Exported": ("all.ts", {"exports": {".": {"types": "./src/all.ts", "default": "./src/all.ts"}}}),
         "Main": ("all.ts", {"main": "./src/all.ts"}),
@@ -141,15 +141,15 @@ def test_packages_of_its_workspace_are_compiled_with_it(build, tmp_path):
         ("export { Tea } from './lib/prices';", '\ufeff{"type": "module"}', 78, "write `import type` or"),
     ],
 )
-def test_an_error_at_the_start_is_explained(build, source, package, status, told):
-    ended, why = build({**FILES, "src/index.ts": source, "package.json": package}).last_words()
-    assert (ended, told in why) == (status, True), why
+def test_explains_startup_error(build, source, package, status, told):
+    exit_status, message = build({**FILES, "src/index.ts": source, "package.json": package}).fatal_error()
+    assert (exit_status, told in message) == (status, True), message
 
 
-def test_compile_errors_have_their_place(compile_):
+def test_compile_errors_have_locations(compile_):
     index = "export { a } from '@/none';\nexport * from './a';\nimport './broken.test';"
-    said = compile_(FILES | {"src/index.ts": index, "src/a.ts": "\nexport * from './b.js';"})
-    assert sorted(said.splitlines()) == [
+    errors = compile_(FILES | {"src/index.ts": index, "src/a.ts": "\nexport * from './b.js';"})
+    assert sorted(errors.splitlines()) == [
         'src/a.ts:2:15: error: Could not resolve "./b.js"',
         'src/broken.test.ts:1:8: error: Unexpected "="',
         'src/index.ts:1:19: error: Could not resolve "@/none"',

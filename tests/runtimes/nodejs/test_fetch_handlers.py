@@ -1,4 +1,7 @@
-"""The stand-ins for Request and Response do what the real ones do. The handler evaluates its query."""
+"""Tests that the wrapper's Request and Response behave like the native ones.
+
+The handler evaluates its query string.
+"""
 
 import json
 from urllib.parse import quote
@@ -63,7 +66,7 @@ def do(shared):
         ("['url', 'body'].map((name) => { for (const key in request) if (key === name) return 1; })", [1, 1]),
     ],
 )
-def test_requests_and_responses_are_what_code_expects(do, text, value):
+def test_request_and_response_match_native_api(do, text, value):
     assert do(text).data == value
 
 
@@ -84,13 +87,13 @@ def test_requests_and_responses_are_what_code_expects(do, text, value):
         ("fetch(`${origin}/echo`)", 200, JSON, '["GET",null,""]'),
     ],
 )
-def test_a_response_is_sent_as_it_was_made(do, text, status, headers, body):
+def test_response_is_sent_unchanged(do, text, status, headers, body):
     reply = do(text)
     assert (reply.status, {name: reply.headers.get(name) for name in headers}) == (status, headers)
     assert reply.body.decode() == body
 
 
-def test_the_signal_of_a_request_fires_when_its_caller_goes(shared):
+def test_request_signal_aborts_on_disconnect(shared):
     function = shared("nodejs", {"parser.js": PARSER}, **WEB)
     text = "new Promise(() => (request.signal.onabort = () => console.log('gone'), console.log('on')))"
     with function.connect() as caller:
@@ -109,8 +112,8 @@ exports.handler = (req, res) => {
 
 
 @pytest.mark.parametrize(("path", "read"), [("/soon", "tea"), ("/later", "")])
-def test_a_body_that_is_read_after_the_answer_ends_as_in_a_server_of_node(shared, path, read):
-    """That throws away what nobody has begun to read when the answer has gone."""
+def test_late_body_read_matches_node_server(shared, path, read):
+    """Node.js discards a body that is still unread when the response has been sent."""
     function = shared("nodejs", {"parser.js": ANSWERS_FIRST}, **WEB)
     assert function.request("POST", path, b"tea").status == 200
     function.wait_for_line(f"{path} {read}")
@@ -131,7 +134,7 @@ FRAMEWORKS = [HONO + "module.exports = app", HONO + "require('@hono/node-server'
 
 @pytest.mark.long
 @pytest.mark.parametrize("code", FRAMEWORKS, ids=["Hono", "Hono's own server", "Express"])
-def test_frameworks_answer_requests_and_events(functions, code):
+def test_frameworks_serve_requests_and_events(functions, code):
     packages = npm("hono@5.0.5", "@hono/node-server@2.2.0", "express@5.3.0") / "node_modules"
     function = functions.run("nodejs", {"parser.js": code}, **WEB, NODE_PATH=str(packages))
     reply = function.request("POST", "/", BODY.encode(), JSON | {"cookie": "a=1"})

@@ -1,4 +1,4 @@
-"""What only Node.js has: one loop for all calls, and listeners of signals."""
+"""Tests Node.js-specific behavior: the shared event loop and signal listeners."""
 
 from tests.runtimes.conftest import side_by_side
 
@@ -14,7 +14,7 @@ exports.later = async (event) => exports.handler(event);
 
 
 @side_by_side(["handler"], ["later"], languages=["nodejs"])
-def test_a_call_whose_caller_went_while_the_loop_was_held_up_does_not_begin(run, name):
+def test_skips_invocation_abandoned_while_loop_blocked(run, name):
     function = run({"parser.js": BUSY}, HANDLER=f"parser.{name}")
     first = function.send_later({"id": "first", "busy": 1000})
     function.wait_for_line("begun first")
@@ -35,10 +35,10 @@ if (threads.isMainThread) {
   threads.parentPort.postMessage = (it) => (tell(it), Atomics.wait(new Int32Array(new SharedArrayBuffer(4))));
 }
 """
-"""A busy machine: the thread that ends a loop gets no further once it has told of that."""
+"""Simulates a busy machine: the watchdog thread stalls after it has posted its message."""
 
 
-def test_a_call_beside_an_endless_loop_is_answered_after_its_end_and_no_debugger_is_told_of(functions):
+def test_endless_loop_is_interrupted_without_debugger_output(functions):
     files, starved = {"parser.js": BUSY, "starving.js": STARVING}, "--require ./code/starving.js"
     function = functions.run("nodejs", files, TIMEOUT_SECONDS="0.8", NODE_OPTIONS=starved)
     other = function.send_later({"id": "other", "idle": 200})
@@ -55,7 +55,7 @@ def test_a_call_beside_an_endless_loop_is_answered_after_its_end_and_no_debugger
     ("() => { console.log('flushed'); setInterval(() => 0, 10); }", "0.3"),
     languages=["nodejs"],
 )
-def test_listeners_of_the_function_finish_before_the_end_or_the_drain_time_does(run, listener, drain):
+def test_sigterm_listeners_finish_within_drain_time(run, listener, drain):
     code = f"process.on('SIGTERM', {listener}); exports.handler = () => process.exit(1);"
     function = run({"parser.js": code}, DRAIN_SECONDS=drain)
     assert function.send({}).status == 422

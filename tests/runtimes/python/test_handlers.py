@@ -1,11 +1,11 @@
-"""What only Python has: handlers that need the main thread, child processes, signals and exit handlers."""
+"""Tests Python-specific behavior: the main thread, child processes, signals and exit handlers."""
 
 import contextlib
 
 import pytest
 
 from tests.runtimes.conftest import side_by_side
-from tests.runtimes.process import FOR_GOOD
+from tests.runtimes.process import PERMANENT
 
 
 @pytest.fixture
@@ -74,12 +74,12 @@ CAREFUL = "def mail():\n try: asyncio.get_event_loop()\n except RuntimeError: as
     ],
     ids=lambda value: str(value).rpartition("\n")[2],
 )
-def test_the_code_of_a_handler_tells_whether_it_needs_the_main_thread(shared, code, needs):
+def test_detects_handlers_that_need_main_thread(shared, code, needs):
     files = {"parser.py": ASKS, "site-packages/alarms.py": ALARM, "app/limits.py": ALARM}
     assert shared("python", files).send(TOP + code + CHARGE).result is needs
 
 
-def test_a_handler_that_needs_the_main_thread_begins_there(run):
+def test_main_thread_handler_starts_on_main_thread(run):
     function = run(TOP + ALARM + STORE + LOOP + "@limited\ndef mail(): send(), Store().mail()" + CHARGE)
     assert (function.send(17).result, function.send(18).result) == ([17], [17, 18])
 
@@ -91,17 +91,17 @@ def test_a_handler_that_needs_the_main_thread_begins_there(run):
         "import threading\nopened = threading.local()\nopened.session = 17\ndef mail(): opened.session",
     ],
 )
-def test_a_handler_whose_need_nothing_told_is_not_called_again_but_moves_to_the_main_thread(run, code):
-    assert (first := (function := run(code + CHARGE)).send(17)).failure == FOR_GOOD
+def test_undetected_handler_fails_once_then_moves(run, code):
+    assert (first := (function := run(code + CHARGE)).send(17)).failure == PERMANENT
     assert first.message.endswith("set spec.scaling.containerConcurrency to 1")
     assert function.send(18).result == [17, 18]
 
 
-def test_a_database_that_an_earlier_call_has_opened_says_what_helps(run):
+def test_sqlite_thread_error_suggests_remedy(run):
     top = "import functools, sqlite3\nstore = functools.cache(sqlite3.connect)\n"
     function = run(top + "def handler(event): return store(':memory:').execute('select 1').fetchone()")
     with contextlib.closing(function.begin({})) as first:  # keeps its thread
-        assert (first.getresponse().status, (second := function.send({})).failure) == (200, FOR_GOOD)
+        assert (first.getresponse().status, (second := function.send({})).failure) == (200, PERMANENT)
     assert second.message.endswith("set spec.scaling.containerConcurrency to 1")
 
 
@@ -161,7 +161,7 @@ def handler(text):
         ("1", {"own()": 9}),
     ],
 )
-def test_the_end_of_a_child_process_is_not_that_of_the_instance_which_ends_in_order(run, limit, results):
+def test_child_process_exit_does_not_stop_instance(run, limit, results):
     function = run(SIGNALS, MAX_CONCURRENCY=limit)
     for _ in range(10):
         assert {text: function.send(text).result for text in results} == results
@@ -171,7 +171,7 @@ def test_the_end_of_a_child_process_is_not_that_of_the_instance_which_ends_in_or
     assert (messages.count("the event was handled"), messages[-1]) == (10 * len(results), "stopped")
 
 
-def test_signals_reach_the_parser_or_stop_the_server_whichever_thread_the_kernel_hands_them_to(run):
+def test_signals_work_from_any_thread(run):
     function = run(SIGNALS)
     for kill in (
         "os.kill(os.getpid(), signal.SIGUSR1)",
@@ -185,7 +185,7 @@ def test_signals_reach_the_parser_or_stop_the_server_whichever_thread_the_kernel
     assert function.exit_status() == 0
 
 
-def test_a_handler_that_ends_with_its_time_is_answered_all_the_same(run):
+def test_handler_finishing_at_timeout_gets_response(run):
     """The handler's end and the time limit race for the connection."""
     function = run("import time\ndef handler(seconds): time.sleep(seconds)", TIMEOUT_SECONDS="0.2")
     calls = [function.send_later(0.19 + n / 2000) for n in range(40)]
@@ -193,7 +193,7 @@ def test_a_handler_that_ends_with_its_time_is_answered_all_the_same(run):
     assert function.request("GET", "/readyz").status == 200
 
 
-def test_an_import_does_not_hold_up_the_end(functions):
+def test_import_does_not_block_shutdown(functions):
     stuck = functions.launch("python", {"parser.py": "import time\nprint('importing')\ntime.sleep(3600)"})
     stuck.wait_for_line("importing")
     assert stuck.stop() == 0
@@ -220,7 +220,7 @@ ONE = {"MAX_CONCURRENCY": "1", "TIMEOUT_SECONDS": "0.2"}
     ("", ONE, 3600, (504, 1), "begun"),  # stuck in the main thread
     languages=["python"],
 )
-def test_the_end_waits_for_calls_and_exit_handlers_but_not_for_ever(run, top, env, seconds, ends, printed):
+def test_shutdown_waits_for_invocations_and_atexit(run, top, env, seconds, ends, printed):
     call = (function := run({"parser.py": ENDING.format(top)}, **env)).send_later(seconds)
     function.wait_for_line("begun")
     status = function.exit_status() if env else function.stop()

@@ -1,4 +1,7 @@
-"""Python's own HTTP server: its reader, and slow peers. compared.py has what all languages refuse alike."""
+"""Tests the Python wrapper's HTTP server: request parsing and slow clients.
+
+parity_cases.py has the requests that all languages reject.
+"""
 
 import contextlib
 import functools
@@ -21,7 +24,7 @@ CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
 
 
 def read(*pieces):
-    """Return the requests in these pieces, or the status that refuses them."""
+    """Return the requests parsed from these pieces, or the error status."""
     reader, requests = RequestReader(max_body_bytes=1000), []
     try:
         for piece in pieces:
@@ -74,7 +77,7 @@ def read(*pieces):
     ],
     ids=lambda value: str(value)[-50:],
 )
-def test_a_part_of_a_request_is_waited_for_and_a_malformed_one_is_refused(sent, outcome):
+def test_awaits_partial_and_rejects_malformed_request(sent, outcome):
     assert read(sent) == outcome
     assert read(sent[:-3], sent[-3:-1], sent[-1:]) == outcome, "however it is cut"
 
@@ -84,17 +87,17 @@ REQUESTS = st.tuples(VALUES, st.lists(st.binary(min_size=1, max_size=60), max_si
 
 
 @given(st.lists(REQUESTS, min_size=1, max_size=4), st.integers(1, 2000))
-def test_any_requests_in_any_pieces_come_out_as_they_went_in(requests, size):
+def test_requests_round_trip_in_any_chunking(requests, size):
     stream, sent = b"", []
     for value, parts, in_chunks in requests:
-        whole = b"Content-Length: %d\r\n\r\n%b" % (sum(map(len, parts)), b"".join(parts))
-        stream += HEAD + f"X-A: {value}\r\n".encode() + (chunked(*parts) if in_chunks else whole)
+        with_length = b"Content-Length: %d\r\n\r\n%b" % (sum(map(len, parts)), b"".join(parts))
+        stream += HEAD + f"X-A: {value}\r\n".encode() + (chunked(*parts) if in_chunks else with_length)
         sent.append((value, b"".join(parts)))
-    found = read(*(stream[at : at + size] for at in range(0, len(stream), size)))
-    assert [(one.headers["x-a"], one.body) for one in found] == sent
+    parsed = read(*(stream[at : at + size] for at in range(0, len(stream), size)))
+    assert [(request.headers["x-a"], request.body) for request in parsed] == sent
 
 
-def test_a_response_has_no_line_break_in_a_header():
+def test_rejects_line_break_in_response_header():
     with pytest.raises(ValueError, match="line break"):
         encode(Response(200, ("A: b\r\nC: d",)), keep_alive=True)
 
@@ -124,24 +127,24 @@ def serving(**limits):
         (HEAD + b"Content-Length: 1\r\n" * 2 + b"\r\n" + GET, b"HTTP/1.1 400", b"length is duplicated"),
     ],
 )
-def test_a_silent_a_slow_and_a_refused_peer_are_let_go(sent, begins, told):
+def test_closes_idle_slow_and_invalid_connections(sent, begins, told):
     with serving(idle_seconds=20 if sent else 0.1, head_seconds=0.1, body_seconds=0.1) as send:
-        answer = b"".join(iter(functools.partial(send(sent).recv, 1000), b""))
-    assert answer[:12] == begins
-    assert told in answer
-    assert b"200 OK" not in answer
+        response = b"".join(iter(functools.partial(send(sent).recv, 1000), b""))
+    assert response[:12] == begins
+    assert told in response
+    assert b"200 OK" not in response
 
 
-def test_a_trickle_of_bytes_wins_no_time():
+def test_trickling_does_not_extend_timeout():
     with serving(head_seconds=0.3) as send:
         peer = send(b"G")
         wait_for(lambda: bool(select.select([peer], [], [], 0)[0] or peer.sendall(b"G")))
         assert peer.recv(1000).startswith(b"HTTP/1.1 408")
 
 
-def test_a_full_house_is_said_at_once():
+def test_connection_limit_returns_503():
     with serving(max_connections=1) as send:
         assert send(GET).recv(1000).startswith(b"HTTP/1.1 200")
-        answer = send(b"").recv(1000)
-    assert answer[:12] == b"HTTP/1.1 503"
-    assert b"Retry-After: 1" in answer
+        response = send(b"").recv(1000)
+    assert response[:12] == b"HTTP/1.1 503"
+    assert b"Retry-After: 1" in response

@@ -1,4 +1,4 @@
-"""A Python function as in its image: the wrapper, the parser's code and its environment side by side."""
+"""Runs a Python function with the wrapper, code and environment laid out as in its image."""
 
 import sys
 import venv
@@ -17,12 +17,12 @@ class Function(FunctionProcess):
     def __init__(self, folder: Path, files: dict[str, str], env: dict[str, str] | None = None) -> None:
         add_wrapper("python", folder)
         (folder / "code").mkdir()
-        python, places = sys.executable, {}
+        python, folders = sys.executable, {}
         if any(name.startswith(INSTALLED) for name in files):
             venv.EnvBuilder(symlinks=True).create(folder / "venv")
             python = f"{folder}/venv/bin/python"
             (library,) = folder.glob("venv/lib/python*")
-            places = {"site-packages": library, "bin": folder / "venv"}
+            folders = {"site-packages": library, "bin": folder / "venv"}
         for name, text in files.items():
-            write(places.get(name.partition("/")[0], folder / "code"), {name: text})
+            write(folders.get(name.partition("/")[0], folder / "code"), {name: text})
         super().__init__([python, "wrapper"], folder, env or {})

@@ -1,14 +1,14 @@
-"""Worlds for the console, and browsers of people who are signed in there."""
+"""Fixtures for platforms with a console, and signed-in browsers."""
 
 import pytest
 
-from tests.service.console_world import populated, signed_in
+from tests.service.console_world import populated_platform, signed_in
 from tests.service.shop_world import shop
 
 
 @pytest.fixture
 async def world(tmp_path):
-    yield (world := await populated(tmp_path))
+    yield (world := await populated_platform(tmp_path))
     await world.close()
 
 
@@ -19,8 +19,8 @@ async def ann(world):
 
 @pytest.fixture
 async def hello(empty):
-    """A world where only acme/hello is, which runs: it is there in a fifth of the time."""
-    empty.turn_to("acme/hello")
+    """A platform with only acme/hello, which is running. It starts five times faster."""
+    empty.select_function("acme/hello")
     await empty.deploy()
     return empty
 
@@ -32,7 +32,7 @@ async def author(hello):
 
 @pytest.fixture
 async def shopping(tmp_path):
-    """A world where calls of shop/prices fail."""
+    """A platform where invocations of shop/prices fail."""
     yield (world := await shop(tmp_path, others=0))
     await world.close()
 

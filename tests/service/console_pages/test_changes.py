@@ -1,4 +1,4 @@
-"""What the console changes: a plan first, then the event, with the rights of the session."""
+"""Tests changes in the console: a preview first, then an event with the session's permissions."""
 
 import html
 import re
@@ -6,10 +6,10 @@ import re
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from console.starter_code import load_starter
-from tests.service.console_world import HOSTILE, form_of, shows, words
+from tests.service.console_world import HOSTILE, assert_shows, form_of, page_text
 from tests.service.messages import DELETE, NEWER
 from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
-from tests.service.shop_world import SUBSCRIBERS, answering
+from tests.service.shop_world import SUBSCRIBERS, set_function_response
 
 DEPLOY, PROMOTE, ROLLBACK = (f"{NEWER}command.function.{name}" for name in ("deploy", "promote", "rollback"))
 HELLO, EVENTS, NEW = "/console/functions/acme/hello", "/console/events", "/console/new"
@@ -25,25 +25,27 @@ async def confirm(client, page):
     return await client.post("/console/changes", data=form_of(page, "/console/changes"))
 
 
-async def test_a_change_is_planned_then_done_once_and_outdates_other_plans(author, hello):
+async def test_change_applies_once_and_outdates_other_plans(author, hello):
     hello.put(OTHER_CODE, parser="hello")
     await hello.deploy(OTHER_DIGEST)
     outdated = await plan(author, DELETE)
     planned = await plan(author, ROLLBACK, '{"revision": 1}')
-    shows(planned, "kn-lambda rollback acme/hello 1")
+    assert_shows(planned, "kn-lambda rollback acme/hello 1")
     assert hello.describe()["phase"] == "updating"
 
     first, again = await confirm(author, planned), await confirm(author, planned)
 
-    shows(first, "command.function.rollback rolled_back", "You rolled back to revision 1 as revision 3")
-    shows(again, "command.function.rollback: skipped")
-    assert (first.url.path, words(await author.get(HELLO)).count("Roll back")) == (HELLO, 1)
+    assert_shows(
+        first, "command.function.rollback rolled_back", "You rolled back to revision 1 as revision 3"
+    )
+    assert_shows(again, "command.function.rollback: skipped")
+    assert (first.url.path, page_text(await author.get(HELLO)).count("Roll back")) == (HELLO, 1)
     page = await confirm(author, outdated)
-    assert "The function changed after your preview, so nothing was applied" in words(page)
+    assert "The function changed after your preview, so nothing was applied" in page_text(page)
 
 
-async def test_a_change_that_is_none_or_is_invalid_says_so(author):
-    for type, data, status, said in [
+async def test_reports_noop_or_invalid_change(author):
+    for type, data, status, expected in [
         (f"{NEWER}invoke.sync", "{}", 200, "invoke.sync would invoke acme/hello without changing it"),
         (PROMOTE, "{}", 200, "No changes: revision 1 of lambda-acme-hello will receive all"),
         (PROMOTE, '{"percent": 100}', 200, 'formaction="/console/events" name="as" value="fields"'),
@@ -51,24 +53,24 @@ async def test_a_change_that_is_none_or_is_invalid_says_so(author):
         (DELETE + HOSTILE, "{}", 400, "unknown event type"),
         (ROLLBACK, '{"revision": "nine"}', 400, "nine"),
     ]:
-        shows(await plan(author, type, data), said, status=status)
+        assert_shows(await plan(author, type, data), expected, status=status)
 
 
-async def test_with_the_right_to_operate_one_builds_the_same_code_again_and_no_more(author, hello):
+async def test_operate_permission_allows_only_rebuild(author, hello):
     offers = {"/console": 'href="/console/events"', HELLO: "Delete", EDITOR: "Preview changes"}
     assert all([offer in (await author.get(path)).text for path, offer in offers.items()])
 
-    hello.give("name=ann rights=operate")
+    hello.write_tokens("name=ann rights=operate")
 
     assert not any([offer in (await author.get(path)).text for path, offer in offers.items()])
     retry = f"{NEWER}command.build.retry"
-    for refused in (await plan(author, DELETE), await plan(author, retry, '{"s3_prefix": "draft/"}')):
-        shows(refused, "this token lacks the deploy permission", status=403)
+    for rejected in (await plan(author, DELETE), await plan(author, retry, '{"s3_prefix": "draft/"}')):
+        assert_shows(rejected, "this token lacks the deploy permission", status=403)
     done = await confirm(author, await plan(author, retry, '{"force": true}'))
     assert done.url.path.startswith("/console/builds/")
 
 
-async def test_a_failed_build_is_retried_and_the_new_build_is_cancelled(author, hello):
+async def test_retries_and_cancels_build(author, hello):
     hello.put(OTHER_CODE, parser="hello")
     started = await hello.send(hello.build_start())
     await hello.send(hello.build_failed(started))
@@ -77,21 +79,21 @@ async def test_a_failed_build_is_retried_and_the_new_build_is_cancelled(author, 
     cancel = await confirm(author, build := await confirm(author, retry))
     await confirm(author, cancel)
 
-    shows(retry, "kn-lambda build retry acme/hello")
-    shows(cancel, "kn-lambda build cancel")
-    assert "cancelled" in words(await author.get(build.url.path))
+    assert_shows(retry, "kn-lambda build retry acme/hello")
+    assert_shows(cancel, "kn-lambda build cancel")
+    assert "cancelled" in page_text(await author.get(build.url.path))
 
 
-async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason(ann, world):
+async def test_shows_and_rejects_pending_plan(ann, world):
     address = f"/console/plans/{world.plan_id}"
-    shows(await ann.get("/console"), 'Plans <span class="count">1<')
+    assert_shows(await ann.get("/console"), 'Plans <span class="count">1<')
     assert 'class="count"' not in (await ann.get("/console", headers={"sec-fetch-mode": "same-origin"})).text
-    shows(
+    assert_shows(
         await ann.get("/console/plans"),
         "globex/ reports Someone wants to delete it , 31 January "
         "deletes: the function (revision 1); cost: up to $33.67 per month less",
     )
-    shows(
+    assert_shows(
         await ann.get(address),
         "required by gate no-deleting Deletes: the function (revision 1). Planned changes",
         "delete Service knative-lambda-local/lambda-globex-reports",
@@ -102,22 +104,22 @@ async def test_a_waiting_plan_is_shown_with_its_steps_and_rejected_with_a_reason
 
     await ann.post(f"{address}/reject", data={"reason": "still needed"})
 
-    shows(await ann.get("/console/plans"), "No plans are pending approval")
+    assert_shows(await ann.get("/console/plans"), "No plans are pending approval")
     assert "ann rejected this change to globex/reports: still needed" in (await ann.get(address)).text
-    shows(await ann.get("/console/functions/globex/reports"), "still needed")
+    assert_shows(await ann.get("/console/functions/globex/reports"), "still needed")
 
 
-async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(ann, world):
-    world.turn_to("acme/hello", OTHER_CODE)
+async def test_other_user_approves_by_id_prefix(ann, world):
+    world.select_function("acme/hello", OTHER_CODE)
     await world.deploy(OTHER_DIGEST)
     parked = await confirm(ann, await plan(ann, DELETE))
-    shows(parked, "another user must approve it")
-    assert "Approve" not in words(parked)
+    assert_shows(parked, "another user must approve it")
+    assert "Approve" not in page_text(parked)
     assert (await ann.post(f"{parked.url.path}/approve")).status_code == 403
 
-    world.give("name=bob rights=approve")
+    world.write_tokens("name=bob rights=approve")
 
-    assert "Approve" in words(await ann.get(parked.url.path))
+    assert "Approve" in page_text(await ann.get(parked.url.path))
     for id, name, phase in [
         (parked.url.path.removeprefix("/console/plans/")[:13], "acme/hello", "deleted"),
         (world.plan_id[5:10], "globex/reports", "updating"),
@@ -127,34 +129,34 @@ async def test_a_plan_is_approved_by_another_person_and_by_six_digits_of_its_id(
         assert world.describe(FunctionId(*name.split("/")))["phase"] == phase
 
 
-def typed(page):
+def editor_fields(page):
     """Return the editor's fields, as a browser would send them."""
     areas = re.findall(r'<textarea name="([^"]+)"[^>]*>\n(.*?)</textarea>', page.text, re.DOTALL)
     return {**form_of(page, EDITOR), **{name: html.unescape(text) for name, text in areas}}
 
 
-async def test_edited_code_and_earlier_revisions_are_compared_with_what_runs_by_now(author, hello):
-    mine = typed(await author.get(EDITOR))
+async def test_editor_diffs_against_current_revision(author, hello):
+    mine = editor_fields(await author.get(EDITOR))
     mine["file:parser.py"] = f"# {HOSTILE}\ndef handler(event): return 3\n"
     page = await author.post(EDITOR, data=mine)
-    shows(page, "\N{MINUS SIGN} return event", "+ def handler(event): return 3")
+    assert_shows(page, "\N{MINUS SIGN} return event", "+ def handler(event): return 3")
     hello.put(OTHER_CODE + f"# {HOSTILE}\n".encode(), parser="hello")
     await hello.deploy()
 
     late = await author.post(EDITOR, data=mine)
 
-    shows(late, "while you were editing, so your changes were not deployed", "- return 2")
-    assert typed(late)["file:parser.py"] == mine["file:parser.py"]
-    shows(planned := await author.post(EDITOR, data=typed(late)), "This is a preview")
+    assert_shows(late, "while you were editing, so your changes were not deployed", "- return 2")
+    assert editor_fields(late)["file:parser.py"] == mine["file:parser.py"]
+    assert_shows(planned := await author.post(EDITOR, data=editor_fields(late)), "This is a preview")
     assert (await confirm(author, planned)).url.path.startswith("/console/builds/")
 
-    shows(await author.get(EDITOR), HOSTILE)
-    shows(earlier := await author.get(f"{EDITOR}?revision=1"), "- return 2", "readonly")
+    assert_shows(await author.get(EDITOR), HOSTILE)
+    assert_shows(earlier := await author.get(f"{EDITOR}?revision=1"), "- return 2", "readonly")
     assert "Preview changes" not in earlier.text
     assert [await author.status(f"{EDITOR}?revision={number}") for number in "9x"] == [404, 400]
 
 
-async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_once(author, hello):
+async def test_new_function_deploys_from_template(author, hello):
     for template, language, *shown in [
         ("call", "go", "parser.go", "Hello, "),
         ("event", "typescript", "parser.ts", 'name="on" value="order.created"'),
@@ -163,21 +165,23 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
         ("request", "python", "parser.py", 'name="template" value="http"'),
         ("poem", "cobol", "parser.py", "Hello, "),
     ]:
-        shows(await author.get(f"{NEW}?template={template}&language={language}"), *shown, 'value="acme/"')
-    given = {
+        assert_shows(
+            await author.get(f"{NEW}?template={template}&language={language}"), *shown, 'value="acme/"'
+        )
+    form = {
         "name": "acme/vat",
         "language": "python",
         "code": load_starter("call", "python").code,
         "packages": "",
     }
-    given |= {"variables": "CURRENCY=CHF\nRATE = 8.1 ", "schedule": "0 2 * * *", "timeout": "20"}
+    form |= {"variables": "CURRENCY=CHF\nRATE = 8.1 ", "schedule": "0 2 * * *", "timeout": "20"}
 
-    page = await author.post(NEW, data={**given, "reason": "adds VAT"})
+    page = await author.post(NEW, data={**form, "reason": "adds VAT"})
 
-    shows(page, "The first revision is building")
-    found = await hello.automation.describe(FunctionId("acme", "vat"))
-    wanted = found["configuration"]
-    assert (page.url.path, found["events"][0]["reason"]) == ("/console/functions/acme/vat", "adds VAT")
+    assert_shows(page, "The first revision is building")
+    function = await hello.automation.describe(FunctionId("acme", "vat"))
+    wanted = function["configuration"]
+    assert (page.url.path, function["events"][0]["reason"]) == ("/console/functions/acme/vat", "adds VAT")
     assert wanted["env"] == {"CURRENCY": "CHF", "HANDLER_EVENT": "data", "RATE": "8.1"}
     assert (wanted["timeout_seconds"], wanted["schedules"][0]["schedule"]) == (20, "0 2 * * *")
     for template, setting, on in [("event", "on", "order.paid"), ("workflow", "durable", "")]:
@@ -188,8 +192,8 @@ async def test_a_new_function_begins_with_code_that_answers_and_is_deployed_at_o
         assert hello.describe(FunctionId("acme", template))["configuration"][setting]
 
 
-async def test_a_refused_function_keeps_its_form_and_a_deleted_one_frees_its_name(author, hello):
-    for changed, why in [
+async def test_rejected_new_function_keeps_form(author, hello):
+    for changed, message in [
         ({"name": "acme/hello"}, "acme/hello already exists"),
         ({"name": "vat"}, "must be TENANT/NAME"),
         ({"name": "a b/c"}, "must be TENANT/NAME"),
@@ -199,41 +203,47 @@ async def test_a_refused_function_keeps_its_form_and_a_deleted_one_frees_its_nam
         ({"language": "cobol"}, "allowed: python, nodejs, typescript, go"),
         ({"template": "poem"}, "unknown template 'poem'"),
     ]:
-        given = {"name": "acme/vat", "code": f"# {HOSTILE}\ndef handler(event): ...", **changed}
-        shows(await author.post(NEW, data=given), why, f"# {HOSTILE}", f'value="{given["name"]}"', status=400)
+        form = {"name": "acme/vat", "code": f"# {HOSTILE}\ndef handler(event): ...", **changed}
+        assert_shows(
+            await author.post(NEW, data=form), message, f"# {HOSTILE}", f'value="{form["name"]}"', status=400
+        )
 
     await hello.send(hello.delete())
-    given = {"name": "acme/hello", "language": "go", "code": load_starter("call", "go").code}
-    assert (await author.post(NEW, data=given)).url.path == HELLO
+    form = {"name": "acme/hello", "language": "go", "code": load_starter("call", "go").code}
+    assert (await author.post(NEW, data=form)).url.path == HELLO
 
 
-async def test_a_function_is_called_with_a_payload_that_stays_in_the_form(author, hello):
+async def test_invoke_form_keeps_payload(author, hello):
     async def call(payload, function="acme/hello"):
         return await author.post("/console/call", data={"function": function, "payload": payload})
 
-    shows(await author.get("/console/call?function=acme/hello"), 'name="function" value="acme/hello"')
-    for function, payload, status, why in [
+    assert_shows(await author.get("/console/call?function=acme/hello"), 'name="function" value="acme/hello"')
+    for function, payload, status, message in [
         ("acme/hello", "{", 400, "payload: malformed JSON at line 1 column 2"),
         ("acme/nobody", "1", 404, "there is no function acme/nobody"),
         ("", "1", 400, "namespace: missing"),
     ]:
-        shows(await call(payload, function), why, f"\n{payload}</textarea>", status=status)
+        assert_shows(await call(payload, function), message, f"\n{payload}</textarea>", status=status)
 
-    answering(hello, 200, result={"statusCode": 200, "body": {"said": HOSTILE}})
+    set_function_response(hello, 200, result={"statusCode": 200, "body": {"said": HOSTILE}})
     page = await call('{"a": 1}')
-    shows(page, f'"said": "{HOSTILE}"', '{"a": 1}</textarea>', """kn-lambda invoke acme/hello '{"a": 1}'""")
-    assert re.search(r"Response after [\d.]+ ms", words(page))
+    assert_shows(
+        page, f'"said": "{HOSTILE}"', '{"a": 1}</textarea>', """kn-lambda invoke acme/hello '{"a": 1}'"""
+    )
+    assert re.search(r"Response after [\d.]+ ms", page_text(page))
     ((_, event, _),) = hello.functions.called
     assert (event["type"], event["data"]["payload"]) == (f"{NEWER}invoke.sync", {"a": 1})
 
-    answering(hello, 422, error={"code": "RUNTIME_ERROR", "message": "no such order", "stack": "line 3"})
-    text = words(page := await call(""))
+    set_function_response(
+        hello, 422, error={"code": "RUNTIME_ERROR", "message": "no such order", "stack": "line 3"}
+    )
+    text = page_text(page := await call(""))
     assert re.search('href="/console/runs/[0-9a-f]{16}"', page.text)
     assert re.search(r"no such order The function returned status 422 after [\d.]+ ms\. View failure", text)
     assert "Stack trace line 3" in text
 
 
-async def test_every_served_type_and_no_other_has_a_form(author):
+async def test_only_accepted_types_have_forms(author):
     types = re.findall(r'href="/console/events\?type=([^"]+)"', (await author.get(EVENTS)).text)
 
     assert (sorted(types), types[0]) == (sorted(ACCEPTED_TYPES), DEPLOY)
@@ -247,7 +257,7 @@ INLINE = {"type": DEPLOY, ".spec.source.type": "inline", ".spec.runtime.language
 INLINE[".spec.source.inline.code"] = f"def handler(event):\n    return 2 < 3  # {HOSTILE}\n"
 
 
-async def test_a_form_is_planned_or_keeps_its_values_beside_their_errors_as_fields_or_as_json(author):
+async def test_event_form_previews_or_shows_errors(author):
     soon = INLINE | {".spec.timeoutSeconds": "soon"}
     for typed, status, *texts in [
         (INLINE | {".spec.timeoutSeconds": "30"}, 200, "No changes have been made", '"timeoutSeconds": 30'),
@@ -260,17 +270,20 @@ async def test_a_form_is_planned_or_keeps_its_values_beside_their_errors_as_fiel
         ({"data": '{"percent": 60}', "as": "fields"}, 200, 'name=".percent"', 'value="60"'),
     ]:
         page = await author.post(EVENTS, data={"type": PROMOTE, "subject": "acme/hello", **typed})
-        shows(page, *texts, status=status)
+        assert_shows(page, *texts, status=status)
 
-    for data, why in {'{"percent": 60, "more": 1}': "the form cannot show", "{": "malformed JSON"}.items():
+    for data, message in {
+        '{"percent": 60, "more": 1}': "the form cannot show",
+        "{": "malformed JSON",
+    }.items():
         page = await author.get(EVENTS, params={"type": PROMOTE, "data": data})
-        shows(page, f"{data}</textarea>", why, status=page.status_code)
+        assert_shows(page, f"{data}</textarea>", message, status=page.status_code)
 
 
-async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(reader, empty):
-    empty.give("rights=deploy")
+async def test_custom_event_lists_subscribers(reader, empty):
+    empty.write_tokens("rights=deploy")
     empty.automation.subscribers.replace(SUBSCRIBERS)
-    for typed, status, told in [
+    for typed, status, expected in [
         (
             {},
             200,
@@ -283,5 +296,5 @@ async def test_an_event_of_ones_own_is_sent_and_its_takers_are_named(reader, emp
         ({"data": "{"}, 400, "data: malformed JSON"),
     ]:
         page = await reader.post(EVENTS, data={"own": "order.created", "team": "shop", "data": "{}", **typed})
-        shows(page, told, "price.* triggers shop/labels", status=status)
+        assert_shows(page, expected, "price.* triggers shop/labels", status=status)
         assert ("Event sent" in page.text) == (status == 200)

@@ -1,4 +1,4 @@
-"""Graphs of calls on functions' pages and in their list, from a server that answers as Prometheus does.
+"""Tests the invocation graphs against a fake Prometheus.
 
 https://prometheus.io/docs/prometheus/latest/querying/api/#range-queries
 """
@@ -15,27 +15,27 @@ from automation.adapters import observability as adapter
 from automation.calls import statistics
 from components.settings.functions import FunctionSettings
 from tests.service.clients import eventually
-from tests.service.console_world import HOSTILE, shows, words
+from tests.service.console_world import HOSTILE, assert_shows, page_text
 from tests.service.rest_world import client_of
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 
 PAGE = "/console/functions/tp1/p1"
 
 
 @pytest.fixture
 def prometheus(other_program):
-    """Has `series`, a list of (labels, value of each step); `is_quick` holds its answers back."""
+    """Serves `series`, a list of (labels, value per step). Responses wait for `is_quick`."""
 
-    def answer(request):
+    def respond(request):
         assert request.path == "/api/v1/query_range"
         other_program.is_quick.wait(20)
         start, end, step = (float(request.query[name]) for name in ("start", "end", "step"))
         moments = [start + step * at for at in range(int((end - start) / step + 1e-6) + 1)]
         series = other_program.series
-        found = [{"metric": labels, "values": [[at, one] for at in moments]} for labels, one in series]
-        return Answer(200, {"status": "success", "data": {"resultType": "matrix", "result": found}})
+        matrix = [{"metric": labels, "values": [[at, value] for at in moments]} for labels, value in series]
+        return Response(200, {"status": "success", "data": {"resultType": "matrix", "result": matrix}})
 
-    other_program.handler, other_program.series, other_program.is_quick = answer, [], threading.Event()
+    other_program.handler, other_program.series, other_program.is_quick = respond, [], threading.Event()
     other_program.is_quick.set()
     yield other_program
     other_program.is_quick.set()
@@ -51,15 +51,15 @@ async def client(prometheus, make, monkeypatch):
     return client_of(world)
 
 
-def of_the_hour(prometheus):
-    return [one.query for one in prometheus.requests if one.query["step"] != "3600"]
+def hourly_queries(prometheus):
+    return [request.query for request in prometheus.requests if request.query["step"] != "3600"]
 
 
 def chart(page):
     return ElementTree.fromstring(re.search(r"(?s)<svg.*?</svg>", page.text)[0])
 
 
-async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client, prometheus, monkeypatch):
+async def test_list_graph_uses_one_cached_query(client, prometheus, monkeypatch):
     monkeypatch.setattr(statistics, "CACHE_SECONDS", 0)
     monkeypatch.setattr(adapter, "time", clock := SimpleNamespace(time=lambda: 1_700_000_123.0))
     function = {"function": "lambda-tp1-p1"}
@@ -67,42 +67,43 @@ async def test_the_list_has_a_day_of_calls_from_one_query_in_five_minutes(client
 
     *_, page = [await client.get("/console") for _ in range(3)]
 
-    shows(page, "Last 24 hours Invocations tp1/ p1")
+    assert_shows(page, "Last 24 hours Invocations tp1/ p1")
     assert chart(page).get("aria-label") == "1,248 invocations, 48 failed"
-    assert ([bars.get("d").count("M") for bars in chart(page)], "1,248" in words(page)) == ([24, 24], True)
-    (asked,) = [one.query for one in prometheus.requests]
-    assert (float(asked["start"]) + 23 * 3600, float(asked["end"])) == (1_700_000_100, 1_700_000_100)
+    assert ([bars.get("d").count("M") for bars in chart(page)], "1,248" in page_text(page)) == (
+        [24, 24],
+        True,
+    )
+    (query,) = [request.query for request in prometheus.requests]
+    assert (float(query["start"]) + 23 * 3600, float(query["end"])) == (1_700_000_100, 1_700_000_100)
 
     clock.time = lambda: 1_700_000_400.0
-    prometheus.handler = lambda request: Answer(400, {"status": "error", "error": HOSTILE})
-    shows(page := await client.get("/console"), "tp1/")
+    prometheus.handler = lambda request: Response(400, {"status": "error", "error": HOSTILE})
+    assert_shows(page := await client.get("/console"), "tp1/")
     assert "Last 24 hours" not in page.text
-    shows(await client.get(PAGE), f"Unavailable: cannot query Prometheus for invocations: {HOSTILE}")
+    assert_shows(await client.get(PAGE), f"Unavailable: cannot query Prometheus for invocations: {HOSTILE}")
 
 
-async def test_a_graph_has_the_last_hour_from_one_query_that_holds_no_page_up(
-    client, prometheus, monkeypatch
-):
+async def test_hour_graph_does_not_block_page(client, prometheus, monkeypatch):
     values = {"calls": "12", "errors": "1", "median": "0.0123", "slow": "NaN", "instances": "2"}
     prometheus.series = [({"series": name}, value) for name, value in values.items()]
-    for is_quick, fresh_seconds, said, queries in [
+    for is_quick, fresh_seconds, expected, queries in [
         *[(False, 60, "Unavailable: invocation statistics are being computed", 1)] * 2,
         (True, 60, "Invocations 720 Failed 60 Replicas 2 12 per minute", 1),
-        (False, 0, "in the last hour, peaking at 12: 720, of which 60 failed.", 2),  # what was known before
+        (False, 0, "in the last hour, peaking at 12: 720, of which 60 failed.", 2),  # the cached result
     ]:
         monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 10 if is_quick else 0.02)
         monkeypatch.setattr(statistics, "CACHE_SECONDS", fresh_seconds)
         prometheus.is_quick.set() if is_quick else prometheus.is_quick.clear()
 
-        shows(page := await client.get(PAGE), said)
-        await client.get("/console")  # whose own query takes the place of no other
+        assert_shows(page := await client.get(PAGE), expected)
+        await client.get("/console")  # its query must not evict the other
 
-        await eventually(lambda queries=queries: len(of_the_hour(prometheus)) == queries)
-    assert 'function="lambda-tp1-p1"' in of_the_hour(prometheus)[0]["query"]
+        await eventually(lambda queries=queries: len(hourly_queries(prometheus)) == queries)
+    assert 'function="lambda-tp1-p1"' in hourly_queries(prometheus)[0]["query"]
     assert not re.search(r"<style| style=| on[a-z]+=", page.text)
 
     prometheus.series = []
     prometheus.is_quick.set()
     monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 10)
-    while "No invocations in the last hour." not in words(await client.get(PAGE)):
+    while "No invocations in the last hour." not in page_text(await client.get(PAGE)):
         await asyncio.sleep(0.01)

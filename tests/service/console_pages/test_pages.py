@@ -16,9 +16,9 @@ from service.console_pages.failed_code import excerpt, find_step_location
 from service.console_pages.functions import FunctionGroups
 from service.console_pages.responses import SharedQuery
 from service.rest import environment
-from tests.automation.fakes import BEGAN
+from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
-from tests.service.console_world import HOSTILE, PAGES, shows, words
+from tests.service.console_world import HOSTILE, PAGES, assert_shows, page_text
 from tests.service.messages import binary
 from tests.service.rest_world import client_of
 from tests.service.shop_world import PAGE
@@ -32,20 +32,20 @@ HEADERS |= {"cache-control": "no-store", "referrer-policy": "same-origin"}
 HELLO, PLATFORM = "/console/functions/acme/hello", "/console/platform"
 
 
-async def test_pages_have_a_strict_content_policy_and_texts_of_users_are_never_markup(ann, world):
+async def test_pages_have_csp_and_escape_user_text(ann, world):
     for path in (*PAGES, PLATFORM, "/console/functions/acme/nobody", "/console/sign-in"):
         page = await ann.get(path)
         assert HEADERS.items() <= dict(page.headers).items(), path
         assert not re.search(r'<style|<script(?! type="module" src=)| style=| on[a-z]+=', page.text), path
 
     failed = await ann.get("/console/functions/acme/resize")
-    shows(failed, HOSTILE, f"kn-lambda build logs {world.failed_build}")
-    shows(await ann.get(f"/console/builds/{world.failed_build}"), HOSTILE)
+    assert_shows(failed, HOSTILE, f"kn-lambda build logs {world.failed_build}")
+    assert_shows(await ann.get(f"/console/builds/{world.failed_build}"), HOSTILE)
     assert "&#34;&gt;&lt;b id=injected&gt;" in (await ann.get("/console", params={"q": f'">{HOSTILE}'})).text
 
 
-async def test_errors_are_pages(reader):
-    for path, status, said in [
+async def test_errors_render_as_pages(reader):
+    for path, status, expected in [
         ("/console/functions/acme/nobody", 404, "there is no function acme/nobody"),
         ("/console/functions/%3Cb%3E/x", 404, "allowed: 1 to 63 letters"),
         ("/console/builds/build-0", 404, "build not found"),
@@ -54,11 +54,11 @@ async def test_errors_are_pages(reader):
         ("/console?phase=gone", 400, "phase"),
         ("/console/nothing/here", 404, "the console has no page at this URL"),
     ]:
-        shows(page := await reader.get(path), said, status=status)
+        assert_shows(page := await reader.get(path), expected, status=status)
         assert page.headers["content-type"].startswith("text/html")
 
 
-async def test_static_files_are_immutable_and_nothing_is_served_where_the_console_is_off(reader, serve):
+async def test_static_files_are_immutable_and_need_console(reader, serve):
     address = re.search(r'href="(/console/static/console.css[^"]+)"', (await reader.get("/console")).text)[1]
 
     headers = (await reader.get(address)).headers
@@ -68,76 +68,76 @@ async def test_static_files_are_immutable_and_nothing_is_served_where_the_consol
     assert (await serve().status("/console"), await serve().status(address)) == (404, 404)
 
 
-async def test_the_list_has_the_state_of_each_function_and_is_filtered_page_by_page(ann):
+async def test_list_shows_states_filters_and_paginates(ann):
     page = await ann.get("/console")
 
-    shows(page, f"acme/ resize The last build failed : {HOSTILE}")
-    shows(page, "globex/ reports A change is pending approval : ")
+    assert_shows(page, f"acme/ resize The last build failed : {HOSTILE}")
+    assert_shows(page, "globex/ reports A change is pending approval : ")
     order = "2 need attention .* resize .* 2 in progress .* hello Revision 1 is not ready .* invoice A build"
-    assert re.search(order, words(page))
+    assert re.search(order, page_text(page))
     for address, names in {
         "/console?q=HELLO&phase=": ["acme/hello"],
         "/console?q=&phase=failed": ["acme/resize"],
         "/console?q=acme&limit=2": ["acme/hello", "acme/invoice", "acme/resize"],
     }.items():
-        found = []
+        rows = []
         while address:
             text = html.unescape((await ann.get(address)).text)
-            found += re.findall(r'<tr id="([^"]+)"', text)
+            rows += re.findall(r'<tr id="([^"]+)"', text)
             address = "".join(re.findall(r'href="([^"]+)" rel="next"', text))
-        assert sorted(found) == names
-    shows(await ann.get("/console?q=nobody"), "No matching functions")
+        assert sorted(rows) == names
+    assert_shows(await ann.get("/console?q=nobody"), "No matching functions")
 
 
 @pytest.fixture
 async def summaries(hello):
     """Thirty functions that run: calls of p03 fail, and Ada has deployed p04."""
     hello.ready()
-    sound = function_list.summary(hello.automation.state(hello.function))
-    found = [{**sound, "parser_id": f"p{number:02}"} for number in range(30)]
+    healthy = function_list.summary(hello.automation.state(hello.function))
+    items = [{**healthy, "parser_id": f"p{number:02}"} for number in range(30)]
     failing = Condition(reason=Reason.CALLS_FAILED, title="2 calls failed", cause="KeyError: 'vat'")
-    found[3]["status"] = {"state": "failing", "conditions": [failing.as_json()]}
-    found[4]["deployed"] = {"at": hello.clock().isoformat(), "by": "Ada", "change": "fix rounding"}
-    return found
+    items[3]["status"] = {"state": "failing", "conditions": [failing.as_json()]}
+    items[4]["deployed"] = {"at": hello.clock().isoformat(), "by": "Ada", "change": "fix rounding"}
+    return items
 
 
-async def test_a_long_list_begins_with_what_is_wrong_and_folds_the_rest(summaries, author, monkeypatch):
+async def test_long_list_shows_problems_first(summaries, author, monkeypatch):
     first, second = (FunctionGroups.of(summaries, limit=10, after=after) for after in ("", "acme/p10"))
 
     assert [(row.name, row.why["title"]) for row in first.wrong] == [("acme/p03", "2 calls failed")]
     assert (len(first.fine), first.others, first.after) == (10, 29, "acme/p10")
     assert (second.wrong, second.fine[0].name) == ((), "acme/p11")
     for text, name in {"ADA": "p04", "rounding": "p04", "p04": "p04", "keyerror": "p03"}.items():
-        found = FunctionGroups.of(summaries, text=text, limit=100)
-        assert [row.name for row in (*found.wrong, *found.fine)] == [f"acme/{name}"]
+        listing = FunctionGroups.of(summaries, text=text, limit=100)
+        assert [row.name for row in (*listing.wrong, *listing.fine)] == [f"acme/{name}"]
     lists = {others: FunctionGroups.of(summaries[: others + 1], limit=100) for others in (12, 13)}
     for others, query, is_folded in [(13, "", True), (12, "", False), (13, "?q=p", False)]:
         monkeypatch.setattr(FunctionGroups, "of", lambda *_, others=others, **__: lists[others])
         assert ('<details id="folded">' in (await author.get(f"/console{query}")).text) == is_folded
 
 
-async def test_a_query_is_made_once_for_many_tabs():
+async def test_concurrent_queries_are_shared():
     shared = SharedQuery(read := AsyncMock(side_effect=lambda query: [query]))
 
-    found = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
+    results = await asyncio.gather(*map(shared.get, "a" * 100 + "b"))
 
-    assert (read.await_count, found[0] is found[99], found[100]) == (2, True, ["b"])
+    assert (read.await_count, results[0] is results[99], results[100]) == (2, True, ["b"])
 
 
-async def test_a_check_for_drift_shows_objects_that_others_changed(author, hello):
-    shows(await author.post(f"{HELLO}/drift"), "Drift none detected")
+async def test_drift_check_shows_changed_objects(author, hello):
+    assert_shows(await author.post(f"{HELLO}/drift"), "Drift none detected")
 
     del hello.cluster.objects[next(key for key in hello.cluster.objects if key[0] == "ConfigMap")]
 
-    shows(page := await author.post(f"{HELLO}/drift"), "Drift Object Expected Actual")
-    assert "gone" in words(page)
+    assert_shows(page := await author.post(f"{HELLO}/drift"), "Drift Object Expected Actual")
+    assert "gone" in page_text(page)
 
 
-async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(mia, monkeypatch):
+async def test_function_page_shows_failures_flow_and_log(mia, monkeypatch):
     monkeypatch.setattr("automation.calls.statistics.MAX_WAIT_SECONDS", 20)
     page = await mia.get(PAGE)
 
-    shows(
+    assert_shows(
         page,
         "3 invocations failed since revision 2 KeyError: 'vat' in parser.py, line 8",
         "after a change by Ada. Revision 1 did not have this failure. Roll back to revision 1",
@@ -150,18 +150,18 @@ async def test_a_function_in_use_shows_failures_authors_neighbours_and_its_log(m
     assert re.search(
         r"Event flow order\.created shop/checkout 2,\d{3} per hour rate\.changed not emitted by any function "
         r"shop/prices price\.set shop/labels 2,\d{3} per hour audit no subscribers ",
-        words(page),
+        page_text(page),
     )
-    shows(await mia.get("/console"), "3 invocations failed")
-    shows(await mia.get(f"{PAGE}?day"), "Invocations per hour in the last day", "of which 3 failed")
-    shows(await mia.get(f"{PAGE}?log=nope"), "No matches in the last 8 log lines")
-    shows(found := await mia.get(f"{PAGE}?log=ORDER 10492"), "order 10492: 2 items")
-    assert "order 10493" not in words(found)
+    assert_shows(await mia.get("/console"), "3 invocations failed")
+    assert_shows(await mia.get(f"{PAGE}?day"), "Invocations per hour in the last day", "of which 3 failed")
+    assert_shows(await mia.get(f"{PAGE}?log=nope"), "No matches in the last 8 log lines")
+    assert_shows(filtered := await mia.get(f"{PAGE}?log=ORDER 10492"), "order 10492: 2 items")
+    assert "order 10493" not in page_text(filtered)
 
 
-async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
+async def test_shows_recent_log_while_loki_is_down(make):
     def lines(function, since, tail):
-        yield PodLine((BEGAN + 1) * 10**9, "gone", 1, "kept")
+        yield PodLine((START_EPOCH + 1) * 10**9, "gone", 1, "kept")
         raise DependencyUnavailable("Loki is away")
 
     world = make(console=True, parts={"collected_logs": Mock(lines=lines)})
@@ -170,7 +170,7 @@ async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
 
     page = await client_of(world).get("/console/functions/tp1/p1?log=order=17")
 
-    shows(page, "charged order=17", "earlier lines: Loki is away")
+    assert_shows(page, "charged order=17", "earlier lines: Loki is away")
 
 
 @cases(
@@ -179,7 +179,7 @@ async def test_present_lines_are_shown_while_earlier_ones_cannot_be_read(make):
     (8, ()),
     (0, ()),
 )
-def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, shown):
+def test_code_excerpt_trims_blank_lines(line, shown):
     assert (excerpt("a\n\n\nb\nc\n\nd\n", line), excerpt("", line)) == (shown, ())
 
 
@@ -189,15 +189,17 @@ def test_code_is_shown_around_its_line_without_empty_ones_at_the_ends(line, show
     ({"a.py": "'pay'\n'pay'"}, None),
     ({"a.py": "pay()"}, None),
 )
-def test_a_step_is_found_in_the_code_by_its_name(texts, place):
+def test_locates_step_in_code_by_name(texts, place):
     assert find_step_location(texts, "pay") == place
 
 
-async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(reader, empty, monkeypatch):
-    await reader.tell(binary(data={}), "/events")
+async def test_platform_page_suggests_doctor_on_failure(reader, empty, monkeypatch):
+    await reader.post_event(binary(data={}), "/events")
     page = await reader.get(PLATFORM)
-    shows(page, "This replica ready", "storage available", "Processed 0 Rejected 1 Rate limited 0 Failed 0")
-    assert "kn-lambda" not in words(page)
+    assert_shows(
+        page, "This replica ready", "storage available", "Processed 0 Rejected 1 Rate limited 0 Failed 0"
+    )
+    assert "kn-lambda" not in page_text(page)
 
     check = AsyncMock(return_value={"storage": f"no bucket {HOSTILE}", "state": "ok"})
     empty.automation.ready = check
@@ -208,14 +210,16 @@ async def test_the_platform_names_a_command_only_for_a_dependency_that_fails(rea
     monkeypatch.setattr(health, "CACHE_SECONDS", 0)
     monkeypatch.setattr(environment, "CACHE_SECONDS", 0)
     page = await reader.get(PLATFORM)
-    shows(page, "This replica not ready", f"storage unavailable no bucket {HOSTILE}", "kn-lambda doctor")
+    assert_shows(
+        page, "This replica not ready", f"storage unavailable no bucket {HOSTILE}", "kn-lambda doctor"
+    )
     assert check.await_count > 2
 
 
-async def test_the_platform_has_builds_that_run_and_wait_unless_the_cluster_is_away(make):
+async def test_platform_page_shows_build_queue(make):
     browser = client_of(world := make(console=True, settings={"build_limit": 1}))
     for name in ("first", "second", "third"):
-        world.turn_to(f"acme/{name}")
+        world.select_function(f"acme/{name}")
         await world.send(world.build_start())
         world.clock.forward(seconds=10)
     await asyncio.to_thread(world.build_starter.round)
@@ -223,13 +227,13 @@ async def test_the_platform_has_builds_that_run_and_wait_unless_the_cluster_is_a
 
     page = await browser.get(PLATFORM)
 
-    builds = re.findall(r"(running|queued, position \d) build-\S+ acme/(\w+)", words(page))
+    builds = re.findall(r"(running|queued, position \d) build-\S+ acme/(\w+)", page_text(page))
     assert builds == [("running", "first"), ("queued, position 1", "second"), ("queued, position 2", "third")]
     links = re.findall(r'href="(/console/builds/[^"]+)"', page.text)
     assert [await browser.status(link) for link in links] == [200] * 3
     world.observer.jobs = Mock(side_effect=DependencyUnavailable("the API server does not answer"))
     world.clock.forward(seconds=60)
-    shows(
+    assert_shows(
         await browser.get(PLATFORM),
         "The build queue is unavailable: the API server does not answer",
         "kn-lambda doctor",

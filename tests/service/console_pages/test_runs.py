@@ -1,4 +1,4 @@
-"""Failed calls on the console: on their function's page, on a page of their own, and sent again."""
+"""Tests how the console shows and retries failed invocations."""
 
 import datetime
 import json
@@ -11,13 +11,13 @@ from automation.events.model import FunctionId
 from automation.runs.record import REQUESTED, STARTED, SUCCEEDED, Entry, TriggeringEvent
 from service.console_pages import runs
 from tests.automation.tables import cases
-from tests.service.console_world import HOSTILE, follow, press, shows, words
-from tests.service.shop_world import PAGE, PRICES, answering, orders
+from tests.service.console_world import HOSTILE, assert_shows, follow, page_text, submit_confirmation
+from tests.service.shop_world import PAGE, PRICES, orders, set_function_response
 
 
-async def test_a_failed_run_shows_its_code_data_and_log_and_the_outcome_of_its_retries(mia, shopping):
+async def test_failed_run_shows_code_data_and_retries(mia, shopping):
     path = f"/console/runs/{shopping.failed}"
-    shows(
+    assert_shows(
         await mia.get(path),
         "Order 10451",
         '<mark><i>8</i>    return round(net * (1 + order["vat"]), 2)</mark>',
@@ -26,96 +26,94 @@ async def test_a_failed_run_shows_its_code_data_and_log_and_the_outcome_of_its_r
         "order 10451: 1 item",
         "Ada deployed revision 2, 26 min ago : fix rounding",
     )
-    answering(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "KeyError: 'vat'"})
-    shows(await mia.post(f"{path}/retry"), "You retried it", "Retry on revision 2")
+    set_function_response(shopping, 422, error={"code": "RUNTIME_ERROR", "message": "KeyError: 'vat'"})
+    assert_shows(await mia.post(f"{path}/retry"), "You retried it", "Retry on revision 2")
 
-    answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
-    shows(page := await mia.post(f"{path}/retry"), "A retry succeeded")
+    set_function_response(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
+    assert_shows(page := await mia.post(f"{path}/retry"), "A retry succeeded")
 
     assert (page.url.path, orders(shopping)) == (path, [10451] * 2)
-    assert "Retry on revision" not in words(page)
+    assert "Retry on revision" not in page_text(page)
 
 
-async def test_a_run_without_its_event_is_not_retried_and_its_texts_are_never_markup(mia, shopping):
+async def test_run_without_event_cannot_be_retried(mia, shopping):
     hostile = dict.fromkeys(("message", "subject", "stack"), HOSTILE)
     run = f"/console/runs/{shopping.fail_call(PRICES, 8, 2, 0, kept=False, more=9, **hostile)}"
 
-    refused = await mia.post(f"{run}/retry")
+    rejected = await mia.post(f"{run}/retry")
 
-    shows(
-        refused,
+    assert_shows(
+        rejected,
         "Could not retry the run: the event of this invocation is not stored",
         "Show event data",
         status=409,
     )
-    shows(await mia.get(f"{run}?data"), "the event is not in the dead-letter queue.")
+    assert_shows(await mia.get(f"{run}?data"), "the event is not in the dead-letter queue.")
     for path in (PAGE, run, "/console"):
-        shows(await mia.get(path), HOSTILE)
+        assert_shows(await mia.get(path), HOSTILE)
 
 
 @cases(
     ("Retry all", "runs retry --all shop/prices", [7, 10451, 10467, 10489]),
     ("Retry all 3", "Error: KeyError: 'vat'", [10451, 10467, 10489]),
 )
-async def test_failed_calls_are_retried_together_once_their_number_is_confirmed(
-    link, said, sent, mia, shopping
-):
+async def test_retry_all_requires_confirmation(link, said, sent, mia, shopping):
     shopping.fail_call(PRICES, 7, 2, 30, message="ValueError: no order 7", stack="")
-    ask = await follow(mia, PAGE, link)
-    shows(ask, f"Retry {len(sent)} failed invocations", "The events are sent to revision 2", said)
-    shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)  # after the question
-    answering(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
+    prompt = await follow(mia, PAGE, link)
+    assert_shows(prompt, f"Retry {len(sent)} failed invocations", "The events are sent to revision 2", said)
+    shopping.fail_call(PRICES, 8, 2, minutes_ago=-1)  # after the prompt
+    set_function_response(shopping, 200, result={"statusCode": 200, "body": {"total": 6.49}})
 
-    shows(await press(mia, ask), f"{len(sent)} invocations retried")
+    assert_shows(await submit_confirmation(mia, prompt), f"{len(sent)} invocations retried")
     assert sorted(orders(shopping)) == sent
 
 
-async def test_retried_calls_that_fail_again_are_listed_with_their_errors(mia, shopping):
+async def test_lists_retries_that_fail_again(mia, shopping):
     gone = shopping.fail_call(PRICES, 7, 2, 2, kept=False)
-    answering(shopping, 422, error={"code": "RUNTIME_ERROR", "message": HOSTILE})
+    set_function_response(shopping, 422, error={"code": "RUNTIME_ERROR", "message": HOSTILE})
 
-    done = await press(mia, await mia.get(f"{PAGE}/retry"))
+    done = await submit_confirmation(mia, await mia.get(f"{PAGE}/retry"))
 
-    shows(done, "3 invocations retried", "4 invocations failed", HOSTILE)
-    shows(done, f'/console/runs/{gone}">order 7</a>: the event of this invocation is not stored')
+    assert_shows(done, "3 invocations retried", "4 invocations failed", HOSTILE)
+    assert_shows(done, f'/console/runs/{gone}">order 7</a>: the event of this invocation is not stored')
 
 
-async def test_retries_stop_at_an_unreached_function_and_at_the_time_limit(mia, shopping, monkeypatch):
+async def test_retry_all_stops_on_outage_or_timeout(mia, shopping, monkeypatch):
     shopping.functions.call = call = Mock(side_effect=DependencyUnavailable("the function was not reached"))
     monkeypatch.setattr(runs, "RETRY_CONCURRENCY", 1)
-    for seconds, said, tried in [
+    for seconds, expected, tried in [
         (-1, "0 invocations retried 3 invocations remain. Continue", 0),
         (20, "Stopped early: the function was not reached. 2 invocations remain.", 1),
     ]:
         monkeypatch.setattr(runs, "RETRY_SECONDS", seconds)
-        shows(await press(mia, await mia.get(f"{PAGE}/retry")), said)
+        assert_shows(await submit_confirmation(mia, await mia.get(f"{PAGE}/retry")), expected)
         assert call.call_count == tried
 
 
-async def test_a_job_shows_its_progress_and_result(mia, shopping, monkeypatch):
+async def test_job_shows_progress_and_result(mia, shopping, monkeypatch):
     cause = TriggeringEvent(
         id="e-9", source="shop", type="network.notifi.lambda.job.start", subject="all prices"
     )
     begun = datetime.datetime.now(datetime.UTC) - datetime.timedelta(minutes=5)
     entries = [Entry(kind=kind, function=PRICES, event=cause, at=begun) for kind in (REQUESTED, STARTED)]
     shopping.parts.runs.add(entries)
-    far = AsyncMock(return_value={"value": 0.3, "message": "page 3", "at": begun.isoformat()})
-    monkeypatch.setattr("service.rest.runs.load_progress", far)
+    progress = AsyncMock(return_value={"value": 0.3, "message": "page 3", "at": begun.isoformat()})
+    monkeypatch.setattr("service.rest.runs.load_progress", progress)
     page = await mia.get(f"/console/runs/{entries[0].run_id}")
 
-    shows(page, "page 3, 30%", '<progress value="0.3"', "Cancel Job")
-    shows(page, "This Job of shop/prices started 5 min ago and is still running.")
+    assert_shows(page, "page 3, 30%", '<progress value="0.3"', "Cancel Job")
+    assert_shows(page, "This Job of shop/prices started 5 min ago and is still running.")
     assert 'class="broke"' not in page.text
-    shows(await mia.get(PAGE), "Jobs All runs all prices started 5 min ago")
+    assert_shows(await mia.get(PAGE), "Jobs All runs all prices started 5 min ago")
 
     ended = begun + datetime.timedelta(minutes=4)
     shopping.parts.runs.add([replace(entries[0], kind=SUCCEEDED, at=ended, result='{"prices": 7}')])
-    shows(await mia.get(page.url.path), "This Job of shop/prices succeeded 1 min ago", '"prices": 7')
+    assert_shows(await mia.get(page.url.path), "This Job of shop/prices succeeded 1 min ago", '"prices": 7')
 
 
-async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shopping):
-    said = {"invocation": {"id": "i-1", "duration_ms": 900}, "cloudevent": {"id": "e-1", "source": "shop"}}
-    ended = {"level": "info", "message": "the event was handled", "logger": "wrapper", **said}
+async def test_run_links_to_correlated_logs(mia, shopping):
+    ids = {"invocation": {"id": "i-1", "duration_ms": 900}, "cloudevent": {"id": "e-1", "source": "shop"}}
+    ended = {"level": "info", "message": "the event was handled", "logger": "wrapper", **ids}
     failed = {**ended, "level": "error", "message": "the event was not handled", "error": HOSTILE}
     shopping.log(FunctionId("shop", "checkout"), "new order", 30.5, revision=7)
     ended = json.dumps({**ended, "correlation_id": "o;x"})
@@ -126,11 +124,11 @@ async def test_a_run_links_to_the_log_of_its_event_in_all_functions(mia, shoppin
     assert f"/console/runs/{run}/way" in (await mia.get(f"/console/runs/{run}")).text
     page = await mia.get(f"/console/runs/{run}/way")
 
-    text = words(page)
-    way = (
+    text = page_text(page)
+    pattern = (
         "shop/checkout new order .* shop/checkout invocation e-1 succeeded .* "
         "shop/prices .* &lt;b id=injected"
     )
-    assert re.search(way, text)
+    assert re.search(pattern, text)
     assert "kn-lambda logs --correlation &#39;o;x&#39; --since 1h" in text
     assert (await mia.get(f"/console/runs/{shopping.failed}/way")).status_code == 404

@@ -1,4 +1,4 @@
-"""A world, and a client with its token."""
+"""Fixtures for a test platform and an authenticated client."""
 
 import pytest
 

@@ -12,42 +12,42 @@ from automation.ports import LiveLog
 from service.rate_limits import Rate
 from tests.automation.conftest import DIGEST
 from tests.automation.memory import MemoryStream
-from tests.service.clients import eventually, refusal, sent_events
+from tests.service.clients import error_text, eventually, sent_events
 from tests.service.messages import NEWER
 from tests.service.rest_world import TOKEN, client_of
 
 LOG = b"INFO[0000] one\nINFO[0001] two\nERROR three\n"
 
 
-async def begun(world, log=None):
-    """Start a build; return its answer and its path."""
+async def start_build(world, log=None):
+    """Start a build, and return its reply and its path."""
     started = await world.send(world.build_start())
     if log:
         world.logs.logs[started.fields["job_name"]] = log
     return started, f"/builds/{started.fields['build_id']}"
 
 
-async def failed(world):
-    started, path = await begun(world, LOG)
+async def fail_build(world):
+    started, path = await start_build(world, LOG)
     await world.send(world.build_failed(started, message="killed", exit_code=137))
     return path
 
 
 @pytest.fixture
 def one_follower(world):
-    """Logs have room for one reader at a time."""
+    """Limits logs to one reader at a time."""
     world.automation.builds = BuildQueries(world.archive, world.logs, world.automation.state, max_followers=1)
 
 
-async def test_builds_are_listed_filtered_and_read_in_the_contracts_words(world, client):
-    paths = {"failed": await failed(world), "running": (await begun(world))[1]}
+async def test_lists_filters_and_reads_builds(world, client):
+    paths = {"failed": await fail_build(world), "running": (await start_build(world))[1]}
 
     body = await client.json("/builds")
 
     assert body.keys() == {"builds", "count", "limit", "success", "timestamp", "duration"}
     assert (body["success"], body["count"], body["limit"]) == (True, 2, 30)
-    assert {one["status"]: f"/builds/{one['build_id']}" for one in body["builds"]} == paths
-    first, second = sorted(one["correlation_id"] for one in body["builds"])
+    assert {item["status"]: f"/builds/{item['build_id']}" for item in body["builds"]} == paths
+    first, second = sorted(item["correlation_id"] for item in body["builds"])
     for query, statuses in {
         "status=failed": ["failed"],
         "status=running&third_party_id=tp1&parser_id=p1&limit=100": ["running"],
@@ -57,7 +57,9 @@ async def test_builds_are_listed_filtered_and_read_in_the_contracts_words(world,
         f"correlation_id={second}&status=failed": [],
         f"correlation_id={second}&parser_id=other": [],
     }.items():
-        assert [one["status"] for one in (await client.json(f"/builds?{query}"))["builds"]] == statuses, query
+        assert [item["status"] for item in (await client.json(f"/builds?{query}"))["builds"]] == statuses, (
+            query
+        )
     assert (await client.json("/builds", limit=1))["count"] == 1
 
     build = await client.json(paths["failed"])
@@ -66,38 +68,38 @@ async def test_builds_are_listed_filtered_and_read_in_the_contracts_words(world,
     assert (build["duration"] >= 0, build["logs_preview"]) == (True, LOG.decode())
 
 
-async def test_a_build_is_cancelled_once_by_an_event_and_leaves_no_job(world, client):
-    _, path = await begun(world)
+async def test_cancel_is_idempotent_and_removes_job(world, client):
+    _, path = await start_build(world)
 
     first, second = await asyncio.gather(client.post(f"{path}/cancel"), client.post(f"{path}/cancel"))
 
     assert sorted([first.status_code, second.status_code]) in ([200, 200], [200, 409])
     assert "cancelled" in (first.json().get("status"), second.json().get("status"))
     assert ((await client.json(path))["reason"], world.cluster.kinds()) == ("cancelled", [])
-    assert refusal(await client.post(f"{path}/cancel"), 409)
+    assert error_text(await client.post(f"{path}/cancel"), 409)
     handled, cancel = (await client.json("/functions/tp1/p1"))["events"][0], f"{NEWER}command.build.cancel"
     assert (handled["type"], handled["source"]) == (cancel, "io.knative.lambda/builder/knative-lambda-local")
     assert client.metric("cloudevents_received_total", mode="binary", type=cancel) in (1, 2)
 
 
-async def test_the_latest_failed_build_is_retried_within_the_rate_of_builds(make):
+async def test_retry_is_rate_limited_and_latest_only(make):
     client = client_of(world := make(third_party_build_rate=Rate(0.001, 2)))
-    path = await failed(world)
+    path = await fail_build(world)
 
     retried = await client.post(f"{path}/retry")
 
     again = f"/builds/{retried.json()['build_id']}"
     assert (retried.status_code, retried.json()["status"]) == (202, "started")
     assert (await client.json(again))["status"] == "running"
-    assert refusal(await client.post(f"{again}/retry"), 409)
-    assert refusal(await client.post(f"{path}/retry"), 409)
-    await client.post(f"{await failed(world)}/retry")
-    assert refusal(await client.post(f"{await failed(world)}/retry"), 429)
+    assert error_text(await client.post(f"{again}/retry"), 409)
+    assert error_text(await client.post(f"{path}/retry"), 409)
+    await client.post(f"{await fail_build(world)}/retry")
+    assert error_text(await client.post(f"{await fail_build(world)}/retry"), 429)
 
 
-async def test_a_revision_has_its_provenance_and_its_build_attestation_scan_and_sbom(world, client):
-    started, path = await begun(world)
-    assert "has no attestation" in refusal(await client.get(f"{path}/attestation"), 404)
+async def test_serves_provenance_attestation_scan_and_sbom(world, client):
+    started, path = await start_build(world)
+    assert "has no attestation" in error_text(await client.get(f"{path}/attestation"), 404)
     assert ((await client.json(path))["scan"], await client.status(f"{path}/sbom")) == (None, 404)
     world.logs.scans[started.fields["job_name"]] = b'{"bomFormat": "CycloneDX"}'
     await world.send(world.build_complete(started, scan=Scan(status="complete", counts={"LOW": 3})))
@@ -119,8 +121,8 @@ async def test_a_revision_has_its_provenance_and_its_build_attestation_scan_and_
     assert [event[0] for event in sent_events(await client.get(f"{path}/logs"))] == ["end"], "it left no log"
 
 
-async def test_a_kept_log_is_events_that_end_with_the_outcome_or_plain_text(world, client):
-    path = f"{await failed(world)}/logs"
+async def test_stored_log_as_events_or_text(world, client):
+    path = f"{await fail_build(world)}/logs"
 
     stream, text = await client.get(path), await client.get(path, headers={"accept": "text/plain"})
 
@@ -135,13 +137,13 @@ async def test_a_kept_log_is_events_that_end_with_the_outcome_or_plain_text(worl
     assert await client.status(path, accept="a/b") == 406
 
 
-async def test_a_log_begins_with_the_reason_why_its_build_has_no_node(world, client, monkeypatch):
+async def test_log_explains_unscheduled_build(world, client, monkeypatch):
     monkeypatch.setattr("automation.builds.logs.POLL_SECONDS", 0)
     monkeypatch.setattr("automation.builds.logs.OUTCOME_TIMEOUT_SECONDS", -1)
-    _, path = await begun(world)
+    _, path = await start_build(world)
 
     def obstacle(job):
-        world.logs.logs[job] = LOG  # Now there is room.
+        world.logs.logs[job] = LOG  # Now the build has a node.
         return "1 Insufficient cpu"
 
     world.logs.obstacle = obstacle
@@ -151,7 +153,7 @@ async def test_a_log_begins_with_the_reason_why_its_build_has_no_node(world, cli
     assert (first[0], first[2], second[2]) == ("waits", '{"why": "1 Insufficient cpu"}', "INFO[0000] one")
 
 
-async def following(world, client, path):
+async def start_following(world, client, path):
     """Return the task of a reader, once it follows a log."""
     world.logs.open = Mock(wraps=world.logs.open)
     reading = asyncio.create_task(client.get(f"{path}/logs"))
@@ -159,33 +161,33 @@ async def following(world, client, path):
     return reading
 
 
-async def test_a_log_is_streamed_to_few_until_its_build_ends(world, client, one_follower, monkeypatch):
+async def test_live_log_limits_readers_and_ends(world, client, one_follower, monkeypatch):
     monkeypatch.setattr("automation.builds.logs.POLL_SECONDS", 0.01)
-    started, path = await begun(world, LOG)
-    reading = await following(world, client, path)
+    started, path = await start_build(world, LOG)
+    reading = await start_following(world, client, path)
 
-    assert refusal(await client.get(f"{path}/logs"), 429)
+    assert error_text(await client.get(f"{path}/logs"), 429)
     await world.send(world.build_complete(started))
 
-    found = sent_events(await reading)
-    assert [event[1] for event in found] == ["1", "2", "3", "end"]
-    assert json.loads(found[-1][2])["status"] == "succeeded"
+    events = sent_events(await reading)
+    assert [event[1] for event in events] == ["1", "2", "3", "end"]
+    assert json.loads(events[-1][2])["status"] == "succeeded"
     while await client.status(f"{path}/logs") != 200:
         await asyncio.sleep(0.01)
 
 
-async def test_logs_end_with_the_process_and_readers_go_elsewhere(world, client, monkeypatch):
+async def test_log_streams_end_on_drain(world, client, monkeypatch):
     monkeypatch.setattr("service.rest.logs.READ_TIMEOUT_SECONDS", 0.01)
-    reading = await following(world, client, (await begun(world))[1])
+    reading = await start_following(world, client, (await start_build(world))[1])
 
     world.app.state.health.drain()
 
     assert sent_events(await reading) == []
 
 
-async def test_a_stalled_reader_is_let_go_and_nothing_is_read_ahead(world, client, one_follower, monkeypatch):
+async def test_stalled_reader_is_disconnected(world, client, one_follower, monkeypatch):
     monkeypatch.setattr("service.rest.logs.STALLED_SECONDS", 0.2)
-    started, path = await begun(world)
+    started, path = await start_build(world)
     endless, read, sent = MemoryStream([]), [], []
     endless.load = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
     world.logs.open = lambda job, *, follow: LiveLog(endless, ended=False)
@@ -201,5 +203,5 @@ async def test_a_stalled_reader_is_let_go_and_nothing_is_read_ahead(world, clien
 
     assert (len(read) < 10, endless.closed) == (True, True)
     await world.send(world.build_complete(started))
-    while await client.status(f"{path}/logs") != 200:  # its place is free again
+    while await client.status(f"{path}/logs") != 200:  # its slot is free again
         await asyncio.sleep(0.01)

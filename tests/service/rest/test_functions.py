@@ -1,4 +1,4 @@
-"""Functions over REST: their list, the next change of one, its log, and restoring it after a loss."""
+"""Tests listing, long-polling, logs and restore of functions over REST."""
 
 import asyncio
 import datetime
@@ -13,14 +13,14 @@ from automation.function_stacks import function_list
 from automation.functions.state import RolloutObserved
 from components import naming
 from service.rest import functions
-from tests.automation.calls.ended_pods import a_pod
-from tests.automation.fakes import BEGAN
+from tests.automation.calls.ended_pods import terminated_pod
+from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
-from tests.service.clients import eventually, listed, pages_of, sent_events
+from tests.service.clients import eventually, listed_names, pages_of, sent_events
 from tests.service.messages import DATA
 from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
 
-LONG = "0307ea43639b4616b044d190310a26bd"  # the names of its stacks are cut
+LONG = "0307ea43639b4616b044d190310a26bd"  # its stack names are truncated
 NAMES = ["acme/a", "acme-two/c", "Acme/d", f"{LONG}/{'y' * 60}", "acme/b"]
 PATH, TEMPLATE = "/functions/tp1/p1", "/functions/{third_party_id}/{parser_id}"
 LOGS, RESTORE = f"{PATH}/logs", f"{PATH}/restore"
@@ -28,9 +28,9 @@ LOGS, RESTORE = f"{PATH}/logs", f"{PATH}/restore"
 
 @pytest.fixture
 async def several(world):
-    """Functions of all NAMES are being built; the list of stacks that are read from now on."""
+    """Starts builds for all NAMES, and returns the list of stacks that are read from now on."""
     for name in NAMES:
-        world.turn_to(name)
+        world.select_function(name)
         await world.send(world.build_start())
     return world.stacks_read()
 
@@ -41,7 +41,7 @@ async def running(world):
     world.ready()
 
 
-async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(client, several):
+async def test_pages_list_each_match_once(client, several):
     first = (await client.json("/functions"))["functions"][0]
 
     assert (first["phase"], first["build_status"], first["revision"]) == ("building", "running", None)
@@ -60,11 +60,11 @@ async def test_pages_of_any_length_hold_every_function_once_that_is_asked_for(cl
         ({"q": "ACME/"}, ["acme/a", "acme/b", "Acme/d"]),
         ({"q": "x"}, []),
     ]:
-        assert sorted(await listed(client, "/functions", **query)) == sorted(names), query
+        assert sorted(await listed_names(client, "/functions", **query)) == sorted(names), query
     assert len(await pages_of(client, "/functions", limit=5)) == 1
 
 
-async def test_empty_pages_go_on_and_only_changed_stacks_are_read_again(client, world, several, monkeypatch):
+async def test_empty_pages_continue_and_reads_are_cached(client, world, several, monkeypatch):
     with monkeypatch.context() as patch:
         patch.setattr(function_list, "MAX_READ", 2)
         assert await pages_of(client, "/functions", phase="ready") == [[], [], []]
@@ -72,23 +72,23 @@ async def test_empty_pages_go_on_and_only_changed_stacks_are_read_again(client, 
     await world.send(world.delete())
     several.clear()
 
-    assert (await listed(client, "/functions", phase="deleted"), several) == (["acme/b"], ["fn-acme-b"])
-    assert sorted(await listed(client, "/functions", phase="building")) == sorted(NAMES[:-1])
+    assert (await listed_names(client, "/functions", phase="deleted"), several) == (["acme/b"], ["fn-acme-b"])
+    assert sorted(await listed_names(client, "/functions", phase="building")) == sorted(NAMES[:-1])
 
 
-async def test_a_page_reads_its_own_stacks_and_a_removal_moves_no_other(client, world, several, monkeypatch):
+async def test_pagination_is_stable_under_removal(client, world, several, monkeypatch):
     monkeypatch.setattr(function_list, "_READERS", 1)
     page = await client.json("/functions", limit=2)
-    first = [(one["third_party_id"], one["parser_id"]) for one in page["functions"]]
+    first = [(item["third_party_id"], item["parser_id"]) for item in page["functions"]]
     assert set(several) == {naming.stack_name(*ids) for ids in first}
 
     world.engine.remove(several[0], expect=world.engine.outputs(several[0]).version)
 
-    rest = await listed(client, "/functions", limit=2, **{"continue": page["continue"]})
+    rest = await listed_names(client, "/functions", limit=2, **{"continue": page["continue"]})
     assert sorted([*map("/".join, first), *rest]) == sorted(NAMES)
 
 
-async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(client, world, monkeypatch):
+async def test_long_poll_ends_on_change_or_drain(client, world, monkeypatch):
     monkeypatch.setattr(functions, "POLL_SECONDS", 0.01)
     await world.deploy()
     tag = (await client.get(PATH, params={"wait": 30})).headers["etag"]
@@ -101,9 +101,9 @@ async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(cl
 
     assert (same.status_code, same.content, same.headers["etag"]) == (304, b"", tag)
     assert (await waiting)["phase"] == "ready"
-    asked = {"method": "GET", "path": TEMPLATE}
-    assert client.metric("http_requests_total", status="200", **asked) == 2
-    assert client.metric("http_request_duration_seconds_count", **asked) == 1, "waiting is no latency"
+    labels = {"method": "GET", "path": TEMPLATE}
+    assert client.metric("http_requests_total", status="200", **labels) == 2
+    assert client.metric("http_request_duration_seconds_count", **labels) == 1, "waiting is no latency"
 
     client.headers["if-none-match"] = (await client.get(PATH)).headers["etag"]
     waiting = asyncio.create_task(client.status(f"{PATH}?wait=30"))
@@ -111,25 +111,25 @@ async def test_a_wait_for_a_function_ends_with_its_next_change_or_the_process(cl
     assert await asyncio.wait_for(waiting, 10) == 304
 
 
-async def test_many_wait_for_their_time_and_share_the_looks_at_their_records():
+async def test_long_polls_share_reads():
     describe, known = AsyncMock(return_value={}), MagicMock(**{"__contains__.return_value": True})
     waiting, began = functions.LongPoll(describe, lambda: False), time.monotonic()
 
     await asyncio.gather(*(waiting.changed("f", known, 0.3) for _ in range(200)))
 
     assert time.monotonic() - began >= 0.3
-    # One when each comes and one when each goes; the time is not enough for another.
+    # One read when each starts and one when each ends. There is no time for more.
     assert describe.await_count <= 2 * 200 + functions.MAX_READS_PER_SECOND
 
 
 @cases(("p1-00002", True), ("p1-00001", False))
-async def test_the_end_of_a_process_is_told_unless_it_was_replaced(revision, is_told, client, world):
-    """Knative goes on for minutes with a revision that never started."""
+async def test_reports_exit_of_current_revision_only(revision, is_told, client, world):
+    """Knative keeps restarting a revision that never started for minutes."""
     await world.deploy()
     world.automation.apply(world.function, RolloutObserved(number=1, ready=True, revision="p1-00002"))
     before, now = await client.get(PATH), datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
     labels = {"serving.knative.dev/service": "lambda-tp1-p1", "serving.knative.dev/revision": revision}
-    world.automation.ends._pods = lambda function: [a_pod(3, labels=labels, at=now)]
+    world.automation.ends._pods = lambda function: [terminated_pod(3, labels=labels, at=now)]
 
     world.automation.ends.round(lambda: False)
 
@@ -150,7 +150,7 @@ def log_of(response):
     return [(name, id, json.loads(data)) for name, id, data in sent_events(response)]
 
 
-async def test_a_log_is_a_stream_of_events_that_goes_on_after_last_event_id(client, pods):
+async def test_log_stream_resumes_from_last_event_id(client, pods):
     pods.write("pod-c", 2, "three")
 
     state, one, two, three, end = log_of(await client.get(LOGS))
@@ -159,28 +159,28 @@ async def test_a_log_is_a_stream_of_events_that_goes_on_after_last_event_id(clie
     assert one[2] == {"time": "2026-01-31T12:00:01+00:00", "pod": "pod-a", "revision": 1, "text": "one"}
     assert (two[1], bool(three[1])) == (None, True), "lines of one moment have one id, at their end"
     assert log_of(await client.get(LOGS, headers={"last-event-id": one[1]}))[1:] == [two, three, end]
-    asked = {"method": "GET", "path": f"{TEMPLATE}/logs"}
-    assert client.metric("http_requests_total", status="200", **asked) == 2
-    assert client.metric("http_request_duration_seconds_count", **asked) is None
+    labels = {"method": "GET", "path": f"{TEMPLATE}/logs"}
+    assert client.metric("http_requests_total", status="200", **labels) == 2
+    assert client.metric("http_request_duration_seconds_count", **labels) is None
     assert await client.status(LOGS, **{"last-event-id": "end"}) == 204
 
 
-async def test_a_log_is_plain_text_by_its_accept_header_and_says_what_is_missing(client, pods):
+async def test_plain_text_log_notes_missing_lines(client, pods):
     async def text(query=""):
         return (await client.get(LOGS + query, headers={"accept": "text/plain"})).text
 
     assert (await text(), await text("?since=1")) == ("pod-a one\npod-b two\n", "")
 
-    pods.lost, why = {"pod-a"}, "some log lines are temporarily unavailable: pod-a: no route to host"
+    pods.lost, message = {"pod-a"}, "some log lines are temporarily unavailable: pod-a: no route to host"
     _, unread, line, _ = log_of(await client.get(LOGS))
-    assert (unread, line[2]["text"]) == (("unread", None, {"message": why}), "two")
-    assert await text() == f"# {why}\npod-b two\n"
+    assert (unread, line[2]["text"]) == (("unread", None, {"message": message}), "two")
+    assert await text() == f"# {message}\npod-b two\n"
 
     pods.written.clear()
     assert await text() == "# scaled to zero\n"
 
 
-async def test_a_log_is_followed_until_the_process_ends(client, world, pods, monkeypatch):
+async def test_log_is_followed_until_drain(client, world, pods, monkeypatch):
     monkeypatch.setattr("automation.logs.queries.PAUSE_SECONDS", 0.01)
     monkeypatch.setattr("service.rest.logs.READ_TIMEOUT_SECONDS", 0.05)
     reading = asyncio.create_task(client.get(LOGS, params={"follow": "true"}))
@@ -193,16 +193,16 @@ async def test_a_log_is_followed_until_the_process_ends(client, world, pods, mon
     assert [event[2].get("text") for event in log_of(await reading)] == [None, "one", "two", "three"]
 
 
-async def test_lines_of_all_functions_are_found_by_correlation_id(client, pods):
-    pods.write("pod-a", time.time() - BEGAN, "order-42 came", function=FunctionId("acme", "greeter"))
+async def test_finds_lines_by_correlation_id(client, pods):
+    pods.write("pod-a", time.time() - START_EPOCH, "order-42 came", function=FunctionId("acme", "greeter"))
 
-    found = await client.json("/logs", correlation_id="order-42")
+    result = await client.json("/logs", correlation_id="order-42")
 
-    assert found["lines"][0].items() >= {**DATA, "text": "order-42 came"}.items()
-    assert (found["count"], found["complete"]) == (1, True)
+    assert result["lines"][0].items() >= {**DATA, "text": "order-42 came"}.items()
+    assert (result["count"], result["complete"]) == (1, True)
 
 
-async def test_objects_that_are_gone_are_seen_and_put_back_without_a_build(client, world, running):
+async def test_restore_recreates_objects_without_build(client, world, running):
     assert (await client.json(PATH))["status"] == {"state": "ready", "conditions": []}
     before = world.engine.outputs("fn-tp1-p1").version
     assert (await client.json(RESTORE))["action"] == (await client.post(RESTORE)).json()["action"] == "none"
@@ -212,8 +212,10 @@ async def test_objects_that_are_gone_are_seen_and_put_back_without_a_build(clien
 
     drift, planned = (await client.post(f"{PATH}/drift")).json()["drift"], await client.json(RESTORE)
 
-    assert {one["kind"]: one["change"] for one in drift["resources"]} == dict.fromkeys(kinds, "gone")
-    assert (planned["action"], {one.split()[0] for one in planned["objects"]}) == ("heal", kinds)
+    assert {resource["kind"]: resource["change"] for resource in drift["resources"]} == dict.fromkeys(
+        kinds, "gone"
+    )
+    assert (planned["action"], {resource.split()[0] for resource in planned["objects"]}) == ("heal", kinds)
     assert world.cluster.kinds() == []
     assert (await client.post(RESTORE)).json() == planned
     assert (set(world.cluster.kinds()), (await client.json(RESTORE))["action"]) == (kinds, "wait")
@@ -223,7 +225,7 @@ async def test_objects_that_are_gone_are_seen_and_put_back_without_a_build(clien
     assert (await client.post(RESTORE)).status_code == 404
 
 
-async def test_an_image_that_is_gone_is_built_of_the_code_that_ran(client, world, running):
+async def test_restore_rebuilds_missing_image(client, world, running):
     world.put(OTHER_CODE)  # and never deployed
     before = world.recorded.deployment
     world.destination.gone.add(before.image)
@@ -241,12 +243,12 @@ async def test_an_image_that_is_gone_is_built_of_the_code_that_ran(client, world
     assert (after.content_hash, after.configuration) == (before.content_hash, before.configuration)
 
 
-async def test_a_build_that_was_cut_off_begins_again(client, world, running):
+async def test_restore_restarts_interrupted_build(client, world, running):
     world.put(OTHER_CODE)
-    cut_off = (await world.send(world.build_start())).fields
+    interrupted = (await world.send(world.build_start())).fields
     world.cluster.objects.clear()
 
     assert (await client.post(RESTORE)).json()["why"] == "its build was interrupted"
-    assert world.latest_build().content_hash == cut_off["content_hash"]
-    assert world.latest_build().job_name != cut_off["job_name"]
+    assert world.latest_build().content_hash == interrupted["content_hash"]
+    assert world.latest_build().job_name != interrupted["job_name"]
     assert {"Service", "Job"} <= set(world.cluster.kinds())

@@ -1,4 +1,4 @@
-"""Plans that wait for approval: their list, approvals and rejections."""
+"""Tests listing, approving and rejecting pending plans."""
 
 import asyncio
 from dataclasses import replace
@@ -10,7 +10,7 @@ from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
 from automation.functions import approvals
 from tests.automation.tables import cases
-from tests.service.clients import listed, refusal
+from tests.service.clients import error_text, listed_names
 from tests.service.messages import DELETE, OLDER, binary, structured
 from tests.service.rest_world import GATES, OTHER_CODE, OTHER_DIGEST, bearer
 
@@ -22,18 +22,18 @@ ANN, BOB = bearer("ann-0123456789abcdef"), bearer("bob-0123456789abcdef")
 def world(make):
     world = make(gates=GATES)
     people = [f"{name}-0123456789abcdef name={name} rights=deploy,approve" for name in ("ann", "bob")]
-    world.give("", *people)
+    world.write_tokens("", *people)
     return world
 
 
 async def deploy(world, name):
     """Deploy an image: that takes half the time of a build."""
-    world.turn_to(name)
+    world.select_function(name)
     await world.send(world.function_deploy(image="registry.test/a:1"))
 
 
-async def park(world, *names):
-    """Deploy functions, and have their deletions wait, a minute apart."""
+async def create_pending_deletions(world, *names):
+    """Deploy functions and request their deletion a minute apart, pending approval."""
     for name in names:
         await deploy(world, name)
         world.clock.forward(minutes=1)
@@ -41,13 +41,13 @@ async def park(world, *names):
 
 
 async def ask_to_delete(client, mode=binary, subject="tp1/p1"):
-    """Have Ann's deletion of a function wait; return the path of its plan."""
-    parked = (await client.tell(mode(DELETE, {}, subject=subject), "/events", **ANN)).json()
+    """Request a function's deletion as Ann, and return the path of the pending plan."""
+    parked = (await client.post_event(mode(DELETE, {}, subject=subject), "/events", **ANN)).json()
     return f"/plans/{parked['plan_id']}"
 
 
-async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first(client, world, monkeypatch):
-    await park(world, *NAMES)
+async def test_lists_plans_until_approved_or_expired(client, world, monkeypatch):
+    await create_pending_deletions(world, *NAMES)
     read = world.stacks_read()
     monkeypatch.setattr(function_list, "_READERS", 1)
 
@@ -60,14 +60,14 @@ async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first
     advice = f"resend event delete zed/a from network.notifi.tp1 with planid {plan['plan_id']}"
     assert plan["approve"] == advice
     for limit in (1, 2, 3, 4, 100):
-        assert await listed(client, "/plans", limit=limit) == NAMES
-    assert await listed(client, "/plans", third_party_id="acme") == ["acme/b", "acme/c"]
+        assert await listed_names(client, "/plans", limit=limit) == NAMES
+    assert await listed_names(client, "/plans", third_party_id="acme") == ["acme/b", "acme/c"]
 
     deletion, last = world.delete(f"delete {NAMES[-1]}"), (await client.json("/plans"))["plans"][-1]
     await world.send(replace(deletion, meta=replace(deletion.meta, plan_id=last["plan_id"])))
-    assert await listed(client, "/plans") == NAMES[:-1]
+    assert await listed_names(client, "/plans") == NAMES[:-1]
     world.clock.forward(days=1, minutes=-2)
-    assert await listed(client, "/plans") == NAMES[2:-1]
+    assert await listed_names(client, "/plans") == NAMES[2:-1]
 
 
 @cases(
@@ -75,7 +75,7 @@ async def test_plans_are_listed_until_they_are_approved_or_expire_the_next_first
     (True, ["a/b"], 200, []),
     (True, ["a/b", "c/d"], 404, ["a/b", "c/d"]),
 )
-async def test_an_approval_never_changes_another_function_that_is_alike(
+async def test_approval_affects_only_its_function(
     by_0_1_0, names, status, waiting, client, world, monkeypatch
 ):
     ids = approvals.plan_ids
@@ -86,49 +86,52 @@ async def test_an_approval_never_changes_another_function_that_is_alike(
         paths = [await ask_to_delete(client, subject=name) for name in names]
 
     assert (await client.post(f"{paths[0]}/approve", headers=BOB)).status_code == status
-    assert await listed(client, "/plans") == waiting
+    assert await listed_names(client, "/plans") == waiting
 
 
-async def test_an_unlisted_plan_returns_by_a_sweep_or_its_repeated_event(client, world, monkeypatch):
-    await park(world, "zed/a")
-    noted, deletion = set(world.objects.objects), world.delete("delete zed/a")
+async def test_sweep_or_resend_relists_plan(client, world, monkeypatch):
+    await create_pending_deletions(world, "zed/a")
+    original_keys, deletion = set(world.objects.objects), world.delete("delete zed/a")
     for repair in (lambda: asyncio.to_thread(world.cleanup.round), lambda: world.send(deletion)):
         world.objects.objects.clear()
         with monkeypatch.context() as patch:
             patch.setattr(world.objects, "put", Mock(side_effect=DependencyUnavailable("away")))
             assert (await world.send(deletion)).status == "parked"
-        assert await listed(client, "/plans") == []
+        assert await listed_names(client, "/plans") == []
 
         await repair()
 
-        assert await listed(client, "/plans") == ["zed/a"]
-    assert set(world.objects.objects) <= noted
+        assert await listed_names(client, "/plans") == ["zed/a"]
+    assert set(world.objects.objects) <= original_keys
 
 
-async def test_a_rejection_needs_a_reason_and_the_right_to_approve(client, world):
-    await park(world, "zed/a")
+async def test_reject_requires_reason_and_permission(client, world):
+    await create_pending_deletions(world, "zed/a")
     plan_id = (await client.json("/plans"))["plans"][0]["plan_id"]
-    path, why = f"/plans/{plan_id}/reject", {"reason": "we need it"}
-    assert refusal(await client.post(path, json=why), 403)
-    assert refusal(await client.post(path, json={"why": "no"}, headers=BOB), 400)
+    path, body = f"/plans/{plan_id}/reject", {"reason": "we need it"}
+    assert error_text(await client.post(path, json=body), 403)
+    assert error_text(await client.post(path, json={"why": "no"}, headers=BOB), 400)
 
-    rejected = (await client.post(path, json=why, headers=BOB)).json()
+    rejected = (await client.post(path, json=body, headers=BOB)).json()
 
     assert (
         rejected.pop("message") == f"{OLDER}service.delete delete zed/a was rejected and will not be applied"
     )
     ids = {"third_party_id": "zed", "parser_id": "a", "plan_id": plan_id, "event_id": "delete zed/a"}
-    assert rejected == {"status": "rejected", "rejected_by": "bob", **why, **ids}
-    assert (await listed(client, "/plans"), (await client.post(path, headers=BOB)).status_code) == ([], 404)
+    assert rejected == {"status": "rejected", "rejected_by": "bob", **body, **ids}
+    assert (await listed_names(client, "/plans"), (await client.post(path, headers=BOB)).status_code) == (
+        [],
+        404,
+    )
     handled = (await client.json("/functions/zed/a"))["events"][0]
-    assert handled.items() >= {"id": "delete zed/a", "status": "rejected", **why}.items()
+    assert handled.items() >= {"id": "delete zed/a", "status": "rejected", **body}.items()
     assert world.automation.parts.gates.counts()["rejected"] == 1
     again = await world.send(world.delete("delete zed/a"))
     assert (again.status, again.fields["rejected_by"]) == ("skipped", "bob")
 
 
-async def test_an_outdated_plan_is_marked_and_its_approval_returns_the_present_plan(client, world):
-    """Its sender need not send the event again, and may still not approve it."""
+async def test_approving_outdated_plan_returns_current_plan(client, world):
+    """The sender need not resend the event, and still cannot approve it."""
     await world.deploy()
     world.put(OTHER_CODE)
     started = await world.send(world.build_start())
@@ -136,19 +139,22 @@ async def test_an_outdated_plan_is_marked_and_its_approval_returns_the_present_p
     await world.send(world.build_complete(started, image_digest=OTHER_DIGEST))
     (outdated,) = (await client.json("/plans"))["plans"]
 
-    refused = await client.post(f"{path}/approve", headers=BOB)
+    conflict = await client.post(f"{path}/approve", headers=BOB)
 
     (plan,) = (await client.json("/plans"))["plans"]
     assert (outdated["outdated"], "planid" in outdated["approve"]) == (True, False)
-    assert (refusal(refused, 412).count(plan["plan_id"]), refused.json()["details"]) == (2, [plan["plan_id"]])
+    assert (error_text(conflict, 412).count(plan["plan_id"]), conflict.json()["details"]) == (
+        2,
+        [plan["plan_id"]],
+    )
     assert (plan["parked_by"], plan["outdated"], plan["plan_id"] in path) == ("ann", False, False)
-    assert refusal(await client.post(f"/plans/{plan['plan_id']}/approve", headers=ANN), 403)
+    assert error_text(await client.post(f"/plans/{plan['plan_id']}/approve", headers=ANN), 403)
     assert (await client.post(f"/plans/{plan['plan_id']}/approve", headers=BOB)).json()["status"] == "deleted"
     for gone in (plan["plan_id"], "plan-0"):
-        assert refusal(await client.post(f"/plans/{gone}/approve", headers=BOB), 404)
+        assert error_text(await client.post(f"/plans/{gone}/approve", headers=BOB), 404)
 
 
-async def test_a_later_event_takes_the_place_of_a_parked_one_whose_message_is_deleted(client, world):
+async def test_later_event_supersedes_pending_plan(client, world):
     await deploy(world, "tp1/p1")
     plan_id = (await ask_to_delete(client)).removeprefix("/plans/")
     assert await world.automation.read_plan_event(plan_id)
@@ -156,4 +162,7 @@ async def test_a_later_event_takes_the_place_of_a_parked_one_whose_message_is_de
     world.clock.forward(minutes=1)
     await world.send(world.build_start())
 
-    assert (await listed(client, "/plans"), await world.automation.read_plan_event(plan_id)) == ([], None)
+    assert (await listed_names(client, "/plans"), await world.automation.read_plan_event(plan_id)) == (
+        [],
+        None,
+    )

@@ -1,4 +1,4 @@
-"""What all of the REST API has in common: how often one may ask, wrong queries, and small answers."""
+"""Tests what all REST routes share, such as rate limits and query validation."""
 
 import datetime
 import re
@@ -10,17 +10,17 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.outbox.outbox import EventRejected
 from service.rate_limits import Rate
-from tests.automation.calls.ended_pods import a_pod
+from tests.automation.calls.ended_pods import terminated_pod
 from tests.automation.conftest import DIGEST
 from tests.automation.tables import cases
-from tests.service.clients import refusal
-from tests.service.console_world import browser_of, shows, sign_in
+from tests.service.clients import error_text
+from tests.service.console_world import assert_shows, browser_of, sign_in
 from tests.service.messages import DATA
 from tests.service.rest_world import BEARER, OTHER, TOKEN, bearer
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 
 
-async def test_readers_have_a_rate_that_wrong_credentials_do_not_use_up(make):
+async def test_bad_credentials_do_not_use_read_quota(make):
     browser = browser_of(make(read_rate=Rate(0.001, 3), console=True))
     wrong = [("GET", "/functions"), ("GET", "/console"), ("POST", "/2015-03-31/functions/f/invocations")]
     for method, path in [*wrong, ("POST", "/events")] * 4:
@@ -29,15 +29,15 @@ async def test_readers_have_a_rate_that_wrong_credentials_do_not_use_up(make):
 
     assert (await sign_in(browser)).status_code == 303
     assert [await browser.status(path, **BEARER) for path in ("/builds", "/console")] == [200, 200]
-    assert refusal(await browser.get("/builds", headers=BEARER), 429)
+    assert error_text(await browser.get("/builds", headers=BEARER), 429)
     page = await browser.get("/console")
-    shows(page, "Too many requests", status=429)
+    assert_shows(page, "Too many requests", status=429)
     assert "retry-after" in page.headers
     assert await browser.status("/ready") == 200
 
 
 LOGS = "/functions/tp1/p1/logs"
-WRONG = {
+INVALID_QUERIES = {
     "/builds?status=done": 'status: "done" is not allowed',
     "/builds?parser_id=a/b": "parser_id",
     "/builds?correlation_id=a%20b": "correlation_id",
@@ -64,11 +64,11 @@ WRONG = {
 }
 
 
-async def test_a_wrong_query_is_refused_with_all_its_problems(client, world):
+async def test_invalid_query_lists_all_problems(client, world):
     await world.send(world.build_start())
-    for path, problem in WRONG.items():
+    for path, problem in INVALID_QUERIES.items():
         response = await client.get(path)
-        assert problem in refusal(response, 400), path
+        assert problem in error_text(response, 400), path
         assert response.json()["error_type"] == "validation_error"
 
     details = (await client.json("/builds?limit=0&status=failed&status=failed&colour=red"))["details"]
@@ -79,37 +79,41 @@ async def test_a_wrong_query_is_refused_with_all_its_problems(client, world):
     ]
 
 
-async def test_what_is_not_there_is_not_found(client):
+async def test_missing_resources_return_404(client):
     builds, runs = ("build-00000000", "a..b", "%2e%2e"), ("0" * 16, "x", "0" * 17)
     for method, path in [
         *product(["GET"], ("/functions/acme/nobody", "/functions/acme/%2E%2E", "/functions/a b/c")),
         *product(["GET"], ("/functions/a/b/logs", "/functions/a/b/restore")),
         ("POST", "/functions/a/b/drift"),
-        *(("GET", f"/builds/{one}{part}") for one in builds for part in ("", "/logs")),
-        *(("POST", f"/builds/{one}/{action}") for one in builds for action in ("cancel", "retry")),
-        *(("GET", f"/runs/{one}") for one in runs),
-        *(("POST", f"/runs/{one}/retry") for one in runs),
+        *(("GET", f"/builds/{resource_id}{part}") for resource_id in builds for part in ("", "/logs")),
+        *(
+            ("POST", f"/builds/{resource_id}/{action}")
+            for resource_id in builds
+            for action in ("cancel", "retry")
+        ),
+        *(("GET", f"/runs/{resource_id}") for resource_id in runs),
+        *(("POST", f"/runs/{resource_id}/retry") for resource_id in runs),
     ]:
-        assert refusal(await client.request(method, path), 404).startswith("not_found: ")
-    assert "set DEAD_LETTERS_URL" in refusal(await client.get("/api/dlq"), 404)
+        assert error_text(await client.request(method, path), 404).startswith("not_found: ")
+    assert "set DEAD_LETTERS_URL" in error_text(await client.get("/api/dlq"), 404)
 
 
-async def test_the_broker_is_tried_with_an_event(world, client):
+async def test_broker_check_sends_event(world, client):
     for world.starts.error in (None, DependencyUnavailable("500 no exchange"), EventRejected("400")):
-        why = world.starts.error and str(world.starts.error)
-        found = await client.json("/broker")
-        assert found == {"takes_events": why is None, "why": why, "unready_triggers": []}
+        reason = world.starts.error and str(world.starts.error)
+        result = await client.json("/broker")
+        assert result == {"takes_events": reason is None, "why": reason, "unready_triggers": []}
 
-    assert [one["type"] for one in world.starts.sent] == ["io.knative.lambda.trial"]
+    assert [sent["type"] for sent in world.starts.sent] == ["io.knative.lambda.trial"]
 
 
-async def test_functions_that_the_state_does_not_know_are_named(world, client):
+async def test_lists_functions_missing_from_state(world, client):
     world.automation.troubles.unknown = frozenset({FunctionId("acme", "greeter")})
 
     assert await client.json("/unknown-functions") == {"functions": [DATA]}
 
 
-async def test_the_queue_has_its_size_and_workers(serve, tokens):
+async def test_reports_queue_size_and_workers(serve, tokens):
     body = (await serve(api_tokens_file=tokens).get("/async-jobs/stats", headers=BEARER)).json()
 
     assert (bool(body.pop("timestamp")), body.pop("is_shutdown")) == (True, False)
@@ -118,14 +122,14 @@ async def test_the_queue_has_its_size_and_workers(serve, tokens):
 
 @pytest.fixture
 async def forwarding(serve, tokens, other_program):
-    """A client of a service whose dead letters the other program has."""
+    """A client of a control plane that forwards dead-letter requests to the scripted server."""
     client = serve(api_tokens_file=tokens, dead_letters_url=other_program.url)
     client.headers.update({**BEARER, "x-correlation-id": "c-1", "cookie": "session=1"})
     async with client.lifespan():
         yield client
 
 
-async def test_requests_for_dead_letters_are_passed_on_with_token_and_id(forwarding, other_program):
+async def test_forwards_dlq_requests_with_token(forwarding, other_program):
     for method, path, query, body, status in [
         ("GET", "/api/dlq", {}, None, 200),
         ("GET", "/api/dlq/letters", {"filter": "category=permanent", "maxAge": "24h"}, None, 200),
@@ -134,13 +138,18 @@ async def test_requests_for_dead_letters_are_passed_on_with_token_and_id(forward
         ("POST", "/api/dlq/letters/x/replay", {}, None, 200),
         ("POST", "/api/dlq/purge", {}, {"confirm": True}, 200),
     ]:
-        other_program.answers.append(Answer(status, {"said": 1}, {"set-cookie": "a=b"}))
+        other_program.answers.append(Response(status, {"said": 1}, {"set-cookie": "a=b"}))
 
         response = await forwarding.request(method, path, params=query, json=body)
 
-        asked = other_program.requests.pop()
-        headers = [asked.headers.get(name) for name in ("authorization", "x-correlation-id", "cookie")]
-        assert (asked.method, asked.path, asked.query, asked.body) == (method, path, query, body)
+        forwarded = other_program.requests.pop()
+        headers = [forwarded.headers.get(name) for name in ("authorization", "x-correlation-id", "cookie")]
+        assert (forwarded.method, forwarded.path, forwarded.query, forwarded.body) == (
+            method,
+            path,
+            query,
+            body,
+        )
         assert headers == [f"Bearer {TOKEN}", "c-1", None]
         assert (response.status_code, response.json(), dict(response.cookies)) == (status, {"said": 1}, {})
 
@@ -150,11 +159,13 @@ async def test_requests_for_dead_letters_are_passed_on_with_token_and_id(forward
     ("12:00:10", "EOF"),
     ("11:59:00", "EOF"),
 )
-async def test_a_letter_says_why_its_process_ended(at, told, forwarding, other_program, automation):
-    letter = {"cause": "subscriber_down", "error_data": "EOF", "kept_at": "2026-01-31T12:00:09.5+00:00"}
-    letter["error_destination"] = "http://lambda-acme-greeter.ns.svc.cluster.local/"
-    other_program.answers.append(Answer(200, letter, {"content-type": "application/json"}))
-    pod = a_pod(3, at=f"2026-01-31T{at}Z", labels={"serving.knative.dev/service": "lambda-acme-greeter"})
+async def test_dead_letter_explains_process_exit(at, told, forwarding, other_program, automation):
+    dead_letter = {"cause": "subscriber_down", "error_data": "EOF", "kept_at": "2026-01-31T12:00:09.5+00:00"}
+    dead_letter["error_destination"] = "http://lambda-acme-greeter.ns.svc.cluster.local/"
+    other_program.answers.append(Response(200, dead_letter, {"content-type": "application/json"}))
+    pod = terminated_pod(
+        3, at=f"2026-01-31T{at}Z", labels={"serving.knative.dev/service": "lambda-acme-greeter"}
+    )
     automation.ends._pods = lambda function: [pod]
     automation.ends.wait(FunctionId("acme", "greeter"), datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC))
 

@@ -1,4 +1,4 @@
-"""Failed calls over REST: why they failed, and a second try."""
+"""Tests reading and retrying failed invocations over REST."""
 
 import datetime
 from dataclasses import replace
@@ -9,9 +9,9 @@ from automation.logs import queries
 from automation.runs.record import FAILED, REQUESTED, STARTED, Entry, TriggeringEvent
 from service import dead_letter_client
 from tests.automation.tables import cases
-from tests.service.clients import refusal
+from tests.service.clients import error_text
 from tests.service.messages import NEWER, structured
-from tests.service.shop_world import answering, orders
+from tests.service.shop_world import orders, set_function_response
 
 
 @pytest.fixture
@@ -20,11 +20,11 @@ async def world(make, program):
     return world
 
 
-async def call(client, world, status, **said):
-    answering(world, status, **said)
+async def call(client, world, status, **fields):
+    set_function_response(world, status, **fields)
     data = {"payload": {"order": 1}, "metadata": {"deadlineAt": "2999-01-01T00:00:00Z"}}
-    answer = await client.tell(structured(f"{NEWER}invoke.sync", data, subject="tp1/p1"), "/events")
-    assert answer.status_code == status, answer.text
+    response = await client.post_event(structured(f"{NEWER}invoke.sync", data, subject="tp1/p1"), "/events")
+    assert response.status_code == status, response.text
 
 
 def fail(world, event, **fields):
@@ -35,7 +35,7 @@ def fail(world, event, **fields):
     return f"/runs/{entry.run_id}"
 
 
-async def test_only_a_failed_call_is_a_run_and_is_tried_again_with_the_same_data(client, world):
+async def test_failed_invocation_is_recorded_and_retried(client, world):
     before = dict(world.archive.objects.objects)
     await call(client, world, 200, result={"body": 1})
     assert world.archive.objects.objects == before
@@ -44,23 +44,21 @@ async def test_only_a_failed_call_is_a_run_and_is_tried_again_with_the_same_data
 
     while not (runs := (await client.json("/runs"))["runs"]):
         pass
-    found = await client.json(path := f"/runs/{runs[0]['id']}")
-    assert (found["state"], found["error"]["message"], found["data"]) == ("failed", "no", {"order": 1})
+    run = await client.json(path := f"/runs/{runs[0]['id']}")
+    assert (run["state"], run["error"]["message"], run["data"]) == ("failed", "no", {"order": 1})
     again = (await client.post(f"{path}/retry")).json()
     assert (again["status"], again["result"]["error"]["message"]) == ("failed", "no")
-    answering(world, 200, result={"body": 7})
+    set_function_response(world, 200, result={"body": 7})
     again = (await client.post(f"{path}/retry")).json()
     assert (again["status"], again["result"]["result"]["body"], orders(world)) == ("succeeded", 7, [1] * 4)
-    found = await client.json(path)
-    assert found["state"] == found["history"][-1]["what"] == "succeeded"
-    assert found["history"][1]["by"] == "ann"
+    run = await client.json(path)
+    assert run["state"] == run["history"][-1]["what"] == "succeeded"
+    assert run["history"][1]["by"] == "ann"
     assert (await client.json("/functions"))["functions"][0]["failed_calls"] == 0
 
 
 @cases((False, "sent-again", 1), (True, "failed", 2))
-async def test_a_retry_replays_a_dead_letter_whose_call_may_fail_at_once(
-    fails, state, attempts, client, world, program, monkeypatch
-):
+async def test_retry_replays_dead_letter(fails, state, attempts, client, world, program, monkeypatch):
     path, replay = fail(world, "e-9"), dead_letter_client.replay
     program.keep("e-9", code="422")
     assert (await client.json(path))["data"] == {"name": "e-9"}
@@ -72,30 +70,30 @@ async def test_a_retry_replays_a_dead_letter_whose_call_may_fail_at_once(
     monkeypatch.setattr(dead_letter_client, "replay", failing if fails else replay)
     assert (await client.post(f"{path}/retry")).json()["status"] == "accepted"
 
-    found = await client.json(path)
-    assert (found["state"], found["attempts"], [one["id"] for one in program.sent]) == (
+    run = await client.json(path)
+    assert (run["state"], run["attempts"], [event["id"] for event in program.sent]) == (
         state,
         attempts,
         ["e-9"],
     )
 
 
-async def test_calls_that_are_still_tried_or_not_kept_count_as_failed_and_are_not_sent_again(client, world):
+async def test_retry_rejects_pending_or_unstored_event(client, world):
     tried = fail(world, "e-8", code="TRANSIENT_ERROR")
     gone = fail(world, "e-9", at=world.clock() + datetime.timedelta(seconds=1))
 
-    for path, why in [
+    for path, reason in [
         (tried, "still retrying this event (next attempt at "),
         (gone, "ask its sender to resend it"),
     ]:
-        assert why in refusal(await client.post(f"{path}/retry"), 409)
+        assert reason in error_text(await client.post(f"{path}/retry"), 409)
     assert (await client.json(tried))["next_try_at"]
     (listed,) = (await client.json("/functions"))["functions"]
     assert (listed["failed_calls"], f"/runs/{listed['last_failure']}") == (2, gone)
 
 
 @cases((False, 0.5), (True, None))
-async def test_a_run_is_shown_also_while_nobody_can_read_its_log(lost, progress, client, world, monkeypatch):
+async def test_shows_run_while_log_is_unavailable(lost, progress, client, world, monkeypatch):
     monkeypatch.setattr(queries, "MAX_FAILURES", 1)
     event = TriggeringEvent(id="e-9", source="shop", type="job.start")
     asked = Entry(kind=REQUESTED, function=world.function, event=event, at=world.clock())
@@ -104,6 +102,6 @@ async def test_a_run_is_shown_also_while_nobody_can_read_its_log(lost, progress,
     world.pods.write(f"{job}-x", 1, '{"progress": 0.5, "message": "half"}', function=world.function)
     world.pods.lost |= {f"{job}-x"} if lost else set()
 
-    found = await client.json(f"/runs/{asked.run_id}")
+    run = await client.json(f"/runs/{asked.run_id}")
 
-    assert (found["state"], found["progress"] and found["progress"]["value"]) == ("running", progress)
+    assert (run["state"], run["progress"] and run["progress"]["value"]) == ("running", progress)

@@ -4,7 +4,7 @@ import pytest
 
 from engine.provider import PartialFailure, ProviderError
 from engine.tests.kubernetes.settings_map import URN, inputs, live, outputs, own_managed_fields, update
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def test_forbidden_error_distinguishes_rbac(provider, server, message, is_about_
 
 def test_existing_object_is_not_adopted(provider, server):
     exists = status(409, "AlreadyExists", 'configmaps "settings" already exists')
-    server.answers = [exists, Answer(200, live(inputs(a="theirs")))]
+    server.answers = [exists, Response(200, live(inputs(a="theirs")))]
 
     with pytest.raises(
         ProviderError, match=r"ConfigMap default/settings: it already exists.*import_='default/settings'"
@@ -49,7 +49,7 @@ def test_conflict_names_field_owner_and_remedies(provider, server):
     causes = [{"field": ".spec.replicas", "message": 'conflict with "hpa" with subresource "scale"'}]
     server.answers = [
         status(409, "Conflict", "Apply failed with 1 conflict", causes=causes),
-        Answer(200, live(old, own_managed_fields())),
+        Response(200, live(old, own_managed_fields())),
     ]
     with pytest.raises(PartialFailure) as caught:
         update(provider, old, new, outputs(old, own_managed_fields()))

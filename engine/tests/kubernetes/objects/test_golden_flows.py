@@ -5,7 +5,7 @@ import pytest
 from engine.kubernetes.objects.diff import equal
 from engine.kubernetes.objects.normalization import normalize
 from engine.values.model import unwrap
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 
 def detailed_diff(diff):
@@ -46,9 +46,9 @@ def test_refreshed_inputs_match_pulumi(provider, server, golden):
         live = {key: value for key, value in outputs.items() if not key.startswith("__")}
         group_version = resource["type"].split(":")[1]
         kind = {"name": "things", "kind": live["kind"], "namespaced": True}
-        known = status(404, "NotFound", "gone") if after is None else Answer(200, unwrap(live))
+        known = status(404, "NotFound", "gone") if after is None else Response(200, unwrap(live))
         server.handler = lambda request, known=known, kind=kind, group_version=group_version: (
-            Answer(200, {"resources": [kind]}) if request.path == f"/apis/{group_version}" else known
+            Response(200, {"resources": [kind]}) if request.path == f"/apis/{group_version}" else known
         )
         result = provider.read(
             urn=resource["urn"], id=resource["id"], inputs=resource["inputs"], outputs=resource["outputs"]
@@ -75,7 +75,7 @@ def test_unready_deployment_is_updated(provider, golden):
 def test_refreshed_secrets_stay_secret(provider, server, golden, part):
     resource = golden.resources[part]
     live = {key: unwrap(value) for key, value in resource["outputs"].items() if not key.startswith("__")}
-    server.handler = lambda request: Answer(200, live)
+    server.handler = lambda request: Response(200, live)
     result = provider.read(
         urn=resource["urn"], id=resource["id"], inputs=resource["inputs"], outputs=resource["outputs"]
     )

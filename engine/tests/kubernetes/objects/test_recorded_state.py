@@ -6,7 +6,7 @@ from engine.kubernetes.objects.diff import equal, prune
 from engine.kubernetes.objects.recorded_state import preview_outputs
 from engine.tests.kubernetes.objects.documents import KINDS, OBJECTS, document
 from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 
 
 @given(KINDS, OBJECTS, OBJECTS)
@@ -19,7 +19,7 @@ def test_preview_outputs_contain_new_inputs(kind, old, new):
 
 def test_refresh_reads_live_values_of_inputs(provider, server):
     old = inputs(a="1")
-    server.answers = [Answer(200, live(inputs(a="drifted", extra="x"), own_managed_fields(), version="9"))]
+    server.answers = [Response(200, live(inputs(a="drifted", extra="x"), own_managed_fields(), version="9"))]
     result = provider.read(
         urn=URN, id="default/settings", inputs=old, outputs=outputs(old, own_managed_fields())
     )
@@ -36,7 +36,7 @@ def test_refresh_reads_live_values_of_inputs(provider, server):
 
 def test_import_keeps_user_settable_fields(provider, server):
     live_object = live(inputs(a="1"), ENTRY, creationTimestamp="then", labels={"x": "y"})
-    server.answers = [Answer(200, {**live_object, "status": {}})]
+    server.answers = [Response(200, {**live_object, "status": {}})]
     result = provider.read(urn=URN, id="default/settings", inputs={}, outputs={})
 
     assert result.inputs == {
@@ -54,7 +54,7 @@ def test_importing_a_custom_resource_gives_its_identity(provider, server):
         "kind": "Zone",
         "metadata": {"name": "z", "namespace": "n", "uid": "u"},
     }
-    server.handler = lambda request: Answer(
+    server.handler = lambda request: Response(
         200, resources if request.path == "/apis/example.com/v1" else {**zone, "spec": {"a": 1}}
     )
     result = provider.read(urn=urn, id="n/z", inputs={}, outputs={})

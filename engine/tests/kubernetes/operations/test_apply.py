@@ -8,12 +8,12 @@ import pytest
 from engine.kubernetes import KubernetesProviders
 from engine.provider import OutcomeUnknown, ProviderError
 from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields, update
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 
 def test_first_update_transfers_ownership(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
-    server.answers = [Answer(200, live(old)), Answer(200, live(new, own_managed_fields(), version="3"))]
+    server.answers = [Response(200, live(old)), Response(200, live(new, own_managed_fields(), version="3"))]
     result = update(provider, old, new, outputs(old, ENTRY))
 
     handover, applied = server.requests
@@ -28,7 +28,7 @@ def test_first_update_transfers_ownership(provider, server):
 
 def test_later_updates_are_one_request(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
-    server.answers = [Answer(200, live(new, own_managed_fields()))]
+    server.answers = [Response(200, live(new, own_managed_fields()))]
     update(provider, old, new, outputs(old, own_managed_fields()))
 
     assert [request.method for request in server.requests] == ["PATCH"]
@@ -39,9 +39,9 @@ def test_stale_managed_fields_are_reread(provider, server):
     other = {"manager": "controller", "operation": "Update", "fieldsV1": {"f:status": {}}}
     server.answers = [
         status(422, "Invalid", "the test failed"),
-        Answer(200, live(old, other, ENTRY, version="7")),
-        Answer(200, live(old)),
-        Answer(200, live(new, own_managed_fields())),
+        Response(200, live(old, other, ENTRY, version="7")),
+        Response(200, live(old)),
+        Response(200, live(new, own_managed_fields())),
     ]
     update(provider, old, new, outputs(old, ENTRY))
 
@@ -63,9 +63,9 @@ def test_reclaims_fields_edited_by_kubectl(provider, server):
     )
     server.answers = [
         conflict,
-        Answer(200, live(old, own_managed_fields(), edited)),
-        Answer(200, live(old)),
-        Answer(200, live(new, own_managed_fields())),
+        Response(200, live(old, own_managed_fields(), edited)),
+        Response(200, live(old)),
+        Response(200, live(new, own_managed_fields())),
     ]
     update(provider, old, new, outputs(old, own_managed_fields()))
 
@@ -102,8 +102,8 @@ def test_crds_are_updated_with_put(provider, server):
     }
     established = {"conditions": [{"type": "Established", "status": "True"}]}
     server.answers = [
-        Answer(200, live(document, version="8")),
-        Answer(200, {**live(document), "status": established}),
+        Response(200, live(document, version="8")),
+        Response(200, {**live(document), "status": established}),
     ]
     result = provider.update(
         urn=urn, id="zones.example.com", old_inputs=document, old_outputs=outputs(document), news=document
@@ -120,7 +120,7 @@ def test_crds_are_updated_with_put(provider, server):
 def test_the_annotation_forces_the_apply(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     new["metadata"] = {**new["metadata"], "annotations": {"pulumi.com/patchForce": "true"}}
-    server.answers = [Answer(200, live(new, own_managed_fields()))]
+    server.answers = [Response(200, live(new, own_managed_fields()))]
     update(provider, old, new, outputs(old, own_managed_fields()))
 
     assert server.requests[0].query["force"] == "true"
@@ -129,7 +129,7 @@ def test_the_annotation_forces_the_apply(provider, server):
 def test_a_new_manager_inherits_from_the_old_one(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     new["metadata"] = {**new["metadata"], "annotations": {"pulumi.com/patchFieldManager": "team"}}
-    server.answers = [Answer(200, live(old)), Answer(200, live(new, own_managed_fields("team")))]
+    server.answers = [Response(200, live(old)), Response(200, live(new, own_managed_fields("team")))]
     result = update(provider, old, new, outputs(old, own_managed_fields()))
 
     handover, applied = server.requests
@@ -143,8 +143,8 @@ def test_ignored_fields_stay_with_their_owner(provider, server):
     theirs = {"manager": "controller", "operation": "Update", "fieldsV1": {"f:data": {"f:a": {}}}}
     rest = {**own_managed_fields(), "fieldsV1": {"f:data": {"f:b": {}}}}
     server.answers = [
-        Answer(200, live(inputs(a="theirs", b="1"), rest, theirs)),
-        Answer(200, live(new, rest)),
+        Response(200, live(inputs(a="theirs", b="1"), rest, theirs)),
+        Response(200, live(new, rest)),
     ]
     update(provider, old, new, outputs(old, rest), ignore_changes=("data.a",))
 
@@ -163,7 +163,7 @@ def test_ignored_fields_may_have_any_name(provider, server, path, key):
     for document, value in ((old, "1"), (new, "2")):
         document["metadata"]["annotations"] = {key: value}
     live_object = live(inputs(a="1"), own_managed_fields(), annotations={key: "live"})
-    server.answers = [Answer(200, live_object), Answer(200, live(new, own_managed_fields()))]
+    server.answers = [Response(200, live_object), Response(200, live(new, own_managed_fields()))]
     update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=(path,))
 
     assert server.requests[1].body["metadata"]["annotations"] == {key: "live"}
@@ -174,7 +174,7 @@ def test_ignored_list_item_keeps_live_value(provider, server):
     for document, value in ((old, "1"), (new, "2")):
         document["metadata"]["finalizers"] = [value, "same"]
     live_object = live(inputs(a="1"), own_managed_fields(), finalizers=["live", "same"])
-    server.answers = [Answer(200, live_object), Answer(200, live(new, own_managed_fields()))]
+    server.answers = [Response(200, live_object), Response(200, live(new, own_managed_fields()))]
     update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=("metadata.finalizers[0]",))
 
     assert server.requests[1].body["metadata"]["finalizers"] == ["live", "same"]
@@ -183,8 +183,8 @@ def test_ignored_list_item_keeps_live_value(provider, server):
 def test_ignored_owned_field_keeps_live_value(provider, server):
     old, new = inputs(a="1", b="1"), inputs(a="1", b="2")
     server.answers = [
-        Answer(200, live(inputs(a="live", b="1"), own_managed_fields())),
-        Answer(200, live(new, own_managed_fields())),
+        Response(200, live(inputs(a="live", b="1"), own_managed_fields())),
+        Response(200, live(new, own_managed_fields())),
     ]
     update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=("data.a",))
 
@@ -195,7 +195,7 @@ def test_ignored_metadata_omits_server_fields(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
     new["metadata"]["labels"] = {"app": "new"}
     live_object = live(inputs(a="1"), own_managed_fields(), labels={"app": "live"})
-    server.answers = [Answer(200, live_object), Answer(200, live(new, own_managed_fields()))]
+    server.answers = [Response(200, live_object), Response(200, live(new, own_managed_fields()))]
     update(provider, old, new, outputs(old, own_managed_fields()), ignore_changes=("metadata",))
 
     assert server.requests[1].body["metadata"]["labels"] == {"app": "live"}
@@ -208,7 +208,7 @@ def test_update_timeout_has_unknown_outcome(provider, server):
 
     def hang(request):
         finished.wait(20)
-        return Answer(200, live(inputs(a="2"), own_managed_fields()))
+        return Response(200, live(inputs(a="2"), own_managed_fields()))
 
     server.handler = hang
     provider.configure(

@@ -9,12 +9,12 @@ from engine.kubernetes.objects.creation_id import ANNOTATION
 from engine.provider import CREATION_ID, OutcomeUnknown, OwnerUnknown, ProviderError
 from engine.tests.kubernetes.settings_map import ENTRY, PATH, URN, inputs, live, outputs, update
 from engine.values.model import UNKNOWN, Secret
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 
 def test_create_sends_one_post(provider, server):
     document = inputs(a="1")
-    server.answers = [Answer(201, live(document, ENTRY))]
+    server.answers = [Response(201, live(document, ENTRY))]
     result = provider.create(urn=URN, inputs=document)
 
     assert [(r.method, r.path, r.query) for r in server.requests] == [
@@ -29,7 +29,7 @@ def test_create_sends_one_post(provider, server):
 
 def test_secrets_are_sent_plain_and_recorded_secret(provider, server):
     document = inputs(a=Secret("top"))
-    server.answers = [Answer(201, live(inputs(a="top"), ENTRY))]
+    server.answers = [Response(201, live(inputs(a="top"), ENTRY))]
     result = provider.create(urn=URN, inputs=document)
 
     assert server.requests[0].body["data"] == {"a": "top"}
@@ -40,7 +40,7 @@ def test_secrets_are_sent_plain_and_recorded_secret(provider, server):
 def test_create_retries_on_quota_conflict(provider, server):
     text = 'Operation cannot be fulfilled on resourcequotas "quota": the object has been modified'
     busy = status(409, "Conflict", text, kind="resourcequotas", name="quota")
-    server.answers = [busy, busy, Answer(201, live(inputs(a="1"), ENTRY))]
+    server.answers = [busy, busy, Response(201, live(inputs(a="1"), ENTRY))]
 
     assert provider.create(urn=URN, inputs=inputs(a="1")).id == "default/settings"
 
@@ -69,9 +69,9 @@ def test_create_waits_for_terminating_predecessor(provider, server):
     end.put(None)
     server.answers = [
         exists,
-        Answer(200, terminating),
-        Answer(stream=end),
-        Answer(201, live(inputs(a="1"), uid="u2")),
+        Response(200, terminating),
+        Response(stream=end),
+        Response(201, live(inputs(a="1"), uid="u2")),
     ]
 
     assert provider.create(urn=URN, inputs=inputs(a="1")).outputs["metadata"]["uid"] == "u2"
@@ -82,7 +82,7 @@ def test_upsert_adopts_existing_object(server):
     providers = KubernetesProviders()
     provider = providers()
     provider.configure({"kubeconfig": server.kubeconfig(), "upsertExistingObjects": "true"})
-    server.answers = [Answer(200, live(inputs(a="1")))]
+    server.answers = [Response(200, live(inputs(a="1")))]
     provider.create(urn=URN, inputs=inputs(a="1"))
     providers.close()
 
@@ -93,7 +93,7 @@ def test_upsert_adopts_existing_object(server):
 def test_a_create_waits_for_its_namespace(provider, server, monkeypatch):
     monkeypatch.setattr("engine.kubernetes.operations.create.KIND_RETRY_DELAYS", (0.01, 0.01, 0.01))
     missing = status(404, "NotFound", 'namespaces "default" not found')
-    server.answers = [missing, missing, Answer(201, live(inputs(a="1")))]
+    server.answers = [missing, missing, Response(201, live(inputs(a="1")))]
 
     assert provider.create(urn=URN, inputs=inputs(a="1")).id == "default/settings"
     assert len(server.requests) == 3
@@ -131,7 +131,7 @@ MARKED = {**inputs(a="1"), CREATION_ID: "c1"}
 
 
 def response_with_creation_id(creation_id):
-    return Answer(200, live(inputs(a="1"), ENTRY, annotations={ANNOTATION: creation_id}))
+    return Response(200, live(inputs(a="1"), ENTRY, annotations={ANNOTATION: creation_id}))
 
 
 def test_creation_id_is_sent_but_not_recorded(provider, server):
@@ -165,7 +165,7 @@ def test_finds_interrupted_create_by_id(provider, server):
     "response",
     [
         response_with_creation_id("c2"),
-        Answer(200, live(inputs(a="1"), ENTRY)),
+        Response(200, live(inputs(a="1"), ENTRY)),
         status(404, "NotFound", "not found"),
     ],
     ids=["another id", "no id", "no object"],
@@ -179,7 +179,7 @@ def test_ignores_object_without_matching_creation_id(provider, server, response)
 def test_lookup_without_id_requires_generated_name(provider, server):
     generated = inputs(a="1")
     generated["metadata"]["annotations"] = {"pulumi.com/autonamed": "true"}
-    server.answers = [Answer(200, live(generated, ENTRY)), Answer(200, live(inputs(a="1"), ENTRY))]
+    server.answers = [Response(200, live(generated, ENTRY)), Response(200, live(inputs(a="1"), ENTRY))]
 
     assert provider.find_created(urn=URN, inputs=generated).id == "default/settings"
     with pytest.raises(OwnerUnknown):

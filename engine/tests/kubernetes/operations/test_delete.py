@@ -11,11 +11,11 @@ from engine.kubernetes.operations.delete import COLLECTOR_POLL_DELAYS
 from engine.parallel_calls import using_slot_releaser
 from engine.provider import ProviderError
 from engine.tests.kubernetes.settings_map import PATH, delete, inputs, live, outputs
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 
 def test_delete_has_uid_precondition(provider, server):
-    server.answers = [Answer(200, {"kind": "Status", "status": "Success"})]
+    server.answers = [Response(200, {"kind": "Status", "status": "Success"})]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     (request,) = server.requests
@@ -36,7 +36,7 @@ def test_propagation_policy_depends_on_kind(provider, server, kind, annotation, 
     document = {**inputs(), "kind": kind}
     if annotation:
         document["metadata"]["annotations"] = {"pulumi.com/deletionPropagationPolicy": annotation}
-    server.answers = [Answer(200, {"kind": "Status", "status": "Success"})]
+    server.answers = [Response(200, {"kind": "Status", "status": "Success"})]
     urn = f"urn:pulumi:dev::project::kubernetes:core/v1:{kind}::settings"
     provider.delete(urn=urn, id="default/settings", old_inputs=document, old_outputs=outputs(document))
 
@@ -48,7 +48,7 @@ def test_delete_in_background_changes_only_the_default(server, annotation, polic
     document = {**inputs(), "kind": "Service"}
     if annotation:
         document["metadata"]["annotations"] = {"pulumi.com/deletionPropagationPolicy": annotation}
-    server.answers = [Answer(200, {"kind": "Status", "status": "Success"})]
+    server.answers = [Response(200, {"kind": "Status", "status": "Success"})]
     urn = "urn:pulumi:dev::project::kubernetes:core/v1:Service::settings"
 
     with contextlib.closing(KubernetesProviders(delete_in_background=True)) as providers:
@@ -82,7 +82,7 @@ def test_delete_waits_until_object_is_gone(provider, server):
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
     lines.put(None)
     lingering = live(inputs(a="1"), version="5", deletionTimestamp="now", finalizers=["example.com/guard"])
-    server.answers = [Answer(200, lingering), Answer(stream=lines)]
+    server.answers = [Response(200, lingering), Response(stream=lines)]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert server.requests[1].query["resourceVersion"] == "5"
@@ -101,7 +101,7 @@ def test_waiting_delete_releases_its_slot(provider, server):
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
     lines.put(None)
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
-    server.answers = [Answer(200, lingering), Answer(stream=lines)]
+    server.answers = [Response(200, lingering), Response(stream=lines)]
     with using_slot_releaser(release_slot):
         delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
@@ -111,7 +111,7 @@ def test_waiting_delete_releases_its_slot(provider, server):
 def awaiting_gc(version):
     """An object that waits for the garbage collector only."""
     finalizers = ["foregroundDeletion"]
-    return Answer(200, live(inputs(a="1"), version=version, deletionTimestamp="now", finalizers=finalizers))
+    return Response(200, live(inputs(a="1"), version=version, deletionTimestamp="now", finalizers=finalizers))
 
 
 def test_quick_garbage_collection_needs_no_watch(provider, server):
@@ -128,7 +128,7 @@ def test_slow_garbage_collection_is_watched(provider, server):
     lines = queue.Queue()
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
     lines.put(None)
-    server.answers = [awaiting_gc("5"), *(awaiting_gc("6") for _ in range(polls)), Answer(stream=lines)]
+    server.answers = [awaiting_gc("5"), *(awaiting_gc("6") for _ in range(polls)), Response(stream=lines)]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert len(server.requests) == 1 + polls + 1
@@ -139,7 +139,7 @@ def test_watches_when_get_is_forbidden(provider, server):
     lines = queue.Queue()
     lines.put({"type": "DELETED", "object": live(inputs(a="1"))})
     lines.put(None)
-    server.answers = [awaiting_gc("5"), status(403, "Forbidden", "may not"), Answer(stream=lines)]
+    server.answers = [awaiting_gc("5"), status(403, "Forbidden", "may not"), Response(stream=lines)]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert server.requests[-1].query["resourceVersion"] == "5"
@@ -158,7 +158,7 @@ def test_watches_when_get_is_forbidden(provider, server):
 def test_delete_response_with_object_does_not_hang(provider, server, answers):
     """Some kinds return the deleted object and send no watch event."""
     gone = status(404, "NotFound", "gone")
-    server.answers = [gone if answer is None else Answer(200, answer) for answer in answers]
+    server.answers = [gone if answer is None else Response(200, answer) for answer in answers]
     delete(provider, inputs(a="1"), outputs(inputs(a="1")))
 
     assert [request.method for request in server.requests] == ["DELETE", "GET"][: len(answers)]
@@ -167,7 +167,7 @@ def test_delete_response_with_object_does_not_hang(provider, server, answers):
 def test_polls_when_watch_is_forbidden(provider, server, monkeypatch):
     monkeypatch.setattr("engine.kubernetes.operations.delete._POLL_SECONDS", 0.01)
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
-    answers = iter([Answer(200, lingering), Answer(200, lingering), status(404, "NotFound", "gone")])
+    answers = iter([Response(200, lingering), Response(200, lingering), status(404, "NotFound", "gone")])
     server.handler = lambda request: (
         status(403, "Forbidden", "may not watch") if request.query.get("watch") else next(answers)
     )
@@ -179,7 +179,7 @@ def test_polls_when_watch_is_forbidden(provider, server, monkeypatch):
 def test_delete_timeout_names_finalizers(provider, server):
     lingering = live(inputs(a="1"), deletionTimestamp="now", finalizers=["example.com/guard"])
     server.handler = lambda request: (
-        Answer(stream=_closed_stream()) if request.query.get("watch") else Answer(200, lingering)
+        Response(stream=_closed_stream()) if request.query.get("watch") else Response(200, lingering)
     )
 
     with pytest.raises(ProviderError, match=r"still exists after 1 s.*example\.com/guard"):
@@ -230,7 +230,7 @@ def test_canceled_delete_reports_ongoing_deletion(provider, server):
 
     def respond(request):
         provider.cancel()
-        return Answer(stream=_closed_stream()) if request.query.get("watch") else Answer(200, lingering)
+        return Response(stream=_closed_stream()) if request.query.get("watch") else Response(200, lingering)
 
     server.handler = respond
 

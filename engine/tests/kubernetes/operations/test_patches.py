@@ -4,7 +4,7 @@ import pytest
 
 from engine.provider import OutcomeUnknown, ProviderError, ResourceGone
 from engine.tests.kubernetes.settings_map import PATH, inputs, live, outputs
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 URN = "urn:pulumi:dev::project::kubernetes:core/v1:ConfigMapPatch::settings"
 
@@ -24,7 +24,7 @@ def test_patch_requires_object_name(provider):
 
 
 def test_field_manager_is_derived_from_urn(provider, server):
-    server.handler = lambda request: Answer(200, live(inputs(a="1")))
+    server.handler = lambda request: Response(200, live(inputs(a="1")))
     first = provider.create(urn=URN, inputs=inputs(a="1"))
     second = provider.create(urn=URN, inputs=inputs(a="1"))
 
@@ -35,7 +35,7 @@ def test_field_manager_is_derived_from_urn(provider, server):
 
 
 def test_another_patch_has_another_manager(provider, server):
-    server.handler = lambda request: Answer(200, live(inputs(a="1")))
+    server.handler = lambda request: Response(200, live(inputs(a="1")))
     managers = {
         provider.create(urn=urn, inputs=inputs(a="1")).outputs["__fieldManager"] for urn in (URN, URN + "2")
     }
@@ -68,7 +68,7 @@ def test_interrupted_patch_is_not_adopted(provider, server):
 
 def test_update_targets_name_not_uid(provider, server):
     old, new = inputs(a="1"), inputs(a="2")
-    server.answers = [Answer(200, live(new, uid="u2"))]
+    server.answers = [Response(200, live(new, uid="u2"))]
     result = provider.update(
         urn=URN,
         id="default/settings",
@@ -85,7 +85,7 @@ def test_update_targets_name_not_uid(provider, server):
 def test_new_manager_replaces_previous_one(provider, server):
     old, new = inputs(a="1"), inputs(a="1")
     new["metadata"] = {**new["metadata"], "annotations": {"pulumi.com/patchFieldManager": "team"}}
-    server.handler = lambda request: Answer(200, live(new))
+    server.handler = lambda request: Response(200, live(new))
     provider.update(
         urn=URN,
         id="default/settings",
@@ -113,7 +113,7 @@ def test_update_of_missing_object_raises_gone(provider, server):
 
 
 def test_delete_releases_fields_and_keeps_object(provider, server):
-    server.answers = [Answer(200, live(inputs()))]
+    server.answers = [Response(200, live(inputs()))]
     delete(provider, inputs(a="1"), outputs(inputs(a="1"), manager="m1"))
 
     (request,) = server.requests
@@ -170,7 +170,7 @@ def test_only_another_object_replaces_a_patch(provider):
 
 
 def test_reads_patch_by_id(provider, server):
-    server.answers = [Answer(200, live(inputs(a="1")))]
+    server.answers = [Response(200, live(inputs(a="1")))]
     result = provider.read(urn=URN, id="default/settings", inputs={}, outputs={})
 
     assert server.requests[0].path == f"{PATH}/settings"

@@ -6,7 +6,7 @@ from engine.kubernetes import KubernetesProviders
 from engine.provider import ProviderError
 from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
 from engine.values.model import UNKNOWN
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 WEBHOOK = "admission webhook w does not support dry run"
 
@@ -33,7 +33,7 @@ def update(provider, news, recorded):
 
 def test_create_preview_uses_dry_run(asking, server):
     live_object = live(inputs(a="1", defaulted="x"), ENTRY, creationTimestamp="now")
-    server.answers = [Answer(201, {**live_object, "status": {"phase": ""}})]
+    server.answers = [Response(201, {**live_object, "status": {"phase": ""}})]
     result = asking.create(urn=URN, inputs=inputs(a="1"), preview=True)
 
     (request,) = server.requests
@@ -77,7 +77,7 @@ def test_unknown_values_skip_dry_run(asking, server):
 
 @pytest.mark.parametrize(("owner", "force"), [(own_managed_fields(), None), (ENTRY, "true")])
 def test_update_dry_run_assumes_ownership(asking, server, owner, force):
-    server.answers = [Answer(200, live(inputs(a="2"), own_managed_fields(), version="9"))]
+    server.answers = [Response(200, live(inputs(a="2"), own_managed_fields(), version="9"))]
     result = update(asking, inputs(a="2"), outputs(inputs(a="1"), owner))
 
     (request,) = server.requests
@@ -106,7 +106,7 @@ def test_environment_enables_server_previews(monkeypatch, server):
     monkeypatch.setenv("PULUMI_K8S_SERVER_PREVIEWS", "true")
     provider = KubernetesProviders()()
     provider.configure({"kubeconfig": server.kubeconfig()})
-    server.answers = [Answer(201, live(inputs(a="1")))]
+    server.answers = [Response(201, live(inputs(a="1")))]
     provider.create(urn=URN, inputs=inputs(a="1"), preview=True)
 
     assert len(server.requests) == 1

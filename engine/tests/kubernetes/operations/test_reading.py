@@ -4,7 +4,7 @@ import pytest
 
 from engine.kubernetes.operations.reading import SINGLE_READS
 from engine.tests.kubernetes.settings_map import PATH, URN, inputs, live, outputs
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 
 def test_refresh_reports_missing_object(provider, server):
@@ -34,7 +34,7 @@ class Namespace:
         name = request.path.removeprefix(PATH).lstrip("/")
         if name:
             config_map = self.objects.get(name)
-            return Answer(200, config_map) if config_map else status(404, "NotFound", "gone")
+            return Response(200, config_map) if config_map else status(404, "NotFound", "gone")
         if self.listed != 200:
             return status(self.listed, "Refused", "no")
         first, limit = int(request.query.get("continue", 0)), int(request.query["limit"])
@@ -43,7 +43,7 @@ class Namespace:
             for item in list(self.objects.values())[first : first + limit]
         ]
         more = {"continue": str(first + limit)} if first + limit < len(self.objects) else {}
-        return Answer(200, {"metadata": {"resourceVersion": "9", **more}, "items": items})
+        return Response(200, {"metadata": {"resourceVersion": "9", **more}, "items": items})
 
 
 def lists(server):
@@ -116,7 +116,7 @@ def test_list_cache_is_invalidated(provider, server):
 
     single = server.handler
     server.handler = lambda request: (
-        Answer(200, {"kind": "Status", "status": "Success"})
+        Response(200, {"kind": "Status", "status": "Success"})
         if request.method == "DELETE"
         else single(request)
     )
@@ -147,7 +147,7 @@ def read_job(provider, recorded, **metadata):
 
 def test_refresh_reports_unready_reasons(provider, server):
     server.handler = lambda request: (
-        Answer(200, {"items": []}) if request.path.endswith("/pods") else Answer(200, job(Failed="True"))
+        Response(200, {"items": []}) if request.path.endswith("/pods") else Response(200, job(Failed="True"))
     )
     result = read_job(provider, None)
 
@@ -156,13 +156,13 @@ def test_refresh_reports_unready_reasons(provider, server):
 
 
 def test_ready_object_has_no_reasons(provider, server):
-    server.answers = [Answer(200, job(Complete="True"))]
+    server.answers = [Response(200, job(Complete="True"))]
 
     assert read_job(provider, None).reasons == ()
 
 
 def test_import_skips_readiness_check(provider, server):
-    server.answers = [Answer(200, job(Failed="True"))]
+    server.answers = [Response(200, job(Failed="True"))]
 
     assert read_job(provider, {}).reasons == ()
 
@@ -170,6 +170,6 @@ def test_import_skips_readiness_check(provider, server):
 def test_objects_with_skip_await_have_no_reasons(provider, server):
     skipped = job(Failed="True")
     skipped["metadata"]["annotations"] = {"pulumi.com/skipAwait": "true"}
-    server.answers = [Answer(200, skipped)]
+    server.answers = [Response(200, skipped)]
 
     assert read_job(provider, None).reasons == ()

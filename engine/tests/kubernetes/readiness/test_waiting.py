@@ -7,7 +7,7 @@ import time
 import pytest
 
 from engine.provider import PartialFailure
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 URN = "urn:pulumi:dev::project::kubernetes:batch/v1:Job::build"
 
@@ -36,8 +36,8 @@ FAILED = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "mes
 
 
 def test_create_returns_ready_object(provider, server):
-    server.answers = [Answer(201, live("1")), Answer(stream=events(live("2"), live("3", COMPLETE)))]
-    server.handler = lambda request: Answer(stream=events(live("3", COMPLETE)))
+    server.answers = [Response(201, live("1")), Response(stream=events(live("2"), live("3", COMPLETE)))]
+    server.handler = lambda request: Response(stream=events(live("3", COMPLETE)))
     result = provider.create(urn=URN, inputs=job())
 
     assert result.outputs["status"]["conditions"] == [COMPLETE]
@@ -45,7 +45,7 @@ def test_create_returns_ready_object(provider, server):
 
 
 def test_failed_object_is_recorded_with_reasons(provider, server):
-    server.answers = [Answer(201, live("1", FAILED))]
+    server.answers = [Response(201, live("1", FAILED))]
 
     with pytest.raises(PartialFailure) as caught:
         provider.create(urn=URN, inputs=job())
@@ -57,8 +57,8 @@ def test_failed_object_is_recorded_with_reasons(provider, server):
 
 def test_waiting_ends_at_the_annotations_timeout(provider, server):
     text = {"pulumi.com/timeoutSeconds": "1"}
-    server.answers = [Answer(201, live("1", **text))]
-    server.handler = lambda request: Answer(stream=events())
+    server.answers = [Response(201, live("1", **text))]
+    server.handler = lambda request: Response(stream=events())
     started = time.monotonic()
 
     with pytest.raises(
@@ -69,7 +69,7 @@ def test_waiting_ends_at_the_annotations_timeout(provider, server):
 
 
 def test_objects_with_skip_await_are_not_watched(provider, server):
-    server.answers = [Answer(201, live("1", **{"pulumi.com/skipAwait": "true"}))]
+    server.answers = [Response(201, live("1", **{"pulumi.com/skipAwait": "true"}))]
     provider.create(urn=URN, inputs=job(**{"pulumi.com/skipAwait": "true"}))
 
     assert [request.method for request in server.requests] == ["POST"]
@@ -77,7 +77,7 @@ def test_objects_with_skip_await_are_not_watched(provider, server):
 
 def test_wait_for_overrides_builtin_rule(provider, server):
     text = {"pulumi.com/waitFor": "jsonpath={.status.startTime}=t"}
-    server.answers = [Answer(201, live("1", **text))]
+    server.answers = [Response(201, live("1", **text))]
     provider.create(urn=URN, inputs=job(**text))
 
     assert [request.method for request in server.requests] == ["POST"]
@@ -86,7 +86,7 @@ def test_wait_for_overrides_builtin_rule(provider, server):
 def test_timeout_includes_condition_message(provider, server):
     text = {"pulumi.com/waitFor": "condition=Ready", "pulumi.com/timeoutSeconds": "0"}
     condition = {"type": "Ready", "status": "False", "message": "the store has no such entry"}
-    server.answers = [Answer(201, live("1", condition, **text))]
+    server.answers = [Response(201, live("1", condition, **text))]
 
     with pytest.raises(PartialFailure) as unready:
         provider.create(urn=URN, inputs=job(**text))
@@ -101,7 +101,7 @@ def test_deletion_during_wait_fails(provider, server):
     gone = queue.Queue()
     gone.put({"type": "DELETED", "object": live("2")})
     gone.put(None)
-    server.answers = [Answer(201, live("1")), Answer(stream=gone)]
+    server.answers = [Response(201, live("1")), Response(stream=gone)]
 
     with pytest.raises(PartialFailure, match="was deleted before it was ready"):
         provider.create(urn=URN, inputs=job())
@@ -111,7 +111,7 @@ def test_expired_watch_falls_back_to_get(provider, server):
     expired = queue.Queue()
     expired.put({"type": "ERROR", "object": {"code": 410, "reason": "Expired", "message": "too old"}})
     expired.put(None)
-    server.answers = [Answer(201, live("1")), Answer(stream=expired), Answer(200, live("9", COMPLETE))]
+    server.answers = [Response(201, live("1")), Response(stream=expired), Response(200, live("9", COMPLETE))]
     result = provider.create(urn=URN, inputs=job())
 
     assert result.outputs["metadata"]["resourceVersion"] == "9"
@@ -119,10 +119,10 @@ def test_expired_watch_falls_back_to_get(provider, server):
 
 def test_watch_resumes_from_last_version(provider, server):
     server.answers = [
-        Answer(201, live("1")),
-        Answer(stream=events(live("2"))),
-        Answer(stream=events()),
-        Answer(stream=events(live("3", COMPLETE))),
+        Response(201, live("1")),
+        Response(stream=events(live("2"))),
+        Response(stream=events()),
+        Response(stream=events(live("3", COMPLETE))),
     ]
     provider.create(urn=URN, inputs=job())
 
@@ -137,8 +137,8 @@ def test_failed_watch_falls_back_to_polling(provider, server, monkeypatch, code)
 
     def respond(request):
         if request.method == "POST":
-            return Answer(201, live("1"))
-        return status(code, "Refused", "no") if request.query.get("watch") else Answer(200, next(versions))
+            return Response(201, live("1"))
+        return status(code, "Refused", "no") if request.query.get("watch") else Response(200, next(versions))
 
     server.handler = respond
 
@@ -151,9 +151,9 @@ def test_job_progress_resets_timeout(provider, server):
 
     def respond(request):
         if request.method == "POST":
-            return Answer(201, live("1", **{"pulumi.com/timeoutSeconds": "1"}))
+            return Response(201, live("1", **{"pulumi.com/timeoutSeconds": "1"}))
         threading.Event().wait(0.6)
-        return Answer(stream=events(next(changes)))
+        return Response(stream=events(next(changes)))
 
     server.handler = respond
     document = job(**{"pulumi.com/timeoutSeconds": "1"})
@@ -165,8 +165,8 @@ def test_replace_unready_replaces_incomplete_job(provider, server):
     document = job(**{"pulumi.com/replaceUnready": "true"})
     recorded = {**live("1"), "__inputs": document}
     server.answers = [
-        Answer(200, live("2")),
-        Answer(200, live("3", COMPLETE)),
+        Response(200, live("2")),
+        Response(200, live("3", COMPLETE)),
         status(404, "NotFound", "gone"),
     ]
     verdicts = [
@@ -182,9 +182,9 @@ def test_canceled_wait_returns_current_object(provider, server):
 
     def respond(request):
         if request.method == "POST":
-            return Answer(201, live("1"))
+            return Response(201, live("1"))
         provider.cancel()
-        return Answer(stream=events(live("2")))
+        return Response(stream=events(live("2")))
 
     server.handler = respond
 

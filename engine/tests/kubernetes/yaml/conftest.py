@@ -6,7 +6,7 @@ from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from engine.kubernetes.yaml.export import KUSTOMIZATION, export
 from engine.kubernetes.yaml.manifests import decode
-from tests.tinyserver import Answer, status
+from tests.tinyserver import Response, status
 
 STACK = StackRef("project", "dev")
 
@@ -21,9 +21,9 @@ class Cluster:
         if request.method == "POST":
             self.created.append(request.body)
             metadata = {**request.body["metadata"], "uid": f"u{len(self.created)}", "resourceVersion": "1"}
-            return Answer(201, {**request.body, "metadata": metadata})
+            return Response(201, {**request.body, "metadata": metadata})
         if request.method == "DELETE":
-            return Answer(200, {"kind": "Status", "status": "Success"})
+            return Response(200, {"kind": "Status", "status": "Success"})
         return status(404, "NotFound", f"nothing at {request.path}")
 
     def names(self):

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from engine.kubernetes.yaml.manifests import decode, expand_lists, read, with_default_namespace
 from engine.provider import ProviderError
-from tests.tinyserver import Answer
+from tests.tinyserver import Response
 
 
 def document(name="a", kind="ConfigMap", **more):
@@ -143,7 +143,7 @@ def test_reads_files_by_name_and_glob(tmp_path):
 
 
 def test_urls_are_fetched(server):
-    server.answers = [Answer(200, {"kind": "ConfigMap"}), Answer(404, {})]
+    server.answers = [Response(200, {"kind": "ConfigMap"}), Response(404, {})]
 
     assert [json.loads(text) for text in read([f"{server.url}/manifest.yaml"], patterns=True)] == [
         {"kind": "ConfigMap"}

@@ -1,4 +1,4 @@
-"""What the running service and a running function expose, and promtool."""
+"""Fixtures for promtool and for the metrics of a running control plane and function."""
 
 import asyncio
 import contextlib
@@ -38,7 +38,7 @@ from tests.service.conftest import Recorder
 
 @pytest.fixture
 def promtool(tmp_path):
-    """Run promtool's unit tests over rules, which are evaluated at their interval; it has to agree."""
+    """Return a function that runs promtool's unit tests on rules and asserts success."""
     if not shutil.which("promtool"):
         pytest.skip("promtool is not installed: apt-get install prometheus")
 
@@ -55,7 +55,7 @@ def promtool(tmp_path):
 
 @pytest.fixture(scope="session")
 def service_series():
-    """What the service exposes after events of all kinds, good and bad."""
+    """Return the control plane's series after successful and failed events of all types."""
     automation = Recorder()
     client = httpx.AsyncClient(transport=httpx.ASGITransport(application(automation)), base_url="http://s")
     with asyncio.Runner() as runner:
@@ -77,8 +77,8 @@ def application(automation: Recorder) -> Starlette:
         read_rate=Rate(0, 1),
     )
     app = create_app(automation, settings)
-    metrics, one = app.state.metrics, FunctionId("a", "b")
-    troubles = SimpleNamespace(failed_calls={one: 1}, broken={one}, unknown={one})
+    metrics, function_id = app.state.metrics, FunctionId("a", "b")
+    troubles = SimpleNamespace(failed_calls={function_id: 1}, broken={function_id}, unknown={function_id})
     metrics.registry.register(CallbackCollector(outbox_metrics, lambda: OutboxStats({}, 0, None)))
     metrics.registry.register(
         CallbackCollector(gate_metrics, lambda: dict.fromkeys(("parked", "approved", "expired"), 0))
@@ -95,7 +95,7 @@ def application(automation: Recorder) -> Starlette:
 
 
 async def send_everything(client: httpx.AsyncClient, automation: Recorder) -> None:
-    """Have events of all kinds answered, well and badly."""
+    """Send events of all types, with successful and failed responses."""
     for event_type in ACCEPTED_TYPES:
         await _post(client, event_type)
     for reason in (*FAILURE_REASONS, "sunspots"):
@@ -129,7 +129,7 @@ def function(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Function]:
 
 @pytest.fixture(scope="session")
 def function_series(function: Function):
-    """What a function exposes after a call that went well and one that did not."""
+    """Return a function's series after one successful and one failed invocation."""
     for number in (1, 0):
         function.send({"by": number})
     return series(function.request("GET", "/metrics").body.decode())

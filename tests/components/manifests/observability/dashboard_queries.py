@@ -1,4 +1,4 @@
-"""The queries of all dashboards, for tests of what they ask for."""
+"""Collects the queries of all dashboards."""
 
 import json
 
@@ -8,11 +8,11 @@ from tests.components.examples import SCOPE
 
 def dashboard_queries() -> list[tuple[str, str, str]]:
     """Return (where it is, its data source, the query) of all targets of all panels."""
-    found = []
+    queries = []
     for key, manifest in config_maps(SCOPE, "ns", {}).items():
         (text,) = manifest["data"].values()
         for panel in json.loads(text)["panels"]:
             for target in panel.get("targets", []):
                 where = f"{key}: {panel['title']}: {target['refId']}"
-                found.append((where, target["datasource"]["type"], target["expr"]))
-    return found
+                queries.append((where, target["datasource"]["type"], target["expr"]))
+    return queries

@@ -1,4 +1,4 @@
-"""What is really exposed: the service and a function are asked, what others export is listed here."""
+"""A parser for exposed metrics, and the metrics that third-party exporters provide."""
 
 from prometheus_client.parser import text_string_to_metric_families
 
@@ -7,11 +7,11 @@ from service.dead_letters.app import Metrics
 
 def series(text):
     """Return the labels of each series in Prometheus' text format, by the names of samples."""
-    found = {}
+    labels_by_name = {}
     for family in text_string_to_metric_families(text):
         for sample in family.samples:
-            found.setdefault(sample.name, []).append(sample.labels)
-    return found
+            labels_by_name.setdefault(sample.name, []).append(sample.labels)
+    return labels_by_name
 
 
 KUBE_STATE_METRICS = {
@@ -54,10 +54,10 @@ DEAD_LETTERS = {
     and name.endswith("_total")
     and name != "dlq_replay_total"
 }
-"""What the handler of dead letters exposes, as far as it is asked for, and what its target adds."""
+"""The dead letter handler's queried metrics, with their target labels."""
 
 FOREIGN = {**DEAD_LETTERS, **KUBE_STATE_METRICS, **CADVISOR, **RABBITMQ, **PROMETHEUS}
-"""Metrics of others, by name: the labels that they have."""
+"""The labels of third-party metrics, by metric name."""
 
 TARGET_LABELS = {"job", "namespace", "pod", "instance", "function", "name"}
 """What Prometheus adds to a scraped series; the last two are the monitor's relabelling."""

@@ -1,7 +1,7 @@
-"""Dashboards beside Grafana's schema, from which its makers generate the classes of grafana-foundation-sdk.
+"""Validates dashboards against Grafana's schema, using grafana-foundation-sdk.
 
-The classes neither refuse a field that they do not know nor a value of another type. So a dashboard is read
-and written again, which drops unknown fields, and each value is compared with its annotation.
+The SDK classes accept unknown fields and wrong types. A round trip reveals unknown fields, and
+each value is compared with its type annotation.
 """
 
 import json
@@ -16,40 +16,40 @@ from grafana_foundation_sdk.models.dashboard import Dashboard
 register_default_plugins()
 
 
-def mistakes(model: dict[str, Any]) -> list[str]:
-    """Return what Grafana's schema has against a dashboard."""
+def schema_errors(model: dict[str, Any]) -> list[str]:
+    """Return a dashboard's schema violations."""
     read = Dashboard.from_json(model)
-    return [*_dropped(model, json.loads(JSONEncoder().encode(read)), ""), *_misfits(read, Dashboard, "")]
+    return [*_dropped(model, json.loads(JSONEncoder().encode(read)), ""), *_type_errors(read, Dashboard, "")]
 
 
-def _dropped(given: Any, kept: Any, place: str) -> Iterator[str]:
-    if isinstance(given, dict):
-        for name, value in given.items():
-            if name in kept:
-                yield from _dropped(value, kept[name], f"{place}.{name}")
+def _dropped(original: Any, round_tripped: Any, path: str) -> Iterator[str]:
+    if isinstance(original, dict):
+        for name, value in original.items():
+            if name in round_tripped:
+                yield from _dropped(value, round_tripped[name], f"{path}.{name}")
             else:
-                yield f"{place}.{name} is no field"
-    elif isinstance(given, list):
-        for number, (value, again) in enumerate(zip(given, kept, strict=True)):
-            yield from _dropped(value, again, f"{place}[{number}]")
+                yield f"{path}.{name} is no field"
+    elif isinstance(original, list):
+        for number, (value, again) in enumerate(zip(original, round_tripped, strict=True)):
+            yield from _dropped(value, again, f"{path}[{number}]")
 
 
-def _misfits(value: Any, wanted: Any, place: str) -> Iterator[str]:
+def _type_errors(value: Any, wanted: Any, path: str) -> Iterator[str]:
     kind, inner = get_origin(wanted), get_args(wanted)
     if isinstance(value, dict) and hasattr(wanted, "from_json"):  # Transformations are left as they came.
         value = wanted.from_json(value)
     if kind is Union:
-        each = [list(_misfits(value, one, place)) for one in inner]
-        if all(each):  # the one that got furthest is the one that was meant
+        each = [list(_type_errors(value, one, path)) for one in inner]
+        if all(each):  # Report the alternative that matched most deeply.
             yield from max(each, key=lambda found: found[0].index(" "))
     elif value not in inner if kind is Literal else not _is(value, kind or wanted):
-        yield f"{place} is {value!r}, no {wanted}"
+        yield f"{path} is {value!r}, no {wanted}"
     elif isinstance(value, list):
         for number, one in enumerate(value):
-            yield from _misfits(one, *(inner or [Any]), f"{place}[{number}]")
+            yield from _type_errors(one, *(inner or [Any]), f"{path}[{number}]")
     elif hasattr(value, "from_json"):
         for name, hint in get_type_hints(type(value)).items():
-            yield from _misfits(getattr(value, name), hint, f"{place}.{name}")
+            yield from _type_errors(getattr(value, name), hint, f"{path}.{name}")
 
 
 def _is(value: Any, wanted: Any) -> bool:

@@ -1,4 +1,4 @@
-"""PromQL as promql-parser reads it: which series a query selects, by which labels."""
+"""Extracts selectors and label matchers from PromQL queries."""
 
 import json
 import re
@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 import promql_parser
 
 GRAFANA = {"$__rate_interval": "5m", "$__auto": "5m", "$core_hour": "1", "$gib_hour": "1"}
-"""What Grafana fills in before it asks."""
+"""Values for the variables that Grafana substitutes."""
 OPERATORS = {"MatchOp.Equal": "=", "MatchOp.NotEqual": "!=", "MatchOp.Re": "=~", "MatchOp.NotRe": "!~"}
 
 
@@ -17,7 +17,7 @@ class Matcher(NamedTuple):
     value: str
 
     def takes(self, value: str) -> bool:
-        """Say whether a label's value passes."""
+        """Return whether a label value matches."""
         found = re.fullmatch(self.value, value) is not None if "~" in self.operator else value == self.value
         return found is not self.operator.startswith("!")
 
@@ -31,7 +31,7 @@ class Selector(NamedTuple):
         return f"{self.metric}{{{matchers}}}"
 
     def takes(self, labels: dict[str, str]) -> bool:
-        """Say whether a series with these labels is selected."""
+        """Return whether a series with these labels matches."""
         return all(matcher.takes(labels.get(matcher.label, "")) for matcher in self.matchers)
 
     def value(self, label: str) -> str | None:
@@ -39,28 +39,32 @@ class Selector(NamedTuple):
         return next((m.value for m in self.matchers if (m.label, m.operator) == (label, "=")), None)
 
 
-def filled(query: str) -> str:
-    """Return a query as Grafana asks it."""
+def substitute_variables(query: str) -> str:
+    """Return a query with Grafana's variables substituted."""
     for variable, value in GRAFANA.items():
         query = query.replace(variable, value)
     return query
 
 
 def selectors(query: str) -> list[Selector]:
-    """Return everything that a query selects; raises ValueError for what is no PromQL."""
-    return _below(promql_parser.parse(filled(query)))
+    """Return a query's selectors. Raises ValueError for invalid PromQL."""
+    return _collect_selectors(promql_parser.parse(substitute_variables(query)))
 
 
-def _below(node: Any) -> list[Selector]:
+def _collect_selectors(node: Any) -> list[Selector]:
     if isinstance(node, promql_parser.VectorSelector):
         matchers = tuple(Matcher(m.name, OPERATORS[str(m.op)], m.value) for m in node.matchers.matchers)
         return [Selector(node.name, matchers)]
     parts = [getattr(node, name, None) for name in ("vector_selector", "expr", "lhs", "rhs", "param")]
-    return [found for part in (*parts, *getattr(node, "args", ())) if part for found in _below(part)]
+    return [
+        found for part in (*parts, *getattr(node, "args", ())) if part for found in _collect_selectors(part)
+    ]
 
 
-def evaluated(series: dict[str, str], *asked: tuple[str, int, dict[str, float]], interval: str = "1m") -> Any:
-    """Return a test for promtool: of these series, queries give at their minute these values by labels."""
+def promtool_case(
+    series: dict[str, str], *expectations: tuple[str, int, dict[str, float]], interval: str = "1m"
+) -> Any:
+    """Return a promtool test. Each expectation is (query, minute, values by labels)."""
     return {
         "interval": interval,
         "input_series": [{"series": name, "values": values} for name, values in series.items()],
@@ -70,6 +74,6 @@ def evaluated(series: dict[str, str], *asked: tuple[str, int, dict[str, float]],
                 "eval_time": f"{minute}m",
                 "exp_samples": [{"labels": labels, "value": value} for labels, value in samples.items()],
             }
-            for query, minute, samples in asked
+            for query, minute, samples in expectations
         ],
     }

@@ -1,4 +1,4 @@
-"""Alerts fire as alerts.yaml says, and the rules that they are in have the stack's settings."""
+"""Tests that alerts fire as alerts.yaml specifies and use the stack's settings."""
 
 import re
 from pathlib import Path
@@ -8,12 +8,12 @@ import pytest
 import yaml
 
 from components.manifests.observability.prometheus_rules import groups
-from tests.components.declaring import environment, having
+from tests.components.declaring import environment, environment_with
 from tests.components.examples import SCOPE
 from tests.components.facts import that
-from tests.components.manifests.observability.promql import evaluated
+from tests.components.manifests.observability.promql import promtool_case
 
-# By this loader `0x10` is no number.
+# This loader does not parse `0x10` as a number.
 CASES = yaml.load(Path(__file__).with_name("alerts.yaml").read_text(), yaml.CBaseLoader)
 RECORDED, WATCHED = (group["rules"] for group in groups(SCOPE))
 ALERTS = {(rule["alert"], rule["labels"]["severity"]): rule for rule in WATCHED}
@@ -28,9 +28,9 @@ PLACES = {
 
 
 def cases_of(name, severity):
-    """Yield an alert's cases, each for every one of its alternative values: only with the last it fires."""
-    own = [case for case in CASES if (case["alert"], case.get("severity", severity)) == (name, severity)]
-    for case in own:
+    """Yield an alert's cases, once per alternative value. Only the last alternative fires."""
+    matching = [case for case in CASES if (case["alert"], case.get("severity", severity)) == (name, severity)]
+    for case in matching:
         last = max((values.count("|") for values in case["series"].values()), default=0)
         for number in range(last + 1):
             series = {
@@ -57,12 +57,15 @@ def for_promtool(case, severity):
     looks = {begins - step: [], begins: firing} if firing else {begins: [], 2 * begins: []}
     looks |= {ends - step: firing, ends: []} if firing and "ends" in case else {}
     asked = [{"alertname": case["alert"], "eval_time": f"{at}m", "exp_alerts": looks[at]} for at in looks]
-    return evaluated(case["series"], interval=f"{step}m") | {"name": case["case"], "alert_rule_test": asked}
+    return promtool_case(case["series"], interval=f"{step}m") | {
+        "name": case["case"],
+        "alert_rule_test": asked,
+    }
 
 
 @pytest.mark.parametrize(("name", "severity"), ALERTS)
-def test_an_alert_fires_beyond_its_limit_and_is_silent_within_it(promtool, name, severity):
-    """Each has only its own rules: promtool cannot tell alerts of one name apart, and few rules are fast."""
+def test_alert_fires_only_above_threshold(promtool, name, severity):
+    """Load only this alert's rules. promtool cannot distinguish alerts by severity, and it is faster."""
     alert, cases = ALERTS[name, severity], [*cases_of(name, severity)]
     slo = [rule for rule in RECORDED if f'slo="{rule.get("labels", {}).get("slo")}"' in alert["expr"]]
     asked = " ".join(rule["expr"] for rule in [alert, *slo])
@@ -73,7 +76,7 @@ def test_an_alert_fires_beyond_its_limit_and_is_silent_within_it(promtool, name,
             promtool([*used, *slo, {**alert, "annotations": {"summary": summary}}], *tests)
 
 
-def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_is_silent():
+def test_every_alert_has_firing_and_silent_case():
     assert len(ALERTS) == len(WATCHED), "alerts of one name differ in their severity"
     assert {case["alert"] for case in CASES} == {name for name, _ in ALERTS}
     for alert in ALERTS:
@@ -91,7 +94,7 @@ def test_every_alert_has_a_case_in_which_it_fires_and_one_in_which_it_is_silent(
         ("warning", {"1d": 3, "2h": 3, "3d": 1, "6h": 1}),
     ],
 )
-def test_budgets_may_be_used_up_at_the_speeds_of_googles_sre_workbook(slo, budget, severity, speeds):
+def test_burn_rates_follow_sre_workbook(slo, budget, severity, speeds):
     queries = [rule["expr"] for rule in WATCHED if rule["labels"]["severity"] == severity]
     (asked,) = (query for query in queries if f'slo="{slo}"' in query)
     limits = re.findall(r"slo_errors:ratio_(\w+)\{[^}]*\} > ([\d.e-]+)", asked)
@@ -99,7 +102,7 @@ def test_budgets_may_be_used_up_at_the_speeds_of_googles_sre_workbook(slo, budge
     assert asked.endswith(">= 10"), "of fewer requests one failure would be enough"
 
 
-def test_series_are_recorded_each_minute_and_alerts_are_checked_twice_as_often_and_have_runbooks():
+def test_rule_intervals_and_runbook_links():
     rules = environment()["observability-rules"]
     that(rules).has("""
         spec groups * name: [knative-lambda-dev.objectives, knative-lambda-dev.alerts]
@@ -120,14 +123,14 @@ def test_series_are_recorded_each_minute_and_alerts_are_checked_twice_as_often_a
         ({"deadLetterReplaySeconds": "3600"}, "DeadLetterReplaysFail", r"\[360m].*\[360m]"),  # five passes
     ],
 )
-def test_keys_of_a_stack_reach_its_alerts(keys, name, pattern):
-    _, alerts = having("observabilityRunbookUrl", **keys)["observability-rules"]["spec"]["groups"]
+def test_stack_keys_configure_alerts(keys, name, pattern):
+    _, alerts = environment_with("observabilityRunbookUrl", **keys)["observability-rules"]["spec"]["groups"]
     rule = next(rule for rule in alerts["rules"] if rule["alert"] == name)
     assert re.search(pattern, rule["expr"])
     assert rule["annotations"]["runbook_url"] == f"https://wiki.test/runbook#{name.lower()}"
 
 
-def test_suggested_commands_search_for_messages_that_are_logged():
+def test_suggested_grep_patterns_exist_in_source():
     folders = (Path(__file__).parents[4] / name for name in ("automation", "service", "state_storage"))
     source = "".join(path.read_text() for folder in folders for path in folder.rglob("*.py"))
     summaries = "\n".join(rule["annotations"]["summary"] for rule in WATCHED)

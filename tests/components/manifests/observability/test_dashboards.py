@@ -1,4 +1,4 @@
-"""Dashboards load in Grafana, every panel shows something, and a reader can tell what is what."""
+"""Tests that dashboards are valid, labeled and show data in every panel."""
 
 import itertools
 import json
@@ -14,8 +14,8 @@ from tests.components.examples import SCOPE
 from tests.components.facts import at
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.exposed import FOREIGN
-from tests.components.manifests.observability.grafana_schema import mistakes
-from tests.components.manifests.observability.promql import evaluated, filled
+from tests.components.manifests.observability.grafana_schema import schema_errors
+from tests.components.manifests.observability.promql import promtool_case, substitute_variables
 
 KEYS = ["overview", "builds", "functions", "dead-letters", "slo", "cost"]
 MODELS = {key: json.loads(*made["data"].values()) for key, made in config_maps(SCOPE, "ns", {}).items()}
@@ -31,23 +31,25 @@ def are_unique(items):
     return len(items) == len(set(items))
 
 
-def test_each_dashboard_is_a_config_map_with_one_file_named_for_its_environment():
-    made = environment()
-    names = made.outputs["platform-observability"]["dashboards"]
+def test_each_dashboard_is_one_config_map():
+    declared = environment()
+    names = declared.outputs["platform-observability"]["dashboards"]
     assert names == [f"knative-lambda-dashboard-{key}" for key in KEYS]
     for key in KEYS:
-        ((name, text),) = made[f"observability-{key}-dashboard"]["data"].items()
+        ((name, text),) = declared[f"observability-{key}-dashboard"]["data"].items()
         assert name == f"{at(text, 'uid')}.json" == f"knative-lambda-dev-{key}.json"
         assert len(at(text, "uid")) <= 40
         assert len(text) < 256 * 1024
 
 
 @pytest.mark.parametrize("key", KEYS)
-def test_a_dashboard_keeps_to_grafanas_schema_and_has_its_variables_and_no_panels_that_overlap(key):
+def test_dashboard_schema_variables_and_layout(key):
     model, text = MODELS[key], json.dumps(MODELS[key]["panels"])
-    variables, places = model["templating"]["list"], at(model, "panels", "*", "gridPos")
-    cells = [(one["x"] + x, one["y"] + y) for one in places for x in range(one["w"]) for y in range(one["h"])]
-    assert mistakes(model) == []
+    variables, positions = model["templating"]["list"], at(model, "panels", "*", "gridPos")
+    cells = [
+        (one["x"] + x, one["y"] + y) for one in positions for x in range(one["w"]) for y in range(one["h"])
+    ]
+    assert schema_errors(model) == []
     assert are_unique(at(model, "panels", "*", "id"))
     assert are_unique(cells)
     assert {x for x, _ in cells} == set(range(24))
@@ -58,7 +60,7 @@ def test_a_dashboard_keeps_to_grafanas_schema_and_has_its_variables_and_no_panel
 
 
 @pytest.mark.parametrize("key", KEYS)
-def test_every_panel_says_what_it_is_where_its_data_are_and_in_which_unit(key):
+def test_panels_have_title_datasource_and_unit(key):
     variables = {f"${{{variable['name']}}}" for variable in MODELS[key]["templating"]["list"]}
     assert key == "slo" or are_unique(at(shown(MODELS[key]), "*", "title"))
     for panel in shown(MODELS[key]):
@@ -68,13 +70,13 @@ def test_every_panel_says_what_it_is_where_its_data_are_and_in_which_unit(key):
         assert are_unique(at(targets, "*", "refId"))
         assert len(targets) == 1 or "__auto" not in at(targets, "*", "legendFormat"), "series are told apart"
         if panel["type"] != "logs":
-            # Grafana takes the first step for the base, whatever its value, and shows others as they come.
+            # Grafana treats the first step as the base, whatever its value, and does not sort the others.
             base, *steps = at(panel, "fieldConfig", "defaults", "thresholds", "steps", "*", "value")
             assert (base, steps) == (None, sorted(steps))
             assert panel["fieldConfig"]["defaults"]["unit"] in UNITS
 
 
-def test_panels_flow_into_lines_rows_begin_below_them_and_more_being_better_turns_the_colours_round():
+def test_panel_layout_and_threshold_colors():
     def panel(width, kind="timeseries"):
         return panels.Panel(
             title="p", queries=(panels.Query("up"),), width=width, kind=kind, steps=(1,), good_above=True
@@ -82,10 +84,10 @@ def test_panels_flow_into_lines_rows_begin_below_them_and_more_being_better_turn
 
     first = panels.Row("first", (panel(4, "stat"), panel(16), panel(8)))
     rows = (first, panels.Row("second", (panel(24, "stat"),)))
-    made = panels.dashboard("dev", panels.Dashboard(key="k", title="t", rows=rows))["panels"]
-    steps = made[2]["fieldConfig"]["defaults"]["thresholds"]["steps"]
+    rendered = panels.dashboard("dev", panels.Dashboard(key="k", title="t", rows=rows))["panels"]
+    steps = rendered[2]["fieldConfig"]["defaults"]["thresholds"]["steps"]
     assert [(step["color"], step["value"]) for step in steps] == [("red", None), ("green", 1)]
-    assert [(each["type"], *(each["gridPos"][side] for side in "xywh")) for each in made] == [
+    assert [(each["type"], *(each["gridPos"][side] for side in "xywh")) for each in rendered] == [
         ("row", 0, 0, 24, 1),
         ("stat", 0, 1, 4, 4),
         ("timeseries", 4, 1, 16, 8),
@@ -95,11 +97,13 @@ def test_panels_flow_into_lines_rows_begin_below_them_and_more_being_better_turn
     ]
 
 
-def test_logs_are_asked_for_by_fields_that_are_written():
-    asked = [query for _, source, query in dashboard_queries() if source == panels.LOKI]
-    fields = set(", ".join(re.findall(r"by \(([^)]*)\)", " ".join(asked))).split(", "))
-    assert len(asked) == 2 * 4
-    assert all('{namespace="knative-lambda-dev", pod=~"(' in query and "| json |" in query for query in asked)
+def test_log_queries_use_documented_fields():
+    queries = [query for _, source, query in dashboard_queries() if source == panels.LOKI]
+    fields = set(", ".join(re.findall(r"by \(([^)]*)\)", " ".join(queries))).split(", "))
+    assert len(queries) == 2 * 4
+    assert all(
+        '{namespace="knative-lambda-dev", pod=~"(' in query and "| json |" in query for query in queries
+    )
     assert fields <= set(re.findall(r"`([\w.]+)`", (ROOT / "docs/operations/logs-and-traces.md").read_text()))
 
 
@@ -118,30 +122,34 @@ EXAMPLES = {
     "resource": ("cpu", "memory", "count/services.serving.knative.dev"),
     "type": ("used", "hard"),
 }
-"""What labels of others' metrics may hold; all combinations are made up."""
+"""Example label values for third-party metrics. The test generates all combinations."""
 
 
-def written(metric, given):
-    return f"{metric}{{{','.join(f'{name}={json.dumps(value)}' for name, value in given.items())}}}"
+def format_series(metric, labels):
+    return f"{metric}{{{','.join(f'{name}={json.dumps(value)}' for name, value in labels.items())}}}"
 
 
-def test_every_panel_shows_something_of_what_is_exported(promtool, service_series, function_series):
-    """What parses may still fail when it is asked, for series that match several others, or find nothing."""
+def test_every_panel_returns_data(promtool, service_series, function_series):
+    """A query that parses can still fail on many-to-many matches or return nothing."""
 
     def scraped(series, values, **target):
         target["namespace"] = "knative-lambda-dev"
-        return {written(metric, each | target): values for metric in series for each in series[metric]}
+        return {format_series(metric, each | target): values for metric in series for each in series[metric]}
 
-    given = {}
+    input_series = {}
     for metric, known in FOREIGN.items():
         names, values = sorted(known & EXAMPLES.keys()), "0+1x120" if metric.endswith("_total") else "1x120"
         for labels in itertools.product(*(EXAMPLES[name] for name in names)):
-            given[written(metric, dict(zip(names, labels, strict=True)))] = values
+            input_series[format_series(metric, dict(zip(names, labels, strict=True)))] = values
     service = {"job": "knative-lambda-builder", "pod": "1"}
-    given |= scraped(service_series, "1+1x120", **service)
-    given |= scraped({"builds_total": service_series["builds_total"]}, "1+20x120", **service)  # not all fail
-    given |= scraped(function_series, "1+1x120", function="lambda-a-b", pod="old")
-    given |= scraped(function_series, "_x60 1+1x60", function="lambda-a-b", pod="young")
-    queries = [filled(query) for _, source, query in dashboard_queries() if source != panels.LOKI]
+    input_series |= scraped(service_series, "1+1x120", **service)
+    input_series |= scraped(
+        {"builds_total": service_series["builds_total"]}, "1+20x120", **service
+    )  # not all fail
+    input_series |= scraped(function_series, "1+1x120", function="lambda-a-b", pod="old")
+    input_series |= scraped(function_series, "_x60 1+1x60", function="lambda-a-b", pod="young")
+    queries = [
+        substitute_variables(query) for _, source, query in dashboard_queries() if source != panels.LOKI
+    ]
     asked = [(f"count({query}) > bool 0", 110, {"{}": 1}) for query in queries]
-    promtool(groups(SCOPE)[0]["rules"], evaluated(given, *asked))
+    promtool(groups(SCOPE)[0]["rules"], promtool_case(input_series, *asked))

@@ -1,4 +1,4 @@
-"""What is scraped and traced, and that Prometheus itself, which scrapes so, has what the queries ask for."""
+"""Tests for scrape and tracing configuration, including queries against a real Prometheus."""
 
 import asyncio
 import time
@@ -15,39 +15,41 @@ from components.manifests.observability.monitors import monitors
 from components.manifests.observability.objectives import CALLS, PERIOD
 from components.manifests.observability.prometheus_rules import groups
 from tests.alerts.prometheus import running, scrapes
-from tests.components.declaring import ROOT, environment, having
+from tests.components.declaring import ROOT, environment, environment_with
 from tests.components.examples import SCOPE
 from tests.components.facts import at, labels, that, variables
 from tests.components.manifests.observability.conftest import Recorder, application, send_everything
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
-from tests.components.manifests.observability.promql import filled, selectors
+from tests.components.manifests.observability.promql import selectors, substitute_variables
 
 
-def test_what_watches_is_declared_where_it_is_wanted_with_the_labels_that_are_looked_for():
-    made = having(observabilityLabels="release=kps, team=a", observabilityDashboardLabels="dashboards=yes")
-    assert "observability" in having(environment="local", observabilityEnabled="true")
-    assert "observability" not in having(observabilityEnabled="false")
-    for name in (name for _, name, parent in made.identities() if parent == "platform-observability"):
+def test_observability_resources_have_configured_labels():
+    declared = environment_with(
+        observabilityLabels="release=kps, team=a", observabilityDashboardLabels="dashboards=yes"
+    )
+    assert "observability" in environment_with(environment="local", observabilityEnabled="true")
+    assert "observability" not in environment_with(observabilityEnabled="false")
+    for name in (name for _, name, parent in declared.identities() if parent == "platform-observability"):
         wanted = {"dashboards": "yes"} if name.endswith("dashboard") else {"release": "kps", "team": "a"}
-        assert made[name]["metadata"]["labels"] == labels("observability") | wanted
+        assert declared[name]["metadata"]["labels"] == labels("observability") | wanted
 
 
-def test_the_values_for_kube_prometheus_stack_keep_what_objectives_look_back_on_and_know_the_folder():
+def test_prometheus_stack_values_match_retention_and_folder():
     values = yaml.safe_load((ROOT / "stacks/monitoring.yaml").read_text())
     assert values["prometheus"]["prometheusSpec"]["retention"] == PERIOD
     assert values["grafana"]["sidecar"]["dashboards"]["folderAnnotation"] in FOLDER
 
 
 @pytest.mark.parametrize("program", ["service", "dead-letters", "consumer"])
-def test_programs_of_the_platform_are_scraped_every_half_minute(program):
-    that(having(eventingDelivery="amqp")[f"observability-{program}-monitor"]).has(f"""
+def test_platform_is_scraped_every_30_seconds(program):
+    that(environment_with(eventingDelivery="amqp")[f"observability-{program}-monitor"]).has(f"""
         spec selector matchLabels: {labels(program)}
         spec endpoints: [{{port: http, path: /metrics, interval: 30s}}]
     """)
 
 
-def test_a_function_is_scraped_on_its_own_port_and_cannot_pass_its_series_off_as_anothers():
-    """What it says of itself is dropped, and of its metrics only the wrapper's are taken, up to a limit."""
+def test_function_cannot_spoof_metric_labels():
+    """Labels set by the function are dropped. Only wrapper metrics are kept, up to a limit."""
     spec = environment()["observability-functions-monitor"]["spec"]
     (endpoint,) = spec["podMetricsEndpoints"]
     pod = "__meta_kubernetes_pod"
@@ -73,14 +75,14 @@ def test_a_function_is_scraped_on_its_own_port_and_cannot_pass_its_series_off_as
     """)
 
 
-def test_rabbitmq_is_asked_for_its_nodes_and_queues_and_with_tls_has_to_prove_its_name():
-    """Its operator gives its Service one of two ports."""
+def test_rabbitmq_monitor_endpoints_and_tls():
+    """The RabbitMQ operator gives the Service one of two ports."""
     secure = environment()["observability-rabbitmq-monitor"]
-    plain = having(tlsEnabled="false")["observability-rabbitmq-monitor"]
+    plain = environment_with(tlsEnabled="false")["observability-rabbitmq-monitor"]
     trusted = {"ca": {"secret": {"name": "rabbitmq-cluster-dev-tls", "key": "ca.crt"}}}
     trusted["serverName"] = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
     assert at(secure, "spec", "endpoints", "*", "tlsConfig") == [trusted, trusted]
-    assert having(tlsOnly="true")["observability-rabbitmq-monitor"]["spec"] == secure["spec"]
+    assert environment_with(tlsOnly="true")["observability-rabbitmq-monitor"]["spec"] == secure["spec"]
     that(plain).has("spec endpoints * port: [prometheus, prometheus]")
     that(secure).has("""
         spec namespaceSelector: {matchNames: [rabbitmq-dev]}
@@ -92,12 +94,12 @@ def test_rabbitmq_is_asked_for_its_nodes_and_queues_and_with_tls_has_to_prove_it
     """)
 
 
-def test_the_service_and_functions_are_told_where_traces_go():
-    made = having("observabilityOtlpEndpoint", observabilityTraceRatio="0.1")
-    told = variables(made.pod("service")["containers"][0])
-    assert [*told].index("OTEL_POD_NAME") < [*told].index("OTEL_RESOURCE_ATTRIBUTES"), "which refers to it"
+def test_tracing_variables_are_set():
+    declared = environment_with("observabilityOtlpEndpoint", observabilityTraceRatio="0.1")
+    env = variables(declared.pod("service")["containers"][0])
+    assert [*env].index("OTEL_POD_NAME") < [*env].index("OTEL_RESOURCE_ATTRIBUTES"), "which refers to it"
     assert "OTLP" not in str(environment().pod("service"))
-    that(told).has("""
+    that(env).has("""
         OTEL_POD_NAME fieldRef: {apiVersion: v1, fieldPath: metadata.name}
         OTEL_SERVICE_NAME: knative-lambda-builder
         OTEL_EXPORTER_OTLP_ENDPOINT: http://alloy.observability.svc:4317
@@ -111,16 +113,16 @@ def test_the_service_and_functions_are_told_where_traces_go():
         FUNCTION_OTLP_ENDPOINT: http://alloy.observability.svc:4318
         FUNCTION_TRACE_RATIO: "0.1"
     """)
-    assert at(made.pod("service"), "containers", "0", "env", "OTEL_RESOURCE_ATTRIBUTES", "value") == (
+    assert at(declared.pod("service"), "containers", "0", "env", "OTEL_RESOURCE_ATTRIBUTES", "value") == (
         "service.namespace=knative-lambda,deployment.environment=dev,"
         "k8s.namespace.name=knative-lambda-dev,k8s.pod.name=$(OTEL_POD_NAME)"
     )
 
 
-def test_the_collectors_port_tells_its_protocol():
+def test_collector_port_selects_protocol():
     url = "https://otlp.test:4318"
-    told = telemetry.environment(service="s", environment="dev", namespace="n", endpoint=url, trace_ratio=1.0)
-    that(told).has('{OTEL_EXPORTER_OTLP_PROTOCOL value: http/protobuf, OTEL_TRACES_SAMPLER_ARG value: "1"}')
+    env = telemetry.environment(service="s", environment="dev", namespace="n", endpoint=url, trace_ratio=1.0)
+    that(env).has('{OTEL_EXPORTER_OTLP_PROTOCOL value: http/protobuf, OTEL_TRACES_SAMPLER_ARG value: "1"}')
     assert telemetry.of_functions(url, 1)["FUNCTION_OTLP_ENDPOINT"] == url
 
 
@@ -135,7 +137,7 @@ OF_A_FUNCTION = {
 
 @pytest.fixture
 async def service():
-    """The service on loopback: a client of it, and what it hands events to."""
+    """Run the control plane on loopback. Yield a client and the recording automation."""
     automation = Recorder()
     server = uvicorn.Server(uvicorn.Config(application(automation), port=0, lifespan="off", log_config=None))
     serving = asyncio.create_task(server.serve())
@@ -150,7 +152,7 @@ async def service():
 
 @pytest.fixture
 def prometheus(service, function, tmp_path):
-    """A Prometheus that watches both, and evaluates all rules each second."""
+    """Run a Prometheus that scrapes both targets and evaluates all rules every second."""
     watched = monitors(SCOPE, SCOPE.namespace, {})
     scraped = [*scrapes(watched["service"], 30), *scrapes(watched["functions"], 15)]
     rules = [{**each, "interval": "1s"} for each in groups(SCOPE)]
@@ -161,9 +163,9 @@ def prometheus(service, function, tmp_path):
 
 
 async def test_panels_show_what_is_scraped(prometheus, service, function, service_series, function_series):
-    """Elsewhere series are written down. Here they come by way of the monitors' limits and relabelling."""
+    """Other tests use static series. Here, series pass through the monitors' limits and relabeling."""
     scraped = {*service_series, *function_series, CALLS, "up"}
-    asked = [filled(query) for _, source, query in dashboard_queries() if source != LOKI]
+    asked = [substitute_variables(query) for _, source, query in dashboard_queries() if source != LOKI]
     silent = [query for query in asked if {each.metric for each in selectors(query)} <= scraped]
     troubles, deadline = ["no rule was evaluated"], time.monotonic() + 60
     while (silent or troubles) and time.monotonic() < deadline:

@@ -1,4 +1,4 @@
-"""Queries ask for what is exposed, count each call once, and the manual documents metrics and alerts."""
+"""Tests that queries use exposed metrics, count invocations once and are documented."""
 
 import dataclasses
 import hashlib
@@ -11,12 +11,12 @@ from components.manifests.observability import objectives
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.prometheus_rules import alerts, groups
 from components.manifests.observability.promql import FUNCTIONS_JOB
-from tests.components.declaring import ROOT, environment, having
+from tests.components.declaring import ROOT, environment, environment_with
 from tests.components.examples import SCOPE
 from tests.components.facts import at
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.exposed import FOREIGN, TARGET_LABELS
-from tests.components.manifests.observability.promql import evaluated, selectors
+from tests.components.manifests.observability.promql import promtool_case, selectors
 
 RULES = [rule for group in groups(SCOPE) for rule in group["rules"]]
 PANELS = [query for _, source, query in dashboard_queries() if source != LOKI]
@@ -27,7 +27,7 @@ OURS = 'namespace="knative-lambda-dev"'
 
 
 def check_exposed(selector, series, job):
-    """Assert that one of a job's series is selected, and that each value that is named does occur."""
+    """Assert that the selector matches one of the job's series and that each named value occurs."""
     target = {"namespace": "knative-lambda-dev", "job": job, "pod": "p"}
     assert any(selector.takes(each | target) for each in series), f"nobody exposes {selector}"
     for label, operator, value in (each for each in selector.matchers if each.label not in TARGET_LABELS):
@@ -35,7 +35,7 @@ def check_exposed(selector, series, job):
             assert any(re.fullmatch(named, each.get(label, "")) for each in series), f"{selector}: {named}"
 
 
-def test_every_query_selects_what_somebody_in_its_environment_exposes(service_series, function_series):
+def test_queries_select_exposed_series_of_own_environment(service_series, function_series):
     selected = {selector for query in QUERIES for selector in selectors(query)}
     assert all(selectors(query) or query.startswith("vector(") for query in QUERIES)
     assert FOREIGN.keys() <= {selector.metric for selector in selected}
@@ -53,8 +53,11 @@ def test_every_query_selects_what_somebody_in_its_environment_exposes(service_se
 
 
 @pytest.mark.parametrize("own", [None, "a-namespace-with-a-name-that-is-cut"])
-def test_each_queue_of_an_environment_is_watched_as_what_it_is_and_none_of_others(own):
-    made, uid = having(namespace=own) if own else environment(), "3d0b1a5e-6f3c-4f0e-9d0e-2f5b7c1a9e44"
+def test_queue_patterns_match_only_own_queues(own):
+    made, uid = (
+        environment_with(namespace=own) if own else environment(),
+        "3d0b1a5e-6f3c-4f0e-9d0e-2f5b7c1a9e44",
+    )
     scope = dataclasses.replace(SCOPE, namespace=own or SCOPE.namespace)
     # As eventing-rabbitmq names them (knative.dev/pkg, kmeta/names.go).
     long = f"b.{scope.namespace}.knative-lambda-broker-dev.dlq."
@@ -91,20 +94,20 @@ def calls(*instances):
         pytest.param(["0x5 7x12 stale", "_x20 1+1x9 10x3 stale"], 17, id="called at last"),
     ],
 )
-def test_an_hour_of_calls_is_recorded_in_full(promtool, instances, number):
+def test_recording_rule_counts_all_invocations(promtool, instances, number):
     asked = (f"sum(sum_over_time({objectives.CALLS}[1h:5m]))", 60, {"{}": number})
-    promtool([objectives.calls_rule(SCOPE)], evaluated(calls(*instances), asked))
+    promtool([objectives.calls_rule(SCOPE)], promtool_case(calls(*instances), asked))
 
 
-def test_an_hour_of_the_consoles_list_has_each_call_once(promtool):
-    """Two hours, one after the other: an instance that stays, and one that comes for five calls."""
+def test_console_hourly_query_counts_invocations_once(promtool):
+    """Two consecutive hours, with one long-lived instance and one that serves five invocations."""
     query = observability.day_query(SCOPE.namespace)
     hours = [(query, minute, {f"{{{CALLS}}}": number}) for minute, number in ((60, 60), (120, 65))]
-    promtool([objectives.calls_rule(SCOPE)], evaluated(calls("0+1x120", "_x70 5 5 stale"), *hours))
+    promtool([objectives.calls_rule(SCOPE)], promtool_case(calls("0+1x120", "_x70 5 5 stale"), *hours))
 
 
-def test_one_question_of_the_console_tells_of_a_minute(promtool):
-    """The second instance is there for its calls only: two scrapes, 15 seconds apart."""
+def test_console_query_reports_per_minute_stats(promtool):
+    """The second instance exists for only two scrapes, 15 seconds apart."""
     series = {
         'invocations_total{pod="a",status="success"': "0x18 15x20",
         'invocations_total{pod="a",status="error"': "0x40",
@@ -120,10 +123,10 @@ def test_one_question_of_the_console_tells_of_a_minute(promtool):
     }
     idle = {"calls": 0, "errors": 0, "instances": 1}
     minutes = {4: idle, 5: {"calls": 20, "errors": 5, "instances": 2, "median": 0.75, "slow": 0.975}, 7: idle}
-    given = {f'knative_lambda_function_{name},{OURS},function="f"}}': series[name] for name in series}
+    input_series = {f'knative_lambda_function_{name},{OURS},function="f"}}': series[name] for name in series}
     query = observability.history_query(SCOPE.namespace, "f")
     asked = [(query, at, {f'{{series="{key}"}}': told[key] for key in told}) for at, told in minutes.items()]
-    promtool([objectives.calls_rule(SCOPE)], evaluated(given, *asked, interval="15s"))
+    promtool([objectives.calls_rule(SCOPE)], promtool_case(input_series, *asked, interval="15s"))
 
 
 PAGE = (ROOT / "docs/operations.md").read_text() + (ROOT / "docs/operations/monitoring.md").read_text()
@@ -134,7 +137,7 @@ def part(title):
     return re.search(rf"^{title}\n(.*?)(?=^#{{1,{title.index(' ')}}} |\Z)", PAGE, re.DOTALL | re.MULTILINE)[1]
 
 
-def test_the_tables_of_metrics_are_what_the_service_and_a_function_expose(service_series, function_series):
+def test_documented_metrics_match_exposed_metrics(service_series, function_series):
     def documented(title, *everywhere):
         rows = re.findall(r"^\| `(\w+)` \| \w+ \|([^|]*)\|", part(title), re.MULTILINE)
         return {name: {*re.findall(r"`(\w+)`", cell), *everywhere} for name, cell in rows}
@@ -151,7 +154,7 @@ def test_the_tables_of_metrics_are_what_the_service_and_a_function_expose(servic
     assert documented("## Function metrics", "function", "namespace") == exposed(function_series)
 
 
-def test_objectives_and_what_is_recorded_for_them_are_documented():
+def test_objectives_and_recording_rules_are_documented():
     guards = (objectives.requests(urgency.guard) for urgency in objectives.URGENCIES)
     for name in (*map(objectives.ratio, objectives.WINDOWS), *guards):
         assert re.search(f"`({name}|{re.split('[_e]', name)[-1]})`", part("## Recording rules")), name
@@ -159,7 +162,7 @@ def test_objectives_and_what_is_recorded_for_them_are_documented():
         assert part("## Service level objectives").count(f"\n| `{promise.name}` | {promise.percent:g}%") == 1
 
 
-def test_every_alert_has_a_runbook_that_says_how_urgent_it_is_and_what_to_do():
+def test_every_alert_has_runbook():
     headings = {title.lower().replace(" ", "-") for title in re.findall(r"^#+ (.+)$", PAGE, re.MULTILINE)}
     runbooks = re.findall(r"^### (\w+)$", part("## Alerts"), re.MULTILINE)
     assert set(re.findall(r"\]\(#([\w-]+)\)", PAGE)) <= headings
