@@ -1,4 +1,4 @@
-"""Text that people saved with whatever editor: one way to read it, for all rooms."""
+"""Reads text files from any editor in one consistent way, for all packages."""
 
 from textfiles.encoding import UnreadableText, decode, read
 

@@ -1,7 +1,7 @@
-"""Encodings of texts, and what is refused.
+"""Decodes text files, and rejects those whose encoding is ambiguous.
 
-Windows' editors and shells write byte order marks and UTF-16, and end lines by CRLF. All that is understood,
-because the bytes say so. A legacy code page says nothing of itself: such a text is refused, not guessed.
+Windows editors and shells write byte order marks, UTF-16 and CRLF. These are supported, because the bytes
+identify them. A legacy code page cannot be identified, so such a file is rejected instead of guessed.
 """
 
 import json
@@ -9,7 +9,7 @@ from pathlib import Path
 
 
 class UnreadableText(ValueError):
-    """The bytes are no text that can be told for sure; the message names the file, and how to save it."""
+    """The bytes cannot be decoded reliably. The message names the file and how to save it."""
 
 
 def read(path: Path) -> str:
@@ -20,7 +20,7 @@ def read(path: Path) -> str:
 def decode(data: bytes, name: str) -> str:
     r"""Return the text without its byte order mark, with `\n` at the end of lines. Raises UnreadableText."""
     try:
-        # Looks at the mark, and at where the zeros are in the first characters; knows nothing of JSON.
+        # Despite its module, this only inspects the byte order mark and the positions of leading zero bytes.
         text = data.decode(json.detect_encoding(data))
     except UnicodeDecodeError as error:
         raise UnreadableText(f"{name} is not UTF-8 (byte {error.start + 1}); save it as UTF-8") from None

@@ -1,22 +1,22 @@
-"""JSON with comments and commas behind the last value, as editors and TypeScript take it."""
+"""Parses JSON with comments and trailing commas, as editors and TypeScript accept it."""
 
 import json
 import re
 from typing import Any, Final
 
 _COMMENTS: Final = re.compile(r'("(?:\\.|[^"\\\n])*")|//[^\n]*|/\*.*?\*/', re.DOTALL)
-_LAST_COMMA: Final = re.compile(r'("(?:\\.|[^"\\\n])*")|,(?=\s*[}\]])')
+_TRAILING_COMMA: Final = re.compile(r'("(?:\\.|[^"\\\n])*")|,(?=\s*[}\]])')
 
 
 def loads(text: str) -> Any:
     """Return the value. Raises ValueError."""
-    return json.loads(_without(_LAST_COMMA, without_comments(text)))
+    return json.loads(_strip(_TRAILING_COMMA, without_comments(text)))
 
 
 def without_comments(text: str) -> str:
     """Return the text without its comments."""
-    return _without(_COMMENTS, text)
+    return _strip(_COMMENTS, text)
 
 
-def _without(what: re.Pattern[str], text: str) -> str:
-    return what.sub(lambda found: found[1] or " ", text)
+def _strip(pattern: re.Pattern[str], text: str) -> str:
+    return pattern.sub(lambda match: match[1] or " ", text)

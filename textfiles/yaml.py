@@ -1,23 +1,23 @@
-"""YAML as Kubernetes' tools read it: one reader for manifests, whoever wrote them."""
+"""A YAML loader that reads manifests as Kubernetes tools do."""
 
 import re
 from typing import Any, Final
 
-NUMBERS: Final = {
+NUMBER_PATTERNS: Final = {
     "tag:yaml.org,2002:int": re.compile(r"[-+]?(?:0b[0-1_]+|0o?[0-7_]+|0x[0-9a-fA-F_]+|0|[1-9][0-9_]*)$"),
     "tag:yaml.org,2002:float": re.compile(
         r"[-+]?(?:\.[0-9]+|[0-9]+\.[0-9]*|[0-9]+(?=[eE]))(?:[eE][-+]?[0-9]+)?$|[-+]?\.inf$|\.nan$",
         re.IGNORECASE,
     ),
 }
-"""Numbers for Kubernetes' tools. PyYAML does not accept all of them, such as `1e3` without a dot."""
+"""The numbers that Kubernetes tools accept. PyYAML misses some, such as `1e3` without a dot."""
 
-NUMBERS_BEGIN: Final = list("-+0123456789.")
+NUMBER_FIRST_CHARACTERS: Final = list("-+0123456789.")
 
 
 def loader() -> Any:
     """Return a safe YAML loader without dates, base 60 and `=`, but with floats without a dot (`1e3`)."""
-    import yaml  # 20 ms, and only where YAML is read
+    import yaml  # Imported lazily: it takes 20 ms.
 
     # libyaml's parser takes a tenth of the time. PyYAML may be built without it.
     Loader: Any = type("Loader", (getattr(yaml, "CSafeLoader", yaml.SafeLoader),), {})  # noqa: N806
@@ -26,8 +26,8 @@ def loader() -> Any:
         first: [(tag, pattern) for tag, pattern in resolvers if tag not in unwanted]
         for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
     }
-    for tag, pattern in NUMBERS.items():
-        Loader.add_implicit_resolver(tag, pattern, NUMBERS_BEGIN)
+    for tag, pattern in NUMBER_PATTERNS.items():
+        Loader.add_implicit_resolver(tag, pattern, NUMBER_FIRST_CHARACTERS)
     Loader.add_constructor("tag:yaml.org,2002:int", _integer)
     return Loader
 

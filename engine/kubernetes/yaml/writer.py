@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from textfiles.yaml import NUMBERS, NUMBERS_BEGIN
+from textfiles.yaml import NUMBER_FIRST_CHARACTERS, NUMBER_PATTERNS
 
 Json = dict[str, Any]
 
@@ -41,8 +41,8 @@ def _dumper() -> Any:
         def ignore_aliases(self, data: Any) -> bool:
             return True
 
-    for tag, pattern in NUMBERS.items():
-        Dumper.add_implicit_resolver(tag, pattern, NUMBERS_BEGIN)
+    for tag, pattern in NUMBER_PATTERNS.items():
+        Dumper.add_implicit_resolver(tag, pattern, NUMBER_FIRST_CHARACTERS)
     Dumper.add_representer(str, _represent_str)
     return Dumper
 
