@@ -33,7 +33,7 @@ MAX_WAITING_BYTES: Final = 64 * 2**20
 _GC_THRESHOLD: Final = 1_000_000
 """New containers between two garbage collections. Decoded documents have no reference cycles."""
 
-_Params = ParamSpec("_Given")
+_Params = ParamSpec("_Params")
 _T = TypeVar("_T")
 
 

@@ -130,7 +130,10 @@ class PendingPlanIndex:
                 return f"this change to {function} was superseded by a later one; resubmit it"
             if (handled.fields.get("plan_id"), handled.status) == (plan_id, REJECTED):
                 reason = f": {handled.reason}" if handled.reason else ""
-                return f"{handled.fields.get('rejected_by', 'someone')} rejected this change to {function}{reason}"
+                return (
+                    f"{handled.fields.get('rejected_by', 'someone')} rejected this change to "
+                    f"{function}{reason}"
+                )
         return ""
 
     def store_event(self, plan_id: str, message: bytes) -> None:

@@ -172,6 +172,7 @@ def _is_list(value: Any) -> bool:
 
 def _rejection_message(kind: str, id: str, changed: list[str], immutable: Immutable) -> str:
     return (
-        f"{', '.join(changed)} of {kind} {id} cannot change in place ({immutable.source}), and {immutable.loss}; "
+        f"{', '.join(changed)} of {kind} {id} cannot change in place ({immutable.source}), and "
+        f"{immutable.loss}; "
         f"revert the change, or see {_GUIDE}"
     )

@@ -93,7 +93,10 @@ class Timeline:
             if waits
             else ""
         )
-        return f"{len(steps)} step{'' if len(steps) == 1 else 's'} in {format_long_duration(self._last - self._first)}{suffix}"
+        return (
+            f"{len(steps)} step{'' if len(steps) == 1 else 's'} in "
+            f"{format_long_duration(self._last - self._first)}{suffix}"
+        )
 
     @property
     def svg(self) -> Markup:

@@ -109,7 +109,8 @@ class Stacks:
             remaining_urns = [raw["urn"] for raw in resources]
             if remaining_urns and not force and [raw.get("type") for raw in resources] != [urns.STACK_TYPE]:
                 raise EngineError(
-                    f"{stack} still has {len(remaining_urns)} resource(s), such as {remaining_urns[-1]}; destroy it first, or "
+                    f"{stack} still has {len(remaining_urns)} resource(s), such as {remaining_urns[-1]}; "
+                    f"destroy it first, or "
                     "force the removal"
                 )
             self._storage.remove(stack, backups=remove_backups)

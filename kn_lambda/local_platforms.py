@@ -54,10 +54,12 @@ def find_nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
         data, addresses = platform
         raise CommandError(
             f"{data / _ADDRESSES} points to an untrusted platform: "
-            f"{addresses.service}{addresses.api and f', with the Kubernetes API {addresses.api}'}\n  no request was "
+            f"{addresses.service}{addresses.api and f', with the Kubernetes API {addresses.api}'}\n  no "
+            f"request was "
             "sent; delete the file, or select another platform with --server or --context",
             Exit.MISUSED,
-            f"if you trust it: kn-lambda context set {LOCAL} --server {sanitize(shlex.quote(addresses.service))}",
+            f"if you trust it: kn-lambda context set {LOCAL} --server "
+            f"{sanitize(shlex.quote(addresses.service))}",
         )
     return platform
 

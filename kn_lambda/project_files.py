@@ -274,7 +274,8 @@ def stale_build_warning(files: Mapping[str, Path]) -> str:
         and path.stat().st_mtime > newest + _MTIME_TOLERANCE_SECONDS
     ]
     remedy = (
-        f"run `npm run {build_script_name(package)}`, or add {folder} to {FUNCIGNORE} so that it is generated during "
+        f"run `npm run {build_script_name(package)}`, or add {folder} to {FUNCIGNORE} so that it is "
+        f"generated during "
         "the build"
     )
     return f"{folder} is older than {newer[0]}: {remedy}" if newer else ""

@@ -232,6 +232,7 @@ def version_mismatch(server_version: str) -> str:
     if not server_version or server_version.split(".")[:2] == VERSION.split(".")[:2]:
         return ""
     return (
-        f"the control plane is version {server_version} and kn-lambda is version {VERSION}; the older one may "
+        f"the control plane is version {server_version} and kn-lambda is version {VERSION}; the older one "
+        f"may "
         "lack features"
     )

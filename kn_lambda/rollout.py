@@ -104,7 +104,8 @@ def explain_interrupt(name: str, build: str = "") -> Iterator[None]:
     except KeyboardInterrupt:
         cancel_hint = f"\n  to cancel it: kn-lambda build cancel {build}" if build else ""
         raise KeyboardInterrupt(
-            f"the deployment of {name} continues\n  to follow it: kn-lambda describe {name} --watch{cancel_hint}"
+            f"the deployment of {name} continues\n  to follow it: kn-lambda describe {name} "
+            f"--watch{cancel_hint}"
         ) from None
 
 
@@ -118,7 +119,8 @@ def report(name: str, function: dict[str, Any], output: Output, seconds: float, 
     from automation.functions.texts import describe_rollout_traffic
 
     output.info(
-        f"revision {function['revision']} of {name} is ready: it {describe_rollout_traffic(function['rollout'])} ({seconds:.1f} s)"
+        f"revision {function['revision']} of {name} is ready: it "
+        f"{describe_rollout_traffic(function['rollout'])} ({seconds:.1f} s)"
     )
     current = conditions.status_of(function)["conditions"]
     promotions = (condition for condition in current if condition["reason"] == "PromotionNeeded")

@@ -63,7 +63,10 @@ def next_command(run: Json) -> str:
     name = run["id"][:RUN_CHARACTERS]
     callbacks = [wait for wait in run.get("waits_for") or () if wait["type"] == "callback"]
     if callbacks:
-        return f"callback {name} {quote(callbacks[0]['name'] or callbacks[0]['id']) + ' ' if len(callbacks) > 1 else ''}DATA"
+        return (
+            f"callback {name} "
+            f"{quote(callbacks[0]['name'] or callbacks[0]['id']) + ' ' if len(callbacks) > 1 else ''}DATA"
+        )
     if run["state"] in ACTIVE_STATES:
         return f"logs {name} --follow"
     if run["state"] == "succeeded" or run.get("next_try_at"):
@@ -85,7 +88,10 @@ def format_run(run: Json, output: Output) -> Iterator[str]:
     yield _summarize_run(run, output)
     for wait in run.get("waits_for") or ():
         until = f", ends {_time_phrase(wait['until'], output)}" if wait["until"] else ""
-        yield f"waiting for {sanitize(texts.describe_wait(wait))}; started {_time_phrase(wait['began_at'], output)}{until}"
+        yield (
+            f"waiting for {sanitize(texts.describe_wait(wait))}; started "
+            f"{_time_phrase(wait['began_at'], output)}{until}"
+        )
         if wait["question"]:
             yield f"  question: {sanitize(wait['question'])}"
     if run.get("obstacle"):
@@ -140,7 +146,10 @@ def _summarize_run(run: Json, output: Output) -> str:
     if run["kind"] == "job":
         cost = f", cost ${run['cost_usd']:.4f}" if run.get("cost_usd") else ""
         started = f"started {attempts}" if run["attempts"] else "not started yet"
-        return f"{subject}: {run['state']}, {started}{cost}, last updated {_time_phrase(run['ended_at'], output)}"
+        return (
+            f"{subject}: {run['state']}, {started}{cost}, last updated "
+            f"{_time_phrase(run['ended_at'], output)}"
+        )
     if run["kind"] == "durable":
         ended = "" if run["state"] in ACTIVE_STATES else f", ended {_time_phrase(run['ended_at'], output)}"
         return f"{subject}: {run['state']}, started {_time_phrase(run['began_at'], output)}{ended}"
@@ -150,7 +159,10 @@ def _summarize_run(run: Json, output: Output) -> str:
     next_attempt = (
         f"; the next attempt is {_time_phrase(run['next_try_at'], output)}" if run.get("next_try_at") else ""
     )
-    return f"{subject} failed {attempts}{more}, most recently {_time_phrase(run['ended_at'], output)}{next_attempt}"
+    return (
+        f"{subject} failed {attempts}{more}, most recently "
+        f"{_time_phrase(run['ended_at'], output)}{next_attempt}"
+    )
 
 
 def _time_phrase(timestamp: str, output: Output) -> str:
@@ -174,7 +186,10 @@ def format_examples(invocations: Sequence[Json]) -> Iterator[str]:
         :_MAX_GROUPS
     ]:
         for invocation in group[:_MAX_EXAMPLES]:
-            yield f"  {invocation['id'][:RUN_CHARACTERS]}  {invocation_label(invocation)}: {describe_difference(invocation)}"
+            yield (
+                f"  {invocation['id'][:RUN_CHARACTERS]}  {invocation_label(invocation)}: "
+                f"{describe_difference(invocation)}"
+            )
         if more := group[_MAX_EXAMPLES:]:
             yield f"  and {len(more)} more like these"
 

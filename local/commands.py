@@ -289,7 +289,8 @@ def _print_addresses(addresses: Addresses, console: Console) -> None:
     for name, value in start_message.labeled_addresses(addresses).items():
         console.print(literal_text(f"  {name:<20} {value}"), soft_wrap=True)
     console.print(
-        f"\nPress Ctrl-C to stop. Functions are preserved; `{start_message.FRESH_COMMAND}` starts without them."
+        f"\nPress Ctrl-C to stop. Functions are preserved; `{start_message.FRESH_COMMAND}` starts without "
+        f"them."
     )
 
 

@@ -51,7 +51,9 @@ def application(settings: Settings) -> Starlette:
     app = create_app(automation, settings.http, tracer)
     metrics = app.state.metrics
     metrics.watch_state(automation.deps.stacks.is_unsafe)
-    metrics.named.register(CallbackCollector(failing_function_metrics, lambda: automation.health_monitor))
+    metrics.restricted_registry.register(
+        CallbackCollector(failing_function_metrics, lambda: automation.health_monitor)
+    )
     metrics.registry.register(
         CallbackCollector(periodic_task_metrics, lambda: automation.periodic_tasks.tasks)
     )

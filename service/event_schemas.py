@@ -30,7 +30,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             raise NotFound(f"only {BUILD_START} data can be converted; other types have a single version")
         if source not in TYPES[BUILD_START].versions:
             raise InvalidEvent(
-                f"from: {format_value(source)} is not allowed; allowed: {', '.join(TYPES[BUILD_START].versions)}"
+                f"from: {format_value(source)} is not allowed; allowed: "
+                f"{', '.join(TYPES[BUILD_START].versions)}"
             )
         body = await service.read(request)
         long_messages.admit(len(body))

@@ -65,7 +65,8 @@ class Sessions:
                     self._redeemed[ticket] = int(match[1])
                     return self._sign_cookie(digest, SESSION_SECONDS)
         raise Unauthorized(
-            f"this sign-in link is no longer valid: it can be used once, within {sign_in_links.VALID_MINUTES} "
+            f"this sign-in link is no longer valid: it can be used once, within "
+            f"{sign_in_links.VALID_MINUTES} "
             "minutes"
         )
 

@@ -243,7 +243,8 @@ def raise_if_locked(backend: Backend, stack: StackRef, own_name: str = "") -> No
             f"\n  {_describe_owner(backend, f'{stack.locks_folder}/{name}')}" for name in other_locks
         )
         raise ConcurrentUpdateError(
-            f"the stack is currently locked by {len(other_locks)} lock(s). Either wait for the other process(es) "
+            f"the stack is currently locked by {len(other_locks)} lock(s). Either wait for the other "
+            f"process(es) "
             f"to end or delete the lock file with the command `cancel`.{owners}"
         )
 

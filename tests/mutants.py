@@ -147,7 +147,10 @@ def main() -> str | None:
     files = sorted(arguments.folder.rglob("*.py")) if arguments.folder.is_dir() else [arguments.folder]
     mutants = [mutant for file in files if file.is_file() for mutant in mutants_of(file, file.read_bytes())]
     if not mutants:
-        return f"{arguments.folder} has no Python code; name a folder of the source, such as automation/functions"
+        return (
+            f"{arguments.folder} has no Python code; name a folder of the source, such as "
+            f"automation/functions"
+        )
     chosen, killed = random.Random(0).sample(mutants, min(arguments.count, len(mutants))), 0
     with tempfile.TemporaryDirectory() as temporary:
         copy = shutil.copytree(

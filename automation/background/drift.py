@@ -298,7 +298,10 @@ def _plan_rebuild(
     serving, hint = state.serving, ""
     if serving and serving.number != deployment.number and serving.content_hash in surviving.code:
         command = f"kn-lambda rollback {state.function} {deployment.number}"
-        hint = f"; revision {serving.number} receives all traffic; run `{command}` to switch to the newer revision"
+        hint = (
+            f"; revision {serving.number} receives all traffic; run `{command}` to switch to the newer "
+            f"revision"
+        )
         deployment = serving
     if not deployment.content_hash:
         why = f"its prebuilt image is missing: push {deployment.image} again"

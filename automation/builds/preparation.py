@@ -60,7 +60,8 @@ def source_locations(event: BuildRequest, settings: AutomationSettings) -> list[
         allowed = (own_prefix, naming.context_folder(*ids)) if is_upload else (own_prefix,)
         if policy == naming.OWN and not f"{event.source_prefix}/".startswith(allowed):
             raise InvalidEvent(
-                f"source location {event.source_prefix[:_MAX_SHOWN_CHARACTERS]!r} is not allowed; allowed: {own_prefix} and "
+                f"source location {event.source_prefix[:_MAX_SHOWN_CHARACTERS]!r} is not allowed; allowed: "
+                f"{own_prefix} and "
                 "uploads for this function; move the code there"
             )
         return [ObjectLocation(bucket=bucket, key=event.source_prefix)]
@@ -303,8 +304,9 @@ def choose_runtime(
         )
     version = nearest_version(offered, preferred, constraints)
     if version is None:
+        required = (f"{rule.file} requires {language.name} {rule.text}" for rule in constraints)
         raise InvalidEvent(
-            f"{' and '.join(f'{constraint.file} requires {language.name} {constraint.text}' for constraint in constraints)}; "
+            f"{' and '.join(required)}; "
             f"available versions: {', '.join(offered)}; change the file, or select a version with "
             f"`--runtime {language.name}{preferred}`"
         )
@@ -407,7 +409,8 @@ def _warnings(code: Code, detected: DetectedHandler, requested: str, runtime: st
         yield f"{requested} is no longer supported; using {runtime or 'the platform default'} instead"
     if detected.language is languages.PYTHON and (ignored_file := python.find_ignored_requirements(code)):
         yield (
-            f"the packages in {ignored_file} are not installed: add a requirements.txt with the line `-r {ignored_file}`"
+            f"the packages in {ignored_file} are not installed: add a requirements.txt with the line `-r "
+            f"{ignored_file}`"
         )
 
 

@@ -337,7 +337,8 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
     event_type = event.get("type") if isinstance(event, dict) else None
     if not event_type or not is_custom_type(event_type):
         raise InvalidEvent(
-            f"type: {format_value(event_type)} is not allowed in a function's response; allowed: custom event types"
+            f"type: {format_value(event_type)} is not allowed in a function's response; allowed: custom "
+            f"event types"
         )
     defaults = {
         "id": derive_event_id(
@@ -409,7 +410,8 @@ def _target_function(attributes: Mapping[str, str]) -> FunctionId:
     tenant = source.removeprefix(start_source(""))
     if event_type != START_EVENT or not tenant or tenant == source or not function_name:
         raise InvalidEvent(
-            f"{format_value(event_type)} from {format_value(source)} for {format_value(function_name)} does not identify a function; "
+            f"{format_value(event_type)} from {format_value(source)} for {format_value(function_name)} does "
+            f"not identify a function; "
             f"allowed: {START_EVENT} from {start_source('TENANT')}, with the function name as the subject"
         )
     return FunctionId(tenant, function_name)

@@ -281,13 +281,15 @@ class JobRuns:
         requested, max_seconds = replace(limits, **changes), self._settings.functions.job_seconds
         if requested.timeout_seconds > max_seconds:
             raise InvalidEvent(
-                f"job.timeoutSeconds: {requested.timeout_seconds} is not allowed; allowed: at most {max_seconds} "
+                f"job.timeoutSeconds: {requested.timeout_seconds} is not allowed; allowed: at most "
+                f"{max_seconds} "
                 "(functionJobSeconds in the stack of the environment)"
             )
         is_gated = any(rule.is_for(event.function) for rule in self._demand_rules)
         if is_gated and (exceeded := limits.exceeded_by(requested)):
             raise InvalidEvent(
-                f"job: {'; '.join(exceeded)}; approval gates apply to spec.jobs of {event.function}, so raise "
+                f"job: {'; '.join(exceeded)}; approval gates apply to spec.jobs of {event.function}, so "
+                f"raise "
                 "the limit there",
                 details=tuple(exceeded),
             )

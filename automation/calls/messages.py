@@ -283,7 +283,7 @@ def _handler_event_type(invocation: Invocation) -> str:
     return SCHEDULED if invocation.meta.type == PING else invocation.meta.type
 
 
-def _structured(invocation: Invocation, *, data: JsonText | None, **attributes: str) -> Message:
+def _structured(invocation: Invocation, /, *, data: JsonText | None, **attributes: str) -> Message:
     meta = invocation.meta
     document = {
         **attributes,

@@ -34,7 +34,8 @@ class InvocationSlots:
         tenant, in_progress = function.third_party_id, self._by_function[function]
         if in_progress + self._by_tenant[tenant] >= self._slots - self._by_tenant.total():
             raise Saturated(
-                f"{in_progress} synchronous invocations of {function} are in progress, which is the limit; retry "
+                f"{in_progress} synchronous invocations of {function} are in progress, which is the limit; "
+                f"retry "
                 "later"
             )
         self._by_function[function] += 1

@@ -70,7 +70,8 @@ def _last_completion_note(run: Execution) -> str:
         return ""
     operation, by = list(run.answered_by.items())[-1]
     callback = run.operations[operation]
-    return f": {texts.describe_callback_response(by, None if callback.error else decode_payload(callback.payload), failed=bool(callback.error))}"
+    result = None if callback.error else decode_payload(callback.payload)
+    return f": {texts.describe_callback_response(by, result, failed=bool(callback.error))}"
 
 
 def callback_prompt(submitter: Operation | None) -> str | None:

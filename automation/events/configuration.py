@@ -411,7 +411,9 @@ def changed_schedules(old: Configuration, new: Configuration) -> Iterator[str]:
         elif name not in before:
             yield f"{name} is added: {_describe_schedule(after[name])}"
         elif _describe_schedule(before[name]) != _describe_schedule(after[name]):
-            yield f"{name} changes from {_describe_schedule(before[name])} to {_describe_schedule(after[name])}"
+            yield (
+                f"{name} changes from {_describe_schedule(before[name])} to {_describe_schedule(after[name])}"
+            )
         elif before[name] != after[name]:
             payloads = [_truncate(schedules[name].payload) for schedules in (after, before)]
             yield f"the payload of {name} changes from {payloads[1]} to {payloads[0]}"

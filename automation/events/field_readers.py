@@ -228,7 +228,8 @@ class Fields:
             if (isinstance(other_value, bool), other_value) != (isinstance(value, bool), value):
                 self.add_problem(
                     self.path(other),
-                    f"{format_value(other_value)} conflicts with {first_name} {format_value(value)}; send only one of them",
+                    f"{format_value(other_value)} conflicts with {first_name} {format_value(value)}; send "
+                    f"only one of them",
                 )
         return value
 

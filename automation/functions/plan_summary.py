@@ -242,7 +242,10 @@ def _code_lines(
         )
     else:
         count = f"{len(code.files)} file{'s' if len(code.files) > 1 else ''}"
-        text = f"{count}{_line_counts(code.files)}: {_abbreviate([_describe_file(file_change) for file_change in code.files])}"
+        text = (
+            f"{count}{_line_counts(code.files)}: "
+            f"{_abbreviate([_describe_file(file_change) for file_change in code.files])}"
+        )
     yield SummaryLine(about="code", text=text)
 
 

@@ -162,7 +162,8 @@ def with_notes(reply: Reply, build: PreparedBuild, configuration: Configuration,
     notes = [*build.notes]
     if is_new and build.reads_envelope and MIXED_EVENT_CONFIGURATION.env[0] in configuration.env:
         notes.append(
-            f"the handler reads event attributes, so {HANDLER_EVENT} is set to {MIXED_EVENT_CONFIGURATION.env[0][1]}"
+            f"the handler reads event attributes, so {HANDLER_EVENT} is set to "
+            f"{MIXED_EVENT_CONFIGURATION.env[0][1]}"
         )
     return replace(
         reply,

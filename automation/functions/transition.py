@@ -193,7 +193,10 @@ class InvalidTransition(PlatformError):
         recent = tuple(
             f"{handled.at.isoformat()} {handled.type} -> {handled.status}" for handled in state.handled[-5:]
         )
-        message = f"{state.function} is {state.phase}: {input_type(machine_input).__name__} is not valid in this phase"
+        message = (
+            f"{state.function} is {state.phase}: {input_type(machine_input).__name__} is not valid in this "
+            f"phase"
+        )
         super().__init__(message, details=recent)
 
 

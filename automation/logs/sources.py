@@ -249,7 +249,10 @@ class BucketLogStore:
         """Store lines of one pod, in their order. Raises DependencyUnavailable."""
         for (_, revision), group in groupby(lines, lambda line: (line.at // SPAN, line.revision)):
             chunk_lines = list(group)
-            name = f"{chunk_lines[-1].at:020d}/{chunk_lines[0].at:020d}/{revision or _UNKNOWN_REVISION}/{chunk_lines[0].pod}"
+            name = (
+                f"{chunk_lines[-1].at:020d}/{chunk_lines[0].at:020d}/{revision or _UNKNOWN_REVISION}/"
+                f"{chunk_lines[0].pod}"
+            )
             text = "".join(f"{line.at} {line.text}\n" for line in chunk_lines)
             body = gzip.compress(text.encode("utf-8", "replace"), 6, mtime=0)
             self._objects.put(_folder(function) + name, body, "application/gzip")

@@ -79,7 +79,8 @@ def without_ignored(code: Code) -> Code:
             continue
         if path in original_paths:
             problems.append(
-                f"duplicate path {display_path(path)!r}: two names differ only in Unicode normalization or in \\ "
+                f"duplicate path {display_path(path)!r}: two names differ only in Unicode normalization or "
+                f"in \\ "
                 "versus /; delete one of them"
             )
         original_paths[path] = original

@@ -129,7 +129,8 @@ need their Go installation.
 """
 
 _ARCHIVE_TOOLCHAIN: Final = (
-    f"{{ [ ! -d {OUTPUT_FOLDER}/{COMPILER_ARCHIVES_FOLDER} ] || ({{go}} build ./{GO_FOLDER} && cd {OUTPUT_FOLDER}/{COMPILER_ARCHIVES_FOLDER}"
+    f"{{ [ ! -d {OUTPUT_FOLDER}/{COMPILER_ARCHIVES_FOLDER} ] || ({{go}} build ./{GO_FOLDER} && cd "
+    f"{OUTPUT_FOLDER}/{COMPILER_ARCHIVES_FOLDER}"
     f" && for name in {' '.join(COMPILER_FOLDERS)}; do"
     " folder=$(go env $name) && mkdir -p $folder && tar cf $name -C $folder . || exit; done"
     f" && touch {COMPLETION_MARKER}) 2>/dev/null || true; }}"
@@ -487,13 +488,15 @@ def _select_compiler(code: Mapping[str, bytes], location: HandlerLocation, tools
         and language_versions.version_key(image_version) < language_versions.version_key(required_version)
     ):
         raise InvalidManifest(
-            f"go.mod requires Go {required_version}, but the event specifies {tools.runtime}; omit the version from "
+            f"go.mod requires Go {required_version}, but the event specifies {tools.runtime}; omit the "
+            f"version from "
             "the event"
         )
     version = GO.resolve_version(required_version, image_version)
     if version is None:
         raise InvalidManifest(
-            f"go.mod requires Go {required_version}; available versions: {', '.join(GO.versions)}; lower its `go` "
+            f"go.mod requires Go {required_version}; available versions: {', '.join(GO.versions)}; lower "
+            f"its `go` "
             "directive, or configure a newer Go image for the platform"
         )
     image = None if tools.runtime else with_version(tools.base_image, version)

@@ -354,17 +354,17 @@ def _parse_arguments(text: str, start: int) -> _Arguments | None:
     """
     depth, names, offset = 0, [], start
     for match in _ARGUMENT_TOKEN.finditer(text, start):
-        token = match[0]
-        if token in "([{":
+        lexeme = match[0]
+        if lexeme in "([{":
             depth += 1
-        elif token in ")]}" and depth:
+        elif lexeme in ")]}" and depth:
             depth -= 1
-        elif token in ",)" and not depth:
+        elif lexeme in ",)" and not depth:
             names.append(text[offset : match.start()].strip())
             offset = match.end()
-            if token == ")":
+            if lexeme == ")":
                 return _Arguments([name for name in names if name], offset)
-        elif token not in ",":
+        elif lexeme not in ",":
             return None
     return None
 

@@ -230,7 +230,8 @@ def find_code_layer(manifest: Mapping[str, Any], config: Mapping[str, Any]) -> C
     )
     if last < 0 or not (program or instructions[last] in CODE_FOLDERS):
         raise NotReplaceable(
-            f"the last layer of the image comes from {(instructions[last] if instructions else 'an unknown step')!r}"
+            f"the last layer of the image comes from "
+            f"{(instructions[last] if instructions else 'an unknown step')!r}"
         )
     if not layers[last]["mediaType"].endswith(_GZIPPED):
         raise NotReplaceable(f"the code layer has the unsupported media type {layers[last]['mediaType']}")

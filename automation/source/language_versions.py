@@ -197,7 +197,10 @@ def final_instructions(command: Sequence[str], folder: str = "") -> str:
 
     Variables such as NODE_OPTIONS and PYTHONPATH can then use paths relative to it.
     """
-    return f"{f'WORKDIR {folder}{chr(10)}' if folder else ''}{_FINAL_INSTRUCTIONS}ENTRYPOINT {json.dumps(command)}\n"
+    return (
+        f"{f'WORKDIR {folder}{chr(10)}' if folder else ''}{_FINAL_INSTRUCTIONS}ENTRYPOINT "
+        f"{json.dumps(command)}\n"
+    )
 
 
 def require_match(name: str, value: str, pattern: re.Pattern[str]) -> str:

@@ -409,7 +409,8 @@ def _handler_not_found_message(code: Code, candidates: list[Language], handler: 
     rest = f" and {len(listed) - _MAX_LISTED_FILES} more" if len(listed) > _MAX_LISTED_FILES else ""
     return (
         f"the handler is set to {handler}, but its file was not found; source files: "
-        f"{', '.join(listed[:_MAX_LISTED_FILES]) or 'none'}{rest}; set spec.runtime.handler to `module.function`"
+        f"{', '.join(listed[:_MAX_LISTED_FILES]) or 'none'}{rest}; set spec.runtime.handler to "
+        f"`module.function`"
     )
 
 
@@ -436,7 +437,8 @@ def _no_handler_message(paths: Code, candidates: list[Language]) -> str:
     for candidate in candidates:
         if candidate.manifest in paths:
             return (
-                f"{candidate.manifest} indicates {candidate.name}, but none of {', '.join(candidate.entries)} exists; "
+                f"{candidate.manifest} indicates {candidate.name}, but none of "
+                f"{', '.join(candidate.entries)} exists; "
                 f"name the handler file {candidate.entries[0]}"
             )
     first = " or ".join(candidate.entries[0] for candidate in candidates)

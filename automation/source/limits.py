@@ -112,7 +112,8 @@ def display_path(path: str) -> str:
 def _path_problems(path: str) -> list[str]:
     if _UNSAFE.search(path):
         return [
-            f"path {display_path(path)!r} is not allowed: use a UTF-8 path relative to the function's directory, "
+            f"path {display_path(path)!r} is not allowed: use a UTF-8 path relative to the function's "
+            f"directory, "
             "without '..' or control characters"
         ]
     limits = {"path": (path, _MAX_PATH_BYTES), "name": (max(path.split("/"), key=_size), _MAX_NAME_BYTES)}

@@ -51,7 +51,8 @@ def function_folder(code: Code) -> str:
     folder = code[FOLDER_FILE].decode("utf-8", "replace").strip()
     if folder != posixpath.normpath(folder) or not _FOLDER.fullmatch(folder) or not files_under(code, folder):
         raise InvalidEvent(
-            f"{FOLDER_FILE} sets the function's directory to {folder[:100]!r}; it must be an uploaded directory "
+            f"{FOLDER_FILE} sets the function's directory to {folder[:100]!r}; it must be an uploaded "
+            f"directory "
             "whose path contains only letters, digits, / and @.+-_: rename it"
         )
     return folder

@@ -119,7 +119,8 @@ def generate_files(
         dev_packages = project_packages_for(development=True)
         if lacks_compiler(code, locked=bool(dev_packages and dev_packages.lock)):
             raise InvalidManifest(
-                f"the {build_script_name(code)} script in package.json runs tsc, but no dependency provides it; run "
+                f"the {build_script_name(code)} script in package.json runs tsc, but no dependency provides "
+                f"it; run "
                 "`npm install --save-dev typescript`"
             )
         build_stage = _build_script_stage(tools, entry, dev_packages, folder, build_script_name(code))
@@ -217,7 +218,8 @@ def _build_script_stage(
     require_match("script", script, _SCRIPT)
     return (
         f"{_stage_header(tools)}{steps}{_prepare_step(effective)}"
-        f"RUN cd {posixpath.normpath(f'code/{folder}')} && {_tool_command(effective, _mirror(tools))} run {script} && "
+        f"RUN cd {posixpath.normpath(f'code/{folder}')} && {_tool_command(effective, _mirror(tools))} run "
+        f"{script} && "
         f"(ls -d {require_match('entry', _stem(entry), HANDLER)}* > /dev/null || "
         f"(echo 'error: the script {script} has not written {entry}' && exit 1)){remove}\n"
     )
@@ -311,7 +313,10 @@ def _install_command(packages: Packages, mirror: str) -> str:
         return f"{tool} install --prod{production_value} {frozen}{scripts}{engines}{registry}"
     if not _is_yarn_berry(packages):
         frozen = " --frozen-lockfile" if packages.lock else ""
-        return f"{tool} install --production{production_value} --non-interactive{frozen} --ignore-engines{registry}"
+        return (
+            f"{tool} install --production{production_value} --non-interactive{frozen} "
+            f"--ignore-engines{registry}"
+        )
     # Plug'n'Play would need a cache that is not in the image.
     frozen = "--immutable" if packages.lock else "--no-immutable"
     return f"rm -f .pnp.cjs .pnp.js .pnp.loader.mjs && {tool} install {frozen}"

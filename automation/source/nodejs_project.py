@@ -206,7 +206,8 @@ def _detect_tool(
     lock = next((name for name in locks if LOCKS[name] == name_of_tool), "")
     if name_of_tool not in {"npm", "yarn", "pnpm"}:
         raise InvalidManifest(
-            f"{lock or 'package.json'} requires {name_of_tool}, which builds do not support; run `npm install` "
+            f"{lock or 'package.json'} requires {name_of_tool}, which builds do not support; run `npm "
+            f"install` "
             "and upload package-lock.json instead"
         )
     exact = re.match(r"\d+\.\d+\.\d+[\w.-]*", version)

@@ -369,13 +369,14 @@ def dockerfile(
     if dependencies.itself:
         steps += f"{in_project} . {pip}\n"
     python = "/app/venv/bin/python" if dependencies.files or dependencies.itself else "python"
+    working_directory = posixpath.join("/app/code", place.folder).rstrip("/")
     return (
         f"FROM {require_match('base_image', tools.base_image, IMAGE)}\n{tools.arguments}"
         "ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PORT=8080\n"
         "WORKDIR /app\n"
         f"{_COPY_WRAPPER}{steps}"
         f'ENV HANDLER="{require_match("handler", handler, HANDLER)}"\n'
-        f"{final_instructions([python, '/app/wrapper'], posixpath.join('/app/code', place.folder).rstrip('/'))}"
+        f"{final_instructions([python, '/app/wrapper'], working_directory)}"
     )
 
 

@@ -175,7 +175,10 @@ def _pod_rules(registries: Iterable[str], exempt: str = "false") -> list[Rule]:
     `exempt` is a CEL condition for containers with any image.
     """
     allowed = sorted(set(registries))
-    disallowed = f"!({exempt}) && !{_cel_list(f'{registry}/' for registry in allowed)}.exists(r, c.image.startsWith(r))"
+    disallowed = (
+        f"!({exempt}) && !{_cel_list(f'{registry}/' for registry in allowed)}.exists(r, "
+        f"c.image.startsWith(r))"
+    )
     unlimited = '!["cpu", "memory"].all(r, r in c.?resources.?limits.orValue({}))'
     host_namespaces = ("hostNetwork", "hostPID", "hostIPC")
     return [

@@ -19,7 +19,7 @@ registry credentials, and the credentials of RabbitMQ's users."""
 REFRESH: Final = "1h0m0s"
 """Refresh interval, in the operator's canonical form."""
 
-_URL_SAFE_PASSWORD_CHECK: Final = (
+_URL_SAFE_CHECK: Final = (
     '{{ if not (regexMatch "^[A-Za-z0-9._:~!$&\'()*+,;=@-]+$" .password) }}{{ fail "eventing-rabbitmq '
     'puts this password into a URL: use only letters, digits and -._~" }}{{ end }}'
 )
@@ -118,7 +118,7 @@ def external_secret(stored: Stored, namespace: Any, *, store: str, store_kind: s
 def _template(stored: Stored) -> Manifest:
     data = {key: f"{{{{ .{_variable(key)} }}}}" for key in stored.keys}
     if stored.in_url:
-        data["password"] = _URL_SAFE_PASSWORD_CHECK + data["password"]
+        data["password"] = _URL_SAFE_CHECK + data["password"]
     return {
         "engineVersion": "v2",
         "type": stored.type,

@@ -34,7 +34,10 @@ def denial_reason(store: Store, user: User, attributes: Attributes) -> str:
     ):
         return ""
     scope = f'in the namespace "{attributes.namespace}"' if attributes.namespace else "at the cluster scope"
-    return f'User "{user.name}" cannot {attributes.verb} resource "{resource}" in API group "{attributes.group}" {scope}'
+    return (
+        f'User "{user.name}" cannot {attributes.verb} resource "{resource}" in API group '
+        f'"{attributes.group}" {scope}'
+    )
 
 
 def _rules_of(store: Store, user: User, namespace: str) -> Iterator[Json]:

@@ -185,7 +185,10 @@ class Store:
         live = self.get(kind, namespace, name)
         for title, field, expected in (("UID", "uid", uid), ("ResourceVersion", "resourceVersion", revision)):
             if expected not in (None, actual := live["metadata"][field]):
-                message = f"the {title} in the precondition ({expected}) does not match the {title} in record ({actual})"
+                message = (
+                    f"the {title} in the precondition ({expected}) does not match the {title} in record "
+                    f"({actual})"
+                )
                 raise conflict(kind, name, message)
         if kind is NAMESPACE and name in SYSTEM_NAMESPACES:
             raise forbidden(kind, name, "this namespace may not be deleted")

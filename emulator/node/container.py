@@ -71,7 +71,7 @@ class Container:
             self._ended.set()
 
     async def stop(self, grace_seconds: float) -> None:
-        """Stop the container permanently: SIGTERM, then SIGKILL to all its processes after the grace period."""
+        """Stop the container permanently, with SIGTERM and then SIGKILL after the grace period."""
         self._stopping.set()
         if self._process is not None:
             self._record_event("Killing", f"Stopping container {self.name}")

@@ -7,7 +7,7 @@ from typing import Final
 from engine.cli.exit_codes import CliError, usage_error
 from engine.cli.terminal import Terminal
 
-_PASSPHRASE_REQUIRED: Final = (
+_MISSING_MESSAGE: Final = (
     "passphrase must be set with PULUMI_CONFIG_PASSPHRASE or PULUMI_CONFIG_PASSPHRASE_FILE "
     "environment variables"
 )
@@ -20,7 +20,7 @@ def find_passphrase(env: Mapping[str, str], terminal: Terminal, *, new: bool = F
     if path := env.get("PULUMI_CONFIG_PASSPHRASE_FILE"):
         return _read_passphrase_file(Path(path).expanduser(), terminal)
     if not terminal.interactive:
-        raise usage_error(_PASSPHRASE_REQUIRED)
+        raise usage_error(_MISSING_MESSAGE)
     return (
         _prompt_new_passphrase(terminal)
         if new

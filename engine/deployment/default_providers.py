@@ -107,7 +107,8 @@ def is_default_provider_disabled(package: str, config: Mapping[str, str]) -> boo
         names = None
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise EngineError(
-            f"the configuration {_DISABLE_DEFAULTS_KEY} is {text!r}: expected a JSON list of package names, or '[\"*\"]'"
+            f"the configuration {_DISABLE_DEFAULTS_KEY} is {text!r}: expected a JSON list of package names, "
+            f"or '[\"*\"]'"
         )
     return not {"*", package}.isdisjoint(name.strip() for name in names)
 

@@ -78,7 +78,8 @@ class Recovery:
             # Adoption would schedule the deletion of the recorded resource.
             self._warn(
                 state,
-                f"this stack created {created.id} to replace {replaced.state.id}, which is protected. Both are "
+                f"this stack created {created.id} to replace {replaced.state.id}, which is protected. Both "
+                f"are "
                 "left unchanged. To finish the replacement, run `state unprotect` and update again",
             )
             return

@@ -267,7 +267,8 @@ class Registrar:
                 raise EngineError(f"duplicate resource URN {urn!r}; give the resource a unique name")
             if urn in self._alias_owners:
                 raise EngineError(
-                    f"duplicate resource URN {urn!r}: {self._alias_owners[urn]!r} already claims it through an "
+                    f"duplicate resource URN {urn!r}: {self._alias_owners[urn]!r} already claims it through "
+                    f"an "
                     "alias; remove the alias or rename the resource"
                 )
             self._goals[urn] = goal

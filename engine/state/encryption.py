@@ -22,7 +22,7 @@ Document = dict[str, Any]
 
 ITERATIONS: Final = 1_000_000
 _VERIFIER: Final = "pulumi"
-_INCORRECT_PASSPHRASE: Final = (
+_INCORRECT_MESSAGE: Final = (
     "incorrect passphrase: it does not decrypt the stack's secrets; use the one the stack was created with"
 )
 _keys: Final[dict[tuple[str, bytes], AESGCM]] = {}
@@ -63,7 +63,7 @@ def decrypt(cipher: AESGCM, token: str) -> str:
     try:
         return cipher.decrypt(_decode(parts[1]), _decode(parts[2]), None).decode()
     except InvalidTag as error:
-        raise IncorrectPassphrase(_INCORRECT_PASSPHRASE) from error
+        raise IncorrectPassphrase(_INCORRECT_MESSAGE) from error
     except (binascii.Error, ValueError) as error:
         raise CheckpointRefused(f"a secret in the state is corrupt: {error}") from error
 
@@ -92,7 +92,7 @@ def open_state(passphrase: str, state: str) -> AESGCM:
         raise CheckpointRefused(f"the salt of the state's secrets provider is corrupt: {error}") from error
     cipher = cipher_for(passphrase, salt)
     if decrypt(cipher, parts[2]) != _VERIFIER:
-        raise IncorrectPassphrase(_INCORRECT_PASSPHRASE)
+        raise IncorrectPassphrase(_INCORRECT_MESSAGE)
     return cipher
 
 

@@ -78,7 +78,10 @@ def trial(args: Namespace, output: Output) -> None:
     ]
     verdict = replay_test["verdict"]["text"] if replay_test["verdict"] else "no verdict"
     status_text = replay_test["status"].replace("_", " ")
-    heading = f"replay test {replay_test['id']} against revision {replay_test['beside']} ({status_text}): {sanitize(verdict)}"
+    heading = (
+        f"replay test {replay_test['id']} against revision {replay_test['beside']} ({status_text}): "
+        f"{sanitize(verdict)}"
+    )
     text = f"{heading}\n\n" + table(("INVOCATION", "EVENT", "RESULT", "DETAILS"), rows)
     output.result(replay_test, text, [entry["id"] for entry in differing])
     next_commands = conditions.remedy_commands(

@@ -95,7 +95,8 @@ def _find_folders(args: Namespace, output: Output) -> list[Path]:
         folders |= {path.resolve(): path for path in function_folders or [folder]}
     if names := [sanitize(path) for path in unrecognized if path.resolve() not in folders]:
         output.info(
-            f"no function found in {summarize_names(names)}; add a function.yaml to mark a folder as a function"
+            f"no function found in {summarize_names(names)}; add a function.yaml to mark a folder as a "
+            f"function"
         )
     return list(folders.values())
 

@@ -58,7 +58,8 @@ def list_functions(args: Namespace, output: Output) -> None:
     output.result(functions, text, [name_of(entry) for entry in functions])
     for entry in environment_conditions:
         output.info(
-            f"{output.colorize('red' if entry['level'] == 'failed' else 'yellow', '!')} {sanitize(entry['line'])}"
+            f"{output.colorize('red' if entry['level'] == 'failed' else 'yellow', '!')} "
+            f"{sanitize(entry['line'])}"
         )
     top_conditions = [
         *environment_conditions,

@@ -193,7 +193,10 @@ def p95_above(scope: Scope, types: str, window: str, *, seconds: int, min_events
     all_events, within = (
         increase(scope.service(name, types, le), window) for le in ('le="+Inf"', bound(seconds))
     )
-    return f"{quantile(0.95, scope.service(name, types), window)} > {seconds} and {all_events} - {within} >= {min_events}"
+    return (
+        f"{quantile(0.95, scope.service(name, types), window)} > {seconds} and {all_events} - {within} >= "
+        f"{min_events}"
+    )
 
 
 def missing(label: str, expressions: Mapping[str, str]) -> str:

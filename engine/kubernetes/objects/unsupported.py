@@ -23,7 +23,8 @@ def unsupported(feature: str, remedy: str = "") -> str:
     """Return the message for a feature that only Pulumi's own provider has."""
     alternative = f"{remedy}, or " if remedy else ""
     return (
-        f"{feature} is not supported by the embedded engine; {alternative}run the stack with Pulumi's own engine and "
+        f"{feature} is not supported by the embedded engine; {alternative}run the stack with Pulumi's own "
+        f"engine and "
         "provider"
     )
 

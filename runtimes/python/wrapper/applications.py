@@ -35,7 +35,8 @@ class EventRefused(Exception):
     def __init__(self, status: int, body: bytes) -> None:
         excerpt = " ".join(body[:_MAX_ERROR_BODY_BYTES].decode(errors="replace").split())
         super().__init__(
-            f"events and invocations are sent to a web application as POST /, which returned {status}: {excerpt}"
+            f"events and invocations are sent to a web application as POST /, which returned {status}: "
+            f"{excerpt}"
         )
         self.retryable = status in (408, 429) or status >= 500
 

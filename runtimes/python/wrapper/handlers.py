@@ -121,7 +121,8 @@ def _import(name: str, folder: str | None) -> ModuleType:
         return importlib.import_module(name)
     except SystemExit as error:
         raise HandlerError(
-            f"{name} called sys.exit({error.code!r}) during import; it appears to be a script: {_SIGNATURE_HINT}"
+            f"{name} called sys.exit({error.code!r}) during import; it appears to be a script: "
+            f"{_SIGNATURE_HINT}"
         ) from error
     except Exception as error:  # Report anything that the function's code raises.
         raise HandlerError(f"{name} cannot be imported: {_import_problem(error)}") from error
@@ -223,7 +224,8 @@ def _accepts_context(parameters: "list[inspect.Parameter]", name: str) -> bool:
     required_count = sum(item.default is item.empty for item in positional)
     if required_count > 2 or not (positional or variadic):
         raise HandlerError(
-            f"{name} takes {required_count} arguments; it must accept (event) or (event, context): {_SIGNATURE_HINT}"
+            f"{name} takes {required_count} arguments; it must accept (event) or (event, context): "
+            f"{_SIGNATURE_HINT}"
         )
     if len(positional) < 2:
         return variadic

@@ -62,7 +62,8 @@ class Guard:
             # Not 404, which the control plane would mistake for the gateway's own response.
             return error_response(
                 403,
-                f"paths under {RESERVED_PREFIX}/ are reserved for the platform and not served through the gateway",
+                f"paths under {RESERVED_PREFIX}/ are reserved for the platform and not served through the "
+                f"gateway",
             )
         if origin is Origin.INTERNAL:
             return self._admitted

@@ -43,7 +43,8 @@ def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, de
     body = (
         f'{{"functionName":{quoted(context.function_name)},"namespace":{quoted(context.function_namespace)},'
         f'"invocationId":{quoted(context.invocation_id)},"correlationId":{quoted(context.correlation_id)},'
-        f'{_context_id_field(context)}{outcome_field},"metrics":{{"durationMs":{round(outcome.duration_seconds * 1000, 3)},'
+        f'{_context_id_field(context)}{outcome_field},"metrics":{{"durationMs":'
+        f"{round(outcome.duration_seconds * 1000, 3)},"
         f'"coldStart":{"true" if context.cold_start else "false"},"memoryUsedMb":{memory_used_mb}}}}}'
     ).encode("utf-8", "backslashreplace")
     headers = _headers(context, kind, status)

@@ -21,7 +21,8 @@ def to_json(value: Any) -> str:
         return _encode(value)
     except (TypeError, ValueError, RecursionError) as error:
         raise ResultNotJson(
-            f"the handler's result is not JSON-serializable: {error}{_invalid_value_path(value)}; return dicts with "
+            f"the handler's result is not JSON-serializable: {error}{_invalid_value_path(value)}; return "
+            f"dicts with "
             "string keys, lists, strings, finite numbers, booleans and None"
         ) from error
 

@@ -106,4 +106,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
 def _failing(scope: Scope, types: str) -> str:
     failed, accepted = scope.service(EVENTS, types, FAILED), scope.service(EVENTS, types, ACCEPTED)
     is_widespread = affects_several_functions(scope.service(FAILING, types))
-    return f"{failure_rate_above(failed, accepted, '15m', above=0.05, min_failures=_MIN_FAILURES)} and on () {is_widespread}"
+    return (
+        f"{failure_rate_above(failed, accepted, '15m', above=0.05, min_failures=_MIN_FAILURES)} and on () "
+        f"{is_widespread}"
+    )
