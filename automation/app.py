@@ -6,22 +6,23 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import carry_out, pending_plans, planning
+from automation import event_processor, pending_plan_index, planner
 from automation.adapters.kubernetes import DRIFT
-from automation.background.checks import ReadinessChecks
-from automation.background.drift import Action, DriftChecker, Restoration, Restorer
+from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
+from automation.background.environment_checks import ReadinessChecks
+from automation.background.health_monitor import HealthMonitor
 from automation.background.log_collector import FunctionLogCollector
 from automation.background.task_failures import SharedTaskFailures
-from automation.background.troubles import HealthMonitor
 from automation.builds.history import BuildQueries
-from automation.builds.kept_code import CodeArchive
-from automation.calls.calls import Invoker, ProcessExits, SignedInvocations
-from automation.calls.foreign_events import CustomEventRouter, contains_events
-from automation.calls.jobs import JobRuns
+from automation.builds.revision_code import CodeArchive
+from automation.calls.custom_events import CustomEventRouter, contains_events
+from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations
+from automation.calls.job_runs import JobRuns
 from automation.calls.messages import MIN_ERROR_STATUS, as_entry, direct_request, withheld_error
 from automation.calls.statistics import InvocationStatistics
 from automation.calls.subscribers import Subscribers, SubscriptionWatcher
-from automation.durable.checks import CompatibilityChecker
+from automation.dependencies import Dependencies
+from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable, PlatformError
@@ -48,25 +49,24 @@ from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
 from automation.functions import replies
 from automation.functions.admission import admit, validate_build_image
-from automation.functions.approvals import ApprovalOutcome
+from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.build_queue import BuildQueue
+from automation.functions.plan_model import PendingApproval
 from automation.functions.plan_summary import SummaryLine
-from automation.functions.plans import PendingApproval
 from automation.functions.state import BuildAdmitted, FunctionState, Observation, TrialEnded
 from automation.functions.status import Status
+from automation.live_status import LiveStatus
 from automation.logs.queries import CorrelatedLogs, FunctionLogs
 from automation.logs.sources import BucketLogStore
-from automation.observations import LiveStatus
 from automation.outbox import cloudevents
 from automation.outbox.outbox import EventRejected
-from automation.parts import Dependencies
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
 from automation.provenance import ProvenanceQueries
-from automation.runs import list as run_list
-from automation.runs.calls import RunFilter
-from automation.runs.list import Runs
+from automation.runs import store as run_list
+from automation.runs.invocation_history import RunFilter
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked
+from automation.runs.store import Runs
 from automation.threads import BoundedExecutor
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
@@ -159,11 +159,11 @@ class Automation:
 
     def process_event(self, event: FunctionEvent, superseded: tuple[EventMeta, ...] = ()) -> Reply:
         """Process one event that changes a function. Raises PlatformError."""
-        return carry_out.process_event(event, superseded, self.deps)
+        return event_processor.process_event(event, superseded, self.deps)
 
     def process_observation(self, function: FunctionId, observation: Observation, version: str = "") -> bool:
         """Apply an observation. See `event_processor.process_observation`."""
-        return carry_out.process_observation(function, observation, self.deps, version)
+        return event_processor.process_observation(function, observation, self.deps, version)
 
     def admit_build(self, function: FunctionId, job_name: str) -> bool:
         """Start the queued build of this Job. Return False if it is not queued. Raises PlatformError."""
@@ -178,7 +178,7 @@ class Automation:
 
     def expire_approval(self, function: FunctionId) -> bool:
         """Record that an approval has expired; return False if none has. Raises PlatformError."""
-        return planning.expire(function, self.deps)
+        return planner.expire(function, self.deps)
 
     def state(self, function: FunctionId) -> FunctionState:
         """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
@@ -394,7 +394,7 @@ class Automation:
         """Return the functions whose data needs the `data` permission everywhere. Raises Saturated."""
         return await self._readers.run(lambda: find_masked(functions, self.state, self.deps.settings))
 
-    async def list_plans(self, query: pending_plans.Query) -> pending_plans.Page:
+    async def list_plans(self, query: pending_plan_index.Query) -> pending_plan_index.Page:
         """Return one page of the plans that wait for approval. Raises PlatformError."""
         return await self._readers.run(lambda: self.deps.plans.page(query))
 
@@ -417,7 +417,7 @@ class Automation:
 
         def reject() -> tuple[FunctionId, PendingApproval] | None:
             function = self.deps.plans.function_of(plan_id)
-            parked = planning.reject(function, plan_id, ending, self.deps) if function else None
+            parked = planner.reject(function, plan_id, ending, self.deps) if function else None
             return (function, parked) if function and parked else None
 
         return await self._readers.run(reject)

@@ -19,7 +19,8 @@ stacks. Later sweeps read those that have changed.
 """
 
 from automation.app import Automation
-from automation.background.checks import (
+from automation.background.drift_checker import DRIFT_SECONDS
+from automation.background.environment_checks import (
     POLICIES,
     POLICY_SECONDS,
     TOPOLOGY,
@@ -27,29 +28,28 @@ from automation.background.checks import (
     NetworkPolicyCheck,
     TopologyRetries,
 )
-from automation.background.drift import DRIFT_SECONDS
+from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SURVEY_SECONDS
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.task_failures import SHARE_SECONDS
-from automation.background.troubles import FAILURE_CHECK_SECONDS, MAX_SURVEY_SECONDS
 from automation.builds.queue import BuildStarter
 from automation.builds.unreported import RECONCILE_SECONDS, UnreportedBuilds
-from automation.calls.calls import PROCESS_EXIT_POLL_SECONDS
-from automation.calls.foreign_events import MAX_CONCURRENT_DELIVERIES
-from automation.calls.jobs import RUN_SECONDS, JobRunWatcher
+from automation.calls.custom_events import MAX_CONCURRENT_DELIVERIES
+from automation.calls.invoker import PROCESS_EXIT_POLL_SECONDS
+from automation.calls.job_runs import RUN_SECONDS, JobRunWatcher
 from automation.calls.messages import SchedulerCallbacks
 from automation.calls.statistics import POLL_SECONDS as SAMPLE_SECONDS
 from automation.calls.statistics import InvocationCounter, StatisticsSource
+from automation.dependencies import Dependencies
 from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.function_stacks import records
-from automation.parts import Dependencies
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
+from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
-from automation.trial_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 
 
 def create(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Automation:
@@ -71,7 +71,7 @@ def assemble(deps: Dependencies) -> Automation:
 def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Dependencies:
     """Return the clients of the external systems in the settings."""
     # Imported here, because the adapters load boto3, which is slow.
-    from automation.adapters import function_stacks, http, registries
+    from automation.adapters import engine_factory, http, registries
     from automation.adapters.http import HttpDeadLetterSink, HttpFunctions
     from automation.adapters.kubernetes import (
         KubernetesBuildLogs,
@@ -89,7 +89,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
 
     scheduler, dead_letter_url = http.scheduler_sink(settings), settings.refused_events_url
     prometheus = settings.functions.prometheus_uri
-    stacks = function_stacks.create(settings)
+    stacks = engine_factory.create(settings)
     loki = settings.functions.loki_uri
     return Dependencies(
         settings=settings,

@@ -23,8 +23,8 @@ from urllib.parse import quote, urljoin
 import urllib3
 from aio_pika.abc import AbstractIncomingMessage
 
-from automation import long_messages
-from automation.dead_letters.letters import (
+from automation import large_payloads
+from automation.dead_letters.model import (
     REJECTED,
     DeadLetter,
     DeadLetterStore,
@@ -483,7 +483,7 @@ class Dispatcher:
 
     async def _parse(self, message: Message, function: Callable[..., _T], *args: Any) -> _T:
         """Run a function on a message, which may be large."""
-        read = partial(long_messages.run, len(message.body), function, *args)
+        read = partial(large_payloads.run, len(message.body), function, *args)
         return await self._retry_while_unavailable(
             read, lambda reason: logger.warning("failed to read an event; will retry: %s", reason)
         )

@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import Final, Protocol, TypeVar
 
 from automation.errors import PlatformError
-from automation.functions.record import UnreadableRecord
+from automation.functions.serialization import UnreadableRecord
 from state_storage.system import REAL, System
 
 DEBOUNCE_SECONDS: Final = 0.1

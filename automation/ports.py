@@ -13,8 +13,8 @@ from typing import IO, Any, Final, NamedTuple, Protocol
 
 from automation.errors import StackBusy
 from automation.events.model import EventMeta
-from automation.functions import record
-from automation.functions.plans import Step
+from automation.functions import serialization
+from automation.functions.plan_model import Step
 from automation.functions.state import FunctionState
 from automation.source.code import Code
 from automation.source.image_layers import NotReplaceable, PushedImage
@@ -47,7 +47,11 @@ class Snapshot:
 
     def state(self) -> FunctionState | None:
         """Return the function's recorded state; None if there is none. Raises UnreadableRecord."""
-        return record.loads(self.outputs[record.RECORD]) if record.RECORD in self.outputs else None
+        return (
+            serialization.loads(self.outputs[serialization.RECORD])
+            if serialization.RECORD in self.outputs
+            else None
+        )
 
 
 class StackEntry(NamedTuple):

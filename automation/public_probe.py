@@ -11,11 +11,11 @@ from http import HTTPStatus
 from typing import Final
 from urllib.parse import urlsplit
 
+from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Public
 from automation.functions import access
 from automation.functions.state import FunctionState, RolloutObserved
-from automation.parts import Dependencies
 from components.manifests.function import CANARY_TAG
 from components.manifests.public_address import ORIGINAL_HOST
 

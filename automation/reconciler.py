@@ -10,11 +10,11 @@ stack only if the stack is unchanged for two runs, so it does not interfere with
 from collections.abc import Callable
 from typing import Final
 
+from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
 from automation.function_stacks.objects import JOB
 from automation.functions.program import function_program, replay_test_job
 from automation.functions.state import FunctionState, Observation, Reconcile
-from automation.parts import Dependencies
 from automation.periodic_tasks import Isolated
 from automation.ports import Snapshot, StackEntry
 from components.declarations import Program

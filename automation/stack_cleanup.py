@@ -17,11 +17,11 @@ from functools import partial
 from typing import Final
 
 from automation.builds.unreported import lost_build_event
+from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
-from automation.functions import access, approvals, deployments
+from automation.functions import access, approval_policy, deployment_transitions
 from automation.functions.program import START_EVENTS, start_events_url
 from automation.functions.state import DriftHeal, FunctionState, Observation, Phase, TombstoneExpired
-from automation.parts import Dependencies
 from automation.periodic_tasks import Isolated
 from automation.ports import StackEntry
 
@@ -96,7 +96,7 @@ class StackCleanup:
         snapshot = deps.stacks.outputs(stack.name)
         if (state := snapshot.state()) is None:
             return False
-        is_forgotten = state.parked is None and deployments.is_tombstone_expired(state, now)
+        is_forgotten = state.parked is None and deployment_transitions.is_tombstone_expired(state, now)
         deps.function_list.cache_summary(stack, state)  # so that lists do not have to read it
         deps.revision_code.reconcile(state, retained_hashes, forgotten=is_forgotten)
         if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, deps.settings):
@@ -107,7 +107,7 @@ class StackCleanup:
         if not has_unsent_events and _is_settled(state):
             self._up_to_date[stack.name] = stack.mark
             return False
-        current = approvals.with_expiry(state, now)
+        current = approval_policy.with_expiry(state, now)
         if current is not state and self._expire(state.function):
             return True
         if current.parked:

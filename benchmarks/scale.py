@@ -21,8 +21,8 @@ from urllib.parse import quote
 from automation.app import Automation
 from automation.assembly import create
 from automation.events.model import FunctionId
-from automation.functions import record
-from automation.functions.record import RECORD
+from automation.functions import serialization
+from automation.functions.serialization import RECORD
 from automation.periodic_tasks import PeriodicTask
 from benchmarks.main import UNLIMITED, Bench, with_platform
 from benchmarks.measure import Measured, cpu_seconds, rss_mib, wait_until_idle
@@ -200,11 +200,11 @@ def _copy_functions(addresses: Addresses, numbers: range) -> None:
         for resource in checkpoint["checkpoint"]["latest"]["resources"]
         if RECORD in resource.get("outputs", {})
     )
-    state = replace(record.loads(outputs[RECORD]), outbox=())  # do not copy the template's events
+    state = replace(serialization.loads(outputs[RECORD]), outbox=())  # do not copy the template's events
     for number in numbers:
         function = FunctionId(f"party{number % TENANTS}", f"copy-{number}")
         stack = naming.stack_name(function.third_party_id, function.parser_id)
-        outputs[RECORD] = record.dumps(replace(state, function=function))
+        outputs[RECORD] = serialization.dumps(replace(state, function=function))
         copy = original.with_name(f"{stack}.json")
         copy.write_text(json.dumps(checkpoint).replace(template, stack))
         copy.with_name(f"{stack}.json.bak").write_text("{}")  # it is listed, and not read

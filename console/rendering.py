@@ -13,8 +13,8 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 
 from automation.dead_letters import views as letter_texts
-from automation.functions import failed_calls, status, texts
-from console import graphs, plan_texts, run_steps, times
+from automation.functions import failure_groups, status, texts
+from console import diff_lines, graphs, run_steps, times
 from console.command_lines import format_command
 
 PREFIX: Final = "/console/static/"
@@ -134,10 +134,10 @@ _ENVIRONMENT.filters.update(
     command_line=format_command,
     quoted=shlex.quote,
     tuple=tuple,
-    numbered=plan_texts.number_lines,
+    numbered=diff_lines.number_lines,
     run_title=texts.title_of,
     run_event=texts.event_of,
-    run_error=failed_calls.message_of,
+    run_error=failure_groups.message_of,
 )
 _ENVIRONMENT.globals.update(
     answer=texts.describe_callback_response,

@@ -13,16 +13,16 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final
 
-from automation.adapters import function_stacks, registries
+from automation.adapters import engine_factory, registries
 from automation.adapters.s3 import S3Store
-from automation.background.drift import Restorer
-from automation.builds.kept_code import RevisionCodeStore
+from automation.background.drift_checker import Restorer
+from automation.builds.revision_code import RevisionCodeStore
+from automation.dependencies import utc_now
 from automation.errors import FunctionUnknown, PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
-from automation.functions.plans import Step
-from automation.parts import utc_now
+from automation.functions.plan_model import Step
 from automation.rollout_watcher import FunctionTriggers
 from automation.settings import AutomationSettings
 from doctor import object_storage
@@ -66,7 +66,7 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
 
     Raises PlatformError.
     """
-    engine, store, registry = function_stacks.create(settings), S3Store(settings), registries.create(settings)
+    engine, store, registry = engine_factory.create(settings), S3Store(settings), registries.create(settings)
     restorer = Restorer(
         lambda function: records.read(engine, function).state,
         RevisionCodeStore(store, settings),

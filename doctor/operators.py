@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from automation.functions.pods import last_termination
+from automation.functions.pod_status import last_termination
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import find_function_domain

@@ -3,11 +3,11 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from automation.adapters import function_stacks
+from automation.adapters import engine_factory
 from automation.errors import PlatformError
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from automation.function_stacks.function_list import read_states
-from automation.functions import public
+from automation.functions import public_access
 from automation.settings import AutomationSettings
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
@@ -51,10 +51,10 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
 
 def find_outdated(settings: AutomationSettings, stacks: Sequence[str]) -> list[FunctionId]:
     """Return the functions of these stacks that need a new build. Raises PlatformError and ValueError."""
-    engine = function_stacks.create(settings)
+    engine = engine_factory.create(settings)
     try:
         recorded = filter(None, read_states(engine, stacks, len(stacks)))
-        return [state.function for state in recorded if public.has_outdated_wrapper(state)]
+        return [state.function for state in recorded if public_access.has_outdated_wrapper(state)]
     finally:
         engine.close(0)
 

@@ -23,10 +23,10 @@ from engine.state.snapshot import Snapshot
 from engine.values.model import contains_secret, contains_unknown, unwrap
 from engine.values.signatures import UNKNOWN_TEXT
 from state_storage.backend import Backend
+from state_storage.compat import with_replace
 from state_storage.errors import WaitCanceled
 from state_storage.listing import ListedStack
 from state_storage.locks import StackMutexes
-from state_storage.older_backends import with_replace
 from state_storage.stack_files import ABSENT, PULUMI_DEFAULTS, Storage, StorageOptions, checkpoint_version
 from state_storage.stack_names import StackRef
 

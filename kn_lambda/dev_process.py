@@ -28,7 +28,7 @@ from automation.logs.lines import parse_message
 from automation.source import go, language_versions, languages, monorepos, nodejs, python
 from automation.source.code import in_memory
 from automation.source.go import GO_FOLDER, GO_MAIN, HandlerLocation
-from automation.source.handler_code import reads_envelope
+from automation.source.handler_analysis import reads_envelope
 from automation.source.handler_files import InvalidManifest
 from automation.source.language_versions import Toolchain
 from components.manifests.function import WEB, health_path

@@ -12,7 +12,7 @@ from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize
-from kn_lambda.run_texts import ACTIVE_STATES, RUN_CHARACTERS
+from kn_lambda.run_formatting import ACTIVE_STATES, RUN_CHARACTERS
 
 Json = Mapping[str, Any]
 

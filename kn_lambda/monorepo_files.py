@@ -21,7 +21,6 @@ from automation.source.monorepos import FOLDER_FILE, python_local_paths, workspa
 from automation.source.nodejs_project import LOCKS
 from automation.source.python import PROJECT, read_toml
 from kn_lambda.gitignore import references_in, repository_of, uploadable_files
-from kn_lambda.imports_above import find_parent_imports
 from kn_lambda.package_json import (
     MANIFEST,
     PACKAGE_MANAGER_FILES,
@@ -31,6 +30,7 @@ from kn_lambda.package_json import (
     workspace_members,
     workspace_patterns,
 )
+from kn_lambda.parent_imports import find_parent_imports
 from kn_lambda.project_files import Contents, collect_contents
 
 _PYTHON_MANIFESTS: Final = ("pyproject.toml", "requirements.txt", "Pipfile")

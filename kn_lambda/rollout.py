@@ -11,7 +11,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import parse_duration
 from kn_lambda.output import Output, sanitize
 from kn_lambda.responses import Response
-from kn_lambda.run_texts import format_examples
+from kn_lambda.run_formatting import format_examples
 
 
 def deadline(text: str) -> float:

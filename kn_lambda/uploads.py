@@ -10,7 +10,7 @@ from typing import Any, Final
 from automation.source.handler_files import InvalidManifest
 from automation.source.nodejs_project import reject_plaintext_secrets
 from components.manifests.function import WEB
-from kn_lambda import durable_functions, git, running_code
+from kn_lambda import deployed_code, durable_functions, git
 from kn_lambda.client import Service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import MANIFESTS
@@ -45,7 +45,7 @@ def upload(
     # An explicit handler applies until another one is specified.
     deployed_handler = next((revision["handler"] for revision in current.get("revisions", ())), None)
     deployed_files = functools.cache(
-        functools.partial(running_code.list_deployed_files, service, name, current)
+        functools.partial(deployed_code.list_deployed_files, service, name, current)
     )
     handler = (spec.get("runtime") or {}).get("handler") or (deployed_handler or "").removeprefix(WEB)
     contents = collect_contents(folder, handler, running=deployed_files)

@@ -17,19 +17,19 @@ from automation.ports import NULL_TRACER, Tracer
 from service import durable_sdk_api, event_schemas, routing
 from service.authorization import EventAuthenticator, RequestAuthenticator
 from service.dead_letter_client import DeadLetterGateway
-from service.doors import CONTROL_PLANE_ROUTES, Port
+from service.dependencies import ServiceDependencies
+from service.event_endpoints import EventEndpoints, UnsubscribedEventMiddleware
 from service.event_handler import CloudEventHandler
 from service.event_signatures import Signatures
 from service.health import Health
 from service.http_settings import IdentitySettings
 from service.metrics import Metrics
 from service.middleware import create_application
-from service.parts import ServiceDependencies
 from service.rate_limits import ReadRate
-from service.receivers import EventEndpoints, UnsubscribedEventMiddleware
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
 from service.rest import builds, code, environment, functions, logs, plans, runs
+from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.sessions import Sessions
 from service.settings import AppSettings
 from service.tokens import Tokens

@@ -26,10 +26,10 @@ from automation.events.model import (
     Sender,
 )
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ
-from service.doors import BROKER_ONLY, Port, RoutePolicy
 from service.errors import AccessDenied, InvalidSignature, Unauthorized
 from service.event_signatures import Signatures
 from service.rate_limits import ReadRate
+from service.route_policy import BROKER_ONLY, Port, RoutePolicy
 from service.routing import Recheck
 from service.sessions import COOKIE, SCHEME, Sessions, require_same_origin
 from service.tokens import RIGHTS, Holder, Tokens, is_bearer

@@ -10,7 +10,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from automation.background.troubles import HealthMonitor
+from automation.background.health_monitor import HealthMonitor
 from automation.durable.runs import DurableMetrics
 from automation.events.model import FunctionId
 from automation.events.model import Kind as EventKind

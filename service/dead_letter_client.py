@@ -13,7 +13,7 @@ from starlette.responses import Response
 from automation.adapters.http import DeadLetterClient, DeadLetterResponse
 from automation.app import Automation
 from automation.calls.messages import start_event_id
-from automation.dead_letters.letters import SUBSCRIBER_DOWN, DeadLetterQueue
+from automation.dead_letters.model import SUBSCRIBER_DOWN, DeadLetterQueue
 from automation.dead_letters.redaction import redact_letter
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.runs.record import CALL, Run

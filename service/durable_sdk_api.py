@@ -21,10 +21,10 @@ from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.runs.redaction import WITHHELD
 from service.data_access import DataAccess
-from service.doors import RoutePolicy
 from service.errors import error_body, error_headers
 from service.request_body import ReadBody
 from service.responses import JSONResponse
+from service.route_policy import RoutePolicy
 from service.routing import Admit, Endpoint
 from service.tokens import RIGHTS, Tokens
 

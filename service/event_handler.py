@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from automation import long_messages
+from automation import large_payloads
 from automation.app import Automation
 from automation.calls.messages import response_json
 from automation.errors import InvalidEvent, PlatformError
@@ -25,7 +25,7 @@ from automation.events.model import (
 )
 from automation.events.parser import NOTICE_TYPES, metric_label
 from automation.functions import replies
-from automation.functions.approvals import PARKED
+from automation.functions.approval_policy import PARKED
 from automation.functions.replies import ACCEPTED
 from automation.ports import NULL_TRACER, Span, Tracer
 from service.authorization import authorize_event
@@ -105,12 +105,12 @@ class CloudEventHandler:
     ) -> EventResponse:
         """Return the response to a message. Raises PlatformError, but not for single events of a batch."""
         pairs = list(headers)
-        long_messages.admit(len(body))
+        large_payloads.admit(len(body))
         if is_batch(dict(pairs)):
-            batch = await long_messages.run(len(body), read_batch, pairs, body, context)
+            batch = await large_payloads.run(len(body), read_batch, pairs, body, context)
             return await self._handle_batch(batch, context)
         try:
-            incoming = await long_messages.run(len(body), read, pairs, body, context)
+            incoming = await large_payloads.run(len(body), read, pairs, body, context)
         except InvalidEvent:
             # In binary mode the IDs are available even if the body is invalid.
             context.add_ids(header_attributes(dict(pairs)))
@@ -262,7 +262,7 @@ class CloudEventHandler:
             context.add_error(error)
             return _make_result(error.status, error_body(error, context), error.retry_after)
         if reply.answer:
-            text = await long_messages.run(len(reply.answer.body), _format_function_response, reply.answer)
+            text = await large_payloads.run(len(reply.answer.body), _format_function_response, reply.answer)
             return _Result(reply.answer.status, text)
         return _make_result(_status(reply), reply_body(event.meta, reply, context.trace_id))
 

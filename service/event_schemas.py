@@ -5,14 +5,14 @@ from typing import Final
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import long_messages, schemas
+from automation import large_payloads, schemas
 from automation.errors import InvalidEvent
 from automation.events.field_readers import format_value
 from automation.events.model import to_json_text
 from automation.events.types import BUILD_START, TYPES, convert
 from service import asyncapi, openapi, strict_json
+from service.dependencies import ServiceDependencies
 from service.errors import NotFound
-from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.routing import Endpoint
 
@@ -34,9 +34,9 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
                 f"{', '.join(TYPES[BUILD_START].versions)}"
             )
         body = await service.read(request)
-        long_messages.admit(len(body))
+        large_payloads.admit(len(body))
         return Response(
-            await long_messages.run(len(body), _convert_body, body, source, target),
+            await large_payloads.run(len(body), _convert_body, body, source, target),
             media_type="application/json",
         )
 

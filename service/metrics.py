@@ -24,7 +24,7 @@ from automation.events.model import (
     Reply,
 )
 from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS, metric_label
-from automation.functions.approvals import PARKED
+from automation.functions.approval_policy import PARKED
 from automation.functions.replies import REFUSED
 from service import VERSION
 from service.cloudevents import Mode

@@ -18,13 +18,13 @@ from typing import Final
 
 from starlette.requests import Request
 
-from automation import long_messages
+from automation import large_payloads
 from automation.adapters.http import HttpDeadLetterSink
-from automation.dead_letters.letters import add_failure_attributes, failure_attributes, is_retryable_status
+from automation.dead_letters.model import add_failure_attributes, failure_attributes, is_retryable_status
 from automation.errors import InvalidEvent, PlatformError
 from automation.outbox.outbox import EventRejected
-from service.doors import BROKER_ONLY
 from service.logs import fields
+from service.route_policy import BROKER_ONLY
 
 _DESTINATION: Final = "http://knative-lambda-builder/"
 """`knativeerrordest` of these dead letters: this Service, whatever address the Trigger uses."""
@@ -64,7 +64,7 @@ class RejectedEvents:
             error_attributes = failure_attributes(
                 error.status, _DESTINATION, json.dumps(error_fields, ensure_ascii=False).encode()
             )
-            dead_letter = await long_messages.run(
+            dead_letter = await large_payloads.run(
                 len(body), add_failure_attributes, dict(request.headers.items()), body, error_attributes
             )
         except InvalidEvent:

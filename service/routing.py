@@ -13,8 +13,8 @@ from starlette.types import Scope
 
 from automation.durable.run_state import redact_keys
 from automation.errors import PlatformError
-from service.doors import ANONYMOUS, Port, RoutePolicy
 from service.errors import AccessDenied, NotFound
+from service.route_policy import ANONYMOUS, Port, RoutePolicy
 from service.tokens import OPERATE, Holder
 
 Handle = Callable[[Request], Awaitable[Response]]
@@ -95,7 +95,7 @@ def _enforce_policy(
     ]
     if not matching:
         raise MissingRoutePolicy(
-            f"{endpoint.method} {endpoint.path} is not in the route table; add it to service/doors.py "
+            f"{endpoint.method} {endpoint.path} is not in the route table; add it to service/route_policy.py "
             "with its ports and required permission"
         )
     if admit is None and any(policy.wants != ANONYMOUS for policy in matching):

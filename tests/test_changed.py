@@ -6,7 +6,7 @@ from tests.changed import affected_tests
 
 
 def test_direct_tests_come_before_indirect_tests():
-    selected = affected_tests(["automation/functions/builds.py"])
+    selected = affected_tests(["automation/functions/build_transitions.py"])
 
     assert selected.index("tests/automation/functions/test_deployments.py") < selected.index(
         "tests/automation/plans/test_approval_outcomes.py"

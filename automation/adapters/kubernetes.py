@@ -15,7 +15,7 @@ from automation.calls.subscribers import Subscription
 from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
-from automation.functions.pods import (
+from automation.functions.pod_status import (
     condition,
     event_lines,
     rejection_event_selector,

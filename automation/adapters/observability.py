@@ -28,7 +28,7 @@ from automation.calls.statistics import (
 )
 from automation.errors import DependencyUnavailable
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
-from automation.functions.pods import INVOCATION_RECORD_SUFFIX
+from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.functions.state import FunctionState
 from automation.logs.lines import PodLine
 from automation.logs.sources import DAY, MINUTE

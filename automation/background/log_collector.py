@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.pods import last_container_exit
+from automation.functions.pod_status import last_container_exit
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sources import (
@@ -28,9 +28,14 @@ from automation.logs.sources import (
     revision_of,
 )
 from automation.periodic_tasks import Isolated, TaskCursor, TaskLease, map_in_context
-from automation.runs.calls import InvocationRecord, PodInvocationBuffer, has_invocation_history, is_durable
-from automation.runs.list import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
+from automation.runs.invocation_history import (
+    InvocationRecord,
+    PodInvocationBuffer,
+    has_invocation_history,
+    is_durable,
+)
 from automation.runs.record import FAILED, Entry
+from automation.runs.store import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
 from state_storage.system import REAL, System
 
 LOG_SECONDS: Final = 10.0

@@ -14,7 +14,7 @@ from typing import IO, Any, Final, NamedTuple
 from packaging.specifiers import InvalidSpecifier, SpecifierSet
 from semantic_version import NpmSpec, Version
 
-from automation.builds import kept_code
+from automation.builds import revision_code
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
 from automation.functions.state import Build, CodeRequest, PreparedBuild
@@ -23,7 +23,7 @@ from automation.settings import AutomationSettings
 from automation.source import (
     archives,
     build_context,
-    handler_code,
+    handler_analysis,
     language_versions,
     languages,
     monorepos,
@@ -391,8 +391,8 @@ def prepare(
             runtime = build_context.Runtime(wrapper=wrappers[detected.language.name], tools=tools)
             context = build_context.assemble(all_files, runtime, detected, limits, folder)
             cleanup.callback(context.archive.close)
-            handler_code.validate_signature(code, detected.entry, context.handler)
-            reads_envelope = handler_code.reads_envelope(code, detected.entry, context.handler)
+            handler_analysis.validate_signature(code, detected.entry, context.handler)
+            reads_envelope = handler_analysis.reads_envelope(code, detected.entry, context.handler)
             # The resolved runtime is recorded for retries, and shown in the reply.
             resolved_event = replace(event, runtime=tools.runtime or None)
             notes = [*_warnings(code, detected, requested, tools.runtime)]
@@ -429,7 +429,7 @@ def _read_context(
 ) -> Code:
     """Return the compressed context of an earlier build. Raises SourceNotFound and store errors."""
     try:
-        return kept_code.read_code(store, settings, function, build.content_hash)
+        return revision_code.read_code(store, settings, function, build.content_hash)
     except SourceNotFound as error:
         raise SourceNotFound(
             f"the inline code of build {build.build_id} is no longer stored; resend the spec with the "

@@ -17,7 +17,7 @@ from typing import Any, Final
 from automation.errors import DependencyUnavailable, PlatformError, StackBusy
 from automation.events.model import FunctionId, Priority
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.pods import job_end
+from automation.functions.pod_status import job_end
 from automation.periodic_tasks import Isolated
 from automation.ports import Admissions, BuildObserver, Reservation
 from automation.settings import BuildLimits

@@ -20,8 +20,8 @@ from automation.events.model import (
 from automation.events.types import NEWER, PING
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, callback, structured
+from automation.outbox.derived_events import scheduler_callback
 from automation.outbox.outbox import BreakerPolicy, EventRejected, GuardedSink
-from automation.outbox.sent_events import scheduler_callback
 from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source

@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 import urllib3
 
-from automation.dead_letters.letters import (
+from automation.dead_letters.model import (
     REJECTION_ATTRIBUTE,
     DeadLetter,
     DeadLetterQueue,

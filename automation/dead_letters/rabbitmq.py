@@ -17,7 +17,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractIncomingMe
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError, DeliveryError, PublishError
 from aiormq.exceptions import ChannelLockedResource
 
-from automation.dead_letters.letters import (
+from automation.dead_letters.model import (
     DeadLetterQueue,
     DeadLetterQueueFull,
     DeadLetterStoreUnavailable,

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from automation import untrusted_json
-from automation.dead_letters import letters
-from automation.dead_letters.letters import (
+from automation.dead_letters import model
+from automation.dead_letters.model import (
     FAILURE_ATTRIBUTES,
     REJECTED,
     REJECTION_ATTRIBUTE,
@@ -40,19 +40,19 @@ CATEGORIES: Final = (TRANSIENT, PERMANENT, POISON)
 """A replay may succeed; fails until something is changed; failed again after too many replays."""
 
 WORDS: Final[Mapping[str, str]] = {
-    letters.SUBSCRIBER_DOWN: "The subscriber did not respond",
-    letters.TIMEOUT: "The subscriber timed out",
-    letters.DEPENDENCY: "A dependency of the subscriber was unavailable",
-    letters.QUEUE_FULL: "The subscriber was overloaded",
-    letters.CONFLICT: "The subscriber was busy with another event",
-    letters.SYSTEM: "The subscriber failed",
-    letters.VALIDATION: "The event was invalid",
-    letters.RUNTIME: "The function's code failed",
-    letters.DENIED: "The sender lacks a permission",
-    letters.NOT_FOUND: "The event's subject did not exist",
-    letters.OUTDATED: "The plan was outdated",
-    letters.REFUSED: "The subscriber rejected the event",
-    letters.UNKNOWN: "The cause is unknown",
+    model.SUBSCRIBER_DOWN: "The subscriber did not respond",
+    model.TIMEOUT: "The subscriber timed out",
+    model.DEPENDENCY: "A dependency of the subscriber was unavailable",
+    model.QUEUE_FULL: "The subscriber was overloaded",
+    model.CONFLICT: "The subscriber was busy with another event",
+    model.SYSTEM: "The subscriber failed",
+    model.VALIDATION: "The event was invalid",
+    model.RUNTIME: "The function's code failed",
+    model.DENIED: "The sender lacks a permission",
+    model.NOT_FOUND: "The event's subject did not exist",
+    model.OUTDATED: "The plan was outdated",
+    model.REFUSED: "The subscriber rejected the event",
+    model.UNKNOWN: "The cause is unknown",
 }
 """A description of each cause for users."""
 CAUSES: Final = tuple(WORDS)

@@ -9,8 +9,8 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from automation.calls import messages
-from automation.calls.calls import MARGIN_SECONDS, FunctionClient, require_deployment
-from automation.calls.foreign_events import HOLDS_EVENTS, are_events
+from automation.calls.custom_events import HOLDS_EVENTS, are_events
+from automation.calls.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
 from automation.calls.messages import FunctionResponse, InvocationInterrupted, ResponseWithheld
 from automation.durable.journal import Journal, OpenRun, OpenRuns
 from automation.durable.operations import (
@@ -45,7 +45,6 @@ from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
 from automation.outbox.outbox import EventRejected, EventSink
 from automation.ports import ObjectStore
-from automation.runs.list import RunStore
 from automation.runs.record import (
     CANCELLED,
     FAILURE_RESPONSE,
@@ -58,6 +57,7 @@ from automation.runs.record import (
     run_id,
 )
 from automation.runs.record import SUCCEEDED as ENDED_WELL
+from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
 from components.manifests.function import revision_tag
 from state_storage.system import REAL, System

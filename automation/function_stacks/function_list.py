@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.events.model import FunctionId
-from automation.functions import approvals, public, record, texts
+from automation.functions import approval_policy, public_access, serialization, texts
 from automation.functions.description import describe, describe_latest_deployment
 from automation.functions.state import FunctionState
 from automation.functions.status import status_of
@@ -129,7 +129,7 @@ class FunctionList:
 
     def cache_summary(self, stack: StackEntry, state: FunctionState | None) -> str:
         """Cache the summary of a stack that was read after the listing, and return it as JSON."""
-        text = json.dumps(summary(approvals.with_expiry(state, self._clock())) if state else None)
+        text = json.dumps(summary(approval_policy.with_expiry(state, self._clock())) if state else None)
         with self._lock:
             self._cache.pop(stack.name, None)
             if stack.mark and not (state and state.parked):  # a plan expires without a new mark
@@ -160,7 +160,11 @@ def summary(state: FunctionState) -> dict[str, Any]:
         if state.parked
         else None,
         "desired_at": state.desired_at.astimezone(datetime.UTC).isoformat() if state.desired_at else None,
-        **({public.INSTANCES: instances} if (instances := public.public_instances(state)) else {}),
+        **(
+            {public_access.INSTANCES: instances}
+            if (instances := public_access.public_instances(state))
+            else {}
+        ),
         **({"secrets": secrets} if (secrets := texts.secret_references(description)) else {}),
     }
 
@@ -179,7 +183,7 @@ def read_state(engine: DeploymentEngine, stack: str) -> FunctionState | None:
     """Return a stack's state; None if it has none that can be read. Raises DependencyUnavailable."""
     try:
         return engine.outputs(stack).state()
-    except record.UnreadableRecord as error:
+    except serialization.UnreadableRecord as error:
         # A request for this function reports the error; here it would hide all other functions.
         _LOG.warning(
             "omitted an unreadable function from the list", extra={"kl_stack": stack, "kl_error": str(error)}

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from automation.functions.plans import Difference, Step
+from automation.functions.plan_model import Difference, Step
 from components.declarations import Component, Resource
 from kubernetes_client.kubeconfig import ConfigError
 from kubernetes_client.rest import AlreadyExists, ApiError, Client, Conflict, Invalid, NotFound, Unreachable

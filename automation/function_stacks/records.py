@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 
 from automation.errors import DeployFailed, StackBusy
 from automation.events.model import FunctionId
-from automation.functions import record
+from automation.functions import serialization
 from automation.functions.program import ADDRESS_TYPE, PUBLIC_URL, outputs
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, StackMoved
@@ -74,7 +74,7 @@ def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
     snapshot = stacks.outputs(stack)
     try:
         state = snapshot.state()
-    except record.UnreadableRecord as error:
+    except serialization.UnreadableRecord as error:
         raise DeployFailed(
             f"cannot read the record of {function}; it may have been written by a newer release"
         ) from error

@@ -33,7 +33,7 @@ from automation.function_stacks.objects import (
     step_of,
 )
 from automation.function_stacks.update import Update
-from automation.functions.plans import Step
+from automation.functions.plan_model import Step
 from automation.ports import ResourceGone, Snapshot, StackEntry, StackMoved
 from components.declarations import Program
 from state_storage.errors import BackendError, ConcurrentUpdateError, Replaced, StackError

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any, Final
 
-from automation.functions.pods import condition
+from automation.functions.pod_status import condition
 from automation.functions.state import FunctionState
 from components.naming import MAX_CERTIFICATE_HOST, public_host
 from components.settings.functions import KEEP, SHORTEN, FunctionSettings

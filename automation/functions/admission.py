@@ -6,7 +6,7 @@ from urllib.parse import urlsplit
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration
 from automation.events.model import BuildComplete, FunctionDeploy, FunctionId
-from automation.functions import builds
+from automation.functions import build_transitions
 from automation.functions.rollouts import NO_LIMIT
 from automation.settings import AutomationSettings
 from components import naming
@@ -42,7 +42,7 @@ def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> 
     repository, image = settings.image_repository, event.image_uri
     if not image.startswith((f"{repository}:", f"{repository}@")):
         raise InvalidEvent(f"image_uri {image!r} is not in the platform's repository {repository}")
-    if builds.names_build(event) or settings.build.source_place != naming.OWN:
+    if build_transitions.names_build(event) or settings.build.source_place != naming.OWN:
         return event
     tag = image.partition("@")[0]
     if problems := _foreign_image_problems(image if tag == repository else tag, event.function, settings):

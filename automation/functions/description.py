@@ -7,7 +7,7 @@ from typing import Any
 
 from automation.events.configuration import Configuration
 from automation.events.scan_policy import Exposure
-from automation.functions import public, texts
+from automation.functions import public_access, texts
 from automation.functions.drift import Drift
 from automation.functions.state import Author, Build, Deployment, FunctionState, HandledEvent, Rollout, Trial
 
@@ -33,7 +33,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "healed_at": _time(state.healed_at),
         "exposure": _exposure(state.current_exposure) if state.current_exposure else None,
         "deceivable": state.has_forgeable_history,
-        "outdated_wrapper": public.has_outdated_wrapper(state),
+        "outdated_wrapper": public_access.has_outdated_wrapper(state),
         "events": [_event(handled) for handled in reversed(state.handled)],
     }
 

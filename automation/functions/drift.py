@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from automation.functions.plans import Step
+from automation.functions.plan_model import Step
 
 MASKED: Final = "[masked]"
 CHANGED: Final = "changed"

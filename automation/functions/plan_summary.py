@@ -10,7 +10,7 @@ from typing import Final
 
 from automation.events import configuration
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
-from automation.functions.plans import CHANGED, CodeChange, FileChange, Plan, job_demand
+from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
 from automation.functions.state import ABORTED_STATUSES, Author, Deployment, FunctionState, Rollout
 from components.manifests.function import FunctionArgs
 

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from automation.events.configuration import SCALE_FIELDS, Configuration, parse_cpu, parse_memory
 from automation.events.model import Reply
-from automation.functions import public, record, reused_images
-from automation.functions.record import RECORD
+from automation.functions import public_access, reused_images, serialization
+from automation.functions.serialization import RECORD
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
@@ -73,7 +73,7 @@ def _ready_revision(state: FunctionState) -> str:
 
 def outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
     """Return the stack's outputs: the state, and values for users."""
-    return {RECORD: record.dumps(state), **readable_outputs(state, settings)}
+    return {RECORD: serialization.dumps(state), **readable_outputs(state, settings)}
 
 
 def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
@@ -86,7 +86,7 @@ def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict
         "image": state.deployment.image if state.deployment else "",
         "service_name": name if state.deployment else "",
         "url": settings.url_of(name) if state.deployment else "",
-        PUBLIC_URL: public.public_url(state, settings),
+        PUBLIC_URL: public_access.public_url(state, settings),
         "job_name": state.build.job_name if state.build and state.has_job else "",
         START_EVENTS: start_events_url(state, settings),
     }
@@ -282,7 +282,7 @@ def _public_address(
 ) -> tuple[PublicAddress | None, dict[str, str]]:
     """Return a public function's address, and the variables with which its wrapper protects it."""
     authentication, url = deployment.configuration.public, settings.public_url_of(state.function.name)
-    if authentication is None or not url or not public.is_guarded(deployment):
+    if authentication is None or not url or not public_access.is_guarded(deployment):
         return None, {}
     variables = PublicVariables(
         FUNCTION_PUBLIC_URL=url,
@@ -293,7 +293,7 @@ def _public_address(
         return None, vars(variables)
     requires_authentication, is_open = (
         authentication.token_from or authentication.signature_from,
-        public.public_url(state, settings),
+        public_access.public_url(state, settings),
     )
     return PublicAddress(url=url, for_anybody=not requires_authentication, is_open=bool(is_open)), vars(
         variables

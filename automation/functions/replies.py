@@ -11,7 +11,7 @@ from automation.events.configuration import HANDLER_EVENT, MIXED_EVENT_CONFIGURA
 from automation.events.model import EventMeta, FunctionId, Notice, Reply
 from automation.functions import texts
 from automation.functions.description import describe_configuration, describe_rollout
-from automation.functions.plans import Plan
+from automation.functions.plan_model import Plan
 from automation.functions.state import (
     Build,
     Command,

@@ -14,7 +14,8 @@ from automation.events.model import (
     FunctionPromote,
     Reply,
 )
-from automation.functions import access, held_settings, replies
+from automation.functions import access, replies, untested_settings
+from automation.functions.replay_verdicts import Verdict
 from automation.functions.replies import Decision
 from automation.functions.revisions import prune_history, with_configuration_of
 from automation.functions.state import (
@@ -29,7 +30,6 @@ from automation.functions.state import (
     TrialEnded,
 )
 from automation.functions.transition import Transition, author_of, with_author
-from automation.functions.verdicts import Verdict
 from automation.source.languages import DOCKERFILE
 from components import naming
 from components.manifests.function import WEB
@@ -191,7 +191,7 @@ def roll_out(
     """Roll out a deployment and reply with `reply`, unless it must first pass a replay test."""
     trial = _required_replay_test(transition, state, deployment, steps)
     if trial and not trial.passes:
-        waiting_state = held_settings.without_candidate_settings(
+        waiting_state = untested_settings.without_candidate_settings(
             replace(state, trial=trial), transition.state.configuration
         )
         return transition.commit(waiting_state, replies.awaiting_replay_test(state.function, trial))

@@ -33,8 +33,8 @@ from automation.events.model import (
 from automation.events.scan_policy import ALLOW_ALL, Exposure, Finding, Scan
 from automation.functions.build_queue import BuildQueue
 from automation.functions.drift import Drift, DriftedResource
-from automation.functions.plans import PendingApproval
-from automation.functions.verdicts import Verdict
+from automation.functions.plan_model import PendingApproval
+from automation.functions.replay_verdicts import Verdict
 from components.settings.scan import ScanSettings
 
 

@@ -42,7 +42,14 @@ from automation.events.model import (
     ServiceDelete,
 )
 from automation.events.scan_policy import ALLOW_ALL
-from automation.functions import builds, deployments, held_settings, replies, rollouts, transition
+from automation.functions import (
+    build_transitions,
+    deployment_transitions,
+    replies,
+    rollouts,
+    transition,
+    untested_settings,
+)
 from automation.functions.replies import Decision
 from automation.functions.state import (
     BuildAdmitted,
@@ -75,7 +82,9 @@ def code_request(state: FunctionState, request: EventInput, now: datetime.dateti
     )
     if not needs_code or state.has_handled(event.meta):
         return None
-    return builds.code_request(Transition(held_settings.migrate_legacy_state(state), request, now))
+    return build_transitions.code_request(
+        Transition(untested_settings.migrate_legacy_state(state), request, now)
+    )
 
 
 def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -> Decision:
@@ -88,7 +97,7 @@ def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -
             machine_input.event, BuildComplete | BuildFailed | FunctionRestart
         ):
             return replies.outdated(state, step.meta)
-        step = replace(step, state=held_settings.migrate_legacy_state(state))
+        step = replace(step, state=untested_settings.migrate_legacy_state(state))
     handler = TRANSITIONS.get((state.phase, input_type(machine_input)))
     if handler is None:
         raise InvalidTransition(state, machine_input)
@@ -99,19 +108,19 @@ _Handler = Callable[[Transition], Decision]
 
 
 _IN_ANY_PHASE: Final[dict[type, _Handler]] = {
-    BuildStart: builds.start_build,
-    BuildAdmitted: builds.start_queued_build,
-    BuildCancel: builds.cancel_build,
-    BuildComplete: builds.complete_build,
-    BuildFailed: builds.skip_late_result,
-    ImageScanned: builds.record_scan,
-    FunctionDeploy: deployments.deploy,
-    FunctionRestart: deployments.restart,
-    FunctionRollback: deployments.restore_deleted,
-    ServiceDelete: deployments.delete,
-    Reconcile: deployments.reconcile,
-    DriftObserved: deployments.record_drift,
-    DriftHeal: deployments.heal_drift,
+    BuildStart: build_transitions.start_build,
+    BuildAdmitted: build_transitions.start_queued_build,
+    BuildCancel: build_transitions.cancel_build,
+    BuildComplete: build_transitions.complete_build,
+    BuildFailed: build_transitions.skip_late_result,
+    ImageScanned: build_transitions.record_scan,
+    FunctionDeploy: deployment_transitions.deploy,
+    FunctionRestart: deployment_transitions.restart,
+    FunctionRollback: deployment_transitions.restore_deleted,
+    ServiceDelete: deployment_transitions.delete,
+    Reconcile: deployment_transitions.reconcile,
+    DriftObserved: deployment_transitions.record_drift,
+    DriftHeal: deployment_transitions.heal_drift,
     FunctionPromote: rollouts.promote,
     RolloutObserved: rollouts.observe,
     ServiceLost: rollouts.record_service_loss,
@@ -120,13 +129,13 @@ _IN_ANY_PHASE: Final[dict[type, _Handler]] = {
 
 TRANSITIONS: Final[dict[tuple[Phase, type], _Handler]] = {
     **{(phase, stimulus): handler for stimulus, handler in _IN_ANY_PHASE.items() for phase in Phase},
-    (Phase.READY, FunctionRollback): deployments.rollback,
-    (Phase.UPDATING, FunctionRollback): deployments.rollback,
-    (Phase.BUILDING, BuildFailed): builds.fail_build,
-    (Phase.UPDATING, BuildFailed): builds.fail_build,
-    (Phase.DELETED, BuildComplete): builds.skip_late_result,
-    (Phase.DELETED, TombstoneExpired): deployments.remove_tombstone,
-    (Phase.ABSENT, TombstoneExpired): deployments.remove_tombstone,
+    (Phase.READY, FunctionRollback): deployment_transitions.rollback,
+    (Phase.UPDATING, FunctionRollback): deployment_transitions.rollback,
+    (Phase.BUILDING, BuildFailed): build_transitions.fail_build,
+    (Phase.UPDATING, BuildFailed): build_transitions.fail_build,
+    (Phase.DELETED, BuildComplete): build_transitions.skip_late_result,
+    (Phase.DELETED, TombstoneExpired): deployment_transitions.remove_tombstone,
+    (Phase.ABSENT, TombstoneExpired): deployment_transitions.remove_tombstone,
 }
 """The handler for each phase and input. A missing pair is a bug."""
 

@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, field, replace
 from shlex import quote
 from typing import Any, Final
 
-from automation.functions import failed_calls, texts
+from automation.functions import failure_groups, texts
 from automation.functions.error_texts import NOT_RUN_PREFIXES
 
 Json = Mapping[str, Any]
@@ -422,23 +422,23 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
     recent = [
         entry
         for entry in observed.failed
-        if observed.now and failed_calls.may_recur(entry, serving, observed.now)
+        if observed.now and failure_groups.may_recur(entry, serving, observed.now)
     ]
     # No action is needed while the Broker retries. A busy function always has retries pending, though.
-    final = failed_calls.group_failures(
+    final = failure_groups.group_failures(
         entry for entry in recent if observed.has_more or not entry["next_try_at"]
     )
-    errors = final or failed_calls.group_failures(recent)
+    errors = final or failure_groups.group_failures(recent)
     if not errors:
         return
     most_frequent, count = max(errors, key=lambda entry: entry.count), sum(entry.count for entry in errors)
     # Do not suggest a rollback to a revision that failed in the same way.
     kinds, earlier = {entry.kind for entry in errors}, texts.rollback_revision(description)
-    all_groups = failed_calls.group_failures(observed.failed, states=("failed", "sent-again", "succeeded"))
+    all_groups = failure_groups.group_failures(observed.failed, states=("failed", "sent-again", "succeeded"))
     first_revisions = [entry.began_with for entry in all_groups if entry.kind in kinds]
     since = None if None in first_revisions else min(filter(None, first_revisions))
     rollback = _rollback_remedies(description) if final and since == description["revision"] else ()
-    run, frame = most_frequent.typical, failed_calls.frame_of(most_frequent.typical)
+    run, frame = most_frequent.typical, failure_groups.frame_of(most_frequent.typical)
     show = f"runs show {run['id'][: texts.RUN_CHARACTERS]}"
     view_last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
     summary = f"{('At least ' if observed.has_more else '')}{texts.pluralize(count, 'invocation')} failed"

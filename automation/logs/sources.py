@@ -11,10 +11,10 @@ from typing import Any, Final, NamedTuple, Protocol, Self
 
 from automation.builds.logs import MAX_LINE_BYTES
 from automation.events.model import FunctionId
-from automation.functions.pods import INVOCATION_RECORD_SUFFIX
+from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
-from automation.logs.records import LineCleaner, is_record_fragment
+from automation.logs.sanitizer import LineCleaner, is_record_fragment
 from automation.ports import ObjectStore
 from components.manifests.function import NUMBER
 from state_storage.system import REAL, System

@@ -13,7 +13,7 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionEvent, FunctionId, Kind, OutboxEvent
 from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, message
-from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
+from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
 from automation.threads import ThreadSafeCounter
 from state_storage.system import REAL, System, Thread
 

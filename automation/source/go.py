@@ -13,7 +13,7 @@ from pathlib import PurePosixPath
 from typing import Final
 
 from automation.source import language_versions
-from automation.source.handler_code import GO_LISTEN_CALL, GO_PROGRAM
+from automation.source.handler_analysis import GO_LISTEN_CALL, GO_PROGRAM
 from automation.source.handler_files import (
     GO_NAMES,
     GO_STRINGS_AND_COMMENTS,

@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import handler_code, handler_files, language_versions, nodejs_project
+from automation.source import handler_analysis, handler_files, language_versions, nodejs_project
 from automation.source.code import Code, in_memory
 from components.manifests.function import OWN_SERVER, WEB
 
@@ -164,7 +164,7 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
                 f"the handler is set to {named}, but {only.entry} does not define {function}; add it there"
             )
         name = named.rpartition(".")[2]
-        is_web = name and handler_code.is_application(code, only.entry, name)
+        is_web = name and handler_analysis.is_application(code, only.entry, name)
         return replace(only, application=name) if is_web else only
     if matches:
         raise UnknownLanguage(_ambiguous_language_message(matches))
@@ -179,7 +179,7 @@ def _detect_application(
     code: Code, matches: list[DetectedHandler], candidates: list[Language]
 ) -> DetectedHandler | None:
     """Return the project's web application, unless one of the matched files may have a handler."""
-    web = handler_code.find_application(
+    web = handler_analysis.find_application(
         code, [candidate.entry for candidate in matches], [candidate.name for candidate in candidates]
     )
     if web is None:
@@ -193,7 +193,7 @@ def _detect_application(
 
 def _detect_custom_server(code: Code, candidates: list[Language]) -> DetectedHandler:
     """Return the project's custom server, regardless of other handlers. Raises UnknownLanguage."""
-    web = handler_code.find_custom_server(code, [candidate.name for candidate in candidates])
+    web = handler_analysis.find_custom_server(code, [candidate.name for candidate in candidates])
     if web is None:
         raise UnknownLanguage(
             f"the handler is set to {OWN_SERVER}, but no start command for a Python or JavaScript server "

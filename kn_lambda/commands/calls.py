@@ -15,7 +15,7 @@ from kn_lambda.function_names import folder_of, ids_of
 from kn_lambda.output import Output, sanitize, sanitize_lines
 from kn_lambda.plans import show_plan
 from kn_lambda.responses import error_from_response
-from kn_lambda.run_texts import RUN_CHARACTERS
+from kn_lambda.run_formatting import RUN_CHARACTERS
 
 _PLATFORM_TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 """Prefixes of the platform's event types, whose subject is a function. Other types are custom."""

@@ -16,7 +16,7 @@ from kn_lambda.output import Output, sanitize, table
 from kn_lambda.plans import as_another, print_reply, send_change
 from kn_lambda.prompts import can_prompt, confirm
 from kn_lambda.responses import error_from_response
-from kn_lambda.run_texts import RUN_CHARACTERS, describe_difference, invocation_label
+from kn_lambda.run_formatting import RUN_CHARACTERS, describe_difference, invocation_label
 
 _JOB_OUTCOMES: Final = {"waiting": "will be cancelled", "running": "will be left to finish"}
 """What happens to a deleted function's Jobs, by their state."""

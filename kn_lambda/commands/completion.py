@@ -203,7 +203,7 @@ def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> It
     from kn_lambda.client import Service, build_path
     from kn_lambda.function_names import name_of
     from kn_lambda.restoration import all_functions
-    from kn_lambda.run_texts import RUN_CHARACTERS, status_message
+    from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
     from kn_lambda.settings import resolve_settings
 
     words = list(previous)

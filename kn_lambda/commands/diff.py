@@ -6,9 +6,9 @@ from argparse import Namespace
 from typing import Any, Final
 
 from kn_lambda.client import Service, connect_service, function_path
+from kn_lambda.deployed_code import download_archive
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output, sanitize
-from kn_lambda.running_code import download_archive
 
 _CONFIGURATION: Final = "configuration"
 _COLOURS: Final = {"+": "green", "-": "red", "@": "dim"}

@@ -15,7 +15,7 @@ from kn_lambda.event_data import read_data
 from kn_lambda.function_names import current_function_name, ids_of, name_of
 from kn_lambda.output import Output, sanitize, table
 from kn_lambda.prompts import confirm
-from kn_lambda.run_texts import (
+from kn_lambda.run_formatting import (
     ACTIVE_STATES,
     RUN_CHARACTERS,
     error_location,

@@ -13,7 +13,7 @@ from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output, table
-from kn_lambda.run_texts import RUN_CHARACTERS
+from kn_lambda.run_formatting import RUN_CHARACTERS
 
 _REPLAY_REQUEST_KEY: Final = "DurableExecutionChecks"
 """Key in an invocation's data that asks the runtime wrapper to replay runs."""

@@ -10,7 +10,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
 from automation.errors import PlatformError
-from automation.pending_plans import MAX_LIMIT, Query
+from automation.pending_plan_index import MAX_LIMIT, Query
 from console.rendering import ASSETS, PREFIX
 from service.console_pages import (
     change,
@@ -18,7 +18,7 @@ from service.console_pages import (
     dead_letters,
     events,
     function,
-    functions,
+    function_list,
     plans,
     platform,
     runs,
@@ -36,7 +36,7 @@ _COUNT_TIMEOUT_SECONDS: Final = 0.5
 
 def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
     """Return the console's endpoints. Errors are rendered as pages."""
-    modules = (change, code, dead_letters, events, function, functions, plans, platform, runs)
+    modules = (change, code, dead_letters, events, function, function_list, plans, platform, runs)
     pending_count = SharedQuery(lambda: _count_pending_plans(console))
     all_endpoints = [
         *(
@@ -76,7 +76,7 @@ async def _count_pending_plans(console: Console) -> int:
 
 async def _not_found(request: Request) -> Response:
     if not request.path_params["rest"]:
-        return RedirectResponse(functions.PATH)
+        return RedirectResponse(function_list.PATH)
     raise NotFound("the console has no page at this URL")
 
 

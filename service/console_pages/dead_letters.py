@@ -18,12 +18,12 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.dead_letters import views
-from automation.dead_letters.letters import DeadLetterQueue
+from automation.dead_letters.model import DeadLetterQueue
 from automation.dead_letters.views import CAUSES, MAX_COUNT
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError, StackBusy
 from automation.functions.texts import with_subject
-from automation.runs.list import MAX_LIMIT, Query
 from automation.runs.record import CALL, FAILED
+from automation.runs.store import MAX_LIMIT, Query
 from service.console_pages.responses import Console, redirect_to
 from service.data_access import DataAccess
 from service.errors import AccessDenied, NotFound

@@ -20,15 +20,15 @@ from automation.errors import PlatformError
 from automation.events.configuration import describe_settings
 from automation.events.model import FunctionId
 from automation.functions import texts
-from automation.functions.failed_calls import group_failures
+from automation.functions.failure_groups import group_failures
 from automation.functions.status import Reason, status_of
 from automation.runs.record import DURABLE, JOB
 from console.graphs import InvocationChart, Pin, format_count, pins_of
-from service.console_pages.failed_code import lines_at
+from service.console_pages.function_list import load_day_statistics
 from service.console_pages.function_log import RecentLines
-from service.console_pages.functions import load_day_statistics
 from service.console_pages.responses import Console, redirect_to
 from service.console_pages.runs import MAX_RECENT_RUNS, load_runs
+from service.console_pages.source_excerpts import lines_at
 from service.data_access import DataAccess
 from service.rest.builds import get_requested_build
 from service.rest.functions import get_replay_test, require_function

@@ -6,8 +6,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import PlanOutdated, PlatformError
-from automation.functions import approvals
-from automation.pending_plans import Query
+from automation.functions import approval_policy
+from automation.pending_plan_index import Query
 from service.console_pages.responses import Console, page_after, redirect_to, without_empty
 from service.errors import NotFound
 from service.rest import plans
@@ -45,7 +45,9 @@ def endpoints(console: Console) -> list[Endpoint]:
             )
         plan, problem = await preview_changes(request, plan_id)
         sender, parked = request.state.holder.sender, matches[0]
-        is_own_plan = approvals.is_same_person((sender.name, *sender.also), (parked["parked_by"] or "",))
+        is_own_plan = approval_policy.is_same_person(
+            (sender.name, *sender.also), (parked["parked_by"] or "",)
+        )
         return console.page(
             request, "plan", place="plans", parked=parked, own=is_own_plan, plan=plan, problem=problem
         )

@@ -6,7 +6,7 @@ from starlette.responses import Response
 from automation.errors import PlatformError
 from automation.functions.build_queue import BuildQueue
 from service import VERSION
-from service.console_pages.functions import load_day_statistics
+from service.console_pages.function_list import load_day_statistics
 from service.console_pages.responses import Console
 from service.routing import Endpoint
 

@@ -14,8 +14,8 @@ from starlette.responses import RedirectResponse, Response
 from automation.errors import PlatformError
 from automation.functions.status import Condition
 from console.rendering import render
+from service.dependencies import ServiceDependencies
 from service.errors import NotIdentified, Unauthorized, error_headers
-from service.parts import ServiceDependencies
 from service.responses import HTMLResponse
 
 _LOCAL: Final = ("localhost", "127.0.0.1", "::1")

@@ -18,10 +18,9 @@ from automation.dead_letters import views
 from automation.durable.runs import awaited_callback
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.failed_calls import group_failures, location_of, message_of
+from automation.functions.failure_groups import group_failures, location_of, message_of
 from automation.functions.texts import with_subject
 from automation.logs.lines import NON_ERROR_LEVELS, SECOND
-from automation.runs.list import MAX_LIMIT, Query
 from automation.runs.record import (
     CALL,
     DURABLE,
@@ -33,11 +32,12 @@ from automation.runs.record import (
     Run,
     milliseconds,
 )
+from automation.runs.store import MAX_LIMIT, Query
 from console.run_steps import Timeline, tree
 from service.console_pages import dead_letters
-from service.console_pages.failed_code import failed_lines, step_lines
 from service.console_pages.function_log import LogLine, to_log_line
 from service.console_pages.responses import Console, is_navigation, page_after, redirect_to
+from service.console_pages.source_excerpts import failed_lines, step_lines
 from service.data_access import DataAccess
 from service.dead_letter_client import find_dead_letter
 from service.errors import NotFound, StateConflict
@@ -281,7 +281,7 @@ async def load_runs(
     """Return a function's runs, newest first, or the reason why they are unknown. Never raises."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
     try:
-        page = await automation.runs.list(query)
+        page = await automation.runs.store(query)
     except PlatformError as error:
         return [], f"Unavailable: {error.message}"
     return await DataAccess.for_request(automation, request).describe_runs(page.runs, MAX_RECENT_RUNS), ""
@@ -311,7 +311,7 @@ async def find_failed_invocations(
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id, limit=MAX_LIMIT)
     runs = list[Run]()
     for _ in range(MAX_SEARCHED // MAX_LIMIT):
-        page = await automation.runs.list(query)
+        page = await automation.runs.store(query)
         runs += [
             run
             for run in page.runs

@@ -13,7 +13,7 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import long_messages
+from automation import large_payloads
 from automation.consumer import (
     DEAD_LETTERED,
     DELIVERED,
@@ -24,13 +24,13 @@ from automation.consumer import (
     Dispatcher,
     Ingress,
 )
-from automation.dead_letters.letters import parse_dead_letter
+from automation.dead_letters.model import parse_dead_letter
 from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, ReconnectingConnection
 from service.consumer.settings import Settings, read
-from service.doors import CONSUMER_ROUTES
 from service.health import Health
 from service.middleware import RequestMetrics, create_application
 from service.request_body import ByteBudget
+from service.route_policy import CONSUMER_ROUTES
 from service.routing import Endpoint, build_routes
 from service.server import run
 
@@ -89,7 +89,7 @@ def create_app(settings: Settings) -> Starlette:
     async def publish(request: Request) -> Response:
         """Return 202 once the event is in RabbitMQ. A body would be treated as a reply event."""
         async with memory.body(request, http.max_body_bytes, http.body_timeout_seconds) as body:
-            event = await long_messages.run(len(body), parse_dead_letter, request.headers.items(), body)
+            event = await large_payloads.run(len(body), parse_dead_letter, request.headers.items(), body)
             request.state.context.describe_unread(event.attributes)
             await ingress.publish(event)
         return Response(status_code=202)

@@ -13,7 +13,9 @@ from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters.letters import (
+from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions, extract_rejected_event
+from automation.dead_letters.manager import DeadLetterManager
+from automation.dead_letters.model import (
     REASONS,
     DeadLetterQueueFull,
     DeadLetterStore,
@@ -24,18 +26,16 @@ from automation.dead_letters.letters import (
     parse_dead_letter,
     to_stored_message,
 )
-from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSessions, extract_rejected_event
 from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, RabbitmqSessions
-from automation.dead_letters.replays import DeadLetterManager
 from automation.dead_letters.views import CATEGORIES, CAUSES
 from automation.errors import DependencyUnavailable, PlatformError
 from service.dead_letters import rest
 from service.dead_letters.settings import Settings
-from service.doors import DEAD_LETTER_ROUTES
 from service.health import Health
 from service.logs import fields
 from service.middleware import RequestMetrics, create_application
 from service.request_body import ByteBudget
+from service.route_policy import DEAD_LETTER_ROUTES
 from service.routing import Endpoint, build_routes
 from service.sessions import Sessions
 from service.tokens import Tokens

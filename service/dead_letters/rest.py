@@ -20,8 +20,8 @@ from urllib.parse import quote
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.dead_letters.letters import DeadLetterQueue, Message, structured_attributes
-from automation.dead_letters.replays import Admit, DeadLetterManager, NotAllowed, ReplayReport
+from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed, ReplayReport
+from automation.dead_letters.model import DeadLetterQueue, Message, structured_attributes
 from automation.dead_letters.views import MAX_COUNT, Query, parse_query
 from automation.errors import InvalidEvent
 from automation.events.http_binding import PREFIX, is_structured
@@ -30,11 +30,11 @@ from components.settings.token_rules import DEPLOY, OPERATE
 from service import routing
 from service.authorization import required_permission
 from service.cloudevents import read as read_event
-from service.doors import RoutePolicy
 from service.errors import AccessDenied, NotFound
 from service.request_body import read_object
 from service.request_context import create_request_context
 from service.responses import JSONResponse
+from service.route_policy import RoutePolicy
 from service.routing import Endpoint
 from service.sessions import PERMISSIONS_HEADER, Sessions
 from service.tokens import RIGHTS, Holder

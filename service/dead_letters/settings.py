@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Final
 
 from automation.dead_letters.local_folder import FolderSettings
+from automation.dead_letters.manager import ReplayPolicy
 from automation.dead_letters.rabbitmq import RabbitmqSettings, Server
-from automation.dead_letters.replays import ReplayPolicy
 from service.http_settings import ProgramSettings, read_http
 from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
 

@@ -19,8 +19,8 @@ from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, Syntax
 from automation.events.types import NEWER
 from automation.provenance import PAYLOAD_TYPE, digest_hex
 from service.cloudevents import Received, parse_received, reply_body
+from service.dependencies import ServiceDependencies
 from service.errors import NotFound, StateConflict
-from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.logs import (

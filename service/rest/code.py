@@ -10,13 +10,13 @@ from typing import IO, Final
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from automation.builds.kept_code import MAX_CONCURRENT_TRANSFERS
+from automation.builds.revision_code import MAX_CONCURRENT_TRANSFERS
 from automation.errors import DependencyUnavailable, InvalidEvent, Saturated
 from automation.events.field_readers import format_value
 from automation.ports import ObjectLocation
 from automation.source import archives
+from service.dependencies import ServiceDependencies
 from service.errors import BodyTimeout, NotFound, PayloadTooLarge
-from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.rest.parameters import function_from_path, revision_from_path
 from service.routing import Endpoint

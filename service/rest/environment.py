@@ -16,7 +16,7 @@ from starlette.responses import Response
 from automation.errors import PlatformError
 from automation.functions.status import Condition, EnvironmentObservations, environment_conditions
 from service import VERSION
-from service.parts import ServiceDependencies
+from service.dependencies import ServiceDependencies
 from service.responses import JSONResponse
 from service.routing import Endpoint
 

@@ -12,14 +12,14 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.app import Automation
-from automation.background.drift import Restoration
+from automation.background.drift_checker import Restoration
 from automation.events.field_readers import NAME, OBJECT_NAME, Syntax
 from automation.events.model import EventMeta, FunctionId
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.functions.state import Phase
 from service.data_access import DataAccess
+from service.dependencies import ServiceDependencies
 from service.errors import NotFound
-from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.parameters import function_from_path

@@ -26,9 +26,9 @@ from automation.events.model import FunctionId
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import LogBatch, Query
 from service.data_access import DataAccess
+from service.dependencies import ServiceDependencies
 from service.errors import NotAcceptable, NotFound
 from service.health import Health
-from service.parts import ServiceDependencies
 from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.parameters import MAX_REVISION, function_from_path

@@ -8,16 +8,16 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import long_messages
+from automation import large_payloads
 from automation.app import Automation
 from automation.errors import InvalidEvent, PlanOutdated
 from automation.events.field_readers import NAME, PLAN_ID, Fields, Syntax, format_value
 from automation.events.model import Event, Reply, Sender
-from automation.functions.approvals import PARKED, ApprovalOutcome
-from automation.pending_plans import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
+from automation.functions.approval_policy import PARKED, ApprovalOutcome
+from automation.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
 from service.cloudevents import read_stored, reply_body
+from service.dependencies import ServiceDependencies
 from service.errors import NotFound
-from service.parts import ServiceDependencies
 from service.request_body import read_object
 from service.request_context import RequestContext
 from service.responses import JSONResponse
@@ -115,7 +115,7 @@ async def resend_event(
             or "no event is stored for this plan; GET /plans lists all pending plans. To approve an "
             "event from a batch, resend it with the planid attribute"
         )
-    incoming = await long_messages.run(len(message), read_stored, message, extensions, context)
+    incoming = await large_payloads.run(len(message), read_stored, message, extensions, context)
     # Any reader may see what a pending plan would change.
     return await service.cloud_events.process(incoming, context, again="dryrun" in extensions)
 

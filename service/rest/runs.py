@@ -13,26 +13,26 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation import long_messages, untrusted_json
+from automation import large_payloads, untrusted_json
 from automation.app import Automation
 from automation.calls.messages import MIN_ERROR_STATUS, as_entry, response_json
 from automation.dead_letters import views
-from automation.durable.checks import MAX_BYTES, REPLAYS_PER_RUN, Replays, redact_report
+from automation.durable.compatibility import MAX_BYTES, REPLAYS_PER_RUN, Replays, redact_report
 from automation.durable.operations import RequestRejected
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import NAME, Syntax
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
-from automation.runs.calls import RunFilter
-from automation.runs.list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
+from automation.runs.invocation_history import RunFilter
 from automation.runs.record import DURABLE, JOB, RESENT, RUNNING, WAITING, Run
 from automation.runs.redaction import redact_lines, redact_response, redact_steps
+from automation.runs.store import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from service import dead_letter_client
 from service.cloudevents import STRUCTURED_HEADERS, read
 from service.data_access import DataAccess
+from service.dependencies import ServiceDependencies
 from service.errors import NotFound, StateConflict
-from service.parts import ServiceDependencies
 from service.request_body import read_object
 from service.request_context import RequestContext
 from service.responses import JSONResponse
@@ -160,7 +160,7 @@ async def query_runs(automation: Automation, query_params: QueryParams, *, with_
     include_all, slowest, text = (values.pop(name, "") for name in ("all", "slowest", "text"))
     query = Query(**values)
     if not (include_all or slowest or text):
-        return await automation.runs.list(query)
+        return await automation.runs.store(query)
     return await automation.list_invocations(
         query, RunFilter(with_data=with_data, text=text, slowest=bool(slowest))
     )
@@ -191,7 +191,7 @@ async def run_details(automation: Automation, run: Run) -> dict[str, Any]:
     """Return a run's details as JSON, except for data that only its dead letter has."""
     if run.kind == DURABLE:
         return {**run.as_json(whole=True), **await _load_steps(automation, run)}
-    (observed,) = await automation.observations.runs([run])
+    (observed,) = await automation.live_status.runs([run])
     extra = {"data": await load_run_data(automation, run), "progress": await load_progress(automation, run)}
     return {"obstacle": None, **observed, **run.as_json(whole=True), "state": observed["state"], **extra}
 
@@ -286,7 +286,7 @@ async def retry_run(
         await dead_letter_client.replay(service.letters, request, run)
         await automation.runs.add(retry_entry)
         return {"run_id": run.id, "status": "accepted", "message": "the event was resent", "result": None}
-    incoming = await long_messages.run(len(message), read, STRUCTURED_HEADERS, message, context)
+    incoming = await large_payloads.run(len(message), read, STRUCTURED_HEADERS, message, context)
     await automation.runs.add(retry_entry)
     event, reply = await service.cloud_events.process(incoming, context, again=True)
     if reply.answer is None or not isinstance(event, Invocation):

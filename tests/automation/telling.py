@@ -10,8 +10,8 @@ from automation import schemas
 from automation.errors import DependencyUnavailable
 from automation.events.model import Kind
 from automation.events.types import TYPES
+from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, Outbox, Sinks
-from automation.outbox.sent_events import OutboxConfig
 from tests.automation.conftest import World
 from tests.automation.fakes import Fake
 

@@ -13,7 +13,7 @@ import pytest
 from automation.events.configuration import Configuration
 from automation.events.model import Kind
 from automation.function_stacks.objects import UPDATE_ID
-from automation.functions import record
+from automation.functions import serialization
 from automation.functions.state import RolloutObserved
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE, OTHER_DIGEST
@@ -144,7 +144,7 @@ def final_state(folder, flow, **settings):
             one["metadata"]["resourceVersion"],
             one["metadata"]["annotations"][UPDATE_ID],
         )
-    text = record.dumps(replace(state, outbox=()))
+    text = serialization.dumps(replace(state, outbox=()))
     return {
         # Whether a build was queued depends on the crash point.
         "record": text.replace('"status":"queued"', '"status":"started"'),

@@ -7,7 +7,7 @@ import pytest
 from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.configuration import Configuration, Public, RolloutPolicy, SecretVariable
 from automation.events.model import FunctionPromote
-from automation.functions import public
+from automation.functions import public_access
 from automation.functions.state import Rollout, RolloutObserved
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
@@ -327,10 +327,10 @@ def test_legacy_public_image_is_probed_after_upgrade(plain, event, stays, site):
 @cases((TOKEN_A, True), (ANONYMOUS, True), (PRIVATE, False))
 def test_wrapper_is_outdated_until_next_build(configuration, is_outdated, site):
     site.run(configuration)
-    assert not public.has_outdated_wrapper(site.recorded)
+    assert not public_access.has_outdated_wrapper(site.recorded)
     site.record(strict_wrappers=())
     started = site.build(configuration, b"2")
-    assert public.has_outdated_wrapper(site.recorded) is is_outdated
+    assert public_access.has_outdated_wrapper(site.recorded) is is_outdated
     site.complete(started)
     site.settle()
-    assert not public.has_outdated_wrapper(site.recorded)
+    assert not public_access.has_outdated_wrapper(site.recorded)

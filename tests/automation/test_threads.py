@@ -13,9 +13,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from automation import long_messages
+from automation import large_payloads
 from automation.errors import DependencyUnavailable, Saturated, StackBusy
-from automation.functions.record import UnreadableRecord
+from automation.functions.serialization import UnreadableRecord
 from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, TaskLease
 from automation.threads import BoundedExecutor, FairSemaphore
 from state_storage.locks import process_identity
@@ -24,7 +24,7 @@ from tests.automation.memory import MemoryScanCursor
 from tests.automation.tables import cases, expect_error
 from tests.waiting import wait_for
 
-MIDDLING, LONG = long_messages.SHORT_BYTES + 1, long_messages.LONG_BYTES + 1
+MIDDLING, LONG = large_payloads.SHORT_BYTES + 1, large_payloads.LONG_BYTES + 1
 
 
 @cases((1, "aab", "a"), (2, "aab", "ab"), (8, "aaaaaabbbbcc", "aaaabbc"), (8, "abcdefghi", "abcdefgh"))
@@ -84,13 +84,17 @@ REFUSES = "from automation.errors import InvalidEvent; raise InvalidEvent('no', 
 
 
 async def test_long_input_runs_in_worker_processes():
-    pids = [await long_messages.run(size, os.getpid) for size in (MIDDLING - 1, MIDDLING, LONG)]
-    assert (pids[0], len(set(pids)), long_messages.run_blocking(LONG, os.getpid)) == (os.getpid(), 3, pids[2])
+    pids = [await large_payloads.run(size, os.getpid) for size in (MIDDLING - 1, MIDDLING, LONG)]
+    assert (pids[0], len(set(pids)), large_payloads.run_blocking(LONG, os.getpid)) == (
+        os.getpid(),
+        3,
+        pids[2],
+    )
     with expect_error("no") as error:
-        await long_messages.run(LONG, exec, REFUSES)
+        await large_payloads.run(LONG, exec, REFUSES)
     with expect_error("exited; resend the message", DependencyUnavailable):
-        await long_messages.run(LONG, signal.raise_signal, signal.SIGKILL)
-    assert (error.value.details, await long_messages.run(LONG, abs, -1)) == (("a", "b"), 1)
+        await large_payloads.run(LONG, signal.raise_signal, signal.SIGKILL)
+    assert (error.value.details, await large_payloads.run(LONG, abs, -1)) == (("a", "b"), 1)
 
 
 def test_failure_during_submit_does_not_deadlock(monkeypatch):
@@ -104,26 +108,26 @@ def test_failure_during_submit_does_not_deadlock(monkeypatch):
             assert not failing.is_alive()
         return first if function is abs else Future()
 
-    monkeypatch.setattr(long_messages, "_start_pool", lambda: SimpleNamespace(submit=submit))
-    first, process = Future(), long_messages._Process()
+    monkeypatch.setattr(large_payloads, "_start_pool", lambda: SimpleNamespace(submit=submit))
+    first, process = Future(), large_payloads._Process()
     process.submit(1, abs, -1)
     process.submit(2, len, "a")
     assert process.waiting_bytes == 2
 
 
 async def test_rejects_concurrent_work_over_memory_limit():
-    long_messages.admit(long_messages.MAX_WAITING_BYTES + 1)
-    working = asyncio.create_task(long_messages.run(long_messages.MAX_WAITING_BYTES, time.sleep, 0.2))
+    large_payloads.admit(large_payloads.MAX_WAITING_BYTES + 1)
+    working = asyncio.create_task(large_payloads.run(large_payloads.MAX_WAITING_BYTES, time.sleep, 0.2))
     await asyncio.sleep(0)
     with pytest.raises(Saturated):
-        long_messages.admit(LONG)
-    long_messages.admit(MIDDLING)
+        large_payloads.admit(LONG)
+    large_payloads.admit(MIDDLING)
     await working
-    long_messages.admit(LONG)
+    large_payloads.admit(LONG)
 
 
 def test_workers_exit_when_parent_is_killed():
-    program = f"import os, automation.long_messages as it; print(it.wait_for({LONG}, os.getpid), flush=True)"
+    program = f"import os, automation.large_payloads as it; print(it.wait_for({LONG}, os.getpid), flush=True)"
     command = [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"]
     done = subprocess.run(command, capture_output=True, check=False)
     assert done.returncode == -signal.SIGKILL

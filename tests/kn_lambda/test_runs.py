@@ -8,7 +8,7 @@ import pytest
 
 from kn_lambda.errors import Exit
 from kn_lambda.output import Output
-from kn_lambda.run_texts import format_run
+from kn_lambda.run_formatting import format_run
 from tests.automation.tables import cases
 from tests.kn_lambda.world import Like, containing, handlers, json_response, page, write_files
 

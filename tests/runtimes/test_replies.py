@@ -11,8 +11,8 @@ import jsonschema
 import pytest
 
 from automation import schemas
-from automation.dead_letters.letters import parse_dead_letter
 from automation.dead_letters.local_folder import extract_rejected_event
+from automation.dead_letters.model import parse_dead_letter
 from components.manifests.dead_letters import refused_trigger
 from emulator.eventing.messages import decode
 from emulator.eventing.statuses import compile_filter

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from automation.calls.calls import ProcessExits
+from automation.calls.invoker import ProcessExits
 from automation.events.model import Reply
 from kn_lambda.main import main
 from service import logs

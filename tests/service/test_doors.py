@@ -13,7 +13,7 @@ from automation.calls.subscribers import Subscription
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from components.event_paths import EVENT_PATHS
-from service import doors
+from service import route_policy
 from service.routing import Endpoint, MissingRoutePolicy, build_routes
 from service.sessions import COOKIE
 from tests.automation.tables import cases
@@ -282,13 +282,13 @@ async def test_every_route_enforces_its_permission(world, issuer):
     assert wrong == []
     assert (
         served
-        == names_of(doors.CONTROL_PLANE_ROUTES)
+        == names_of(route_policy.CONTROL_PLANE_ROUTES)
         == {*SIGN_IN_ROUTES, *BROKER_ROUTES, *FUNCTION_ROUTES, *permissions}
     )
 
 
 async def test_each_port_serves_only_its_routes(world):
-    names = names_of(route for route in doors.CONTROL_PLANE_ROUTES if route.method != "HEAD")
+    names = names_of(route for route in route_policy.CONTROL_PLANE_ROUTES if route.method != "HEAD")
     elsewhere = "on this port|this port serves only invocations between functions"
     token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
@@ -413,14 +413,14 @@ async def test_dead_letter_service_routes(signing, program):
     wanted = {"POST /": "", **dict.fromkeys(probes, ""), "POST /dlq/process": "operate"}
     wanted |= {
         name: permission
-        for name, permission in required_permissions(names_of(doors.CONTROL_PLANE_ROUTES)).items()
+        for name, permission in required_permissions(names_of(route_policy.CONTROL_PLANE_ROUTES)).items()
         if "/dlq" in name
     }
     for name, (role, permissions) in product(wanted, {"": "", **TOKENS}.items()):
         status, _ = await request_route(program, 8080, name, bearer(role) if role else {})
         assert (status not in (401, 403)) == (wanted[name] in permissions), (name, role)
 
-    assert set(wanted) == names_of(doors.DEAD_LETTER_ROUTES)
+    assert set(wanted) == names_of(route_policy.DEAD_LETTER_ROUTES)
 
 
 @cases(
@@ -429,7 +429,7 @@ async def test_dead_letter_service_routes(signing, program):
 )
 def test_unlisted_or_unchecked_route_fails_startup(path, why):
     with pytest.raises(MissingRoutePolicy, match=f"^GET {path} {why}"):
-        build_routes(doors.CONTROL_PLANE_ROUTES, [Endpoint("GET", path, None)])
+        build_routes(route_policy.CONTROL_PLANE_ROUTES, [Endpoint("GET", path, None)])
 
 
 def test_route_reference_is_current():
@@ -438,21 +438,21 @@ def test_route_reference_is_current():
 
 def test_route_reference_creates_or_updates_page(tmp_path):
     page = tmp_path / "routes.md"
-    doors.write_page(page)
-    assert page.read_text() == doors.render_page()
+    route_policy.write_page(page)
+    assert page.read_text() == route_policy.render_page()
 
     page.write_text(page.read_text().replace("/whoami", "/removed"))
-    doors.write_page(page)
-    assert page.read_text() == doors.render_page()
+    route_policy.write_page(page)
+    assert page.read_text() == route_policy.render_page()
 
 
 def test_route_reference_does_not_overwrite_other_text(tmp_path):
     page = tmp_path / "security.md"
     page.write_text("# Security\n<!-- written by `make doors` -->\nold\n<!-- end -->\nafter\n")
-    doors.write_page(page)
+    route_policy.write_page(page)
     assert re.fullmatch(r"# Security\n.*\| GET \| `/whoami` .*<!-- end -->\nafter\n", page.read_text(), re.S)
 
     page.write_text("# Security\n")
     with pytest.raises(SystemExit, match="it is not the route reference"):
-        doors.write_page(page)
+        route_policy.write_page(page)
     assert page.read_text() == "# Security\n"

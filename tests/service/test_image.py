@@ -13,7 +13,7 @@ from tests.service.served import REQUIRED_VARIABLES, ROOT
 IMAGE_FOLDERS = set(re.findall(r"(?m)^COPY (\w+) /app/\1$", (ROOT / "Dockerfile").read_text()))
 """Our folders that the image has."""
 STARTED = (
-    "service.__main__, monitor.__main__, automation.adapters.function_stacks, automation.adapters.s3, "
+    "service.__main__, monitor.__main__, automation.adapters.engine_factory, automation.adapters.s3, "
     "state_storage.s3, engine.kubernetes"
 )
 EXCLUDED_PACKAGES = {

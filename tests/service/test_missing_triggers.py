@@ -5,7 +5,7 @@ The Broker would drop these events.
 
 import pytest
 
-from automation.background.drift import Action
+from automation.background.drift_checker import Action
 from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.reconciler import Reconciler

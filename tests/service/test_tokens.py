@@ -17,9 +17,9 @@ from automation.events.model import Sender
 from service import VERSION, openapi, request_context, routing
 from service.authorization import RequestAuthenticator
 from service.cloudevents import serialize_message
-from service.doors import RoutePolicy
 from service.event_signatures import SignatureSettings
 from service.rate_limits import Rate, ReadRate
+from service.route_policy import RoutePolicy
 from service.sessions import COOKIE, Sessions
 from service.tokens import Tokens
 from tests.automation.fakes import START_EPOCH

@@ -11,8 +11,8 @@ from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_serv
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
 from automation.assembly import assemble
+from automation.dependencies import utc_now
 from automation.errors import DependencyUnavailable
-from automation.parts import utc_now
 from service import app, tracing
 from service.__main__ import create_tracer
 from service.rate_limits import Rate

@@ -6,20 +6,20 @@ import json
 from collections import defaultdict
 
 from automation.app import Automation
+from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Kind
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.objects import ObjectClient
 from automation.function_stacks.stacks import FunctionStacks
 from automation.functions.state import FunctionState
+from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, GuardedSink, Outbox, Sinks
-from automation.outbox.sent_events import OutboxConfig
-from automation.parts import Dependencies
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
+from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
-from automation.runs.calls import InvocationRecord
+from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
-from automation.trial_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from components.manifests.trial import CALLER, NEW
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings

@@ -9,12 +9,12 @@ import zlib
 import pytest
 
 from automation.events.configuration import Configuration
-from automation.functions.pods import INVOCATION_RECORD_SUFFIX
+from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.sources import PodReader
-from automation.runs import calls
-from automation.runs.calls import InvocationRecord, PodInvocationBuffer, RunFilter
-from automation.runs.list import Query
+from automation.runs import invocation_history
+from automation.runs.invocation_history import InvocationRecord, PodInvocationBuffer, RunFilter
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
+from automation.runs.store import Query
 from components.manifests.kept_calls import HistorySettings
 from tests.automation.conftest import World
 from tests.automation.tables import cases
@@ -88,7 +88,7 @@ async def test_erases_data_when_recording_settings_change(world, keeping, count)
     changed = world.function_deploy(has_source=False, configuration=Configuration(calls=keeping))
     await world.send(changed if keeping else world.delete())
     (key,) = world.objects.keys("runs/calls/")
-    stored = calls.loads(world.objects.get(key))
+    stored = invocation_history.loads(world.objects.get(key))
     assert (len(stored), [invocation for invocation in stored if invocation.sample]) == (count, [])
 
 
@@ -98,12 +98,12 @@ def test_retention_is_bounded_and_prefers_unusual_invocations(world):
         make_invocation(world, -number, **({"sample": None} if number % 2 else {}))
         for number in range(1, 2400)
     ]
-    retained = calls.merge_invocations(
+    retained = invocation_history.merge_invocations(
         [unusual, make_invocation(world, -8 * 86_400_000, code="X"), *many], HistorySettings(), world.clock()
     )
     assert (len(retained), sum(bool(invocation.sample) for invocation in retained), retained[-1]) == (
-        2 * calls.MAX_INVOCATIONS,
-        calls.MAX_INVOCATIONS,
+        2 * invocation_history.MAX_INVOCATIONS,
+        invocation_history.MAX_INVOCATIONS,
         unusual,
     )
 

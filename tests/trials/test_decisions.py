@@ -8,12 +8,12 @@ import pytest
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionPromote, Sender
+from automation.functions.replay_verdicts import Verdict, group_findings
 from automation.functions.state import TrialEnded
 from automation.functions.status import status_of
-from automation.functions.verdicts import Verdict, group_findings
-from automation.runs.calls import InvocationRecord
+from automation.replay_test_watcher import ReplayTestWatcher
+from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
-from automation.trial_watcher import ReplayTestWatcher
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import World
 from tests.automation.tables import cases

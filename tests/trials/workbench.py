@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from automation.events.model import FunctionId
-from automation.functions.pods import INVOCATION_RECORD_SUFFIX
-from automation.runs.calls import InvocationRecord, PodInvocationBuffer, merge_invocations
-from automation.trial_watcher import replay_request
+from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
+from automation.replay_test_watcher import replay_request
+from automation.runs.invocation_history import InvocationRecord, PodInvocationBuffer, merge_invocations
 from components.manifests.kept_calls import MASKED, VARIABLE, HistorySettings
 from monitor.trial import caller
 from tests.runtimes.process import FunctionProcess

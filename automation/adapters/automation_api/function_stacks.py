@@ -11,7 +11,7 @@ from automation.adapters.automation_api.engine import AutomationApiEngine
 from automation.errors import DeployFailed
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translate_errors
-from automation.functions.plans import Difference, Step
+from automation.functions.plan_model import Difference, Step
 from automation.ports import Snapshot, StackEntry, StackMoved
 from components.declarations import Program
 from components.kubernetes_objects import declare

@@ -11,7 +11,7 @@ from pulumi.automation import CommandResult
 from pulumi.automation.errors import CommandError
 from pulumi_kubernetes.core.v1 import ConfigMap
 
-from automation.adapters import function_stacks
+from automation.adapters import engine_factory
 from automation.adapters.automation_api import cli
 from automation.adapters.automation_api import function_stacks as pulumi_stacks
 from automation.adapters.automation_api.worker import deserialize, serialize
@@ -35,8 +35,8 @@ def test_engines_share_state(name, tmp_path, monkeypatch):
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
     with emulated_aws.running() as address:
         for url in (f"file://{tmp_path}/state", s3server.create_bucket_url(address, "functions")):
-            engine = function_stacks.create(settings(backend_url=url, engine=name))
-            other = function_stacks.create(settings(backend_url=url, engine=EMBEDDED))
+            engine = engine_factory.create(settings(backend_url=url, engine=name))
+            other = engine_factory.create(settings(backend_url=url, engine=EMBEDDED))
             engine.check()
             first = engine.up("fn-a", Program(outputs={"name": "a"}), expect="", message="one")
             assert (other.outputs("fn-a"), [entry.name for entry in other.list_stacks()]) == (first, ["fn-a"])
@@ -48,7 +48,7 @@ def test_engines_share_state(name, tmp_path, monkeypatch):
             assert not list(engine.list_stacks())
             engine.close(0)
         with pytest.raises(DependencyUnavailable):
-            function_stacks.create(settings(backend_url=s3server.url(address, "nowhere"))).check()
+            engine_factory.create(settings(backend_url=s3server.url(address, "nowhere"))).check()
 
 
 @cases(
@@ -59,13 +59,13 @@ def test_engines_share_state(name, tmp_path, monkeypatch):
 def test_invalid_engine_settings_fail_with_hint(wrong, problem, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
     with expect_error(problem, ValueError):
-        function_stacks.create(settings(**wrong))
+        engine_factory.create(settings(**wrong))
 
 
 def test_pulumi_engine_is_loaded_lazily(tmp_path, monkeypatch):
     for name in [name for name in sys.modules if name.startswith("automation.adapters.automation_api")]:
         monkeypatch.setitem(sys.modules, name, None)  # importing it fails
-    create = runpy.run_path(function_stacks.__file__)["create"]
+    create = runpy.run_path(engine_factory.__file__)["create"]
     create(settings(engine=EMBEDDED, backend_url=f"file://{tmp_path}")).check()
 
 

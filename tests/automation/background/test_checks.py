@@ -6,12 +6,12 @@ import time
 from types import SimpleNamespace
 from unittest.mock import MagicMock
 
-from automation.background import checks
-from automation.background.checks import NetworkPolicyCheck, ReadinessChecks, TopologyRetries
-from automation.background.troubles import HealthMonitor
-from automation.calls.calls import ProcessExits
-from automation.runs.list import RunStore
+from automation.background import environment_checks
+from automation.background.environment_checks import NetworkPolicyCheck, ReadinessChecks, TopologyRetries
+from automation.background.health_monitor import HealthMonitor
+from automation.calls.invoker import ProcessExits
 from automation.runs.record import FAILED, FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
+from automation.runs.store import RunStore
 from tests.automation.conftest import Clock
 from tests.automation.memory import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases
@@ -22,11 +22,11 @@ async def test_hanging_dependency_does_not_block_others(monkeypatch):
     dependencies = ReadinessChecks({"storage": (back := threading.Event()).wait, "state": lambda: None})
     try:
         for seconds in (*[0.001] * 40, 1):  # more often than the event loop has threads
-            monkeypatch.setattr(checks, "READINESS_TIMEOUT_SECONDS", seconds)
+            monkeypatch.setattr(environment_checks, "READINESS_TIMEOUT_SECONDS", seconds)
             unavailable = await dependencies.states()
     finally:
         back.set()
-    monkeypatch.setattr(checks, "READINESS_TIMEOUT_SECONDS", 20)
+    monkeypatch.setattr(environment_checks, "READINESS_TIMEOUT_SECONDS", 20)
     assert unavailable == {"storage": "no response within 1 seconds", "state": "ok"}
     assert await dependencies.states() == {"storage": "ok", "state": "ok"}
     dependencies.close()

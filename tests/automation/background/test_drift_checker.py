@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from automation.background.drift import MINUTE, Action, DriftChecker, select_due_stacks
+from automation.background.drift_checker import MINUTE, Action, DriftChecker, select_due_stacks
 from automation.events.model import Kind
 from automation.periodic_tasks import Position
 from components.settings.drift import DriftSettings

@@ -11,7 +11,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.logs import sources
 from automation.logs.sources import BucketLogStore
-from automation.runs.list import Query, RunStore
+from automation.runs.store import Query, RunStore
 from tests.automation.conftest import Clock
 from tests.automation.fakes import START_EPOCH, Pods, stamp
 from tests.automation.logs.test_function_logs import state

@@ -10,8 +10,8 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from automation import errors
-from automation.calls import calls, messages
-from automation.calls.calls import MAX_CONCURRENT_INVOCATIONS, Invoker, ProcessExits, SignedInvocations
+from automation.calls import invoker, messages
+from automation.calls.invoker import MAX_CONCURRENT_INVOCATIONS, Invoker, ProcessExits, SignedInvocations
 from automation.calls.messages import (
     FunctionResponse,
     InvocationInterrupted,
@@ -28,7 +28,7 @@ from automation.errors import (
 from automation.events.configuration import RolloutPolicy
 from automation.events.model import FunctionId, Reply, ResponseEvent
 from automation.events.parser import parse
-from automation.functions.pods import last_container_exit
+from automation.functions.pod_status import last_container_exit
 from automation.functions.state import Deployment, FunctionState, Rollout
 from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
 from components.manifests.function import START_EVENT
@@ -310,7 +310,7 @@ def test_exits_are_remembered_for_a_day():
 
 
 def test_waits_for_kubernetes_to_report_exit(monkeypatch):
-    monkeypatch.setattr(calls, "_PAUSE_SECONDS", 0)
+    monkeypatch.setattr(invoker, "_PAUSE_SECONDS", 0)
     ends = ProcessExits(
         pods := Mock(side_effect=[UNAVAILABLE, [], [terminated_pod(3, labels={SERVICE: NAME})]])
     )
@@ -372,7 +372,7 @@ async def test_in_flight_duplicate_is_rejected_until_timeout():
 
 
 async def test_failed_signed_invocation_has_limited_retries(monkeypatch):
-    monkeypatch.setattr(calls, "MAX_ATTEMPTS", 3)
+    monkeypatch.setattr(invoker, "MAX_ATTEMPTS", 3)
     replicas = Replicas(UNAVAILABLE, UNAVAILABLE, UNAVAILABLE)
     for error, message in [*[(DependencyUnavailable, "away")] * 3, (Saturated, "failed 3 times")]:
         with pytest.raises(error, match=message):

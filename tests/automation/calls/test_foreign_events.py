@@ -11,9 +11,9 @@ from urllib.parse import quote
 
 import pytest
 
-from automation.calls.foreign_events import CustomEventRouter, TraceContext, start_event, to_invocation
+from automation.calls.custom_events import CustomEventRouter, TraceContext, start_event, to_invocation
 from automation.calls.subscribers import Subscribers, Subscription
-from automation.dead_letters.letters import is_retryable_status, parse_dead_letter
+from automation.dead_letters.model import is_retryable_status, parse_dead_letter
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import parse

@@ -6,13 +6,13 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from automation.calls import jobs
-from automation.calls.jobs import JobRuns, JobRunWatcher
+from automation.calls import job_runs
+from automation.calls.job_runs import JobRuns, JobRunWatcher
 from automation.errors import DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
 from automation.events.configuration import JobLimits
 from automation.events.parser import parse
-from automation.runs.list import Query, RunStore
 from automation.runs.record import run_id
+from automation.runs.store import Query, RunStore
 from components.manifests import job_run
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
@@ -153,7 +153,7 @@ def test_tenants_are_scheduled_fairly(idle):
 
 
 def test_rejects_run_when_tenant_queue_is_full(world, monkeypatch):
-    monkeypatch.setattr(jobs, "MAX_WAITING", 4)
+    monkeypatch.setattr(job_runs, "MAX_WAITING", 4)
     world.start("e2")
     world.clock.now = worlds.at(60)
     with pytest.raises(Saturated):
@@ -244,5 +244,7 @@ def test_event_cannot_exceed_approved_limits(job, said, idle):
 )
 def test_job_ends_with_any_response(status, body, result, message):
     complete = {"type": "Complete", "status": "True", "lastTransitionTime": "2026-01-31T12:00:00Z"}
-    end = jobs.attempt_outcome({"status": {"conditions": [complete]}}, None, {"status": status, "body": body})
+    end = job_runs.attempt_outcome(
+        {"status": {"conditions": [complete]}}, None, {"status": status, "body": body}
+    )
     assert (end.result, end.message) == (result, message)

@@ -18,7 +18,7 @@ from automation.consumer import (
     reply_message,
     request_headers,
 )
-from automation.dead_letters.letters import Message, parse_dead_letter
+from automation.dead_letters.model import Message, parse_dead_letter
 from automation.errors import DependencyUnavailable
 from automation.events.http_binding import STRUCTURED
 from automation.events.parser import parse

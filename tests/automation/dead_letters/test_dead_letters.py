@@ -11,10 +11,10 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from aio_pika.exceptions import ConnectionClosed, DeliveryError
 
-from automation.dead_letters import letters, rabbitmq, views
-from automation.dead_letters.letters import MAX_ATTRIBUTES_BYTES, Visit, parse_dead_letter
+from automation.dead_letters import model, rabbitmq, views
 from automation.dead_letters.local_folder import FolderDeadLetterStore, FolderSettings, extract_rejected_event
-from automation.dead_letters.replays import DeadLetterManager, ReplayPolicy
+from automation.dead_letters.manager import DeadLetterManager, ReplayPolicy
+from automation.dead_letters.model import MAX_ATTRIBUTES_BYTES, Visit, parse_dead_letter
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
@@ -35,7 +35,7 @@ def structured(body=None, **attributes):
 
 
 def stored(letter, now=NOW):
-    return letters.to_stored_message(letter, retries=5, most_replays=3, now=now)
+    return model.to_stored_message(letter, retries=5, most_replays=3, now=now)
 
 
 def described(letter, now=NOW):
@@ -115,7 +115,7 @@ def test_last_status_determines_death_reason(codes, reason, count):
     ({}, "undelivered"),
 )
 def test_reason_falls_back_to_x_death(headers, reason):
-    assert letters.reason_of(headers) == reason
+    assert model.reason_of(headers) == reason
 
 
 @cases(
@@ -131,9 +131,9 @@ def test_reason_falls_back_to_x_death(headers, reason):
     (504, "late", "timeout"),
 )
 def test_cause_comes_from_error_response(status, answer, cause):
-    failure = letters.failure_attributes(status, "http://f", answer.encode())
+    failure = model.failure_attributes(status, "http://f", answer.encode())
     for letter in (binary(), structured()):
-        description = described(letters.with_failure(letter, failure))
+        description = described(model.with_failure(letter, failure))
         assert (description.cause, description.attributes["knativeerrordest"]) == (cause, "http://f")
 
 
@@ -142,9 +142,9 @@ def manager_of(waiting):
 
     async def look(wish):
         selected = [message for message in waiting if wish(message) is Visit.HOLD]
-        return [letters.SelectedMessage(message=message, receipt=message) for message in selected], True
+        return [model.SelectedMessage(message=message, receipt=message) for message in selected], True
 
-    session = Mock(look=look, target=AsyncMock(return_value=letters.ReplayTarget(waiting=0, takers=1)))
+    session = Mock(look=look, target=AsyncMock(return_value=model.ReplayTarget(waiting=0, takers=1)))
     session.send = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
     sessions = Mock(open=lambda place: contextlib.nullcontext(session))
     return DeadLetterManager(sessions, ReplayPolicy(gap_seconds=0), Mock())

@@ -24,7 +24,7 @@ from automation.durable.orchestrator import InvocationOutcome, Orchestrator
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from service import durable_sdk_api
-from service.doors import CONTROL_PLANE_ROUTES
+from service.route_policy import CONTROL_PLANE_ROUTES
 from service.routing import build_routes
 from service.tokens import Holder
 from tests.automation.durable.handlers import Platform, begin_data

@@ -8,12 +8,12 @@ from aws_durable_execution_sdk_python import durable_execution
 from aws_durable_execution_sdk_python.config import Duration
 
 from automation.calls.messages import FunctionResponse
-from automation.durable.checks import CompatibilityChecker
+from automation.durable.compatibility import CompatibilityChecker
 from automation.durable.functions import DurableFunctions
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionId
 from automation.functions.state import Deployment, FunctionState
-from automation.runs.list import RunStore
+from automation.runs.store import RunStore
 from runtimes.python.wrapper.durable_checks import DurableHandler
 from tests.automation.durable.entries import LocalRun
 from tests.automation.durable.handlers import CONTEXT

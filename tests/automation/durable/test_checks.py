@@ -7,9 +7,9 @@ import logging
 import pytest
 from aws_durable_execution_sdk_python.config import Duration, ParallelConfig
 
-from automation.calls.calls import MARGIN_SECONDS
-from automation.durable import checks
-from automation.durable.checks import Kind
+from automation.calls.invoker import MARGIN_SECONDS
+from automation.durable import compatibility
+from automation.durable.compatibility import Kind
 from automation.errors import FunctionNotReady, FunctionUnknown
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
@@ -124,12 +124,12 @@ def test_warns_about_reordered_unnamed_steps():
         return lambda event, context: [*(step(context, None, one) for one in values), pause(context)]
 
     life = LocalRun().call_code(unnamed(1, 2))
-    assert (life.replay_verdict(unnamed(2, 1)).kind, checks.has_ambiguous_steps(life.run)) == (
+    assert (life.replay_verdict(unnamed(2, 1)).kind, compatibility.has_ambiguous_steps(life.run)) == (
         CONTINUES,
         True,
     )
     assert (life.end(unnamed(2, 1)), life.run.result) == ("SUCCEEDED", "[1, 2, null]")
-    assert not checks.has_ambiguous_steps(LocalRun().call_code(ORDER).run)
+    assert not compatibility.has_ambiguous_steps(LocalRun().call_code(ORDER).run)
 
 
 @cases(
@@ -142,7 +142,7 @@ def test_parses_javascript_sdk_mismatch_errors(what, expected, got, told):
     run.operations["c4ca4238a0b92382"] = list(run.operations.values())[1]  # what that SDK makes of "1"
     message = f'Operation {what} mismatch for step "1". Expected {what} "{expected}", but got "{got}". This'
     error = {"ErrorType": "NonDeterministicExecutionError", "ErrorMessage": message}
-    assert checks.judge(run, [{"status": "FAILED", "error": error, "next": []}] * 3) == (BREAKS, told)
+    assert compatibility.judge(run, [{"status": "FAILED", "error": error, "next": []}] * 3) == (BREAKS, told)
 
 
 @pytest.fixture
@@ -195,14 +195,14 @@ async def test_run_changed_during_check_is_not_moved(shop):
     (None, EMPTY_CONFIGURATION, 60, "the latest revision is not durable", [1]),
 )
 async def test_unchecked_runs_report_reason(answer, newest, seconds, why, revisions, shop, monkeypatch):
-    monkeypatch.setattr(checks, "CHECK_TIMEOUT_SECONDS", seconds)
+    monkeypatch.setattr(compatibility, "CHECK_TIMEOUT_SECONDS", seconds)
     shop.code[NEWEST], shop.configuration = lambda *arguments: answer, newest
     assert verdicts_of(await shop.checks.check(SHIP)) == [("not checked", why, 1, revisions)]
     assert len(shop.calls) == bool(answer)
 
 
 async def test_replay_requests_respect_size_limit(shop, monkeypatch):
-    monkeypatch.setattr(checks, "MAX_BYTES", 50_000)
+    monkeypatch.setattr(compatibility, "MAX_BYTES", 50_000)
     shop.begin(b={"price": "5" * 20_000}, c={"price": "5" * 3000}, d={"price": "5" * 3000})
     too_long = ("not checked", "its history is too large to replay", 1, [1])
     assert verdicts_of(await shop.checks.check(SHIP)) == [(*SHIPS, 3, [1]), too_long]

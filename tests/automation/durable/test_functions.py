@@ -13,7 +13,7 @@ from automation.durable.runs import DurableRuns
 from automation.errors import DependencyUnavailable
 from automation.events.model import EventMeta, Invocation, JsonText
 from automation.outbox.outbox import EventRejected
-from automation.runs.list import Query
+from automation.runs.store import Query
 from tests.automation.durable.handlers import Client, until, waiting_callbacks
 from tests.automation.durable.shop import SHIP, SampleFunction
 from tests.automation.tables import cases

@@ -10,7 +10,7 @@ from automation.durable.journal import Journal
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
 from service import durable_sdk_api
-from service.doors import CONTROL_PLANE_ROUTES
+from service.route_policy import CONTROL_PLANE_ROUTES
 from service.routing import build_routes
 from tests.automation.durable import handlers, replica
 from tests.automation.memory import MemoryObjects

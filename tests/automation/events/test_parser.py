@@ -10,7 +10,7 @@ from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES, UNACCEPTED_TYPES, metric_label
 from automation.events.scan_policy import Scan
 from automation.events.types import LEGACY, NEWER, PING, TYPES, convert
-from automation.functions.pods import event_lines
+from automation.functions.pod_status import event_lines
 from components.settings.scan import SEVERITIES
 from monitor.scan import failure_result
 from tests.automation.events.reading import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read

@@ -15,8 +15,8 @@ from automation.events.configuration import (
     parse_cpu,
     parse_memory,
 )
+from automation.functions.plan_model import Plan
 from automation.functions.plan_summary import summarize_plan
-from automation.functions.plans import Plan
 from tests.automation import worlds
 from tests.automation.events import reading
 from tests.automation.events.reading import DIGEST

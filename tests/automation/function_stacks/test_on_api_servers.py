@@ -9,7 +9,7 @@ from unittest.mock import Mock, patch
 
 import pytest
 
-from automation.adapters import function_stacks
+from automation.adapters import engine_factory
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration
 from automation.functions.program import function_program
@@ -45,7 +45,7 @@ class StackHarness:
         name, self.server, self.folder = f"stacks-{uuid.uuid4().hex[:8]}", Server(kubeconfig), folder
         self.server.call("/api/v1/namespaces", {"metadata": {"name": name}})
         self.place = settings(namespace=name, kubeconfig=kubeconfig, backend_url=f"file://{folder}")
-        self.stacks = function_stacks.create(self.place)
+        self.stacks = engine_factory.create(self.place)
         self.providers = KubernetesProviders()
         self.before = None
         self.engine = Engine(FileBackend(str(folder)), {"kubernetes": self.providers})

@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionPromote
-from automation.functions import record
+from automation.functions import serialization
 from automation.functions.description import describe
 from automation.functions.state import ApplyStack, BuildStatus, EventInput, FunctionState, RolloutObserved
 from automation.functions.state_machine import code_request, decide
@@ -32,7 +32,9 @@ class Function:
     def after(self, *steps, **environment):
         """Returns the function after these steps. `environment` holds the request's other fields."""
         after = self._apply_step(list(steps), environment)
-        assert after.state is self.state or record.loads(record.dumps(after.state)) == after.state
+        assert (
+            after.state is self.state or serialization.loads(serialization.dumps(after.state)) == after.state
+        )
         return after
 
     @property

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
 from automation.events.model import FunctionId
-from automation.functions import plans
-from automation.functions.approvals import is_same_person, matching_rules, plan_ids
+from automation.functions import plan_model
+from automation.functions.approval_policy import is_same_person, matching_rules, plan_ids
+from automation.functions.plan_model import CodeChange, Demand, FileChange, Plan, Step
 from automation.functions.plan_summary import summarize_plan
-from automation.functions.plans import CodeChange, Demand, FileChange, Plan, Step
 from automation.functions.state import Author, BuildStatus, HandledEvent, Rollout
 from components.manifests.function_connections import labels
 from components.settings.approval_rules import parse
@@ -92,10 +92,10 @@ def test_rule_matches_when_all_conditions_hold(when, planned, trips):
 
 
 def test_demand_covers_all_containers_at_max_scale():
-    demand = plans.service_demand(service(4, "250m", "512Mi", least=1, containers=2))
+    demand = plan_model.service_demand(service(4, "250m", "512Mi", least=1, containers=2))
     assert (demand.cores, demand.gib, demand.always) == (2, 4, 0.25)
     assert demand.as_json()["monthly_usd"] == round(demand.monthly_usd, 2) > 0
-    assert plans.service_demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
+    assert plan_model.service_demand({"apiVersion": "v1", "kind": "Service", "spec": {}}) is None
 
 
 READS = {"rules": [{"verbs": ["get", "list"], "resources": ["pods"]}]}
@@ -115,7 +115,7 @@ BINDS = {"roleRef": {"kind": "Role", "name": "admin"}, "subjects": [ACCOUNT]}
 )
 def test_permissions_are_listed_by_holder(kind, fields, rights):
     manifest = {"kind": kind, "metadata": {"name": "reader", "namespace": "ns"}, **fields}
-    assert list(map(str, plans.granted_permissions(manifest))) == rights
+    assert list(map(str, plan_model.granted_permissions(manifest))) == rights
 
 
 def test_plan_lists_gained_and_lost_permissions():

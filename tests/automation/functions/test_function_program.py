@@ -4,7 +4,7 @@ import itertools
 from dataclasses import replace
 
 from automation.events.configuration import Configuration, Durable, SecretVariable
-from automation.functions.pods import rejection_message, unschedulable_reason
+from automation.functions.pod_status import rejection_message, unschedulable_reason
 from automation.functions.program import build_args, function_args
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections

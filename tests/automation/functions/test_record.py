@@ -10,7 +10,7 @@ from typing import get_args, get_origin, get_type_hints
 import pytest
 
 from automation.events.configuration import ALL_FIELDS, Configuration
-from automation.functions import record
+from automation.functions import serialization
 from automation.functions.state import FunctionState
 from tests.automation import worlds
 from tests.automation.functions import stories
@@ -37,17 +37,17 @@ FAILED = Function(worlds.running()).after(stories.start(), stories.failed(exit_c
 
 
 def read(data):
-    return record.loads(json.dumps(data))
+    return serialization.loads(json.dumps(data))
 
 
 def written(state):
-    return json.loads(record.dumps(state))
+    return json.loads(serialization.dumps(state))
 
 
 @cases(FULL, FAILED, replace(worlds.running(), handler=""))
 def test_record_round_trips_as_compact_json(state):
-    text = record.dumps(state)
-    assert record.loads(text) == state
+    text = serialization.dumps(state)
+    assert serialization.loads(text) == state
     assert ("\n" in text, '", "' in text) == (False, False)
     assert (json.loads(text)["version"], json.loads(text)["function"]) == (1, str(state.function).split("/"))
 
@@ -61,8 +61,8 @@ def test_record_round_trips_as_compact_json(state):
     '{"version":1,"function":["a","b"],"desired_at":"yesterday"}',
 )
 def test_rejects_malformed_records(text):
-    with pytest.raises(record.UnreadableRecord):
-        record.loads(text)
+    with pytest.raises(serialization.UnreadableRecord):
+        serialization.loads(text)
 
 
 def test_new_data_uses_separate_fields():

@@ -6,7 +6,7 @@ from automation.events.configuration import describe_settings
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions import texts
 from automation.functions.description import describe
-from automation.functions.failed_calls import group_failures
+from automation.functions.failure_groups import group_failures
 from automation.functions.status import (
     EnvironmentObservations,
     Observed,

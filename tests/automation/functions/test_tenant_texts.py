@@ -1,7 +1,7 @@
 """Tenant-controlled text in pod statuses and in records of earlier versions."""
 
-from automation.functions.plans import PendingApproval
-from automation.functions.pods import process_exits
+from automation.functions.plan_model import PendingApproval
+from automation.functions.pod_status import process_exits
 from components.manifests.function import CONTAINER
 from tests.automation.tables import cases
 from tests.automation.worlds import NOW

@@ -4,7 +4,7 @@ import json
 import math
 
 from automation.logs.lines import SECOND, EventLines, PodLine, correlated, parse_message, progress
-from automation.runs.list import FailedInvocationParser, OpenEvents
+from automation.runs.store import FailedInvocationParser, OpenEvents
 from tests.automation.tables import cases
 from tests.automation.worlds import FUNCTION, NOW, at
 

@@ -21,7 +21,7 @@ from automation.functions.state import (
 )
 from automation.functions.state_machine import code_request, decide
 from automation.outbox.cloudevents import duration, message, source
-from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
+from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
 from components.manifests.flux import BUILD, CDEVENTS, EVENTS, LIFECYCLE
 from tests.automation import worlds
 from tests.automation.tables import cases

@@ -12,10 +12,10 @@ from automation.durable.journal import OpenRun
 from automation.errors import ApprovalDenied, InvalidEvent, PlanOutdated
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import Kind, Sender
-from automation.functions.approvals import ApprovalOutcome
-from automation.outbox.sent_events import OutboxConfig, StateChange, outbox_events
-from automation.pending_plans import Query
-from automation.planning import reject
+from automation.functions.approval_policy import ApprovalOutcome
+from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
+from automation.pending_plan_index import Query
+from automation.planner import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World
 from tests.automation.fakes import raise_unavailable

@@ -10,7 +10,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from automation import provenance
 from automation.errors import DependencyUnavailable
 from automation.events.scan_policy import Finding, Scan
-from automation.functions import record
+from automation.functions import serialization
 from automation.functions.state import ImageReuse
 from components.settings.scan import ScanSettings
 from tests.automation import worlds
@@ -72,7 +72,7 @@ async def test_chains_outlive_function(world):
 
 
 async def test_legacy_chain_has_gaps_and_search_is_limited(world):
-    state = record.loads(record.dumps(worlds.with_three_revisions()))
+    state = serialization.loads(serialization.dumps(worlds.with_three_revisions()))
     store = provenance.ProvenanceRecorder(world.archive, world.logs, world.settings)
     chain = provenance.revision_chain(state, 3)
     assert (chain["event"], chain["source"]["location"]) == (None, None)

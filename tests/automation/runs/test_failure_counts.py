@@ -2,8 +2,8 @@
 
 import pytest
 
-from automation.runs.list import RunStore, sample_failures
 from automation.runs.record import FAILED, Entry, TriggeringEvent
+from automation.runs.store import RunStore, sample_failures
 from tests.automation.memory import MemoryObjects
 from tests.automation.worlds import FUNCTION, at
 

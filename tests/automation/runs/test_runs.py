@@ -4,16 +4,6 @@ import pytest
 
 from automation.events.model import FunctionId
 from automation.logs.lines import MAX_LINES, parse_message
-from automation.runs.list import (
-    MAX_EVENT_BYTES,
-    MAX_RECORDED_FAILURES,
-    MAX_SIMILAR_FAILURES,
-    FailedInvocationParser,
-    OpenEvents,
-    Query,
-    RunStore,
-    sample_failures,
-)
 from automation.runs.record import (
     FAILED,
     FAILURE_RESPONSE,
@@ -23,6 +13,16 @@ from automation.runs.record import (
     TriggeringEvent,
     fold,
     user_frames,
+)
+from automation.runs.store import (
+    MAX_EVENT_BYTES,
+    MAX_RECORDED_FAILURES,
+    MAX_SIMILAR_FAILURES,
+    FailedInvocationParser,
+    OpenEvents,
+    Query,
+    RunStore,
+    sample_failures,
 )
 from tests.automation.logs.test_lines import HANDLED, calls, failed, line, logged
 from tests.automation.memory import MemoryObjects

@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-from service import doors
+from service import route_policy
 
 PAGE: Path = Path(__file__).parents[3] / "docs" / "reference" / "routes.md"
 
 
 def render() -> str:
     """Return the page in Markdown."""
-    return doors.render_page()
+    return route_policy.render_page()

@@ -12,9 +12,9 @@ from automation.function_stacks import function_list
 from automation.functions.status import Condition, Reason
 from automation.logs.lines import PodLine
 from service import health
-from service.console_pages.failed_code import excerpt, find_step_location
-from service.console_pages.functions import FunctionGroups
+from service.console_pages.function_list import FunctionGroups
 from service.console_pages.responses import SharedQuery
+from service.console_pages.source_excerpts import excerpt, find_step_location
 from service.rest import environment
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases

@@ -8,7 +8,7 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
-from automation.functions import approvals
+from automation.functions import approval_policy
 from tests.automation.tables import cases
 from tests.service.clients import error_text, listed_names
 from tests.service.messages import DELETE, OLDER, binary, structured
@@ -78,9 +78,9 @@ async def test_lists_plans_until_approved_or_expired(client, world, monkeypatch)
 async def test_approval_affects_only_its_function(
     by_0_1_0, names, status, waiting, client, world, monkeypatch
 ):
-    ids = approvals.plan_ids
+    ids = approval_policy.plan_ids
     with monkeypatch.context() as earlier:
-        earlier.setattr(approvals, "plan_ids", lambda *given: ids(*given)[by_0_1_0:])
+        earlier.setattr(approval_policy, "plan_ids", lambda *given: ids(*given)[by_0_1_0:])
         for name in names:
             await deploy(world, name)
         paths = [await ask_to_delete(client, subject=name) for name in names]

@@ -13,7 +13,7 @@ import httpx
 import pytest
 from starlette.applications import Starlette
 
-from automation.background.drift import OUTCOMES
+from automation.background.drift_checker import OUTCOMES
 from automation.durable.runs import DurableMetrics
 from automation.errors import DependencyUnavailable, DeployFailed, InvalidEvent, Saturated
 from automation.events.model import FunctionId, Reply

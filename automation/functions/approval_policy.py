@@ -13,8 +13,8 @@ from typing import Any, Final
 
 from automation.events.model import EventMeta, Reply, Sender
 from automation.functions.description import describe_configuration
+from automation.functions.plan_model import Demand, PendingApproval, Plan
 from automation.functions.plan_summary import SummaryLine
-from automation.functions.plans import Demand, PendingApproval, Plan
 from automation.functions.replies import PLAN
 from automation.functions.state import BuildStatus, FunctionState, HandledEvent
 from automation.functions.transition import SUPERSEDED, record_handled

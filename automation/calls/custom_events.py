@@ -19,11 +19,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
-from automation import long_messages
+from automation import large_payloads
 from automation.calls import subscribers as chains
 from automation.calls.messages import start_event_id
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
-from automation.dead_letters.letters import (
+from automation.dead_letters.model import (
     DeadLetter,
     add_failure_attributes,
     failure_attributes,
@@ -186,7 +186,7 @@ class CustomEventRouter:
             traceparent=response.headers.get("ce-traceparent") or invocation.meta.traceparent,
             tracestate=invocation.meta.tracestate,
         )
-        for event in await long_messages.run(len(response.body), events_in_response, response, trace):
+        for event in await large_payloads.run(len(response.body), events_in_response, response, trace):
             await self.route(event, trace)
 
     async def publish(self, event: CustomEvent) -> None:

@@ -8,15 +8,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from automation.approval_gates import ApprovalGates
+from automation.approval_gate_tracker import ApprovalGates
 from automation.builds.archive import Archive, BuiltImages
 from automation.builds.history import BuildRecorder, UpdateObserver
-from automation.builds.kept_code import RevisionCodeStore
 from automation.builds.preparation import Wrappers
 from automation.builds.queue import BuildQueueReader, BuildSlots
-from automation.calls.calls import FunctionClient
-from automation.calls.foreign_events import DeadLetterSink
-from automation.calls.jobs import JobCluster
+from automation.builds.revision_code import RevisionCodeStore
+from automation.calls.custom_events import DeadLetterSink
+from automation.calls.invoker import FunctionClient
+from automation.calls.job_runs import JobCluster
 from automation.calls.messages import SchedulerCallbacks
 from automation.calls.statistics import StatisticsSource
 from automation.calls.subscribers import SubscriptionSource
@@ -28,7 +28,7 @@ from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import FunctionState
 from automation.logs.sources import CollectedLogs, PodLogs
 from automation.outbox.outbox import EventSink, Outbox
-from automation.pending_plans import PendingPlanIndex
+from automation.pending_plan_index import PendingPlanIndex
 from automation.periodic_tasks import TaskCursor
 from automation.ports import (
     NULL_TRACER,
@@ -44,8 +44,8 @@ from automation.ports import (
 from automation.provenance import ProvenanceRecorder
 from automation.public_addresses import AddressReader, PublicAddresses
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
-from automation.runs.calls import InvocationHistory
-from automation.runs.list import RunStore
+from automation.runs.invocation_history import InvocationHistory
+from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
 from state_storage.system import REAL, System
 

@@ -15,7 +15,7 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 
-from automation.calls.calls import require_deployment
+from automation.calls.invoker import require_deployment
 from automation.durable.functions import DurableFunctions
 from automation.durable.operations import (
     CONTEXT,

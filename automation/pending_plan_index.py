@@ -18,9 +18,9 @@ from automation.errors import PlatformError
 from automation.events.field_readers import Syntax
 from automation.events.model import FunctionId
 from automation.function_stacks import function_list, records
-from automation.functions import approvals
-from automation.functions.approvals import REJECTED
-from automation.functions.plans import PendingApproval
+from automation.functions import approval_policy
+from automation.functions.approval_policy import REJECTED
+from automation.functions.plan_model import PendingApproval
 from automation.functions.state import FunctionState
 from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, ObjectStore
@@ -166,7 +166,7 @@ class PendingPlanIndex:
 
 def _list_item(entry: _IndexEntry, state: FunctionState, now: datetime.datetime) -> dict[str, Any] | None:
     """Return the fields of a plan in a list; None if it is no longer pending."""
-    pending = approvals.with_expiry(state, now).parked
+    pending = approval_policy.with_expiry(state, now).parked
     # A plan that was submitted twice has two objects. Only the one with the later expiry counts.
     if pending is None or _object_name(state.function, pending) != entry.name:
         return None

@@ -9,13 +9,14 @@ from dataclasses import asdict, dataclass, replace
 from itertools import islice, takewhile
 from typing import Any, Final
 
-from automation.builds.kept_code import RevisionCodeStore
-from automation.calls.calls import require_known
+from automation.builds.revision_code import RevisionCodeStore
+from automation.calls.invoker import require_known
+from automation.dependencies import Dependencies
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.description import describe
 from automation.functions.drift import GONE, DriftedResource, drifted_resources
-from automation.functions.plans import Step
+from automation.functions.plan_model import Step
 from automation.functions.state import (
     Build,
     BuildStatus,
@@ -26,7 +27,6 @@ from automation.functions.state import (
     RolloutObserved,
 )
 from automation.functions.status import Observed, Reason, is_trigger_missing, status_of
-from automation.parts import Dependencies
 from automation.periodic_tasks import Isolated, Position, TaskCursor
 from automation.rollout_watcher import FunctionTriggers, GetObservation
 from automation.threads import ThreadSafeCounter

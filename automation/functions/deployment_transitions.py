@@ -6,8 +6,8 @@ from typing import Final
 
 from automation.errors import InvalidEvent
 from automation.events.model import FunctionDeploy, FunctionRollback, Reply
-from automation.functions import access, builds, replies, revisions, rollouts
-from automation.functions.builds import (
+from automation.functions import access, build_transitions, replies, revisions, rollouts
+from automation.functions.build_transitions import (
     DEFAULT_HANDLER,
     apply_configuration,
     reconfigure,
@@ -49,11 +49,11 @@ def _resolve_handler(event: FunctionDeploy, current: Deployment | Build | None) 
 
 def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
     """Roll out an image from outside; a build in progress is superseded."""
-    builds.reject_unscanned_image(transition.request.scan_policy, None, event.image)
+    build_transitions.reject_unscanned_image(transition.request.scan_policy, None, event.image)
     state, running = apply_configuration(transition, event), transition.state.deployment
     state = replace(state, build=supersede(state.build, transition.now), deleted_at=None)
     handler = _resolve_handler(event, running) or (running.handler if running else DEFAULT_HANDLER)
-    deployment = builds.prebuilt_deployment(transition, state, event.image, handler)
+    deployment = build_transitions.prebuilt_deployment(transition, state, event.image, handler)
     is_same_image = running and (running.image, running.handler) == (deployment.image, deployment.handler)
     if running and is_same_image and running.configuration == deployment.configuration and not event.force:
         return transition.commit(state, replies.already_runs(state))

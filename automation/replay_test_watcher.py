@@ -13,17 +13,17 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from automation.dependencies import Dependencies
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions import pods
+from automation.functions import pod_status
 from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.program import history_settings_of, replay_test_job_name
+from automation.functions.replay_verdicts import Verdict, group_findings, summarize_failure
 from automation.functions.state import FunctionState, TrialEnded
 from automation.functions.texts import subject_of
-from automation.functions.verdicts import Verdict, group_findings, summarize_failure
-from automation.parts import Dependencies
 from automation.periodic_tasks import Isolated
-from automation.runs.calls import InvocationRecord, select_samples
+from automation.runs.invocation_history import InvocationRecord, select_samples
 from automation.runs.record import user_frames
 from components.manifests import trial as manifests
 from components.manifests.trial import CALLER, GUARD, NEW, OLD
@@ -134,19 +134,19 @@ class ReplayTestWatcher:
         name = job["metadata"]["name"]
         pod = self._cluster.pod(name) or {}
         guard, old, new, caller = (
-            pods.status_of_container(pod, container) for container in (GUARD, OLD, NEW, CALLER)
+            pod_status.status_of_container(pod, container) for container in (GUARD, OLD, NEW, CALLER)
         )
-        if reason := pods.start_failure(old):
+        if reason := pod_status.start_failure(old):
             return Verdict(
                 unjudged=f"the current code does not start without network access and Secrets: {reason}"
             )
-        if old.get("ready") and (reason := pods.start_failure(new)):
+        if old.get("ready") and (reason := pod_status.start_failure(new)):
             return Verdict(failure=f"the new code does not start: {reason}")
-        if pods.last_termination(caller).get("exitCode") == 0:
+        if pod_status.last_termination(caller).get("exitCode") == 0:
             return self._process_report(self._cluster.report(pod["metadata"]["name"]), state)
         failed = [
             termination
-            for termination in map(pods.last_termination, (guard, caller))
+            for termination in map(pod_status.last_termination, (guard, caller))
             if termination.get("exitCode")
         ]
         reason = next(
@@ -158,11 +158,11 @@ class ReplayTestWatcher:
         )
         if not reason and self._is_overdue(job["status"].get("startTime")):
             reason = (
-                pods.scheduling_wait_message(pod) or pods.container_start_error(pod["status"])
+                pod_status.scheduling_wait_message(pod) or pod_status.container_start_error(pod["status"])
                 if pod
                 else self._cluster.rejection_reason(name)
             )
-        if not reason and pods.job_end(job):
+        if not reason and pod_status.job_end(job):
             reason = f"it did not finish within {manifests.DEADLINE_SECONDS // 60} minutes"
         return Verdict(failure=summarize_failure(f"{NOT_RUN_PREFIX}{reason}")) if reason else None
 

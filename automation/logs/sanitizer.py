@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from automation.builds.logs import MAX_LINE_BYTES, LineSplitter
-from automation.functions.pods import INVOCATION_RECORD_SUFFIX
+from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs.lines import RECORD_START, split_line
 from monitor.build_log import MASK, clean
 

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from typing import Any, Final, Protocol
 
-from automation import long_messages
+from automation import large_payloads
 from automation.calls import messages
 from automation.calls.messages import (
     MAX_RESPONSE_BYTES,
@@ -29,7 +29,7 @@ from automation.errors import (
     Saturated,
 )
 from automation.events.model import EventMeta, FunctionId, Invocation, Reply, ResponseEvent
-from automation.functions.pods import ProcessExit, last_container_exit, process_exits
+from automation.functions.pod_status import ProcessExit, last_container_exit, process_exits
 from automation.functions.replies import ACCEPTED, nothing_planned
 from automation.functions.state import Deployment, FunctionState
 from automation.outbox.cloudevents import Message
@@ -420,7 +420,7 @@ class Invoker:
         length = 0 if "ce-type" in response.headers else len(response.body)
         return _to_reply(
             invocation,
-            long_messages.run_blocking(
+            large_payloads.run_blocking(
                 length, messages.response_as_event, invocation, name, *response_fields, self._now()
             ),
         )

@@ -7,14 +7,14 @@ from dataclasses import replace
 from typing import Any, Final, NamedTuple, Protocol
 
 from automation import untrusted_json
-from automation.calls.calls import require_deployment
+from automation.calls.invoker import require_deployment
 from automation.calls.messages import MIN_ERROR_STATUS, direct_request
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
 from automation.events.configuration import JobChanges, JobLimits, parse_cpu, parse_memory
 from automation.events.model import FunctionId, Invocation, JobStart, Reply, to_json_text
 from automation.events.types import NEWER
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.pods import (
+from automation.functions.pod_status import (
     has_unreachable_pod,
     is_over,
     job_end,
@@ -25,7 +25,6 @@ from automation.functions.program import function_args
 from automation.functions.replies import ACCEPTED
 from automation.functions.state import FunctionState
 from automation.periodic_tasks import Isolated, TaskCursor, TaskLease
-from automation.runs.list import RunStore
 from automation.runs.record import (
     CANCELLED,
     FAILURE_RESPONSE,
@@ -39,6 +38,7 @@ from automation.runs.record import (
     TriggeringEvent,
     run_id,
 )
+from automation.runs.store import RunStore
 from automation.settings import AutomationSettings, BuildLimits
 from components.manifests import job_run
 from components.manifests.function import CONTAINER, NUMBER

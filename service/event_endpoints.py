@@ -18,10 +18,10 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from automation import long_messages
+from automation import large_payloads
 from automation.app import Automation
-from automation.calls.foreign_events import HOLDS_EVENTS, TraceContext, to_invocation
-from automation.dead_letters.letters import DeadLetter, parse_dead_letter
+from automation.calls.custom_events import HOLDS_EVENTS, TraceContext, to_invocation
+from automation.dead_letters.model import DeadLetter, parse_dead_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import header_text, tenant_of
 from automation.events.http_binding import media_type
@@ -33,12 +33,12 @@ from components.manifests.function import start_source
 from service import strict_json
 from service.authorization import INVOKE_PERMISSION, EventAuthenticator
 from service.cloudevents import STRUCTURED_HEADERS
-from service.doors import Port
+from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied, MethodNotAllowed
 from service.logs import fields
-from service.parts import ServiceDependencies
 from service.rejected_events import RejectedEvents
 from service.request_body import linger
+from service.route_policy import Port
 from service.routing import Endpoint, Ports
 
 _RESPONSE_TYPE_PREFIX: Final = f"{NEWER}response."
@@ -113,7 +113,7 @@ class EventEndpoints:
 
     async def _receive_event(self, request: Request) -> Response:
         body = await self._service.read(request)
-        if len(body) > long_messages.SHORT_BYTES:
+        if len(body) > large_payloads.SHORT_BYTES:
             # In a thread, the digest for a signature does not block other requests.
             await asyncio.to_thread(self._authenticator.admit, request, body)
         else:
@@ -174,7 +174,7 @@ class EventEndpoints:
             meta = EventMeta(
                 id=attributes["id"], source=attributes["source"], type=attributes["type"], **context.ids
             )
-            invocation = await long_messages.run(len(body), to_invocation, message, meta)
+            invocation = await large_payloads.run(len(body), to_invocation, message, meta)
             context.log.update(starts=str(invocation.function))
             await self._service.automation.start_durable_run(invocation)
         return Response(status_code=202)
@@ -184,7 +184,7 @@ class EventEndpoints:
         self._authenticator.admit(request, body, INVOKE_PERMISSION)
         # In binary mode only headers are read, however long the body is.
         length = len(body) if "ce-type" not in request.headers else 0
-        return body, await long_messages.run(length, parse_dead_letter, request.headers.items(), body)
+        return body, await large_payloads.run(length, parse_dead_letter, request.headers.items(), body)
 
     def _report_withheld(self, attributes: Mapping[str, str], subscribers: Sequence[FunctionId]) -> None:
         """Count and log an event whose sender may have omitted the tenant."""
@@ -215,7 +215,7 @@ class EventEndpoints:
         if media_type(request.headers.get("content-type", "")) != "application/json":
             raise InvalidEvent("the content type is not JSON; send `content-type: application/json`")
         body = await self._service.read(request)
-        event = await long_messages.run(len(body), _build_invocation_event, tenant, function, body)
+        event = await large_payloads.run(len(body), _build_invocation_event, tenant, function, body)
         request.state.context.is_nested = True
         response = await self._service.cloud_events.handle(STRUCTURED_HEADERS, event, request.state.context)
         return Response(response.body, response.status, headers=response.headers)

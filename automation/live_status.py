@@ -9,24 +9,24 @@ from functools import partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
-from automation.calls.calls import ProcessExits
-from automation.calls.jobs import JobRuns
+from automation.calls.invoker import ProcessExits
+from automation.calls.job_runs import JobRuns
+from automation.dependencies import Dependencies
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
-from automation.functions import approvals, public
+from automation.functions import approval_policy, public_access
 from automation.functions.address_status import AddressProblem
 from automation.functions.description import describe
-from automation.functions.failed_calls import was_rejected
+from automation.functions.failure_groups import was_rejected
 from automation.functions.program import replay_test_job_name
 from automation.functions.rollouts import TYPICAL_START_TIME
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, status_of
-from automation.parts import Dependencies
-from automation.runs.list import MAX_LIMIT, Failures, Runs
 from automation.runs.record import DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
+from automation.runs.store import MAX_LIMIT, Failures, Runs
 from automation.threads import BoundedExecutor
 from components import naming
 from components.settings.delivery import EVENT_TYPES
@@ -76,10 +76,10 @@ class LiveStatus:
         record, now = records.read(deps.stacks, function), deps.clock()
         if not record.is_known:
             return None
-        state = approvals.with_expiry(record.state, now)
+        state = approval_policy.with_expiry(record.state, now)
         name = function.name
         description = {**describe(state), "url": deps.settings.url_of(name) if state.deployment else None}
-        if address := public.public_url(state, deps.settings):
+        if address := public_access.public_url(state, deps.settings):
             description["public_url"] = address
         build = description["build"]
         if build and build["status"] == BuildStatus.QUEUED and (queue := deps.build_queue.read_if_limited()):
@@ -151,7 +151,9 @@ class LiveStatus:
         self, summaries: Mapping[FunctionId, Json]
     ) -> Mapping[FunctionId, AddressProblem | None]:
         """Return the problems of a page's public addresses, with one request for all of them."""
-        functions = {function for function, summary in summaries.items() if public.INSTANCES in summary}
+        functions = {
+            function for function, summary in summaries.items() if public_access.INSTANCES in summary
+        }
         find = partial(self._deps.addresses.find_problems, functions, self._deps.clock())
         return await _or_default(self._readers.run(find), {}) if functions else {}
 

@@ -23,8 +23,8 @@ from automation import untrusted_json
 from automation.errors import PlatformError
 from automation.events.model import Event, FunctionId
 from automation.functions.program import history_settings_of
+from automation.functions.replay_verdicts import summarize
 from automation.functions.state import FunctionState
-from automation.functions.verdicts import summarize
 from automation.logs.lines import (
     HANDLED,
     NOT_HANDLED,
@@ -36,9 +36,9 @@ from automation.logs.lines import (
 from automation.logs.sources import PodLogs, PodReader, restarts_of, revision_of
 from automation.ports import ObjectStore
 from automation.runs import record
-from automation.runs.list import MAX_LIMIT, MAX_SCANNED, Page, Query, RunStore
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
 from automation.runs.redaction import find_masked, redact_run
+from automation.runs.store import MAX_LIMIT, MAX_SCANNED, Page, Query, RunStore
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests import job_run

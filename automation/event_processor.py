@@ -14,10 +14,11 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
 
-from automation import planning, public_probe
+from automation import planner, public_probe
 from automation.builds import history, preparation
 from automation.builds.preparation import PreparedContext
 from automation.compat import replicas
+from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, InvalidEvent, PlatformError
 from automation.events.model import (
     BuildComplete,
@@ -36,9 +37,9 @@ from automation.function_stacks import records
 from automation.function_stacks.records import Record
 from automation.functions import (
     access,
-    approvals,
-    builds,
-    public,
+    approval_policy,
+    build_transitions,
+    public_access,
     reused_images,
     revisions,
     rollouts,
@@ -62,7 +63,6 @@ from automation.functions.state import (
     StoreContext,
 )
 from automation.functions.state_machine import with_build_completed
-from automation.parts import Dependencies
 from automation.ports import ObjectLocation, ResourceGone
 from automation.source.image_layers import NotReplaceable, PushedImage
 from components import naming
@@ -110,16 +110,16 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         # Decide the function's next state.
         decision, approved = state_machine.decide(before, request, now), ""
         if is_new and isinstance(event, BuildRequest):
-            public.require_guards(decision.state, deps.settings)
+            public_access.require_guards(decision.state, deps.settings)
         if is_new:
-            public.require_quota(before, decision.state, deps.settings, deps.function_list.summaries)
+            public_access.require_quota(before, decision.state, deps.settings, deps.function_list.summaries)
 
         # Create a plan for a dry run or an approval gate.
         if meta.dry_run or (is_new and (meta.plan_id or deps.gates.rules_for(before.function))):
-            plan = planning.PlannedEvent(request, before, decision, context, pending_approval, deps, now)
+            plan = planner.PlannedEvent(request, before, decision, context, pending_approval, deps, now)
             if meta.dry_run:
                 return plan.dry_run_reply()
-            decision, approved = planning.apply_gates(plan, decision, now)
+            decision, approved = planner.apply_gates(plan, decision, now)
 
         # Schedule a new build: push it in process, reserve a slot, or queue it.
         pushed = None
@@ -127,20 +127,20 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
             decision, pushed = _schedule_build(request, before, decision, context, deps, cleanup)
 
         # Execute the commands. The first failure stops execution and leaves the record unchanged.
-        state = approvals.update_pending_approval(
-            before, approvals.with_approval(decision.state, approved), now
+        state = approval_policy.update_pending_approval(
+            before, approval_policy.with_approval(decision.state, approved), now
         )
         state = _enqueue_lifecycle_events(before, state, event, now, deps)
         if pushed:
             finished_state, result = with_build_completed(state, request, pushed_at := deps.clock(), pushed)
             state = _enqueue_lifecycle_events(
-                state, approvals.with_approval(finished_state, ""), result, pushed_at, deps
+                state, approval_policy.with_approval(finished_state, ""), result, pushed_at, deps
             )
         reply = _execute_commands(decision.commands, _Change(record, state, event, now, context), deps)
 
         # Reply.
         assert reply is not None, "every event is answered"
-        replaced = approvals.superseded_approval(before, state)
+        replaced = approval_policy.superseded_approval(before, state)
         return reply.with_notes([replaced.superseded_note] if replaced else [])
 
 
@@ -176,7 +176,7 @@ def _apply_observation(
         and deps.rollouts.is_stale(function, observation)
     ):
         return False
-    state = approvals.update_pending_approval(before, approvals.with_approval(state, ""), now)
+    state = approval_policy.update_pending_approval(before, approval_policy.with_approval(state, ""), now)
     state = _enqueue_lifecycle_events(before, state, None, now, deps)
     _execute_commands(commands, _Change(record, state, None, now, None), deps)
     # Removing sent events from the outbox is no change.
@@ -185,7 +185,7 @@ def _apply_observation(
 
 def _current_state(record: Record, now: datetime.datetime) -> FunctionState:
     """Return the recorded state, adjusted for expired approvals and an interrupted update."""
-    state = approvals.with_expiry(record.state, now)
+    state = approval_policy.with_expiry(record.state, now)
     return rollouts.after_interruption(state, now) if record.is_behind else state
 
 
@@ -329,7 +329,7 @@ def _verify_build_result(
     If the registry cannot confirm the image, the build's approval does not cover it. Raises
     DependencyUnavailable, also if the image is not in the registry yet.
     """
-    build = builds.awaited_build(state, event)
+    build = build_transitions.awaited_build(state, event)
     if build is None:
         return state, event
     pushed = deps.images.find(build.image)
@@ -467,7 +467,7 @@ def _close_address_first(change: _Change, message: str, deps: Dependencies) -> s
     the function becomes private, that is recorded here: an interrupted update leaves the address closed.
     """
     record, settings = change.record, deps.settings
-    if not record.has_address or public.public_url(change.state, settings):
+    if not record.has_address or public_access.public_url(change.state, settings):
         return record.version
     stays_public = change.state.configuration.public is not None
     recorded = outputs(record.state if stays_public else access.made_private(record.state), settings)

@@ -10,15 +10,15 @@ from collections.abc import Callable, Mapping
 from itertools import takewhile
 from typing import Any, Final, NamedTuple, Self
 
-from automation.calls.calls import ProcessExits
+from automation.calls.invoker import ProcessExits
+from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
-from automation.functions.failed_calls import may_recur
+from automation.functions.failure_groups import may_recur
 from automation.functions.state import Phase
 from automation.functions.status import Reason
-from automation.parts import Dependencies
 from automation.periodic_tasks import Isolated
-from automation.runs.list import Failures
 from automation.runs.record import FAILED
+from automation.runs.store import Failures
 from components.declarations import Program
 
 FAILURE_CHECK_SECONDS: Final = 30.0

@@ -13,9 +13,10 @@ from functools import cached_property
 from typing import IO, Final
 
 import textfiles
-from automation.builds import kept_code
+from automation.builds import revision_code
 from automation.builds.preparation import PreparedContext
-from automation.calls.jobs import max_concurrent_jobs
+from automation.calls.job_runs import max_concurrent_jobs
+from automation.dependencies import Dependencies
 from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
 from automation.events.model import (
     BuildComplete,
@@ -29,11 +30,10 @@ from automation.events.model import (
     Reply,
 )
 from automation.function_stacks import records
-from automation.functions import access, approvals, replies, rollouts
-from automation.functions.approvals import EXPIRED, REJECTED, ApprovalOutcome
+from automation.functions import access, approval_policy, replies, rollouts
+from automation.functions.approval_policy import EXPIRED, REJECTED, ApprovalOutcome
 from automation.functions.description import describe_rollout
-from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
-from automation.functions.plans import (
+from automation.functions.plan_model import (
     CHANGED,
     NEW,
     REMOVED,
@@ -46,11 +46,11 @@ from automation.functions.plans import (
     Step,
     service_demand,
 )
+from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
 from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision
 from automation.functions.state import ApplyStack, Deployment, EventInput, FunctionState, SendReply
 from automation.functions.state_machine import after_build, decide
-from automation.parts import Dependencies
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from components.manifests import function as manifests
@@ -160,7 +160,7 @@ class PlannedEvent:
         )
         """Why replay tests cannot judge the function after the event; empty if that does not change."""
         self.plan = Plan(
-            version=approvals.basis_digest(before),
+            version=approval_policy.basis_digest(before),
             steps=steps,
             runs=deps.open_runs.counts(before.function) if steps and before.may_have_runs else {},
             jobs=(before.jobs, self.final_state.jobs),
@@ -180,16 +180,16 @@ class PlannedEvent:
         """The ids by which this event or an equal one approves the plan."""
         event = self.request.event
         canary = event.canary if isinstance(event, FunctionDeploy) else ()
-        return approvals.plan_ids(self.before, self.state, self.plan, self._code_identity(), canary)
+        return approval_policy.plan_ids(self.before, self.state, self.plan, self._code_identity(), canary)
 
     @property
     def outcome_digest(self) -> str:
         """The digest of the build outcome that an approver sees. Empty if there is no build."""
         if isinstance(self.request.event, BuildComplete):
-            return approvals.build_outcome_digest(self.final_state, self.before.canary, self.plan)
+            return approval_policy.build_outcome_digest(self.final_state, self.before.canary, self.plan)
         if self.final_state is self.state:
             return ""
-        return approvals.build_outcome_digest(self.final_state, self.state.canary, self.plan)
+        return approval_policy.build_outcome_digest(self.final_state, self.state.canary, self.plan)
 
     @cached_property
     def summary(self) -> tuple[SummaryLine, ...]:
@@ -235,7 +235,7 @@ class PlannedEvent:
     @cached_property
     def rules(self) -> tuple[str, ...]:
         """Names of the rules that the plan trips."""
-        return approvals.matching_rules(self.deps.gates.rules_for(self.before.function), self.plan)
+        return approval_policy.matching_rules(self.deps.gates.rules_for(self.before.function), self.plan)
 
     @property
     def is_approved(self) -> bool:
@@ -275,7 +275,7 @@ class PlannedEvent:
         if self.pending is None or self.pending.plan_id != meta.plan_id:
             return False
         steps = _preview(self.before, self.state, self.deps)
-        return approvals.matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
+        return approval_policy.matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
 
     def _code_identity(self) -> list[object] | None:
         """Return what the event builds, in the event's own terms."""
@@ -313,7 +313,8 @@ def expire(function: FunctionId, deps: Dependencies) -> bool:
     """Record that an approval has expired; return False if none has. Raises PlatformError."""
     now = deps.clock()
     return (
-        _close_pending(function, lambda state: approvals.with_expiry(state, now), EXPIRED, deps) is not None
+        _close_pending(function, lambda state: approval_policy.with_expiry(state, now), EXPIRED, deps)
+        is not None
     )
 
 
@@ -327,8 +328,8 @@ def reject(
     now = deps.clock()
 
     def apply_rejection(state: FunctionState) -> FunctionState:
-        current = approvals.with_expiry(state, now)
-        after = approvals.with_rejection(current, plan_id, outcome, now)
+        current = approval_policy.with_expiry(state, now)
+        after = approval_policy.with_rejection(current, plan_id, outcome, now)
         return state if after is current else after
 
     return _close_pending(function, apply_rejection, REJECTED, deps)
@@ -364,7 +365,7 @@ def _require_approval(planned: PlannedEvent) -> None:
     if meta.sender is None:
         return
     matching = pending if pending and pending.plan_id == meta.plan_id else None
-    if reason := approvals.denial_reason(
+    if reason := approval_policy.denial_reason(
         meta.sender, meta.plan_id, matching, () if matching else planned.rules
     ):
         raise ApprovalDenied(reason)
@@ -373,17 +374,17 @@ def _require_approval(planned: PlannedEvent) -> None:
 def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
     """Decide that an event waits for approval; nothing else changes."""
     meta, before, seconds = planned.request.event.meta, planned.before, planned.deps.gates.expiry_seconds
-    pending = approvals.new_pending_approval(
+    pending = approval_policy.new_pending_approval(
         meta, planned.plan, planned.plan_id, planned.rules, now, seconds, planned.summary
     )
     existing = planned.pending
-    if superseded := approvals.superseded_reply(existing, meta):
+    if superseded := approval_policy.superseded_reply(existing, meta):
         return Decision(before, (SendReply(reply=superseded),))
     if existing and existing.plan_id == pending.plan_id:
-        pending = approvals.merge_senders(existing, pending)
+        pending = approval_policy.merge_senders(existing, pending)
     elif existing and (existing.source, existing.id) == (pending.source, pending.id):
-        pending = approvals.merge_senders(pending, existing)
-    send_reply = SendReply(reply=approvals.pending_reply(planned.dry_run_reply(), pending))
+        pending = approval_policy.merge_senders(pending, existing)
+    send_reply = SendReply(reply=approval_policy.pending_reply(planned.dry_run_reply(), pending))
     if pending is existing:
         planned.deps.plans.add(before.function, existing)
         return Decision(before, (send_reply,))
@@ -443,10 +444,10 @@ def _code_change(
         if prepared and prepared.build.content_hash == deployment.content_hash:
             return read_files(prepared.archive, deployment.handler)
         try:
-            code = kept_code.read_code(deps.store, deps.settings, after.function, deployment.content_hash)
+            code = revision_code.read_code(deps.store, deps.settings, after.function, deployment.content_hash)
         except SourceNotFound:
             raise SourceNotFound(f"the code of revision {deployment.number} is no longer stored") from None
-        with kept_code.spool_to_file(code) as context:
+        with revision_code.spool_to_file(code) as context:
             return read_files(context, deployment.handler)
 
     try:

@@ -10,7 +10,7 @@ from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output, format_pairs, sanitize, table
 from kn_lambda.prompts import can_prompt, confirm
-from kn_lambda.run_texts import RUN_CHARACTERS, status_message
+from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
 
 _PATH: Final = "/api/dlq"
 _MAX_BATCH: Final = 100

@@ -16,7 +16,7 @@ from typing import Any, Final, get_args, get_origin, get_type_hints
 
 from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
-from automation.functions.plans import PendingApproval
+from automation.functions.plan_model import PendingApproval
 from automation.functions.state import FunctionState
 
 VERSION: Final = 1

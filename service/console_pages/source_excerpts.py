@@ -7,7 +7,7 @@ from typing import Any, Final
 from automation.app import Automation
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
-from automation.functions.failed_calls import frame_of
+from automation.functions.failure_groups import frame_of
 from service.console_pages.code import ArchiveFiles
 
 Line = tuple[int, str, bool]

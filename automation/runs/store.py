@@ -21,7 +21,7 @@ from automation.logs.lines import (
     request_of,
     timestamp_of,
 )
-from automation.logs.records import MAX_STACK_CHARACTERS, truncate
+from automation.logs.sanitizer import MAX_STACK_CHARACTERS, truncate
 from automation.periodic_tasks import Isolated
 from automation.ports import ObjectStore
 from automation.runs import record

@@ -4,10 +4,10 @@ import logging
 from typing import Final
 
 from automation.events.model import Event, FunctionEvent, FunctionId
-from automation.functions.approvals import EXPIRED, REJECTED
-from automation.functions.plans import PendingApproval
+from automation.functions.approval_policy import EXPIRED, REJECTED
+from automation.functions.plan_model import PendingApproval
 from automation.functions.state import FunctionState
-from automation.pending_plans import PendingPlanIndex
+from automation.pending_plan_index import PendingPlanIndex
 from automation.threads import ThreadSafeCounter
 from components.settings import approval_rules
 from components.settings.approval_rules import GateSettings

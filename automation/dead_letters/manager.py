@@ -11,7 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
-from automation.dead_letters.letters import (
+from automation.dead_letters.model import (
     SUBSCRIBER_DOWN,
     DeadLetterQueue,
     Message,

@@ -1,0 +1,336 @@
+"""The route policies: each route of the platform's servers, with its ports and authorization.
+
+`service/routing.py` enforces this table. A server does not start if it has a route that is not listed, so
+every route has an explicit policy. `make docs` generates docs/reference/routes.md from it.
+"""
+
+import sys
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from enum import IntEnum
+from pathlib import Path
+from typing import Final
+
+from components.manifests import network_policies
+from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS
+
+
+class Port(IntEnum):
+    """The control plane's ports, by their default numbers. The other servers have the first two."""
+
+    HTTP = network_policies.HTTP
+    """For the Broker, and for gateways if TLS is not configured."""
+    HTTPS = network_policies.SECURE_HTTP
+    """For gateways, and therefore for every client that they admit."""
+    FUNCTIONS = network_policies.DURABLE_HTTP
+    BROKER = network_policies.BROKER_HTTP
+    """Only for the Broker, even if a gateway shares the first port."""
+
+
+ANONYMOUS: Final = "none"
+BROKER_ONLY: Final = "none (the Broker cannot sign requests)"
+"""Network policies must restrict the port. A named token is honoured."""
+EVENT_SENDER: Final = "a signature, or a token with the permission that the event requires"
+"""See `service.authorization`: most events need `deploy`."""
+RUN_SECRET: Final = "a checkpoint token or callback ID of the run"  # noqa: S105 - a kind of secret
+"""A checkpoint token or a callback ID."""
+
+SAME_TENANT: Final = "the caller is a function of the same tenant"
+"""The calling function must have the `functions` connection."""
+
+_DEFAULT_PORTS: Final = (Port.HTTP, Port.HTTPS)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RoutePolicy:
+    """The ports and required authorization of one method and path."""
+
+    method: str
+    path: str
+    """A template, with parameters in braces."""
+    wants: str
+    """A permission in `token_rules.RIGHTS`, or one of the requirements above."""
+    ports: tuple[Port, ...] = _DEFAULT_PORTS
+    in_browsers: bool = False
+    """Whether a browser session or an identity provider's token is enough.
+
+    Requests other than GET must then come from a page of the console.
+    """
+
+
+def _routes(
+    requirement: str, *names: str, ports: tuple[Port, ...] = _DEFAULT_PORTS, in_browsers: bool = False
+) -> list[RoutePolicy]:
+    """Return the policies for routes such as `GET /builds`."""
+    pairs = (name.split(" ") for name in names)
+    return [
+        RoutePolicy(method=method, path=path, wants=requirement, ports=ports, in_browsers=in_browsers)
+        for method, path in pairs
+    ]
+
+
+_PROBES: Final = _routes(
+    ANONYMOUS, "GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics"
+)
+_RUN: Final = "/2025-12-01/durable-executions/{arn:path}"
+_CALLBACK: Final = "/2025-12-01/durable-execution-callbacks/{callback:path}"
+
+CONTROL_PLANE_ROUTES: Final = (
+    # Triggers and the consumer deliver to `/`. For gateways it is an alias of /events.
+    *_routes(BROKER_ONLY, "POST /", ports=(Port.HTTP,)),
+    *_routes(EVENT_SENDER, "POST /", ports=(Port.HTTPS,)),
+    *_routes(EVENT_SENDER, "POST /events", "POST /cloud-events", "POST /cloudevents", "POST /build"),
+    # These invoke the functions of all tenants, so they must not be reachable from outside.
+    *_routes(BROKER_ONLY, "POST /foreign-events", "POST /start-events", ports=(Port.BROKER,)),
+    *_PROBES,
+    *_routes(
+        ANONYMOUS,
+        "OPTIONS /",
+        "OPTIONS /events",
+        "OPTIONS /cloud-events",
+        "OPTIONS /cloudevents",
+        "OPTIONS /build",
+        "GET /schemas",
+        "GET /schemas/{event_type}/{version}",
+        "POST /schemas/{event_type}/{version}",
+        "GET /asyncapi.json",
+        "GET /openapi.json",
+    ),
+    *_routes(
+        RUN_SECRET,
+        f"POST {_RUN}/checkpoint",
+        f"POST {_RUN}/call",
+        f"GET {_RUN}/state",
+        f"POST {_CALLBACK}/succeed",
+        f"POST {_CALLBACK}/fail",
+        f"POST {_CALLBACK}/heartbeat",
+        ports=(*_DEFAULT_PORTS, Port.FUNCTIONS),
+    ),
+    *_routes(SAME_TENANT, "POST /functions/{third_party_id}/{parser_id}", ports=(Port.FUNCTIONS,)),
+    *_routes(
+        READ,
+        f"GET {_RUN}",
+        f"GET {_RUN}/history",
+        "GET /whoami",
+        "GET /functions",
+        "GET /functions/{third_party_id}/{parser_id}",
+        "HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}",
+        "GET /functions/{third_party_id}/{parser_id}/logs",
+        "GET /functions/{third_party_id}/{parser_id}/restore",
+        "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/code",
+        "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance",
+        "GET /functions/{third_party_id}/{parser_id}/trial",
+        "GET /functions/{third_party_id}/{parser_id}/waiting-runs",
+        "GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions",
+        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers",  # Read-only, despite POST.
+        "GET /builds",
+        "GET /builds/{build_id}",
+        "GET /builds/{build_id}/attestation",
+        "GET /builds/{build_id}/sbom",
+        "GET /provenance",
+        "GET /plans",
+        "GET /runs",
+        "GET /runs/{run_id}",
+        "GET /runs/{run_id}/logs",
+        "GET /logs",
+        "GET /unknown-functions",
+        "GET /async-jobs/stats",
+        "GET /broker",  # Sends an event that has no subscribers.
+        "GET /status",  # Also sends such an event.
+        "GET /api/dlq",
+        "GET /api/dlq/letters",
+        "GET /api/dlq/letters/{letter}",
+    ),
+    *_routes(
+        OPERATE,
+        f"POST {_RUN}/stop",
+        "POST /functions/{third_party_id}/{parser_id}/drift",
+        "POST /functions/{third_party_id}/{parser_id}/restore",
+        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/check",
+        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/move",
+        "POST /builds/{build_id}/cancel",
+        "POST /builds/{build_id}/retry",
+        "POST /runs/{run_id}/answer",
+        "POST /runs/{run_id}/cancel",
+        "POST /runs/{run_id}/retry",
+        "POST /api/dlq/letters/{letter}/replay",
+        "POST /api/dlq/replay",
+        "POST /api/dlq/purge",
+    ),
+    *_routes(
+        DEPLOY,
+        "POST /2015-03-31/functions/{function:path}/invocations",
+        "PUT /functions/{third_party_id}/{parser_id}/code/{sha256}",
+    ),
+    *_routes(APPROVE, "POST /plans/{plan_id}/approve", "POST /plans/{plan_id}/reject"),
+    # The console
+    *_routes(
+        ANONYMOUS,
+        "GET /",
+        "GET /console/sign-in",
+        "POST /console/sign-in",
+        "POST /console/sign-out",
+        "GET /console/static/{name}",
+        "GET /console/{rest:path}",
+    ),
+    *_routes(
+        READ,
+        "GET /builds/{build_id}/logs",
+        "GET /console",
+        "GET /console/builds/{build_id}",
+        "POST /console/changes",  # The event that it sends may require more.
+        "GET /console/dead-letters",
+        "GET /console/dead-letters/{letter}",
+        "GET /console/functions/{third_party_id}/{parser_id}",
+        "GET /console/functions/{third_party_id}/{parser_id}/code",
+        "GET /console/functions/{third_party_id}/{parser_id}/runs",
+        "GET /console/functions/{third_party_id}/{parser_id}/trial",
+        "GET /console/plans",
+        "GET /console/plans/{plan_id}",
+        "GET /console/platform",
+        "GET /console/runs/{run_id}",
+        "GET /console/runs/{run_id}/way",
+        in_browsers=True,
+    ),
+    *_routes(
+        OPERATE,
+        "GET /console/dead-letters/purge",
+        "POST /console/dead-letters/purge",
+        "GET /console/dead-letters/replay",
+        "POST /console/dead-letters/replay",
+        "POST /console/functions/{third_party_id}/{parser_id}/drift",
+        "GET /console/functions/{third_party_id}/{parser_id}/retry",
+        "POST /console/functions/{third_party_id}/{parser_id}/retry",
+        "POST /console/runs/{run_id}/answer",
+        "POST /console/runs/{run_id}/cancel",
+        "POST /console/runs/{run_id}/retry",
+        in_browsers=True,
+    ),
+    *_routes(
+        DEPLOY,
+        "GET /console/call",
+        "POST /console/call",
+        "GET /console/events",
+        "POST /console/events",
+        "POST /console/functions/{third_party_id}/{parser_id}/code",
+        "GET /console/new",
+        "POST /console/new",
+        in_browsers=True,
+    ),
+    *_routes(
+        APPROVE,
+        "POST /console/plans/{plan_id}/approve",
+        "POST /console/plans/{plan_id}/reject",
+        in_browsers=True,
+    ),
+)
+"""Routes of the control plane. The console's routes exist only if it is enabled."""
+
+DEAD_LETTER_ROUTES: Final = (
+    *_routes(BROKER_ONLY, "POST /"),
+    *_PROBES,
+    *_routes(READ, "GET /api/dlq", "GET /api/dlq/letters", "GET /api/dlq/letters/{letter}"),
+    *_routes(
+        OPERATE,
+        "POST /api/dlq/letters/{letter}/replay",
+        "POST /api/dlq/replay",
+        "POST /api/dlq/purge",
+        "POST /dlq/process",
+    ),
+)
+"""Routes of the dead-letter service. The control plane also posts events and forwards requests."""
+
+CONSUMER_ROUTES: Final = (*_routes(ANONYMOUS, "POST /"), *_PROBES)
+"""Routes of the consumer. It replaces the Broker, so any client that reaches it can publish."""
+
+PROGRAMS: Final[Mapping[str, Iterable[RoutePolicy]]] = {
+    "service": CONTROL_PLANE_ROUTES,
+    "dead letters": DEAD_LETTER_ROUTES,
+    "consumer": CONSUMER_ROUTES,
+}
+
+_HEADINGS: Final = {
+    "service": "Control plane",
+    "dead letters": "Dead-letter service",
+    "consumer": "RabbitMQ consumer",
+}
+_BEGIN: Final = "<!-- written by `make doors` -->\n"
+_END: Final = "<!-- end -->\n"
+_TITLE: Final = "# HTTP routes and required permissions\n"
+_INTRODUCTION: Final = f"""\
+<!-- Generated from service/route_policy.py by `make docs`. Do not edit. -->
+
+This page lists every HTTP route of the platform's servers, its ports, and the authorization that it requires.
+The servers enforce this same table. A server does not start if it has a route that the table omits.
+
+## Ports
+
+| Port | Purpose |
+|---|---|
+| {Port.HTTP:d} | HTTP. For the Broker, and for gateways if TLS is not configured. |
+| {Port.HTTPS:d} | HTTPS. For gateways, and therefore for every client that a gateway admits. |
+| {Port.FUNCTIONS:d} | Requests from functions. Control plane only. |
+| {Port.BROKER:d} | Deliveries from the Broker. Control plane only. Never route a gateway to it. |
+
+## Authorization
+
+- `read`, `operate`, `deploy` and `approve` are permissions. Send a token that has the permission in the
+  header `Authorization: Bearer <token>`.
+- "Token or session" means that the route also accepts a console session or an identity provider's token.
+  With these credentials, requests other than GET must come from a console page.
+- A signature is required only if the stack sets `serviceSignatureKeys`. If it also sets `serviceSignedPaths`,
+  only those paths require one.
+- The Broker cannot sign its requests, so its routes require no credentials. Network policies must keep other
+  clients away from those ports.
+- Most events require the `deploy` permission. This also applies to an event that the console sends.
+- A function needs the `functions` connection to invoke another function of its tenant.
+- The `/console` routes exist only if the console is enabled.
+- The RabbitMQ consumer takes the place of the Broker. Any client that can reach it can publish events.
+"""
+
+
+def render_page() -> str:
+    """Return the reference page in Markdown."""
+    return f"{_TITLE}\n{_INTRODUCTION}\n{_render_tables()}"
+
+
+def _render_tables() -> str:
+    """Return one table per server, with one row per path."""
+    sections = []
+    for program, policies in PROGRAMS.items():
+        methods: dict[tuple[str, str, str], list[str]] = {}
+        for policy in policies:
+            methods.setdefault((policy.path, _format_ports(policy), _format_requirement(policy)), []).append(
+                policy.method
+            )
+        rows = [
+            f"| {', '.join(names)} | `{path}` | {ports} | {requirement} |\n"
+            for (path, ports, requirement), names in methods.items()
+        ]
+        header = "| Method | Path | Ports | Required authorization |\n|---|---|---|---|\n"
+        sections.append(f"## {_HEADINGS[program]} routes\n\n{header}{''.join(rows)}")
+    return "\n".join(sections)
+
+
+def _format_ports(policy: RoutePolicy) -> str:
+    return ", ".join(str(int(port)) for port in sorted(policy.ports))
+
+
+def _format_requirement(policy: RoutePolicy) -> str:
+    requirement = f"`{policy.wants}`" if policy.wants in RIGHTS else policy.wants
+    return f"{requirement} (token or session)" if policy.in_browsers else requirement
+
+
+def write_page(path: Path) -> None:
+    """Write the reference page to a file. If the file has the markers, replace only the text between them."""
+    before, marker, rest = (path.read_text() if path.exists() else "").partition(_BEGIN)
+    if marker:
+        path.write_text(f"{before}{_BEGIN}{_render_tables()}{_END}{rest.partition(_END)[2]}")
+    elif not before or before.startswith(_TITLE):
+        path.write_text(render_page())
+    else:
+        sys.exit(f"cannot write {path}: it is not the route reference; specify that page or a new file")
+
+
+if __name__ == "__main__":
+    write_page(Path(sys.argv[1]))
