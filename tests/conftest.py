@@ -19,7 +19,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal import charmap, conjecture
 from hypothesis.internal.intervalsets import IntervalSet
 
-from tests.searching import IS_LONG_PROFILE, examples
+from tests.hypothesis_budget import IS_LONG_PROFILE, examples
 
 if TYPE_CHECKING:  # each fixture imports it itself: it takes time, and most tests need none
     from engine.kubernetes import KubernetesProviders

@@ -31,7 +31,7 @@ def test_engine_tests_run_for_engine_and_dependencies():
             "emulator/builder/build_steps.py", "tests/emulator/builder/test_build_steps.py", id="a program"
         ),
         pytest.param("runtimes/go/wrapper/routes.go", "tests/runtimes/test_routes.py", id="a runtime"),
-        pytest.param("service/openapi.yaml", "tests/service/test_openapi_answers.py", id="a document"),
+        pytest.param("service/openapi.yaml", "tests/service/test_openapi_conformance.py", id="a document"),
         pytest.param("docs/reference/event-api.md", "tests/docs/test_events_page.py", id="a page"),
         pytest.param("tests/service/conftest.py", "tests/service/test_events.py", id="fixtures"),
         pytest.param("tests/docs/test_links.py", "tests/docs/test_links.py", id="a test"),

@@ -15,7 +15,7 @@ import pulumi
 from engine import Engine, EngineError, StackRef
 from engine.provider import CreateResult, OutcomeUnknown, PartialFailure, Properties, ProviderError
 from engine.tests.fake import FakeCloud, FakeProvider, Group, Thing, World
-from engine.tests.memory import Files, MemoryBackend
+from engine.tests.memory_backend import Files, MemoryBackend
 from engine.values.model import unwrap
 from tests import states
 

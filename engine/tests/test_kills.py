@@ -16,10 +16,10 @@ from engine import ConcurrentUpdateError, Engine, StackRef, open_backend
 from engine.deployment import journal
 from engine.options import Options
 from engine.tests.fake import Group, Thing
-from engine.tests.mortals import FileWorld, engine_on
+from engine.tests.killable import FileWorld, engine_on
 from state_storage.backend import Backend
 from tests import states
-from tests.killing import KILLED, CrashingBackend, CrashPoints, CrashSnapshots, run_forked
+from tests.crash_points import KILLED, CrashingBackend, CrashPoints, CrashSnapshots, run_forked
 
 pytestmark = pytest.mark.long
 

@@ -18,11 +18,11 @@ from components.manifests.observability.monitors import MONITORING
 from components.manifests.observability.prometheus_rules import RULES
 from tests.alerts import prometheus, runbook
 from tests.alerts.broker import Broker
-from tests.alerts.neighbours import KUBE_STATE_METRICS, PROMETHEUS, RABBITMQ, STORAGE, DependencyPods
+from tests.alerts.dependencies import KUBE_STATE_METRICS, PROMETHEUS, RABBITMQ, STORAGE, DependencyPods
 from tests.cluster.server import Server, eventually
 from tests.node.conftest import HOST, Make
 from tests.node.environment import DEPLOYER, is_ready
-from tests.node.serving import serving
+from tests.node.fake_serving import serving
 
 TENANT = "acme"
 HEALTHY_CODE = "def handler(event):\n    return 1\n"

@@ -9,7 +9,7 @@ from collections import Counter
 from automation.calls.messages import FunctionResponse
 from automation.compat.replicas import Replica
 from automation.errors import DependencyUnavailable
-from tests.automation import worlds
+from tests.automation import factories
 
 START_EPOCH = 1_769_860_800  # seconds since 1970
 KNATIVE = "lambda-tp1-parser1-0000"
@@ -80,7 +80,7 @@ class Pods(Fake):
         self.down = 0
         self.lost = set()
 
-    def write(self, pod, second, text, revision=1, function=worlds.FUNCTION):
+    def write(self, pod, second, text, revision=1, function=factories.FUNCTION):
         self.written.setdefault(pod, []).append((second, text))
         self.revisions[pod] = revision
         self.functions[pod] = function
@@ -145,7 +145,7 @@ class JobCluster(Fake):
         if job not in self.all:
             return False
         self.all[job]["spec"]["suspend"] = False
-        self.all[job]["status"]["startTime"] = worlds.NOW.isoformat()
+        self.all[job]["status"]["startTime"] = factories.NOW.isoformat()
         return True
 
     def mark_recorded(self, job):
@@ -162,7 +162,7 @@ class JobCluster(Fake):
 
     def replay_test_jobs(self):
         trial_jobs = [job for name, job in self.all.items() if name.startswith("trial-")]
-        defaults = {"uid": "1", "creationTimestamp": worlds.NOW.isoformat()}
+        defaults = {"uid": "1", "creationTimestamp": factories.NOW.isoformat()}
         return [{**job, "metadata": defaults | job["metadata"]} for job in trial_jobs]
 
     def ensure_config_map(self, config_map):
@@ -174,7 +174,7 @@ class JobCluster(Fake):
             self.pods[job] = {"metadata": {"name": job}, "spec": {"containers": []}, "status": {}}
             self.answers[job] = {"status": status, "body": json.dumps(body)}
         kind = kind or ("Complete" if status and status < 400 else "Failed")
-        when = worlds.at(at).isoformat()
+        when = factories.at(at).isoformat()
         condition = {"type": kind, "status": "True", "lastTransitionTime": when, "reason": reason}
         self.all[job]["status"]["conditions"] = [condition]
 

@@ -9,8 +9,8 @@ import pytest
 from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
 from automation.event_queues import EventQueues
 from automation.events.model import Batch, FunctionId, Reply, Sender
+from tests.automation.factories import at, delete, dry, start, with_meta
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import at, delete, dry, start, with_meta
 
 ERRORS = {"wrong": SourceNotFound, "away": DependencyUnavailable, "defect": KeyError}
 

@@ -12,8 +12,8 @@ from automation.functions.state import Rollout, RolloutObserved
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from tests.automation.conftest import World
+from tests.automation.factories import dry
 from tests.automation.tables import cases
-from tests.automation.worlds import dry
 
 HOST = "tp1-p1.fn.example.com"
 IMAGE = "registry.test/other:1"

@@ -17,8 +17,8 @@ from automation.functions.state import FunctionState
 from automation.functions.status import deployment_outcome, status_of
 from components import naming
 from components.settings.functions import FunctionSettings
+from tests.automation.factories import NOW
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW
 from tests.public_addresses import SELF_CHECK, certificate, certificate_request, challenge, domain_mapping
 
 PUBLIC = Configuration(http=True, public=Public())

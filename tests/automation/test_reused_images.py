@@ -22,8 +22,8 @@ from automation.source.image_layers import (
 from components.settings.builds import BuildSettings
 from components.settings.scan import ScanSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
+from tests.automation.factories import NOW, dry
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW, dry
 
 KANIKO, REUSES = "registry.test/kaniko:1", "the rest of the image is reused"
 EDITED = {"parser.py": CODE + b"# edited"}

@@ -20,7 +20,7 @@ from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, Tas
 from automation.threads import BoundedExecutor, FairSemaphore
 from state_storage.locks import process_identity
 from tests.automation.conftest import Clock
-from tests.automation.memory import MemoryScanCursor
+from tests.automation.memory_stores import MemoryScanCursor
 from tests.automation.tables import cases, expect_error
 from tests.waiting import wait_for
 

@@ -9,8 +9,8 @@ import axe_playwright_python
 import pytest
 import pytest_asyncio
 
-from tests.service.console_world import populated_platform
-from tests.service.rest_world import TOKEN, serving
+from tests.service.console_helpers import populated_platform
+from tests.service.rest_harness import TOKEN, serving
 
 CHROMIUM = shutil.which("chromium")
 _NEEDLESS = (

@@ -4,9 +4,9 @@ import queue
 
 from automation.events.model import FunctionId
 from automation.ports import LiveLog
-from tests.automation.memory import MemoryStream
+from tests.automation.memory_stores import MemoryStream
 from tests.browser.pages import MARKS, signed_in
-from tests.service.console_world import HOSTILE
+from tests.service.console_helpers import HOSTILE
 
 pytestmark = MARKS
 

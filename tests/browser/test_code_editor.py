@@ -1,7 +1,7 @@
 """Tests for the console's code editor."""
 
 from tests.browser.pages import MARKS, signed_in
-from tests.service.console_world import HOSTILE
+from tests.service.console_helpers import HOSTILE
 
 pytestmark = MARKS
 

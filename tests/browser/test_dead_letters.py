@@ -3,9 +3,9 @@
 import base64
 
 from tests.browser.pages import MARKS, check_layout, serving, signed_in
-from tests.service.console_world import HOSTILE
-from tests.service.letters_world import running_dead_letter_service
-from tests.service.rest_world import RestHarness
+from tests.service.console_helpers import HOSTILE
+from tests.service.dead_letter_helpers import running_dead_letter_service
+from tests.service.rest_harness import RestHarness
 
 pytestmark = MARKS
 

@@ -5,9 +5,9 @@ import time
 from automation.events.model import FunctionId
 from service.sign_in_links import create_link
 from tests.browser.pages import MARKS, PHONE, accessibility_violations, fixture, serving, signed_in
-from tests.service.durable_world import QUESTION, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
-from tests.service.rest_world import TOKEN, client_of
-from tests.service.shop_world import PRICES, shop
+from tests.service.durable_helpers import QUESTION, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
+from tests.service.rest_harness import TOKEN, client_of
+from tests.service.shop_harness import PRICES, shop
 
 pytestmark = MARKS
 

@@ -5,7 +5,7 @@ import os
 from pathlib import Path
 
 from tests.browser.pages import MARKS, signed_in, take_screenshots
-from tests.service.console_world import HOSTILE
+from tests.service.console_helpers import HOSTILE
 
 pytestmark = MARKS
 

@@ -7,7 +7,7 @@ from automation.assembly import assemble, connect
 from automation.ports import ImageRegistry
 from automation.settings import AutomationSettings
 from tests.automation.fakes import Functions
-from tests.automation.memory import MemoryObjects, MemoryStore
+from tests.automation.memory_stores import MemoryObjects, MemoryStore
 
 
 def create_automation(settings: AutomationSettings, store: MemoryStore) -> Automation:

@@ -19,7 +19,7 @@ from automation.periodic_tasks import Position
 from automation.settings import AutomationSettings
 from components import naming
 from components.settings.drift import DriftSettings
-from tests.automation.memory import MemoryStore
+from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import Server
 

@@ -15,7 +15,7 @@ from components.manifests.flux import FluxResource
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.server import Server, path_of
-from tests.cluster.test_rights_on_a_real_api_server import is_allowed
+from tests.cluster.test_rbac_on_a_real_api_server import is_allowed
 
 
 @dataclass(frozen=True)

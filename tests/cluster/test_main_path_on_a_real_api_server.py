@@ -36,7 +36,7 @@ from components import naming
 from components.settings.functions import FunctionSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
-from tests.automation.memory import MemoryStore
+from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import Server, declared_objects
 from tests.on_the_path import needs

@@ -19,7 +19,7 @@ from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from engine.options import Options
-from tests.automation.memory import MemoryStore
+from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
 from tests.cluster.server import Server, eventually
 

@@ -13,9 +13,9 @@ from components.manifests.aws_regions import Cloud
 from components.manifests.rbac import service_rules
 from components.roles import Roles, RolesArgs
 from components.settings import ENVIRONMENTS
-from tests.components.declaring import declare, environment, environment_with
 from tests.components.examples import ACCOUNT, ISSUER, KEY, PROVIDER, ROLE
-from tests.components.facts import at, that
+from tests.components.manifest_assertions import at, that
+from tests.components.pulumi_mocks import declare, environment, environment_with
 
 CLOUD = Cloud(account=ACCOUNT, region="us-west-2")
 BUCKETS = iam.Buckets(source="code", context="contexts", state="states")

@@ -10,8 +10,8 @@ from service.consumer.settings import read as read_consumer
 from service.dead_letters.settings import MAX_STORE_RETRY_SECONDS
 from service.dead_letters.settings import read as read_sink
 from service.settings import read as read_service
-from tests.components.declaring import declare, environment, environment_with
-from tests.components.facts import RESTRICTED, labels, secret_at, that, variables
+from tests.components.manifest_assertions import RESTRICTED, labels, secret_at, that, variables
+from tests.components.pulumi_mocks import declare, environment, environment_with
 
 SINK = "knative-lambda-dlq-handler"
 SERVICE = "http://knative-lambda-builder.knative-lambda-dev.svc.cluster.local"

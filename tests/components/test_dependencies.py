@@ -6,8 +6,8 @@ import pytest
 
 from components.manifests.knative import KnativeArgs, serving
 from components.manifests.rabbitmq_cluster import SIZES
-from tests.components.declaring import environment, environment_with
-from tests.components.facts import at, labels, that, variables
+from tests.components.manifest_assertions import at, labels, that, variables
+from tests.components.pulumi_mocks import environment, environment_with
 
 HOST = "rabbitmq-cluster-dev.rabbitmq-dev.svc"
 USERS = ["knative-lambda-dead-letters", "notifi-publisher", "knative-lambda-source"]

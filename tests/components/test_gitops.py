@@ -10,9 +10,9 @@ from components.gitops import Gitops, GitopsArgs
 from components.manifests import flux
 from components.settings import EVENT_TYPES
 from components.settings.gitops import ALERT_TYPES
-from tests.components.declaring import ROOT, declare, is_secret
 from tests.components.examples import ECR
-from tests.components.facts import at, that
+from tests.components.manifest_assertions import at, that
+from tests.components.pulumi_mocks import ROOT, declare, is_secret
 
 SCHEMAS = ROOT.parent / "shared" / "crds"
 ALERTS = {"alert_type": "slack", "alert_address": "https://hooks.test/secret"}

@@ -11,7 +11,7 @@ from pulumi_kubernetes.rbac.v1 import Role
 
 from components.kubernetes_objects import kubernetes_object
 from components.settings.fields import camel
-from tests.components.declaring import declare
+from tests.components.pulumi_mocks import declare
 
 META = {"name": "one", "namespace": "ns"}
 POD = {"containers": [{"name": "c", "image": "i", "securityContext": {"runAsNonRoot": True}}]}

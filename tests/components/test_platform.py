@@ -10,9 +10,9 @@ import pytest
 
 from components import earlier_names
 from components.settings import ENVIRONMENTS, SettingsError
-from tests.components.declaring import ROOT, environment, environment_with
 from tests.components.examples import ECR, ELSEWHERE
-from tests.components.facts import that
+from tests.components.manifest_assertions import that
+from tests.components.pulumi_mocks import ROOT, environment, environment_with
 
 
 @pytest.mark.parametrize("name", ENVIRONMENTS)
@@ -162,7 +162,7 @@ runpy.run_path("__main__.py", run_name="imported")
 spent = (time.process_time() - began) / of_pulumi
 
 import automation.functions.program
-from tests.components.declaring import environment
+from tests.components.pulumi_mocks import environment
 environment("local"), environment("prd", **{ELSEWHERE})
 print(json.dumps([spent, [*sys.modules]]))
 """

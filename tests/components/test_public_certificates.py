@@ -3,8 +3,8 @@
 import pytest
 
 from components.manifests.knative import DEFAULT_CERTIFICATE
-from tests.components.declaring import environment
 from tests.components.netpol import OURS, Address, Pod, allows
+from tests.components.pulumi_mocks import environment
 
 SOLVER = Pod(OURS, {"acme.cert-manager.io/http01-solver": "true", "acme.cert-manager.io/http-domain": "1"})
 GATEWAY = Pod("knative-serving", {"app": "3scale-kourier-gateway"})

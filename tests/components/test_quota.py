@@ -9,9 +9,9 @@ from components.manifests.containers import Compute
 from components.manifests.scan import ScanArgs
 from components.settings import EVENT_TYPES
 from components.settings.environment_defaults import CAPACITIES
-from tests.components.declaring import environment, environment_with
 from tests.components.examples import BUILD, FUNCTION
-from tests.components.facts import at, that
+from tests.components.manifest_assertions import at, that
+from tests.components.pulumi_mocks import environment, environment_with
 
 USES = ("requests.cpu", "requests.memory", "limits.cpu", "limits.memory")
 BIG = Compute(cpu_requests=1000, memory_requests=4096, cpu_limits=8000, memory_limits=16384)

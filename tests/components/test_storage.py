@@ -4,9 +4,9 @@ import pytest
 
 from components.bucket import Bucket, BucketArgs
 from components.manifests.aws_regions import Cloud
-from tests.components.declaring import declare, environment, environment_with
 from tests.components.examples import ACCOUNT, ECR, ELSEWHERE, KEY, UPSTREAM_SECRET
-from tests.components.facts import at, that
+from tests.components.manifest_assertions import at, that
+from tests.components.pulumi_mocks import declare, environment, environment_with
 
 BUCKETS = ["source", "context", "state"]
 REPOSITORIES = ["functions", "cache", "service"]

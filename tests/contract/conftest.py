@@ -18,8 +18,8 @@ from engine import StackRef
 from engine.protocol import StackEngine
 from tests import salts
 from tests.contract.engines import PASSPHRASE, make_engine
+from tests.contract.fake_cloud import FakeCloud
 from tests.contract.plugin import serving
-from tests.contract.world import FakeCloud
 from tests.on_the_path import needs
 
 needs_cli = needs("pulumi")

@@ -12,8 +12,8 @@ import psutil
 from components.engines import EMBEDDED
 from engine import StackRef
 from tests.contract.engines import make_engine
+from tests.contract.fake_cloud import FakeCloud
 from tests.contract.plugin import serving
-from tests.contract.world import FakeCloud
 
 Process = BaseProcess | subprocess.Popen[bytes]
 

@@ -11,8 +11,8 @@ from automation.adapters.automation_api.worker import Workers
 from components.engines import EMBEDDED
 from engine import Engine, StackRef, UpdateFailed, open_backend
 from engine.protocol import StackEngine
+from tests.contract.fake_cloud import FakeCloud
 from tests.contract.provider import PACKAGE, TestbedProvider
-from tests.contract.world import FakeCloud
 
 PASSPHRASE = "correct horse"
 

@@ -17,8 +17,8 @@ from pulumi.runtime.proto import plugin_pb2, provider_pb2, provider_pb2_grpc, st
 
 from engine.provider import CheckResult, DiffResult, PartialFailure, Properties, ProviderError
 from engine.values import wire
+from tests.contract.fake_cloud import FakeCloud
 from tests.contract.provider import PACKAGE, TestbedProvider
-from tests.contract.world import FakeCloud
 
 
 class Servicer(provider_pb2_grpc.ResourceProviderServicer):

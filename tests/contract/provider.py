@@ -24,7 +24,7 @@ from engine.provider import (
     ReadResult,
 )
 from engine.values.model import Secret, unwrap
-from tests.contract.world import FakeCloud
+from tests.contract.fake_cloud import FakeCloud
 
 PACKAGE = "testbed"
 

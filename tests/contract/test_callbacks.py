@@ -6,8 +6,8 @@ from pulumi import ResourceHook, ResourceHookBinding, ResourceOptions, ResourceT
 
 from engine import UpdateFailed
 from tests.contract.engines import expect_failure, state
+from tests.contract.fake_cloud import FakeCloud
 from tests.contract.resources import Group, Thing
-from tests.contract.world import FakeCloud
 
 
 def program_with_hooks(world: FakeCloud, *kinds: str, fail: str = "", **props):

@@ -18,7 +18,7 @@ from engine.kubernetes.objects.creation_id import ANNOTATION
 from kubernetes_client.rest import ApiError, Client
 from tests.cluster.server import Server
 from tests.contract.conftest import needs_cli
-from tests.emulator.apiserver.running import local_server
+from tests.emulator.apiserver.server_thread import local_server
 
 OURS, THEIRS = StackRef("proj", "ours"), StackRef("proj", "theirs")
 PATH = "/api/v1/namespaces/default/configmaps"

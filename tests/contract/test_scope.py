@@ -7,9 +7,9 @@ from engine import StackRef
 from engine.options import Options
 from tests.automation.tables import cases
 from tests.contract.engines import expect_failure, recorded_names, state, urn
+from tests.contract.fake_cloud import FakeCloud
 from tests.contract.programs import nothing
 from tests.contract.resources import Thing
-from tests.contract.world import FakeCloud
 
 
 def three_resources(value):

@@ -8,7 +8,7 @@ from components.manifests.build_monitor import MONITOR_COMPUTE
 from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.trigger import DISPATCHER
 from doctor.capacity import ZERO, pod_requests
-from tests.components.declaring import environment
+from tests.components.pulumi_mocks import environment
 from tests.docs.pages import ROOT, read_page
 
 TEXT = read_page("get-started/install.md")

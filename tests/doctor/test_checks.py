@@ -18,7 +18,7 @@ from doctor.network import check_cilium, check_gateway, check_policies
 from doctor.secrets_at_rest import check_encryption
 from kubernetes_client.rest import NotFound
 from tests.automation.tables import cases
-from tests.kn_lambda.world import Like
+from tests.kn_lambda.cli_helpers import Like
 from tests.tinyserver import Response, TinyServer
 
 DOCS = Path(__file__).parents[2] / "docs"

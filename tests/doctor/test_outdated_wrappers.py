@@ -10,12 +10,12 @@ from automation.function_stacks.function_list import summary
 from components.settings.functions import FunctionSettings
 from doctor import outdated_wrappers
 from emulator.objectstore import ObjectStore
+from tests.automation.factories import NOW
 from tests.automation.test_public_access import PRIVATE, TOKEN_A, Site
-from tests.automation.worlds import NOW
 from tests.doctor.test_checks import cluster, format_findings, make_object
 from tests.emulator.objectstore.conftest import serving
-from tests.kn_lambda.world import Like, containing, isolate_home, json_response, page, run_command_line
-from tests.kn_lambda.world import serving as scripted_service
+from tests.kn_lambda.cli_helpers import Like, containing, isolate_home, json_response, page, run_command_line
+from tests.kn_lambda.cli_helpers import serving as scripted_service
 from tests.public_addresses import domain_mapping
 
 DOMAIN_MAPPING = ("serving.knative.dev/v1beta1", "DomainMapping")

@@ -18,7 +18,7 @@ from tests.doctor.test_checks import (
     running,
     stack,
 )
-from tests.kn_lambda.world import Like
+from tests.kn_lambda.cli_helpers import Like
 from tests.public_addresses import HOST, SELF_CHECK, challenge, domain_mapping
 
 SERVED = [("serving.knative.dev/v1beta1", "DomainMapping"), ("acme.cert-manager.io/v1", "Challenge")]

@@ -23,7 +23,7 @@ from local.deploy import TENANT, Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from local.settings import tracing_environment
-from tests.kn_lambda.world import containing, isolate_home, run_command_line
+from tests.kn_lambda.cli_helpers import containing, isolate_home, run_command_line
 from tests.service.otlp import Collector
 
 _numbers = itertools.count(1)

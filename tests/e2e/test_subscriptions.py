@@ -8,7 +8,7 @@ import pytest
 
 from local.deploy import TENANT
 from tests.e2e.conftest import new_function
-from tests.e2e.test_functions_called_by_events import invocation, post
+from tests.e2e.test_invocation_events import invocation, post
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

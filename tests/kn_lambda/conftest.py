@@ -8,7 +8,7 @@ import pytest
 from kn_lambda import client, file_changes, responses, restoration, rollout
 from kn_lambda.commands import build, env_restore
 from kn_lambda.settings import Settings
-from tests.kn_lambda.world import Clock, isolate_home, run_command_line, serving, write_files
+from tests.kn_lambda.cli_helpers import Clock, isolate_home, run_command_line, serving, write_files
 
 
 @pytest.fixture

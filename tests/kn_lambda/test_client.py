@@ -16,7 +16,7 @@ from kn_lambda.settings import Settings
 from service import VERSION
 from service.errors import NotFound, raise_routing_error
 from tests.automation.tables import cases
-from tests.kn_lambda.world import (
+from tests.kn_lambda.cli_helpers import (
     CALL,
     containing,
     handlers,

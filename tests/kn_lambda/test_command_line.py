@@ -12,7 +12,7 @@ from kn_lambda.function_names import fill_default_name, name_from_folder
 from kn_lambda.output import format_pairs, sanitize, sanitize_lines, table
 from service import VERSION
 from tests.automation.tables import cases
-from tests.kn_lambda.world import (
+from tests.kn_lambda.cli_helpers import (
     ROOT,
     containing,
     handlers,

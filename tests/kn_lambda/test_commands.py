@@ -5,9 +5,9 @@ import json
 from automation.functions.description import describe
 from components.manifests.function import WEB
 from kn_lambda.errors import Exit
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, Like, archive, containing, ctrl_c, json_response, page, stream
+from tests.kn_lambda.cli_helpers import CALL, Like, archive, containing, ctrl_c, json_response, page, stream
 
 AT, LATER = "2026-01-01T00:00:01Z", "2026-01-01T00:00:02Z"
 COMMAND = "io.knative.lambda.command."
@@ -20,7 +20,7 @@ LATEST, CANARY = (
     json_response(build={"build_id": "build-7"}),
     json_response(rollout={"percent": 10, "steps": [50, 80]}),
 )
-GROWN = describe(worlds.with_three_revisions())
+GROWN = describe(factories.with_three_revisions())
 PROMOTION = {"type": f"{COMMAND}function.promote", "subject": "shop/hello"}
 
 
@@ -138,7 +138,7 @@ def test_watch_sends_last_seen_etag(line, text, count, cli, server, clock):
     ({}, "running", "build … build-7 running"),
 )
 def test_describe_shows_kind_and_relevant_build(newest, status, told, cli):
-    function = describe(worlds.with_three_revisions())
+    function = describe(factories.with_three_revisions())
     function["revisions"][0] |= {"handler": "parser.handler", "configuration": {}} | newest
     function["build"] |= {"build_id": "build-7", "status": status}
     assert cli("get hello", json_response(**function)).out == containing(f"\n{told}")

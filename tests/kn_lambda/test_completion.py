@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, json_response, write_files
+from tests.kn_lambda.cli_helpers import ROOT, json_response, write_files
 from tests.on_the_path import needs
 
 PROGRAM = f"""#!/bin/sh

@@ -15,10 +15,10 @@ from kn_lambda.durable_functions import infer_durable_spec
 from kn_lambda.errors import Exit
 from kn_lambda.git import commit_of, is_commit_missing
 from kn_lambda.gitignore import remedy_for_missing
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.functions.rollouts import CANARY, after_ready, healthy_state, image, run
 from tests.automation.tables import cases
-from tests.kn_lambda.world import (
+from tests.kn_lambda.cli_helpers import (
     archive,
     commit,
     containing,
@@ -35,7 +35,7 @@ STORED = json_response(200, {"knative-lambda-bucket": "b", "knative-lambda-key":
 """The control plane already has this code."""
 UPLOAD = json_response(404), json_response(201, bucket="b", key="k")
 READY = {"revision": 2, "handler": "parser.handler", "ready_at": "2026-01-01T00:00:00Z"}
-FIRST = run(worlds.absent(), "v1", 0)
+FIRST = run(factories.absent(), "v1", 0)
 SECOND, ABORTED = after_ready(run(FIRST, "v2", 100), 200), run(FIRST, "v2", 100, works=False)
 
 
@@ -218,7 +218,7 @@ def function_response(state, **overrides):
 
 
 def building(name, status, state=None):
-    return replace(state or worlds.absent(), build=worlds.build(name, status))
+    return replace(state or factories.absent(), build=factories.build(name, status))
 
 
 def reply(status="done", **fields):
@@ -256,7 +256,7 @@ def ready(policy):
         f"{SUPERSEDED}revision 2 of tp1/parser1 replaced revision 1",
     ),
     (
-        [reply(build_id="mine"), function_response(worlds.building())],
+        [reply(build_id="mine"), function_response(factories.building())],
         Exit.FAILED,
         f"{SUPERSEDED}your build of tp1/parser1",
     ),

@@ -20,7 +20,7 @@ from kn_lambda.errors import Exit
 from kn_lambda.file_changes import FolderWatcher
 from kn_lambda.project_files import list_files
 from tests.automation.tables import cases
-from tests.kn_lambda.world import CALL, PYTHON, Like, containing, ctrl_c, handlers, write_files
+from tests.kn_lambda.cli_helpers import CALL, PYTHON, Like, containing, ctrl_c, handlers, write_files
 from tests.on_the_path import needs
 from tests.registries import serving
 from tests.runtimes.versions import Missing, packages

@@ -7,7 +7,7 @@ from kn_lambda.command_list import COMMANDS
 from kn_lambda.errors import Exit
 from kn_lambda.flags import build_parser
 from tests.automation.tables import cases
-from tests.kn_lambda.world import containing, json_response, page, parse_command_line
+from tests.kn_lambda.cli_helpers import containing, json_response, page, parse_command_line
 
 READ_ONLY = {
     *("plan", "trial", "logs", "ls", "describe", "history", "events", "why", "console", "doctor"),

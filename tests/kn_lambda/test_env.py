@@ -14,7 +14,7 @@ from kn_lambda.commands import env
 from kn_lambda.errors import Exit
 from tests.automation.tables import cases
 from tests.emulator.apiserver.conftest import kubeconfig, local_api, pool, running  # noqa: F401
-from tests.kn_lambda.world import (
+from tests.kn_lambda.cli_helpers import (
     ROOT,
     Like,
     containing,

@@ -6,7 +6,7 @@ import pytest
 
 from kn_lambda.function_yaml import read_manifest
 from tests.automation.tables import cases
-from tests.kn_lambda.world import raises_command_error, write_files
+from tests.kn_lambda.cli_helpers import raises_command_error, write_files
 
 
 @pytest.fixture

@@ -8,9 +8,16 @@ from automation.functions.description import describe
 from kn_lambda import conditions
 from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
 from kn_lambda.hints import make_copyable
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, containing, handlers, json_response, parse_command_line, write_files
+from tests.kn_lambda.cli_helpers import (
+    ROOT,
+    containing,
+    handlers,
+    json_response,
+    parse_command_line,
+    write_files,
+)
 
 LOCAL_PROGRAM = ".venv/bin/kn-lambda"
 PACKAGES = ("kn_lambda", "automation", "service", "console", "components", "local", "doctor")
@@ -70,7 +77,7 @@ def test_every_hint_parses():
     assert {hint for hint in hints if re.search("[A-Z]{3}", hint)} == PLACEHOLDER_HINTS
 
 
-OLD = json_response(**describe(worlds.with_three_revisions()) | {"deceivable": True, "status": None})
+OLD = json_response(**describe(factories.with_three_revisions()) | {"deceivable": True, "status": None})
 NO_SUBSCRIBER = json_response(status="acknowledged", message="nothing to do")
 
 

@@ -7,7 +7,7 @@ import pytest
 from kn_lambda.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.project_files import collect_contents
 from tests.automation.tables import cases
-from tests.kn_lambda.world import PYTHON, Like, git, tree, write_files
+from tests.kn_lambda.cli_helpers import PYTHON, Like, git, tree, write_files
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ import pytest
 from kn_lambda import platform_code
 from kn_lambda.commands import env
 from tests.automation.tables import cases
-from tests.kn_lambda.world import ROOT, CliResult, write_files
+from tests.kn_lambda.cli_helpers import ROOT, CliResult, write_files
 
 UV = Path(sys.executable).with_name("uv")
 

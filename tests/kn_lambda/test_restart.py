@@ -15,10 +15,10 @@ from automation.functions.texts import secret_set_command
 from kn_lambda.commands import missing_secrets
 from kn_lambda.commands.secret import function_secret_name
 from kn_lambda.errors import Exit
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.functions.rollouts import run
 from tests.automation.tables import cases
-from tests.kn_lambda.world import (
+from tests.kn_lambda.cli_helpers import (
     containing,
     handlers,
     json_response,
@@ -31,7 +31,7 @@ from tests.kn_lambda.world import (
 SECRET = "function-shop-hello"
 SECRETS = "/api/v1/namespaces/ns/secrets"
 USES_KEY = Configuration(secrets=(SecretVariable(name="TOKEN", secret=SECRET, key="KEY"),))
-RUNNING = run(worlds.absent(), "v1", 0)
+RUNNING = run(factories.absent(), "v1", 0)
 RESTARTED = json_response(status="service_created", message="revision 1 is rolled out", revision=1)
 PARKED = json_response(
     status="parked", message="it waits", plan_id="plan-1", gates=["production"], summary=[]

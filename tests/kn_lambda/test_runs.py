@@ -10,7 +10,7 @@ from kn_lambda.errors import Exit
 from kn_lambda.output import Output
 from kn_lambda.run_formatting import format_run
 from tests.automation.tables import cases
-from tests.kn_lambda.world import Like, containing, handlers, json_response, page, write_files
+from tests.kn_lambda.cli_helpers import Like, containing, handlers, json_response, page, write_files
 
 PRICES = {"third_party_id": "shop", "parser_id": "prices"}
 AT = "2026-01-01T00:00:0{}+00:00"

@@ -11,7 +11,7 @@ from kn_lambda.errors import Exit
 from kn_lambda.local_platforms import Addresses, advertise, register
 from kn_lambda.settings import config_file, read_config, resolve_settings, state_folder
 from tests.automation.tables import cases
-from tests.kn_lambda.world import containing, raises_command_error, write_files, write_platform_files
+from tests.kn_lambda.cli_helpers import containing, raises_command_error, write_files, write_platform_files
 
 URL, API, ELSEWHERE = "http://ours.example", "http://api.example", "http://elsewhere.example"
 RUN = "project/.local/run"

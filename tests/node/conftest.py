@@ -22,7 +22,7 @@ from components.platform import Platform
 from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
-from tests import authority, emulated_aws
+from tests import certificate_authority, emulated_aws
 from tests.cluster.server import Server, eventually
 from tests.node import servers
 from tests.node.environment import DEPLOYER, TOKEN, Environment
@@ -219,7 +219,7 @@ def create_tls_secret(server: Server, namespace: str) -> None:
     """Create the control plane's certificate Secret, as cert-manager would."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        authority.issue(folder, f"knative-lambda-builder.{namespace}.svc")
+        certificate_authority.issue(folder, f"knative-lambda-builder.{namespace}.svc")
         files = {file_name: folder / file_name for file_name in ("tls.crt", "tls.key", "ca.crt")}
         data = {file_name: base64.b64encode(file.read_bytes()).decode() for file_name, file in files.items()}
     secret = {"metadata": {"name": TLS_SECRET}, "type": "kubernetes.io/tls", "data": data}

@@ -11,11 +11,11 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.server import Server
-from tests.node import published, servers
+from tests.node import public_packages, servers
 from tests.node.conftest import Make
 from tests.node.environment import Environment
+from tests.node.fake_serving import serving
 from tests.node.images import Images
-from tests.node.serving import serving
 from tests.registries import Registries
 
 pytestmark = pytest.mark.timeout(450)
@@ -143,7 +143,7 @@ def test_functions_reach_only_declared_connections(
         for path, text in PROJECTS[name].items():
             (tmp_path / name / path).write_text(text)
         (tmp_path / f"{name}-packages").mkdir()
-        published.mirror_dependencies(registries, tmp_path / name, tmp_path / f"{name}-packages")
+        public_packages.mirror_dependencies(registries, tmp_path / name, tmp_path / f"{name}-packages")
         deploy(name, 5)
 
     def call(name: str, connection: str, seconds: int | None, wanted: str) -> str:

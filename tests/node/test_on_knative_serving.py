@@ -9,7 +9,7 @@ import pytest
 from tests.cluster.server import Server, eventually
 from tests.node.conftest import Make
 from tests.node.environment import Environment
-from tests.node.serving import ACTIVATOR
+from tests.node.fake_serving import ACTIVATOR
 
 pytestmark = pytest.mark.timeout(450)
 

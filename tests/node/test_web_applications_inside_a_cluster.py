@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.cluster.server import eventually
-from tests.node import published
+from tests.node import public_packages
 from tests.node.conftest import Make
 from tests.node.environment import Environment
 from tests.node.web_projects import WEB_PROJECTS
@@ -36,7 +36,7 @@ def started(
             folder = tmp_path_factory.mktemp(name)
             for path, text in project.files.items():
                 (folder / path).write_text(text)
-            published.mirror_dependencies(registries, folder, tmp_path_factory.mktemp("packages"))
+            public_packages.mirror_dependencies(registries, folder, tmp_path_factory.mktemp("packages"))
             environment.put_files(name, project.files)
             services[name] = environment.send("build.start", name)["service_name"]
     return services

@@ -29,7 +29,7 @@ import pytest
 from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from components.topology import TopologyArgs
-from tests import authority
+from tests import certificate_authority
 from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 
 # Debian's program in /usr/sbin would start the system's server, as another user.
@@ -174,10 +174,10 @@ def serving(home, **settings):
     if not SERVER:
         pytest.skip("no RabbitMQ here: put conda-forge's rabbitmq-server on the PATH, or install Debian's")
     amqp, tls, management, management_tls, distribution, names, metrics, metrics_tls = free_ports(8)
-    authority.issue(home)
+    certificate_authority.issue(home)
     named = home / "named"
     named.mkdir()
-    authority.issue(named, f"{ARGS.cluster}.{ARGS.cluster_namespace}.svc")
+    certificate_authority.issue(named, f"{ARGS.cluster}.{ARGS.cluster_namespace}.svc")
     (home / "rabbitmq.conf").write_text(
         rabbitmq_cluster.configuration(tls=True, size=rabbitmq_cluster.SIZES["dev"], **settings)
         + f"listeners.tcp.1 = 127.0.0.1:{amqp}\nlisteners.ssl.1 = 127.0.0.1:{tls}\n"

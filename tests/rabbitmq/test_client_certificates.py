@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from automation.dead_letters import rabbitmq
-from tests import authority
+from tests import certificate_authority
 from tests.rabbitmq.conftest import serving
 
 
@@ -45,7 +45,7 @@ def test_rejects_client_without_certificate(strict, tmp_path):
 
 
 def test_rejects_certificate_from_other_ca(strict, tmp_path):
-    authority.issue(tmp_path)
+    certificate_authority.issue(tmp_path)
 
     with pytest.raises(rabbitmq.AMQP_ERRORS):
         asyncio.run(try_connect(login(strict, tmp_path, tmp_path)))

@@ -21,8 +21,8 @@ from automation.events.parser import parse
 from emulator.eventing.messages import decode
 from tests.automation.durable.processes import Processes
 from tests.automation.storage import CONTEXTS
-from tests.runtimes.compared import CALL, START
 from tests.runtimes.conftest import deliver, npm, only, side_by_side
+from tests.runtimes.parity_cases import CALL, START
 from tests.runtimes.process import EVENT, JSON, TRACEPARENT
 from tests.servers import serve_in_thread
 

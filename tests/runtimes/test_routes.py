@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from tests.runtimes.compared import FORMS, chunked, request
 from tests.runtimes.conftest import only, side_by_side
+from tests.runtimes.parity_cases import FORMS, chunked, request
 from tests.runtimes.process import JSON, TRACE, TRACEPARENT, UNSAMPLED
 
 HEAD = b"POST / HTTP/1.1\r\nHost: f\r\nContent-Type: application/json\r\n"

@@ -10,8 +10,8 @@ import time
 import pytest
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
-from tests.runtimes.compared import request
 from tests.runtimes.conftest import side_by_side
+from tests.runtimes.parity_cases import request
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, SPAN, TRACE, TRACEPARENT, UNSAMPLED
 from tests.servers import serve_in_thread
 from tests.service.otlp import Collector, values

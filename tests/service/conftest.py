@@ -16,12 +16,12 @@ from service import logs
 from service.app import create_app
 from service.event_signatures import SignatureSettings
 from tests.service.clients import Client, settings_of_app
-from tests.service.console_world import browser_of, signed_in
-from tests.service.durable_world import deploy_refunds, start_waiting_run
+from tests.service.console_helpers import browser_of, signed_in
+from tests.service.dead_letter_helpers import running_dead_letter_service
+from tests.service.durable_helpers import deploy_refunds, start_waiting_run
 from tests.service.issuer import Issuer
-from tests.service.letters_world import running_dead_letter_service
 from tests.service.messages import KEY
-from tests.service.rest_world import TOKEN, TOKEN_LINES, RestHarness, client_of, serving
+from tests.service.rest_harness import TOKEN, TOKEN_LINES, RestHarness, client_of, serving
 from tests.tinyserver import TinyServer
 
 

@@ -11,7 +11,7 @@ from service.consumer.settings import read
 from service.variables import SettingsError
 from tests.service.clients import Client
 from tests.service.messages import binary
-from tests.service.served import RABBITMQ
+from tests.service.server_process import RABBITMQ
 
 REQUIRED_VARIABLES = RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"}
 

@@ -17,10 +17,10 @@ from service.dead_letters.settings import read
 from service.variables import SettingsError
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
-from tests.service.letters_world import running_dead_letter_service
+from tests.service.dead_letter_helpers import running_dead_letter_service
 from tests.service.messages import BATCH, DELETE, NEWER, PLAN, STRUCTURED, binary
-from tests.service.rest_world import BEARER, bearer
-from tests.service.served import RABBITMQ
+from tests.service.rest_harness import BEARER, bearer
+from tests.service.server_process import RABBITMQ
 
 PATH = "/api/dlq"
 DEAD_LETTER = binary("order.created", {"order": 1}, subject="acme/hello", knativeerrorcode="504")

@@ -15,7 +15,7 @@ from kn_lambda.client import Service
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.output import Output
 from kn_lambda.settings import resolve_settings
-from tests.automation.durable.shop import SampleFunction, newer, renamed
+from tests.automation.durable.sample_function import SampleFunction, newer, renamed
 from tests.automation.tables import cases
 
 FAILS = "fails later 1 1 a2 KeyError: 'price'"

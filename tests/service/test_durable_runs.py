@@ -9,9 +9,9 @@ import pytest
 
 from kn_lambda.errors import Exit
 from tests.automation.fakes import START_EPOCH
-from tests.service.console_world import HOSTILE, assert_shows, deletion, page_text, signed_in
-from tests.service.durable_world import QUESTION, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
-from tests.service.rest_world import GATES, TOKEN_LINES, bearer, client_of
+from tests.service.console_helpers import HOSTILE, assert_shows, deletion, page_text, signed_in
+from tests.service.durable_helpers import QUESTION, REFUNDS, deploy_refunds, start_waiting_run, wait_for_state
+from tests.service.rest_harness import GATES, TOKEN_LINES, bearer, client_of
 
 PAGE = f"/console/functions/{REFUNDS}"
 

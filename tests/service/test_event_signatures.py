@@ -24,7 +24,7 @@ from tests.service.messages import (
     with_duplicate_header,
     with_headers,
 )
-from tests.service.rest_world import client_of
+from tests.service.rest_harness import client_of
 
 OTHER, NEW = ("whsec_" + base64.b64encode(key).decode() for key in (b"o" * 24, b"n" * 64))
 MODES = binary(), structured(), alone_in_a_batch()

@@ -4,9 +4,9 @@ from unittest.mock import Mock
 
 from automation.errors import DependencyUnavailable
 from automation.periodic_tasks import PeriodicTask
-from tests.automation.worlds import at
-from tests.service.console_world import assert_shows
-from tests.service.rest_world import client_of
+from tests.automation.factories import at
+from tests.service.console_helpers import assert_shows
+from tests.service.rest_harness import client_of
 
 ERROR = "failed to read a pod log: pod-a: no route to host"
 

@@ -8,7 +8,7 @@ from importlib.metadata import packages_distributions
 
 import pytest
 
-from tests.service.served import REQUIRED_VARIABLES, ROOT
+from tests.service.server_process import REQUIRED_VARIABLES, ROOT
 
 IMAGE_FOLDERS = set(re.findall(r"(?m)^COPY (\w+) /app/\1$", (ROOT / "Dockerfile").read_text()))
 """Our folders that the image has."""

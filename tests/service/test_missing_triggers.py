@@ -13,10 +13,10 @@ from automation.rollout_watcher import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from components import naming
 from service.app import create_app
 from state_storage.system import System
-from tests.automation import fakes, worlds
+from tests.automation import factories, fakes
 from tests.service.clients import settings_of_app
 from tests.service.messages import NEWER, structured
-from tests.service.rest_world import client_of
+from tests.service.rest_harness import client_of
 
 READY = {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 STARTING = {"metadata": {"creationTimestamp": "2100-01-01T00:00:00Z"}}
@@ -96,13 +96,13 @@ async def test_doctor_suggests_restore_that_creates_trigger(switched, terminal):
 
 
 def test_detects_deleted_trigger_within_seconds():
-    clock, cluster_triggers = Clock(), {worlds.FUNCTION.name: READY}
+    clock, cluster_triggers = Clock(), {factories.FUNCTION.name: READY}
     triggers = FunctionTriggers(cluster_triggers.get, clock)
-    triggers.require_ready(worlds.FUNCTION)
+    triggers.require_ready(factories.FUNCTION)
     cluster_triggers.clear()
     clock.seconds += TRIGGER_CACHE_SECONDS
     with pytest.raises(DependencyUnavailable, match="does not exist"):
-        triggers.require_ready(worlds.FUNCTION)
+        triggers.require_ready(factories.FUNCTION)
 
 
 @pytest.mark.parametrize(("last_seen", "is_held"), [(READY, False), (None, True)])
@@ -110,6 +110,6 @@ def test_uses_last_trigger_state_without_api_server(last_seen, is_held):
     triggers = FunctionTriggers(
         lambda name: fakes.raise_unavailable() if clock.seconds else last_seen, clock := Clock()
     )
-    triggers.check_delivery_cached(worlds.FUNCTION)
+    triggers.check_delivery_cached(factories.FUNCTION)
     clock.seconds += 3600
-    assert bool(triggers.check_delivery_cached(worlds.FUNCTION)) == is_held
+    assert bool(triggers.check_delivery_cached(factories.FUNCTION)) == is_held

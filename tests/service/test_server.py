@@ -19,11 +19,11 @@ from service import __main__ as program
 from service.http_settings import TlsSettings, read_http
 from service.server import _KEEP_ALIVE_SECONDS, Certificate, CertificateUnusable, Server
 from service.variables import Variables
-from tests.authority import issue
 from tests.automation.tables import cases
+from tests.certificate_authority import issue
 from tests.service.clients import eventually
 from tests.service.messages import CALL, binary
-from tests.service.served import REQUIRED_VARIABLES, Process
+from tests.service.server_process import REQUIRED_VARIABLES, Process
 from tests.waiting import wait_for
 
 HEADERS = binary(CALL)["headers"]

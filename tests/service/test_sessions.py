@@ -20,10 +20,10 @@ from service.sign_in_links import create_link
 from service.tokens import Holder, Tokens
 from tests.automation.tables import cases
 from tests.service.clients import Client, Clock, eventually
-from tests.service.console_world import PAGES, assert_shows, browser_of, sign_in
+from tests.service.console_helpers import PAGES, assert_shows, browser_of, sign_in
 from tests.service.issuer import EC, OTHER, RSA
 from tests.service.messages import DELETE
-from tests.service.rest_world import TOKEN, bearer
+from tests.service.rest_harness import TOKEN, bearer
 
 
 async def test_pages_without_session_show_sign_in_form(stranger):

@@ -14,7 +14,7 @@ from service.http_settings import IdentitySettings
 from service.settings import read
 from service.variables import SettingsError
 from tests.automation.tables import cases
-from tests.service.served import REQUIRED_VARIABLES, ROOT
+from tests.service.server_process import REQUIRED_VARIABLES, ROOT
 
 BROKER = "http://knative-lambda-broker-dev-broker-ingress.knative-lambda-dev.svc.cluster.local"
 SERVICE = "http://knative-lambda-builder.knative-lambda-dev.svc.cluster.local"

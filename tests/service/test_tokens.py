@@ -25,7 +25,7 @@ from service.tokens import Tokens
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
 from tests.service.clients import Clock, error_text
-from tests.service.durable_world import REFUNDS, begin, start_waiting_run
+from tests.service.durable_helpers import REFUNDS, begin, start_waiting_run
 from tests.service.messages import (
     NEWER,
     PLAN,
@@ -35,7 +35,7 @@ from tests.service.messages import (
     structured,
     with_headers,
 )
-from tests.service.rest_world import GATES, OTHER, TOKEN, bearer, client_of
+from tests.service.rest_harness import GATES, OTHER, TOKEN, bearer, client_of
 
 AWS = "/2025-12-01"
 

@@ -22,7 +22,7 @@ from tests.automation.tables import cases
 from tests.service.clients import Client, settings_of_app
 from tests.service.messages import COMPLETE, NOTICE, SPAN_ID, START, TRACE, TRACE_ID, binary
 from tests.service.otlp import Collector, values
-from tests.service.served import REQUIRED_VARIABLES
+from tests.service.server_process import REQUIRED_VARIABLES
 
 IDS = {"third_party_id": "tp1", "parser_id": "p1"}
 UNSAMPLED = TRACE.removesuffix("01") + "00"

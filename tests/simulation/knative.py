@@ -8,7 +8,7 @@ from automation.ports import Admissions
 from components.manifests.function import CANARY_TAG, ROLLOUT
 from kubernetes_client.rest import Unreachable
 from tests.automation import fakes
-from tests.automation.clusters import Cluster
+from tests.automation.fake_cluster import Cluster
 
 
 def container_of(template):

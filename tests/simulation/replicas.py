@@ -25,7 +25,7 @@ from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from state_storage.stack_files import Storage, StorageOptions
 from state_storage.stack_names import StackRef
-from tests.automation import environments, fakes, memory
+from tests.automation import environments, fakes, memory_stores
 from tests.automation.conftest import SETTINGS, WRAPPERS, Registry
 from tests.simulation.bucket import Bucket, BucketClient
 from tests.simulation.faults import Client, Network
@@ -51,9 +51,9 @@ class Platform:
         functions = FunctionSettings(domain="fn.example.com")
         self.settings = environments.settings(**SETTINGS, functions=functions, gates=gates)
         self.bucket, self.knative = Bucket(scheduler), Knative(self.outside)
-        self.store, self.objects = Contexts(self.settings.context_bucket), memory.MemoryObjects()
+        self.store, self.objects = Contexts(self.settings.context_bucket), memory_stores.MemoryObjects()
         self.replay_tests, self.broker = ReplayTests(self.outside), Broker()
-        self.turns = defaultdict(memory.MemoryScanCursor)
+        self.turns = defaultdict(memory_stores.MemoryScanCursor)
         self.stack = StackRef(self.settings.project, FUNCTION.stack)
         self._parsed = None, Checkpoint(self.stack, {}, None), FunctionState(function=FUNCTION)
         self._pods = itertools.count(1)
@@ -144,7 +144,7 @@ def _connect(platform, process):
         objects=platform.objects,
         images=Registry(),
         builds=api,
-        build_logs=memory.MemoryLogs(),
+        build_logs=memory_stores.MemoryLogs(),
         services=api,
         pod_logs=fakes.Pods(),
         jobs=Client(platform.replay_tests, network, _UNAVAILABLE, create="POST test", begin="PATCH test"),
@@ -168,7 +168,7 @@ def _recorded_invocation(process):
     )
 
 
-class Contexts(memory.MemoryStore):
+class Contexts(memory_stores.MemoryStore):
     def client(self, network):
         client = Client(self, network, _UNAVAILABLE, keys="LIST contexts", remove_context="DELETE context")
 

@@ -16,8 +16,8 @@ from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import World
+from tests.automation.factories import dry
 from tests.automation.tables import cases
-from tests.automation.worlds import dry
 
 NEW_CODE = b"def handler(event):\n    return 2\n"
 IMAGE = "registry.test/other:1"

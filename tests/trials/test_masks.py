@@ -7,7 +7,7 @@ import pytest
 
 from components.manifests.kept_calls import HistorySettings
 from runtimes.python.wrapper.text_search import Replacer
-from tests.trials.test_kept_calls import ORDER
+from tests.trials.test_recorded_invocations import ORDER
 
 MAIL, OTHER = "one@example.org", "two@example.org"
 

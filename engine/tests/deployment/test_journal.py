@@ -16,7 +16,7 @@ import pytest
 
 from engine import Engine, StackRef
 from engine.tests.fake import Thing, World
-from engine.tests.memory import MemoryBackend
+from engine.tests.memory_backend import MemoryBackend
 from tests import states
 
 STACK = StackRef("proj", "dev")

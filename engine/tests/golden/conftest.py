@@ -15,8 +15,8 @@ from emulator.apiserver.server import ApiServer
 from emulator.apiserver.store import Store
 from emulator.apiserver.tokens import Tokens
 from engine.kubernetes import KubernetesProviders
+from engine.tests.golden.golden_stack import GoldenStack, recorded
 from engine.tests.golden.program import to_namespace
-from engine.tests.golden.site import GoldenStack, recorded
 from kubernetes_client.rest import Client
 
 

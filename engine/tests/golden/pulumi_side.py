@@ -11,8 +11,8 @@ from typing import Any
 
 from pulumi import automation
 
+from engine.tests.golden.golden_stack import PASSPHRASE, STACK
 from engine.tests.golden.program import from_namespace, program
-from engine.tests.golden.site import PASSPHRASE, STACK
 
 _SAME = {"same", "refresh"}
 

@@ -10,8 +10,8 @@ from engine.kubernetes import KubernetesProviders
 from engine.tests.golden.compare import Json, golden_steps
 from engine.tests.golden.conftest import Cluster, MakeSite
 from engine.tests.golden.edits import MORE_EDITS
+from engine.tests.golden.golden_stack import STACK, GoldenStack
 from engine.tests.golden.program import from_namespace, program
-from engine.tests.golden.site import STACK, GoldenStack
 from tests.on_the_path import needs
 
 pytestmark = [

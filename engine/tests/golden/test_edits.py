@@ -15,8 +15,8 @@ import pytest
 from engine.results import PreviewResult, UpdateResult
 from engine.tests.golden.compare import Json, comparable, differences, golden_steps
 from engine.tests.golden.conftest import MakeSite
+from engine.tests.golden.golden_stack import PARTS, ROWS, STACK, GoldenStack
 from engine.tests.golden.program import from_namespace, program
-from engine.tests.golden.site import PARTS, ROWS, STACK, GoldenStack
 
 PULUMI_FAILURES: dict[tuple[str, str], str] = {
     ("service/port-changed", "preview"): (

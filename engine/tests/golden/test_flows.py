@@ -14,8 +14,8 @@ from engine.kubernetes import KubernetesProviders
 from engine.tests.golden.compare import Json, comparable, differences, golden_steps
 from engine.tests.golden.conftest import MakeSite
 from engine.tests.golden.edits import await_image
+from engine.tests.golden.golden_stack import FLOWS, PASSPHRASE, STACK, GoldenStack, recorded
 from engine.tests.golden.program import from_namespace, program
-from engine.tests.golden.site import FLOWS, PASSPHRASE, STACK, GoldenStack, recorded
 from kubernetes_client.rest import NotFound
 
 SAME: Json = {"changes": {"same": 28}, "steps": []}

@@ -14,9 +14,9 @@ from components.settings.storage import StorageSettings
 from tests import emulated_aws
 from tests.automation.conftest import DIGEST
 from tests.automation.environments import settings
+from tests.automation.factories import approving, dry
 from tests.automation.failing_proxy import proxy
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import approving, dry
 
 ACCOUNT, REGION = "123456789012", "eu-west-1"
 REGISTRY = f"{ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com"

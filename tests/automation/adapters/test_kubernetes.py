@@ -25,8 +25,8 @@ from kubernetes_client.kubeconfig import Source, connect
 from kubernetes_client.rest import Client
 from monitor.events import Message
 from tests.automation.environments import settings
+from tests.automation.factories import NOW
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import NOW
 from tests.emulator.objectstore.conftest import serving
 from tests.tinyserver import Response
 

@@ -21,8 +21,8 @@ from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings
 from tests.automation.environments import settings
+from tests.automation.factories import FUNCTION
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import FUNCTION
 from tests.on_the_path import needs
 from tests.tinyserver import Response
 from tests.waiting import wait_for

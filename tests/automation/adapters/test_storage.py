@@ -19,7 +19,7 @@ from components.settings.builds import BuildSettings
 from emulator.objectstore import ObjectStore
 from monitor.failures import Exit, Reason, classify
 from tests.automation.failing_proxy import proxy
-from tests.automation.memory import MemoryObjects, MemoryStore
+from tests.automation.memory_stores import MemoryObjects, MemoryStore
 from tests.automation.storage import CONTEXTS, s3_settings
 from tests.automation.tables import cases, expect_error
 from tests.emulator.objectstore.conftest import client as client_of

@@ -13,9 +13,9 @@ from automation.calls.invoker import ProcessExits
 from automation.runs.record import FAILED, FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from automation.runs.store import RunStore
 from tests.automation.conftest import Clock
-from tests.automation.memory import MemoryObjects, MemoryScanCursor
+from tests.automation.factories import FUNCTION, NOW, at
+from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases
-from tests.automation.worlds import FUNCTION, NOW, at
 
 
 async def test_hanging_dependency_does_not_block_others(monkeypatch):

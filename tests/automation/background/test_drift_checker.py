@@ -11,11 +11,11 @@ from automation.background.drift_checker import MINUTE, Action, DriftChecker, se
 from automation.events.model import Kind
 from automation.periodic_tasks import Position
 from components.settings.drift import DriftSettings
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.fakes import raise_unavailable
-from tests.automation.memory import MemoryScanCursor
+from tests.automation.memory_stores import MemoryScanCursor
+from tests.automation.outbox_harness import EmittingWorld, validated_data
 from tests.automation.tables import cases
-from tests.automation.telling import EmittingWorld, validated_data
 
 
 @pytest.fixture
@@ -65,7 +65,7 @@ async def test_drift_is_reported_until_restored(world):
         f"{resource['kind']} {resource['change']}" for resource in world.describe()["drift"]["resources"]
     ]
     assert (changes, "ConfigMap" in world.cluster.kinds()) == (["ConfigMap gone", "Trigger changed"], False)
-    assert world.describe()["drift"]["found_at"] == worlds.NOW.isoformat()
+    assert world.describe()["drift"]["found_at"] == factories.NOW.isoformat()
     world.cluster.objects |= before
     checking.check(world.function)
     _, grown, restored = emitted(world, "drifted", "restored")
@@ -122,7 +122,7 @@ def test_checks_are_rate_limited_round_robin():
     cursor, checked = Position(), []
     for seconds in (0, 29, 30, 60, 3600):
         cursor, due = select_due_stacks(
-            cursor, lambda last: [name for name in "abcde" if name > last], 2, worlds.at(seconds)
+            cursor, lambda last: [name for name in "abcde" if name > last], 2, factories.at(seconds)
         )
         checked.append("".join(due))
     assert checked == ["ab", "", "c", "d", "ea"], "after a pause, those of one minute"
@@ -133,7 +133,7 @@ async def test_restore_applies_new_settings_only_on_renew(world):
     world.destination.has = raise_unavailable
     world.reconfigure(broker_name="newer")
     for renew in (False, True):
-        restoration = await world.automation.restore(world.function, worlds.meta(), renew=renew)
+        restoration = await world.automation.restore(world.function, factories.meta(), renew=renew)
         assert (restoration.action, restoration.has_image) == (Action.NONE, None)
         assert (world.cluster.the("Trigger")["spec"]["broker"] == "newer") == renew
 

@@ -13,8 +13,8 @@ from components.manifests import rescan
 from components.manifests.containers import plain_values
 from components.settings.scan import ALLOW, ScanSettings
 from tests.automation.fakes import JobCluster
+from tests.automation.outbox_harness import EmittingWorld, validated_data
 from tests.automation.tables import cases
-from tests.automation.telling import EmittingWorld, validated_data
 from tests.monitor.trivy_report import install_fake_trivy, report, vulnerability
 
 OPENSSL, CURL = vulnerability("CVE-1", "CRITICAL", "3.0.2"), vulnerability("CVE-2", "HIGH", package="curl")

@@ -13,12 +13,12 @@ from automation.logs import sources
 from automation.logs.sources import BucketLogStore
 from automation.runs.store import Query, RunStore
 from tests.automation.conftest import Clock
+from tests.automation.factories import FUNCTION
 from tests.automation.fakes import START_EPOCH, Pods, stamp
 from tests.automation.logs.test_function_logs import state
 from tests.automation.logs.test_lines import failed
-from tests.automation.memory import MemoryObjects, MemoryScanCursor
+from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases
-from tests.automation.worlds import FUNCTION
 
 
 class CollectorHarness(Pods):

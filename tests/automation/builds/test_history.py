@@ -14,13 +14,13 @@ from automation.events.model import FunctionId
 from automation.functions.state import BuildStatus, BuiltImage
 from automation.outbox import cloudevents
 from components.settings.storage import StorageSettings
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.conftest import CODE, DIGEST, World
 from tests.automation.environments import settings
+from tests.automation.factories import NOW, at, dry
 from tests.automation.fakes import raise_unavailable
-from tests.automation.memory import MemoryObjects
+from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import NOW, at, dry
 
 IMAGE, LOG = f"registry.test/knative-lambdas@{DIGEST}", b"INFO[0000] one\nERROR two\n"
 KILLED = {"message": "killed", "exit_code": 137}
@@ -103,7 +103,7 @@ async def test_lists_are_sorted_and_filtered(world):
 
 
 def test_reads_newer_entries_and_rejects_invalid():
-    entry = archive.entry_of(worlds.FUNCTION, worlds.broken().build)
+    entry = archive.entry_of(factories.FUNCTION, factories.broken().build)
     newer = json.dumps({**json.loads(archive.dump_entry(entry)), "weight": 1})
     assert archive.load_entry(newer.encode()) == entry
     with expect_error("invalid build record", ValueError):
@@ -113,7 +113,7 @@ def test_reads_newer_entries_and_rejects_invalid():
 def test_image_lookup_is_tenant_scoped():
     objects, built = MemoryObjects(), BuiltImage(image=IMAGE, began_at=NOW, below_code="hash")
     images = archive.BuiltImages(objects)
-    images.after(worlds.running(), replace(worlds.running(), built=built), None)
+    images.after(factories.running(), replace(factories.running(), built=built), None)
     assert images.find("tp1", "hash").image == IMAGE
     assert (images.find("other", "hash"), images.find("tp1", "another")) == (None, None)
     objects.get = raise_unavailable
@@ -122,10 +122,10 @@ def test_image_lookup_is_tenant_scoped():
 
 # Spans.
 
-RUNNING = replace(worlds.build(), started_at=at(-60), traceparent="parent")
+RUNNING = replace(factories.build(), started_at=at(-60), traceparent="parent")
 WAITED = replace(RUNNING, queued_at=at(-90))
-SUCCESS = worlds.complete(time=at(-2), duration_seconds=40.0)
-CLOCK_AHEAD = worlds.complete(time=at(1), duration_seconds=62.0)
+SUCCESS = factories.complete(time=at(-2), duration_seconds=40.0)
+CLOCK_AHEAD = factories.complete(time=at(1), duration_seconds=62.0)
 STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
 
 
@@ -138,9 +138,9 @@ STEPS = {"wait for pod": (-60, -42), "run kaniko": (-42, -2), "report": (-2, 0)}
         {"wait for build slot": (-100, -60), **STEPS},
     ),
     node_ahead=(RUNNING, CLOCK_AHEAD, {"wait for pod": (-60, -60), "run kaniko": (-60, 0), "report": (0, 0)}),
-    no_times_told=(RUNNING, worlds.complete(), {}),
-    cancelled=(WAITED, worlds.cancel(), {"wait for build slot": (-90, -60)}),
-    never_ran=(RUNNING, worlds.failed(duration_seconds=5.0, reason="image_pull"), {}),
+    no_times_told=(RUNNING, factories.complete(), {}),
+    cancelled=(WAITED, factories.cancel(), {"wait for build slot": (-90, -60)}),
+    never_ran=(RUNNING, factories.failed(duration_seconds=5.0, reason="image_pull"), {}),
 )
 def test_spans_exist_for_timed_steps(build, event, steps):
     spans = [(step.name, step.began, step.ended) for step in history.build_steps(build, event, NOW)]
@@ -153,7 +153,7 @@ def test_spans_exist_for_timed_steps(build, event, steps):
     (None, "deleted", ""),
 )
 def test_build_span_is_recorded_at_end(end, status, failure):
-    tracer, before = Mock(), replace(worlds.building(), build=RUNNING)
+    tracer, before = Mock(), replace(factories.building(), build=RUNNING)
     for build in (RUNNING, end):
         history.record_spans(tracer, before, replace(before, build=build), None, NOW)
     (span,) = (call.kwargs for call in tracer.past.call_args_list)

@@ -19,8 +19,8 @@ from automation.builds.logs import (
 from automation.errors import DependencyUnavailable
 from automation.ports import LiveLog
 from state_storage.system import REAL
-from tests.automation import worlds
-from tests.automation.memory import MemoryLogs, MemoryObjects, MemoryStream
+from tests.automation import factories
+from tests.automation.memory_stores import MemoryLogs, MemoryObjects, MemoryStream
 from tests.automation.tables import cases, expect_error
 
 WORDS = st.lists(st.sampled_from([b"a", b"\r", b"\n", b"\r\n", b"step"]))
@@ -66,7 +66,7 @@ def test_long_log_keeps_tail_and_omitted_count():
     assert stored_tail(log, 20) == b"[98 earlier lines are left out]\nline 99\nline 100\n"
 
 
-RUNNING = entry_of(worlds.FUNCTION, worlds.build())
+RUNNING = entry_of(factories.FUNCTION, factories.build())
 FAILED = replace(RUNNING, status="failed", reason="oom")
 AGAIN = replace(RUNNING, image_uri="registry.test/x:2")
 LOG, LINES = b"one\ntwo\nthree\n", ["1 one", "2 two", "3 three"]

@@ -14,10 +14,10 @@ from automation.functions.state import CodeRequest
 from components.manifests.function import METRICS_PATH
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.conftest import CODE, WRAPPERS
 from tests.automation.environments import settings
-from tests.automation.memory import MemoryStore
+from tests.automation.memory_stores import MemoryStore
 from tests.automation.tables import cases, expect_error
 
 SHARED, OWN = "global/parser/parser1/", "third-party/tp1/parser/parser1/"
@@ -31,7 +31,7 @@ def prepare_build(files, **build):
     """Return the build of an event, with these objects in the bucket."""
     store = MemoryStore()
     store.objects = {("code", key): data for key, data in files.items()}
-    preparation = prepare(CodeRequest(event=worlds.start()), store, environment(**build), WRAPPERS)
+    preparation = prepare(CodeRequest(event=factories.start()), store, environment(**build), WRAPPERS)
     preparation.close()
     return preparation.build
 
@@ -57,7 +57,7 @@ def test_source_location_follows_setting(place, folders, chosen):
     ("contexts", "build-context/parser1/tp1/code/0123", True),
 )
 def test_isolated_tenants_may_use_only_own_code(bucket, key, is_own):
-    event = worlds.start(source_bucket=bucket, source_prefix=key)
+    event = factories.start(source_bucket=bucket, source_prefix=key)
     assert source_locations(event, environment(source_place="shared"))[0].key == key
     with expect_error("" if is_own else f"allowed: {OWN}"):
         assert source_locations(event, environment(source_place="own"))[0].key == key

@@ -11,9 +11,9 @@ from automation.events.model import FunctionId
 from automation.ports import Admissions, Reservation
 from components.settings.builds import BuildSettings
 from tests.automation.conftest import CODE, World
+from tests.automation.factories import dry
 from tests.automation.fakes import raise_unavailable
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import dry
 
 OTHER = FunctionId("tp2", "p1")
 

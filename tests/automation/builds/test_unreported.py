@@ -9,11 +9,11 @@ from automation.functions.program import build_args
 from automation.ports import BuildObjects
 from components.manifests import kaniko
 from components.settings.scan import ScanSettings
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.conftest import DIGEST
 from tests.automation.environments import settings
+from tests.automation.factories import NOW, at
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW, at
 
 
 def ago(seconds):
@@ -67,10 +67,10 @@ class Observer:
 
 
 def job(**environment):
-    return kaniko.job(build_args(worlds.building(), worlds.build(), settings(**environment)))
+    return kaniko.job(build_args(factories.building(), factories.build(), settings(**environment)))
 
 
-def finder(observer, latest=lambda function: worlds.build()):
+def finder(observer, latest=lambda function: factories.build()):
     return UnreportedBuilds(observer, latest, lambda: NOW)
 
 
@@ -117,7 +117,7 @@ def test_report_ends_build_and_is_idempotent(code, status, detail, world):
 def test_report_waits_for_record_and_broker():
     """A process that stalls between applying and recording leaves a Job without a record."""
     observer, records = Observer(job(), ended(0)), iter([None])
-    unreported = finder(observer, lambda function: next(records, worlds.build()))
+    unreported = finder(observer, lambda function: next(records, factories.build()))
     assert (unreported.round(), unreported.round(lambda: True)) == (0, 0)
     observer.broker_is_away = True
     assert unreported.round() == 0

@@ -16,14 +16,14 @@ from automation.runs.store import Query, RunStore
 from components.manifests import job_run
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.conftest import Clock
 from tests.automation.environments import settings
 from tests.automation.fakes import JobCluster
-from tests.automation.memory import MemoryObjects, MemoryScanCursor
+from tests.automation.memory_stores import MemoryObjects, MemoryScanCursor
 from tests.automation.tables import cases, expect_error
 
-RUN = run_id(worlds.FUNCTION, "shop", "e1")
+RUN = run_id(factories.FUNCTION, "shop", "e1")
 FIRST, SECOND = f"run-{RUN}-1", f"run-{RUN}-2"
 PERMANENT_FAILURE = {"status": 422, "error": {"code": "RUNTIME_ERROR", "message": "no"}}
 UNAVAILABLE = DependencyUnavailable("it does not answer")
@@ -35,7 +35,7 @@ class JobHarness:
     def __init__(self):
         self.cluster, self.clock, self.cursor = JobCluster(), Clock(), MemoryScanCursor()
         self.store = RunStore(MemoryObjects(), self.clock)
-        self.state = replace(worlds.running(), jobs=JobLimits())
+        self.state = replace(factories.running(), jobs=JobLimits())
         self.runs = self.runs_with()
         self.watcher = self.replica()
 
@@ -155,7 +155,7 @@ def test_tenants_are_scheduled_fairly(idle):
 def test_rejects_run_when_tenant_queue_is_full(world, monkeypatch):
     monkeypatch.setattr(job_runs, "MAX_WAITING", 4)
     world.start("e2")
-    world.clock.now = worlds.at(60)
+    world.clock.now = factories.at(60)
     with pytest.raises(Saturated):
         world.start("one more")
     assert world.start("of another", "tp2")
@@ -173,7 +173,7 @@ def test_cancelled_run_can_be_retried(world):
     world.round()
     assert [bool(world.runs.cancel(world.run, "ann")) for _ in range(2)] == [True, False]
     assert (world.run.state, world.cluster.all) == ("cancelled", {})
-    world.clock.now = worlds.at(60)
+    world.clock.now = factories.at(60)
     world.runs.retry(world.run, "ben")
     world.round()
     assert (world.run.state, list(world.cluster.all)) == ("running", [SECOND])

@@ -24,8 +24,8 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.parser import parse
 from components.function import FunctionArgs
 from components.manifests.function import start_trigger
+from tests.automation.factories import NOW
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW
 from tests.tinyserver import Response, TinyServer
 
 EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}

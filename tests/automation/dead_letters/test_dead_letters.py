@@ -18,8 +18,8 @@ from automation.dead_letters.model import MAX_ATTRIBUTES_BYTES, Visit, parse_dea
 from automation.dead_letters.views import CAUSES
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED
+from tests.automation.factories import NOW, at
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW, at
 
 EVENT = {"specversion": "1.0", "id": "e-1", "source": "network.notifi.acme", "type": "order.created"}
 

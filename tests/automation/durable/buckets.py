@@ -1,7 +1,7 @@
 """An in-memory bucket with fault injection."""
 
 from automation.errors import DependencyUnavailable
-from tests.automation.memory import MemoryObjects
+from tests.automation.memory_stores import MemoryObjects
 
 
 class Bucket(MemoryObjects):

@@ -15,7 +15,7 @@ from automation.events.configuration import EMPTY_CONFIGURATION
 from automation.events.model import FunctionId
 from automation.runs.record import run_id
 from tests.automation.durable.entries import LocalRun
-from tests.automation.durable.shop import DURABLE, SHIP, SampleFunction, newer
+from tests.automation.durable.sample_function import DURABLE, SHIP, SampleFunction, newer
 from tests.automation.tables import cases
 
 CONTINUES, BREAKS, SKIPS = Kind.CONTINUES, Kind.BREAKS, Kind.SKIPS

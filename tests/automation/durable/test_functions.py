@@ -15,7 +15,7 @@ from automation.events.model import EventMeta, Invocation, JsonText
 from automation.outbox.outbox import EventRejected
 from automation.runs.store import Query
 from tests.automation.durable.handlers import Client, until, waiting_callbacks
-from tests.automation.durable.shop import SHIP, SampleFunction
+from tests.automation.durable.sample_function import SHIP, SampleFunction
 from tests.automation.tables import cases
 
 UNAVAILABLE = DependencyUnavailable("the storage is away")

@@ -13,7 +13,7 @@ from service import durable_sdk_api
 from service.route_policy import CONTROL_PLANE_ROUTES
 from service.routing import build_routes
 from tests.automation.durable import handlers, replica
-from tests.automation.memory import MemoryObjects
+from tests.automation.memory_stores import MemoryObjects
 from tests.service.clients import Client
 
 

@@ -13,7 +13,7 @@ from automation.events.types import LEGACY, NEWER, PING, TYPES, convert
 from automation.functions.pod_status import event_lines
 from components.settings.scan import SEVERITIES
 from monitor.scan import failure_result
-from tests.automation.events.reading import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read
+from tests.automation.events.parsing import COMPLETE, DIGEST, DONE, IDS, START, problem, problems, read
 from tests.automation.tables import cases, expect_error
 
 ACME, NAME, CALLED = FunctionId("acme", "greeter"), {"name": "acme/greeter"}, {"functionName": "acme/greeter"}

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 from automation.events.scan_policy import Finding, Scan, check_scan
 from components.settings.scan import ALLOW, ScanSettings
-from tests.automation import worlds
-from tests.automation.functions.stories import Function, built, rollback, start
+from tests.automation import factories
+from tests.automation.functions.scenarios import Function, built, rollback, start
 from tests.automation.tables import cases
 
 HIGH, LENIENT = ScanSettings(severity="HIGH"), ScanSettings(severity="HIGH", missing=ALLOW)
@@ -27,12 +27,12 @@ CLEAN, BROKEN = Scan(status="complete", counts={"MEDIUM": 9}), Scan(status="fail
     (ScanSettings(severity="HIGH", ignore_unfixed=True), BAD, "vulnerabilities"),
 )
 def test_blocked_image_keeps_current_revision(policy, scan, reason):
-    after = Function(worlds.updating()).after(built(scan=scan), scan_policy=policy)
+    after = Function(factories.updating()).after(built(scan=scan), scan_policy=policy)
     build, is_refused = after.state.build, bool(reason)
     assert (build.reason, after.reply.fields.get("reason", "")) == (reason, reason)
-    assert (build.scan, build.digest) == (scan, worlds.DIGEST)
+    assert (build.scan, build.digest) == (scan, factories.DIGEST)
     assert (after.reply.status == "refused", "keeps running" in after.reply.message) == (is_refused,) * 2
-    assert (after.revision == worlds.deployment(), build.status == "failed") == (is_refused,) * 2
+    assert (after.revision == factories.deployment(), build.status == "failed") == (is_refused,) * 2
 
 
 def test_rejection_summarizes_findings():
@@ -51,6 +51,6 @@ def test_keeps_worst_findings_and_allows_rollback():
     assert (rejected.revision, rejected.state.build.scan.findings) == (None, many[:10])
     assert rejected.after(start(), built(scan=CLEAN), scan_policy=HIGH).reply.status == "service_created"
     assert (
-        Function(worlds.with_three_revisions()).after(rollback(), scan_policy=HIGH).reply.status
+        Function(factories.with_three_revisions()).after(rollback(), scan_policy=HIGH).reply.status
         == "rolled_back"
     )

@@ -17,9 +17,9 @@ from automation.events.configuration import (
 )
 from automation.functions.plan_model import Plan
 from automation.functions.plan_summary import summarize_plan
-from tests.automation import worlds
-from tests.automation.events import reading
-from tests.automation.events.reading import DIGEST
+from tests.automation import factories
+from tests.automation.events import parsing
+from tests.automation.events.parsing import DIGEST
 from tests.automation.tables import cases
 
 DEPLOY, UPDATE = "io.knative.lambda.command.function.deploy", "io.knative.lambda.command.service.update"
@@ -32,11 +32,11 @@ def data(spec):
 
 
 def read(sections):
-    return reading.read(DEPLOY, data(SPEC | sections))
+    return parsing.read(DEPLOY, data(SPEC | sections))
 
 
 def problems(sections):
-    return reading.problems(DEPLOY, data(SPEC | sections))
+    return parsing.problems(DEPLOY, data(SPEC | sections))
 
 
 def source(kind, **block):
@@ -158,7 +158,7 @@ def test_parses_all_subscription_forms(sections, entries):
     ({"scaling": {"maxReplicas": 3}}, {"min_scale", "max_scale"}),
 )
 def test_update_affects_only_given_sections(sections, said):
-    event = reading.read(UPDATE, data(sections))
+    event = parsing.read(UPDATE, data(sections))
     assert (event.has_source, event.said & {"durable", "http", "env", "secrets", *SIZES}) == (False, said)
 
 
@@ -249,7 +249,7 @@ def test_errors_list_allowed_values(sections, told):
 
 def test_flags_win_over_the_file():
     file, flags = {"env": [secret("A"), secret("B")]}, {"env": {"A": "1"}, "scaling": {"maxReplicas": 3}}
-    configuration = reading.read(UPDATE, data({}) | {"layers": {"file": file, "flags": flags}}).configuration
+    configuration = parsing.read(UPDATE, data({}) | {"layers": {"file": file, "flags": flags}}).configuration
     assert (
         configuration.env,
         [variable.name for variable in configuration.secrets],
@@ -259,21 +259,21 @@ def test_flags_win_over_the_file():
 
 @cases("memory", ["env.A"], {"env.A": 1})
 def test_unset_accepts_only_known_settings(wrong):
-    message = reading.problem(UPDATE, data({}) | {"layers": {"unset": ["env.A", wrong]}})
+    message = parsing.problem(UPDATE, data({}) | {"layers": {"unset": ["env.A", wrong]}})
     assert message.endswith("allowed: scaling.minReplicas, scaling.maxReplicas, runtime.handler, env.NAME")
 
 
 def test_errors_are_reported_together_once():
     wrong = {"scaling": {"minReplicas": -1}, "timeoutSeconds": 0, "env": {"1A": ""}}
-    assert len(reading.problems(DEPLOY, data(wrong))) == 4
+    assert len(parsing.problems(DEPLOY, data(wrong))) == 4
     assert [len(problems(section)) for section in (source("git"), handler(""), {"connections": 1})] == [
         1,
         1,
         1,
     ]
-    assert reading.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
+    assert parsing.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
     half = data(SPEC) | {"metadata": {"organizationId": "acme"}}
-    assert reading.problem(DEPLOY, half).startswith("metadata.parserId: missing")
+    assert parsing.problem(DEPLOY, half).startswith("metadata.parserId: missing")
 
 
 @cases("a", "\u00e4", "\U0001f600")
@@ -317,7 +317,9 @@ SHOP = {"type": ["a", "b"], "source": "shop", "filters": [{"cesql": "EXISTS vip"
     ({"on": ["order.sent", "same"]}, {"on": ["same"]}, "events: unsubscribes from order.sent"),
 )
 def test_plan_lists_only_spec_changes(old, new, line):
-    deployments = (replace(worlds.deployment(), configuration=read(one).configuration) for one in (old, new))
-    before, after = (replace(worlds.running(), deployment=one) for one in deployments)
+    deployments = (
+        replace(factories.deployment(), configuration=read(one).configuration) for one in (old, new)
+    )
+    before, after = (replace(factories.running(), deployment=one) for one in deployments)
     lines = summarize_plan(before, after, after, Plan(version="", steps=()), None)
     assert [f"{one.about}: {one.text}" for one in lines] == [line]

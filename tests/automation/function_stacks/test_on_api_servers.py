@@ -24,7 +24,7 @@ from tests.automation.environments import settings
 from tests.automation.functions.test_function_program import BUILD, DEPLOYMENT, STATE
 from tests.automation.tables import cases
 from tests.cluster.server import Server, declared_objects
-from tests.emulator.apiserver.running import local_server
+from tests.emulator.apiserver.server_thread import local_server
 
 STACK, CONFIG, BUILDING = "fn-t1-p1", "lambda-t1-p1-config", replace(STATE, build=BUILD)
 CONFIG_MAP = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": CONFIG}}

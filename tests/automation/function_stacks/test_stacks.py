@@ -23,7 +23,7 @@ from state_storage.folder import FileBackend
 from state_storage.stack_files import Storage, StorageOptions
 from state_storage.stack_names import StackRef
 from state_storage.system import REAL
-from tests.automation.clusters import Cluster
+from tests.automation.fake_cluster import Cluster
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases, expect_error
 from tests.on_the_path import needs

@@ -10,9 +10,9 @@ from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings
 from components.settings.storage import StorageSettings
 from tests.automation.environments import settings
-from tests.automation.functions.stories import configure
+from tests.automation.factories import DIGEST, REPOSITORY, complete, deploy
+from tests.automation.functions.scenarios import configure
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import DIGEST, REPOSITORY, complete, deploy
 
 TENANT_CONNECTIONS = {name: {"to": "10.0.0.0/8:80", "thirdParties": [name]} for name in ("acme", "bank")}
 CONNECTIONS = json.dumps({"orders-db": "postgres.data.svc:5432", **TENANT_CONNECTIONS})

@@ -11,9 +11,9 @@ from automation.functions.plan_summary import summarize_plan
 from automation.functions.state import Author, BuildStatus, HandledEvent, Rollout
 from components.manifests.function_connections import labels
 from components.settings.approval_rules import parse
-from tests.automation import worlds
+from tests.automation import factories
+from tests.automation.factories import NOW
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW
 
 
 def step(op="replace", kind="Service", before=None, after=None):
@@ -131,7 +131,7 @@ def test_code_diff_is_size_limited():
     assert shown == [(None, 1), (["@@", "+1"], 1), (None, None)]
 
 
-GROWN = worlds.with_three_revisions()
+GROWN = factories.with_three_revisions()
 REFUSED = HandledEvent(source="s", id="e", type="t", at=NOW, status="rejected")
 
 
@@ -144,7 +144,7 @@ def test_plan_id_depends_only_on_visible_changes():
         id_of(),
         id_of(after=replace(GROWN, configuration=Configuration(max_scale=9))),
         id_of(after=replace(GROWN, rollout=Rollout(policy=RolloutPolicy(), percent=40, began_at=NOW))),
-        id_of(before=replace(GROWN, build=worlds.build("v2"))),
+        id_of(before=replace(GROWN, build=factories.build("v2"))),
         id_of(before=replace(GROWN, handled=(REFUSED,))),
         id_of(planned=updating(service(), service(cpu="2"))),
         id_of(code=["digest"]),
@@ -175,14 +175,14 @@ IN_STEPS = (
     "then 50%, then 100%, 10 minutes per step; it is rolled back automatically if too many invocations fail"
 )
 DELETES, CANCELS = "deletes: the function (revision 3)", "queued runs are cancelled, and running ones finish"
-FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, build=worlds.build("v4"))
+FIRST, BUILDING = replace(GROWN, deployment=GROWN.previous[0]), replace(GROWN, build=factories.build("v4"))
 RUNS, CONFIG = plan(runs={2: 40, 1: 1}), plan(step("update", "ConfigMap"))
 CONTINUED = "runs: durable runs finish on the revision they started on: 1 on revision 1, 40 on revision 2"
 ABORTED = "replaces: build build-1, which is aborted"
 BACK = "back to: revision 1, deployed 2026-01-31 11:56 UTC by Ada (ticket 42)"
 EXPLAINED = replace(GROWN.previous[0], reason="ticket 42")
 ADAS = replace(GROWN, previous=(EXPLAINED,), authors=(Author(revision=1, name="Ada"),))
-NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus.SUCCEEDED)
+NEWER, ENDED = factories.build("v5", job="another"), factories.build("v4", BuildStatus.SUCCEEDED)
 
 
 @cases(
@@ -192,12 +192,12 @@ NEWER, ENDED = worlds.build("v5", job="another"), worlds.build("v4", BuildStatus
     ({"after": fourth({"stable": 2})}, [f"{ALL} 2", "traffic: revision 3 receives no more traffic"]),
     ({"after": fourth(restored=1), "before": ADAS}, [f"{ALL} 3", BACK]),
     (
-        {"after": FIRST, "before": worlds.absent()},
+        {"after": FIRST, "before": factories.absent()},
         ["traffic: revision 1 (the first revision) receives all traffic"],
     ),
-    ({"after": worlds.deleted()}, [DELETES]),
-    ({"after": worlds.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS}"]),
-    ({"after": worlds.deleted(), "planned": RUNS}, [DELETES, "runs: 41 durable runs are stopped"]),
+    ({"after": factories.deleted()}, [DELETES]),
+    ({"after": factories.deleted(), "before": replace(GROWN, jobs=ONE)}, [f"{DELETES}; {CANCELS}"]),
+    ({"after": factories.deleted(), "planned": RUNS}, [DELETES, "runs: 41 durable runs are stopped"]),
     ({"planned": RUNS}, [CONTINUED]),
     ({"after": replace(GROWN, build=NEWER), "before": BUILDING}, [ABORTED]),
     ({"after": replace(GROWN, build=ENDED), "before": BUILDING}, []),

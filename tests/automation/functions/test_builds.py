@@ -10,11 +10,11 @@ from automation.functions.state import BuildStatus, EventInput, ImageScanned
 from automation.functions.state_machine import after_build, decide
 from automation.settings import BuildLimits
 from components.settings.scan import ScanSettings
-from tests.automation import worlds
+from tests.automation import factories
+from tests.automation.factories import DIGEST, NOW, REPOSITORY, at, deploy
 from tests.automation.functions.rollouts import healthy_state
-from tests.automation.functions.stories import OTHER, Function, built, configure, failed, image, start
+from tests.automation.functions.scenarios import OTHER, Function, built, configure, failed, image, start
 from tests.automation.tables import cases
-from tests.automation.worlds import DIGEST, NOW, REPOSITORY, at, deploy
 
 LIMITS, NO_LIMITS = (
     BuildLimits(running=5, third_party=3, waiting=10),
@@ -92,7 +92,7 @@ def test_image_is_deployed_by_digest(steps, name):
 
 
 @cases(
-    a_first_image=(worlds.absent(), image(), "skipped", OTHER),
+    a_first_image=(factories.absent(), image(), "skipped", OTHER),
     a_newer_image=(healthy_state(), image(), "skipped", OTHER),
     other_settings=(healthy_state(), configure(min_scale=1), "service_created", f"{REPOSITORY}@{DIGEST}"),
 )
@@ -121,9 +121,9 @@ def test_failed_build_is_recorded_until_reverted():
     assert (after.state.build.status, after.revision.number) == ("superseded", 1)
 
 
-@cases(worlds.absent(), worlds.running(), worlds.updating(), worlds.broken())
+@cases(factories.absent(), factories.running(), factories.updating(), factories.broken())
 def test_forecast_matches_build_result(before):
-    request = worlds.ready(deploy(configuration=Configuration(max_scale=50), canary=(10, 50)), "v2")
+    request = factories.ready(deploy(configuration=Configuration(max_scale=50), canary=(10, 50)), "v2")
     state, _ = decide(before, request, NOW)
     strict_policy = ScanSettings(severity="critical", missing="refuse")
     forecast = after_build(state, replace(request, scan_policy=strict_policy), NOW)
@@ -131,7 +131,7 @@ def test_forecast_matches_build_result(before):
     assert replace(real.deployment, image=state.build.image, deployed_at=NOW, cause=then.cause) == then
     assert replace(real.rollout, began_at=NOW) == forecast.rollout
     assert (forecast.configuration.max_scale, forecast.build.status) == (50, BuildStatus.SUCCEEDED)
-    for other in (worlds.delete(), worlds.cancel(), worlds.rollback()):
+    for other in (factories.delete(), factories.cancel(), factories.rollback()):
         assert after_build(state, EventInput(event=other), NOW) is state
 
 
@@ -142,7 +142,7 @@ def test_findings_keep_first_detection_time():
         )
         return ImageScanned(image=name, findings=tuple(findings))
 
-    exposed = Function(worlds.running()).after(scan(1))
+    exposed = Function(factories.running()).after(scan(1))
     more = exposed.after(60, scan(2)).state.exposure
     assert exposed.after(60, scan(1), scan(2, "another")).state == exposed.state
     assert (more.found_at, len(more.findings)) == (NOW, 2)

@@ -8,10 +8,11 @@ from automation.events.parser import parse
 from automation.functions import replies, setting_layers
 from automation.functions.state import BuildStatus
 from components.settings.scan import ALLOW, ScanSettings
-from tests.automation import worlds
-from tests.automation.functions import stories
+from tests.automation import factories
+from tests.automation.factories import DIGEST, deploy
+from tests.automation.functions import scenarios
 from tests.automation.functions.rollouts import healthy_state
-from tests.automation.functions.stories import (
+from tests.automation.functions.scenarios import (
     Function,
     breaks,
     built,
@@ -27,10 +28,10 @@ from tests.automation.functions.stories import (
     start,
 )
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import DIGEST, deploy
 
 NEW, HEALTHY, GROWN, RUNNING = (
-    Function(one()) for one in (worlds.absent, healthy_state, worlds.with_three_revisions, worlds.running)
+    Function(one())
+    for one in (factories.absent, healthy_state, factories.with_three_revisions, factories.running)
 )
 DURABLE, NO_ROOM = RUNNING.after(configure(durable=Durable())), {"not_durable": "no room"}
 TWO, BACK = NEW.after(runs("v1"), runs("v2")), [rollback(), ready()]
@@ -49,7 +50,7 @@ AWS = configure(env=(("AWS_ENDPOINT_URL_LAMBDA", "https://vpce.test"),))
     (RUNNING, configure(min_scale=1), NO_ROOM, ""),
     (NEW, start(retry=True), {}, "no build to retry; send build.start"),
     (
-        Function(worlds.broken()),
+        Function(factories.broken()),
         start(retry=True, build_id="build-0"),
         {},
         "only the latest build, 'build-1', can be retried",
@@ -95,7 +96,9 @@ def test_revision_has_requested_settings(steps, status, number, expected):
 
 @cases((image(), BuildStatus.RUNNING), (rollback(), BuildStatus.RUNNING), (rollback(), BuildStatus.QUEUED))
 def test_image_or_rollback_supersedes_build(event, status):
-    after = Function(replace(worlds.with_three_revisions(), build=worlds.build(status=status))).after(event)
+    after = Function(replace(factories.with_three_revisions(), build=factories.build(status=status))).after(
+        event
+    )
     assert (after.state.phase, after.state.build.status, after.revision.number) == ("ready", "superseded", 4)
     assert after.after(built()).state == after.state
 
@@ -113,8 +116,8 @@ def env(**variables):
 
 
 DATA, MIXED = {"HANDLER_EVENT": "data"}, {"HANDLER_EVENT": "mixed"}
-DEPLOY_EVENTS = (start(), deploy(code={"parser.py": b""}), deploy(image=stories.OTHER))
-EARLIER = (worlds.running, worlds.building, worlds.broken, worlds.cancelled)
+DEPLOY_EVENTS = (start(), deploy(code={"parser.py": b""}), deploy(image=scenarios.OTHER))
+EARLIER = (factories.running, factories.building, factories.broken, factories.cancelled)
 
 
 @cases(
@@ -141,9 +144,9 @@ def test_handler_event_defaults_to_data_and_persists(before, steps, variables):
 )
 def test_old_durable_wrapper_is_flagged(durable, content, wary, deceivable):
     deployment = replace(
-        worlds.deployment(), content_hash=content, configuration=Configuration(durable=durable)
+        factories.deployment(), content_hash=content, configuration=Configuration(durable=durable)
     )
-    assert replace(worlds.running(), deployment=deployment, wary=wary).has_forgeable_history is deceivable
+    assert replace(factories.running(), deployment=deployment, wary=wary).has_forgeable_history is deceivable
 
 
 # function.yaml and flags.
@@ -174,7 +177,7 @@ A1, A2, B2 = ({"env": one} for one in ({"A": "1"}, {"A": "2"}, {"B": "2"}))
     flags_one_by_one=([({}, A1), ({}, B2)], {"A": "1", "B": "2"}),
 )
 def test_variables_follow_file_and_flags(deployments, variables):
-    state = worlds.absent()
+    state = factories.absent()
     for arguments in deployments:
         state, _ = deployed(state, *arguments)
     assert dict(state.configuration.env) == variables
@@ -191,7 +194,7 @@ def test_variables_follow_file_and_flags(deployments, variables):
     ({"runtime": {"handler": "app.start"}}, {"handler": "app.start"}, "runtime.handler"),
 )
 def test_section_removed_from_file_is_reported(file, set_by_the_event, gone):
-    after, notes = deployed(replace(deployed(worlds.absent(), file)[0], **set_by_the_event), {})
+    after, notes = deployed(replace(deployed(factories.absent(), file)[0], **set_by_the_event), {})
     assert (after.configuration, after.jobs, after.handler or "") == (Configuration(), None, "")
     assert f"{gone} is removed because it is no longer in function.yaml" in notes
 
@@ -205,7 +208,7 @@ def test_first_file_only_warns_about_removals():
 
 def test_flag_override_note_explains_reset():
     two, three = ({"scaling": {"minReplicas": number}} for number in (2, 3))
-    after, (note,) = deployed(deployed(worlds.absent(), {}, three)[0], two)
+    after, (note,) = deployed(deployed(factories.absent(), {}, three)[0], two)
     assert after.configuration.min_scale == 3
     assert note.startswith("scaling.minReplicas was set outside function.yaml and overrides ")
     assert note.endswith("the value in the file; use --min auto to apply the value in the file")
@@ -216,12 +219,12 @@ def test_flag_override_note_explains_reset():
 
 
 def by(name, event):
-    return worlds.with_meta(event, sender=Sender(name=name))
+    return factories.with_meta(event, sender=Sender(name=name))
 
 
 ADAS = by("ada", code("v1", commit=Commit(id="a1b2c3d", author="Ada", subject="fix rounding", files=2)))
 BUILT, NOBODY = lambda function: by("monitor", built()(function)), (None, None, None)
-BENS_RETRY, MIAS_NAME = by("ben", start(retry=True)), by("mia", worlds.name("parser.other"))
+BENS_RETRY, MIAS_NAME = by("ben", start(retry=True)), by("mia", factories.name("parser.other"))
 
 
 @cases(
@@ -242,7 +245,7 @@ def test_revision_records_author_approver_and_commit(function, told):
 
 def test_reasons_are_recorded_on_one_line():
     steps = [code("v9", reason="1"), built(), image(reason="2"), configure("3", min_scale=1)]
-    steps += [replace(rollback("1"), reason="too\nslow"), start("v8"), stories.cancel(reason="a typo")]
+    steps += [replace(rollback("1"), reason="too\nslow"), start("v8"), scenarios.cancel(reason="a typo")]
     description = HEALTHY.after(steps).described
     assert [revision["reason"] for revision in description["revisions"][:5]] == [
         "too slow",
@@ -258,11 +261,11 @@ def test_reasons_are_recorded_on_one_line():
 
 # The event that makes a revision is the monitor's; senders of a rollback know the build.start.
 ASKED = NEW.after(start("v1", "wanted"), built(), 10, start("v2"), built(), start("v2", "skipped"))
-FIRST, SECOND, THIRD = worlds.with_three_revisions().deployments
+FIRST, SECOND, THIRD = factories.with_three_revisions().deployments
 # Versions until 72505c2 recorded the number of the copy that was restored.
 COPY, COPY_OF_COPY = replace(SECOND, number=4, restored=2), replace(SECOND, number=5, restored=4)
 COPIES = Function(
-    replace(worlds.with_three_revisions(), previous=(FIRST, SECOND, THIRD, COPY), deployment=COPY_OF_COPY)
+    replace(factories.with_three_revisions(), previous=(FIRST, SECOND, THIRD, COPY), deployment=COPY_OF_COPY)
 )
 
 
@@ -273,7 +276,7 @@ COPIES = Function(
     by_event=(GROWN, "e1", 1),
     by_build_start=(ASKED, "wanted", 1),
     by_one_that_was_skipped=(ASKED.after(20, start("v3"), built()), "skipped", 2),
-    by_content=(GROWN, worlds.content_hash("v1"), 1),
+    by_content=(GROWN, factories.content_hash("v1"), 1),
     by_digest_the_latest=(GROWN.after(image()), DIGEST, 3),
     a_number_before_an_event=(Function(replace(GROWN.state, deployment=replace(THIRD, cause="1"))), "1", 1),
     further_back_than_one_by_itself=(TWO.after(breaks("v3")), None, 1),

@@ -13,20 +13,8 @@ from automation.functions import replies
 from automation.functions.state import BuildStatus, Phase, RemoveStack, TombstoneExpired
 from automation.functions.state_machine import InvalidTransition
 from service.authorization import required_permission
-from tests.automation import worlds
-from tests.automation.functions.rollouts import healthy_state
-from tests.automation.functions.stories import (
-    Function,
-    cancel,
-    delete,
-    failed,
-    image,
-    promote,
-    rollback,
-    start,
-)
-from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import (
+from tests.automation import factories
+from tests.automation.factories import (
     absent,
     at,
     broken,
@@ -37,16 +25,28 @@ from tests.automation.worlds import (
     updating,
     with_three_revisions,
 )
+from tests.automation.functions.rollouts import healthy_state
+from tests.automation.functions.scenarios import (
+    Function,
+    cancel,
+    delete,
+    failed,
+    image,
+    promote,
+    rollback,
+    start,
+)
+from tests.automation.tables import cases, expect_error
 
 DAY = 24 * 3600
-LATEST, EARLIER = worlds.build(), worlds.build(job="kaniko-build-tp1-parser1-ffffffff")
-SUCCESS, FAILURE = worlds.complete(build=LATEST), worlds.failed(build=LATEST)
-FOREIGN, BY_IMAGE_ALONE = worlds.complete(), worlds.complete(image_uri=LATEST.image)
+LATEST, EARLIER = factories.build(), factories.build(job="kaniko-build-tp1-parser1-ffffffff")
+SUCCESS, FAILURE = factories.complete(build=LATEST), factories.failed(build=LATEST)
+FOREIGN, BY_IMAGE_ALONE = factories.complete(), factories.complete(image_uri=LATEST.image)
 COMMANDS = {"StoreContext": "store", "ApplyStack": "apply", "RemoveContexts": "remove", "SendReply": "reply"}
 
 
 def with_aborted_build(status):
-    return lambda: replace(running(), build=worlds.build(status=status))
+    return lambda: replace(running(), build=factories.build(status=status))
 
 
 @cases(
@@ -68,7 +68,7 @@ def with_aborted_build(status):
     newer_foreign_image=(running, FOREIGN, "ready", "service_created", "apply"),
     failure=(building, FAILURE, "failed", "build_failed", "apply"),
     failure_of_an_update=(updating, FAILURE, "ready", "build_failed", "apply"),
-    failure_without_names=(building, worlds.failed(), "failed", "build_failed", "apply"),
+    failure_without_names=(building, factories.failed(), "failed", "build_failed", "apply"),
     cancel=(building, cancel(), "failed", "cancelled", "apply remove"),
     cancel_an_update=(updating, cancel(), "ready", "cancelled", "apply remove"),
     cancel_by_id=(building, cancel(build_id="build-1"), "failed", "cancelled", "apply remove"),
@@ -90,15 +90,15 @@ def test_event_transitions(before, event, phase, status, commands):
 
 @cases(
     *((before, promote()) for before in (absent, building, broken, deleted, healthy_state)),
-    success_of_an_earlier_build=(building, worlds.complete(build=EARLIER)),
-    success_of_an_unknown_build=(absent, worlds.complete(build=EARLIER)),
+    success_of_an_earlier_build=(building, factories.complete(build=EARLIER)),
+    success_of_an_unknown_build=(absent, factories.complete(build=EARLIER)),
     success_after_deletion=(deleted, SUCCESS),
     success_after_cancellation=(cancelled, SUCCESS),
     image_of_a_cancelled_build=(with_aborted_build(BuildStatus.CANCELLED), BY_IMAGE_ALONE),
     image_of_a_superseded_build=(with_aborted_build(BuildStatus.SUPERSEDED), BY_IMAGE_ALONE),
     foreign_image_after_deletion=(deleted, FOREIGN),
     foreign_image_during_a_build=(building, FOREIGN),
-    failure_of_an_earlier_build=(building, worlds.failed(build=EARLIER)),
+    failure_of_an_earlier_build=(building, factories.failed(build=EARLIER)),
     failure_of_nothing=(running, FAILURE),
     failure_after_deletion=(deleted, FAILURE),
     failure_after_cancellation=(cancelled, FAILURE),
@@ -174,19 +174,19 @@ def test_named_rollback_restores_deleted_function():
 
 # Any order.
 
-BAD = worlds.content_hash("bad")
+BAD = factories.content_hash("bad")
 
 
 def command(number, what):
     """Returns the event at this position in a history. `what` is a content or `delete`."""
-    return worlds.with_meta(
+    return factories.with_meta(
         delete() if what == "delete" else start(what), id=f"e{number}", time=at(number - 100)
     )
 
 
 def result(build):
     """Return what the monitor of a build sends: its outcome depends on the content alone."""
-    return (worlds.failed if build.content_hash == BAD else worlds.complete)("", build)
+    return (factories.failed if build.content_hash == BAD else factories.complete)("", build)
 
 
 @given(st.lists(st.sampled_from(["v1", "v2", "v3", "bad", "delete"]), min_size=1, max_size=8), st.data())
@@ -208,7 +208,10 @@ def test_events_converge_in_any_order(history, data):
     elif history[-1] == "bad":
         assert (state.build.content_hash, state.build.status) == (BAD, BuildStatus.FAILED)
     else:
-        assert (state.phase, state.deployment.content_hash) == (Phase.READY, worlds.content_hash(history[-1]))
+        assert (state.phase, state.deployment.content_hash) == (
+            Phase.READY,
+            factories.content_hash(history[-1]),
+        )
     assert function.after(*order).state == state, "all of them once more change nothing"
 
 
@@ -266,7 +269,7 @@ def test_replay_permission_depends_on_content(kind, data, attributes, right):
 
 @cases((["a/b"], "a/b"), (["a/b", "a/c", "a/d"], "a/b, a/c and a/d"), ([], "its subscribers"))
 def test_reply_names_subscribers(takers, named):
-    meta = worlds.meta(type="order.paid")
+    meta = factories.meta(type="order.paid")
     assert replies.event_published(meta, takers).message == f"order.paid will be delivered to {named}"
     assert (
         replies.redact(replies.event_published(meta, takers)).message

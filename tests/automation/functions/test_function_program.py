@@ -9,13 +9,13 @@ from automation.functions.program import build_args, function_args
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
 from components.manifests.function import container, environment, pod_labels
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.environments import settings
+from tests.automation.factories import NOW
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW
 
 STATE = FunctionState(function=FunctionId("t1", "p1"))
-BUILD = worlds.build(job="job")
+BUILD = factories.build(job="job")
 DEPLOYMENT = Deployment(image="registry.test/functions@sha256:1", handler="parser.handler", deployed_at=NOW)
 SETTINGS = settings(cache_repository="c", pull_secret="pull", push_secret="push", durable_url="http://own")
 TRACED = replace(SETTINGS, function_otlp_endpoint="http://collector.test:4318", function_trace_ratio=0.1)

@@ -12,9 +12,9 @@ import pytest
 from automation.events.configuration import ALL_FIELDS, Configuration
 from automation.functions import serialization
 from automation.functions.state import FunctionState
-from tests.automation import worlds
-from tests.automation.functions import stories
-from tests.automation.functions.stories import Function
+from tests.automation import factories
+from tests.automation.functions import scenarios
+from tests.automation.functions.scenarios import Function
 from tests.automation.tables import cases
 
 
@@ -29,11 +29,11 @@ def filled(kind):
         return kind(**{name: filled(hint) for name, hint in get_type_hints(kind).items()})
     if isinstance(kind, type) and issubclass(kind, enum.Enum):
         return next(iter(kind))
-    return {str: "tëxt\n", int: 7, bool: True, datetime.datetime: worlds.NOW}.get(kind, {"key": [1, None]})
+    return {str: "tëxt\n", int: 7, bool: True, datetime.datetime: factories.NOW}.get(kind, {"key": [1, None]})
 
 
 FULL = filled(FunctionState)
-FAILED = Function(worlds.running()).after(stories.start(), stories.failed(exit_code=0)).state
+FAILED = Function(factories.running()).after(scenarios.start(), scenarios.failed(exit_code=0)).state
 
 
 def read(data):
@@ -44,7 +44,7 @@ def written(state):
     return json.loads(serialization.dumps(state))
 
 
-@cases(FULL, FAILED, replace(worlds.running(), handler=""))
+@cases(FULL, FAILED, replace(factories.running(), handler=""))
 def test_record_round_trips_as_compact_json(state):
     text = serialization.dumps(state)
     assert serialization.loads(text) == state
@@ -93,9 +93,9 @@ def test_unknown_fields_round_trip(mark):
     assert written(read(newer)) == newer
 
 
-@cases(stories.start(), stories.built(), stories.cancel(), stories.rollback(), stories.ready())
+@cases(scenarios.start(), scenarios.built(), scenarios.cancel(), scenarios.rollback(), scenarios.ready())
 def test_unknown_fields_survive_updates(update):
-    state = replace(worlds.with_three_revisions(), build=worlds.build())
+    state = replace(factories.with_three_revisions(), build=factories.build())
     plain, newer = (Function(one).after(update) for one in (state, read(marked(written(state), "x"))))
     stored = written(newer.state)
     assert {one["added"] for one in (stored, stored["build"], *stored["previous"])} == {"x"}
@@ -104,7 +104,7 @@ def test_unknown_fields_survive_updates(update):
 
 
 def test_only_full_spec_drops_unknown_settings():
-    state = read(marked(written(replace(worlds.running(), configuration=Configuration(max_scale=3))), "x"))
+    state = read(marked(written(replace(factories.running(), configuration=Configuration(max_scale=3))), "x"))
     other = Configuration(max_scale=4)
     changed = replace(state, configuration=state.configuration.changed(other, frozenset({"max_scale"})))
     assert written(changed)["configuration"] == {"max_scale": 4, "added": "x"}

@@ -9,10 +9,10 @@ from automation.events.configuration import RolloutPolicy, SecretVariable
 from automation.functions.drift import CHANGED, GONE, MASKED, DriftedResource, drifted_resources
 from automation.functions.plan_model import Difference, Step
 from automation.functions.state import RolloutObserved
-from tests.automation.functions import stories
-from tests.automation.functions.stories import Function, built, crashing, failed, image, ready, start
+from tests.automation.factories import content_hash
+from tests.automation.functions import scenarios
+from tests.automation.functions.scenarios import Function, built, crashing, failed, image, ready, start
 from tests.automation.tables import cases
-from tests.automation.worlds import content_hash
 
 SERVICE = DriftedResource(kind="Service", name="ns/lambda-tp1-parser1", change=GONE)
 TRIGGER = replace(SERVICE, kind="Trigger", change=CHANGED)
@@ -82,7 +82,7 @@ def test_pull_error_marks_image_as_missing(message, action):
 
 def test_a_plan_names_duration_objects_and_secrets():
     secrets = (SecretVariable(name="KEY", secret="function-tp1", key="KEY"),)
-    state = RUNS.after(stories.configure(secrets=secrets), ready()).state
+    state = RUNS.after(scenarios.configure(secrets=secrets), ready()).state
     restoration = drift_checker.plan_restoration(state, replace(NO_IMAGE, drifted=(SERVICE, TRIGGER)))
     assert (restoration.revision, restoration.build_seconds) == (2, 90.0)
     assert (restoration.objects, restoration.secrets) == (

@@ -8,12 +8,12 @@ from automation.events.configuration import Configuration, FailureLimit, Rollout
 from automation.functions.drift import CHANGED, GONE, DriftedResource
 from automation.functions.rollouts import RESTARTED_REASON
 from automation.functions.state import DriftHeal, DriftObserved, Phase, RolloutObserved
-from tests.automation import worlds
-from tests.automation.functions import stories
+from tests.automation import factories
+from tests.automation.factories import at
+from tests.automation.functions import scenarios
 from tests.automation.functions.rollouts import CANARY, healthy_state
-from tests.automation.functions.stories import Function, built, code, crashing, image, promote, ready
+from tests.automation.functions.scenarios import Function, built, code, crashing, image, promote, ready
 from tests.automation.tables import cases
-from tests.automation.worlds import at
 
 LIMIT = FailureLimit(percent=5, min_calls=20, watch_seconds=300)
 WATCHING = RolloutPolicy(failures=LIMIT)
@@ -25,8 +25,8 @@ STEPS = PAUSES.after(image())
 """Revision 4 gets 10 %, 50 % and all, a minute each, and has to be ready within 300 s."""
 WAITS = Function(healthy_state(RolloutPolicy(steps=(20,)))).after(image(), ready(5))
 WATCHED, WATCHED_CANARY = (HEALTHY.after(image(), ready(5), policy=one) for one in (WATCHING, IN_STEPS))
-ANOTHER, CONFIGURE = image("registry.test/another:1"), stories.configure(min_scale=1)
-ONCE, RETRIED = code("v8", canary=(20,)), [stories.failed(), stories.start(retry=True)]
+ANOTHER, CONFIGURE = image("registry.test/another:1"), scenarios.configure(min_scale=1)
+ONCE, RETRIED = code("v8", canary=(20,)), [scenarios.failed(), scenarios.start(retry=True)]
 
 
 def own_limit(percent, **more):
@@ -82,7 +82,7 @@ def test_revision_gets_expected_traffic_share(before, steps, share):
     at_its_own_limit=(own_limit(40, min_calls=50), calls(100, 40)),
     few_by_default=(own_limit(5), calls(19, 19)),
     a_limit_of_all_calls=(own_limit(100), calls(1000, 1000)),
-    still_in_time=(STEPS, stories.starting(299)),
+    still_in_time=(STEPS, scenarios.starting(299)),
     not_failing_for_long=(PLAIN, crashing(39, since=10)),
     not_for_long_when_it_was_seen=(STEPS, crashing(300, since=10, at=at(39))),
     seen_ready_since=(STEPS.after(ready(50)), crashing(60, since=10, at=at(45))),
@@ -98,7 +98,7 @@ def test_inconclusive_observation_changes_nothing(before, seen):
     (PAUSES.after(image(), ready(5), policy=WATCHING), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(5), calls(20, 2), "2 of 20 calls failed, more than 5 %"),
     (own_limit(40, min_calls=50), calls(100, 41), "41 of 100 calls failed, more than 40 %"),
-    (STEPS, stories.starting(300, message="no image"), "the revision was not ready within 300 s: no image"),
+    (STEPS, scenarios.starting(300, message="no image"), "the revision was not ready within 300 s: no image"),
     (STEPS.after(ready(5), CONFIGURE), crashing(60), "exit code 1"),
     (PLAIN, crashing(40, since=10), "exit code 1"),
 )
@@ -117,7 +117,7 @@ def test_failed_revision_rolls_back_to_stable(before, seen, why):
 @cases(
     the_first=(NEW.after(image(), crashing(60)), Phase.FAILED, 1),
     while_another_serves=(NEW.after(image(), ANOTHER, crashing(60, serving="fn-00001")), Phase.READY, 2),
-    a_restored_one=(PLAIN.after(stories.starting(600), crashing(1200, since=700)), Phase.READY, 5),
+    a_restored_one=(PLAIN.after(scenarios.starting(600), crashing(1200, since=700)), Phase.READY, 5),
 )
 def test_failed_revision_without_fallback_can_recover(function, standing, number):
     state = function.state
@@ -172,7 +172,7 @@ def test_ignores_observation_of_lost_service(seconds, revision):
 
 def test_canary_resumes_after_stable_revision_starts():
     lost = HASTY.after(healed())
-    assert lost.after(stories.starting(10)).state == lost.state
+    assert lost.after(scenarios.starting(10)).state == lost.state
     broken = lost.after(crashing(60, since=10))
     assert (broken.state.visible_phase, broken.state.rollout.failure) == (Phase.FAILED, "exit code 1")
     for before in (lost, broken):
@@ -248,14 +248,14 @@ def test_healthy_revisions_survive_unreliable_observations(happenings, policy):
         observations += [observe(function)] * (what == "look")
         step = {
             "deploy": image(f"registry.test/i{index}:{fate}-{number}"),
-            "configure": stories.configure(max_scale=number),
+            "configure": scenarios.configure(max_scale=number),
             "promote": promote(number),
-            "rollback": stories.rollback(),
+            "rollback": scenarios.rollback(),
             "look": observations[-1:] if number > 15 else [],  # otherwise the observation is delayed or lost
             "late look": observations and observations[number % len(observations)],
             "time": function.seconds + number,
         }[what]
-        twice = [worlds.with_meta(step, id=f"e-{index}")] * 2 if hasattr(step, "meta") else [step, []]
+        twice = [factories.with_meta(step, id=f"e-{index}")] * 2 if hasattr(step, "meta") else [step, []]
         try:
             function = function.after(twice[0], policy=policy)
         except InvalidEvent:

@@ -14,12 +14,12 @@ from automation.functions.status import (
     environment_conditions,
     status_of,
 )
-from tests.automation import worlds
-from tests.automation.functions import stories
+from tests.automation import factories
+from tests.automation.factories import NOW, at
+from tests.automation.functions import scenarios
 from tests.automation.functions.rollouts import CANARY, healthy_state
-from tests.automation.functions.stories import Function, image, ready, rollback, start
+from tests.automation.functions.scenarios import Function, image, ready, rollback, start
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW, at
 
 
 def run(number=1, message="KeyError: 'vat'", revision=3, minutes=5, place=("prices.py", 14), **fields):
@@ -66,11 +66,11 @@ def summarize_status(description, seen=None):
 
 
 F, BY_HAND = "tp1/parser1", replace(CANARY, pause_seconds=0)
-HEALTHY, STARTS, DELETED = after(), after(image()), after(stories.delete())
+HEALTHY, STARTS, DELETED = after(), after(image()), after(scenarios.delete())
 WAITS, MOVES_ON = (after(image(), ready(5), policy=one) for one in (BY_HAND, CANARY))
 BUILDS = after(start("v4", build_id="b"))
-UNBUILT = after(start("v4", build_id="b"), stories.failed(message="no PIL"))
-ROLLED_BACK = Function().after(stories.runs("v1"), stories.breaks("v2")).described
+UNBUILT = after(start("v4", build_id="b"), scenarios.failed(message="no PIL"))
+ROLLED_BACK = Function().after(scenarios.runs("v1"), scenarios.breaks("v2")).described
 CVE = Finding(id="CVE-1", package="openssl", severity="CRITICAL", fixed="3.0.2")
 EXPOSURE = Exposure(image=healthy_state().deployment.image, found_at=NOW, findings=(CVE, CVE))
 PLAN = {"plan_id": "p1", "type": "x", "parked_by": "Ben", "parked_at": "", "summary": ["gains a Secret"]}
@@ -154,7 +154,7 @@ FOUND = "CVE-1 in openssl, fixed in 3.0.2, and 1 more"
     (HEALTHY | DRIFT, "ready", "the function's Kubernetes objects have drifted", f"diff {F} --drift"),
     (EXPOSED, "ready", f"the image has new vulnerabilities: {FOUND}", f"deploy FOLDER --name {F} --force"),
     (DELETED, "deleted", "the function can be restored", f"rollback {F} 3"),
-    (describe(worlds.deleted()), "deleted", "", ""),
+    (describe(factories.deleted()), "deleted", "", ""),
 )
 def test_status_has_worst_condition_and_remedy(found, state, line, command):
     assert summarize_status(found) == tuple(filter(None, (state, line, command)))
@@ -249,7 +249,7 @@ def test_describes_traffic_and_rollback_target(found, newest, before, earlier):
 
 
 def test_describes_revision_author_and_action():
-    revisions = after(image(reason="ticket 42"), worlds.name("parser.other"), rollback("1"))["revisions"]
+    revisions = after(image(reason="ticket 42"), factories.name("parser.other"), rollback("1"))["revisions"]
     assert [" ".join(texts.describe_revision_change(revisions, at)).strip() for at in range(4)] == [
         "Rolled back to revision 1 as revision 6",
         "Settings changed in revision 5",

@@ -3,8 +3,8 @@
 from automation.functions.plan_model import PendingApproval
 from automation.functions.pod_status import process_exits
 from components.manifests.function import CONTAINER
+from tests.automation.factories import NOW
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW
 
 
 @cases(("[" * 2000, "[" * 300), ('{"message": "hi\\ud83d"}', "hi?"))

@@ -17,10 +17,10 @@ from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
 from automation.logs.sources import HOUR, MINUTE, SPAN, BucketLogStore
 from state_storage.system import REAL
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.fakes import KNATIVE, START_EPOCH, Pods, raise_unavailable
 from tests.automation.logs.test_lines import logged
-from tests.automation.memory import MemoryObjects
+from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases
 
 
@@ -32,13 +32,13 @@ def pods(monkeypatch):
 
 def state(_=None, named=KNATIVE):
     """Return a function whose revisions 6 and 7 are the first and the second for Knative."""
-    running = worlds.running()
+    running = factories.running()
     newest = replace(running.deployment, number=7, revision=f"{named}2")
     return replace(running, deployment=newest, previous=(replace(newest, number=6, revision=f"{named}1"),))
 
 
 def log(pods, **query):
-    return FunctionLog(pods, worlds.FUNCTION, state, Query(**query))
+    return FunctionLog(pods, factories.FUNCTION, state, Query(**query))
 
 
 def texts(*parts):
@@ -55,7 +55,7 @@ def read_all(reading):
 
 def test_follow_survives_pod_turnover(pods):
     pods.write("a", 1, "one")
-    following = FunctionLog(pods, worlds.FUNCTION, recorded := Mock(wraps=state), Query(follow=True))
+    following = FunctionLog(pods, factories.FUNCTION, recorded := Mock(wraps=state), Query(follow=True))
     first = following.load()
     pods.written.clear()
     gone, quiet = following.load(), following.load()
@@ -133,7 +133,7 @@ def test_lost_node_omits_only_its_pods(pods, monkeypatch):
 
 def test_unreadable_record_omits_revision(pods):
     pods.write("a", 2, "one")
-    (line,) = FunctionLog(pods, worlds.FUNCTION, raise_unavailable, Query()).load().lines
+    (line,) = FunctionLog(pods, factories.FUNCTION, raise_unavailable, Query()).load().lines
     assert (line.text, line.revision) == ("one", None)
 
 
@@ -148,7 +148,7 @@ LONG = "lambda-9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d-orders-of-the-0000"
 )
 def test_revision_is_inferred_from_pod_name(revisions, pod, revision, pods):
     stored = Mock(lines=lambda *_: [PodLine(START_EPOCH * SECOND, pod, None, "kept")])
-    parts = read_all(FunctionLog(pods, worlds.FUNCTION, partial(state, named=revisions), Query(), stored))
+    parts = read_all(FunctionLog(pods, factories.FUNCTION, partial(state, named=revisions), Query(), stored))
     assert [line.revision for part in parts for line in part.lines] == [revision]
 
 

@@ -5,8 +5,8 @@ import math
 
 from automation.logs.lines import SECOND, EventLines, PodLine, correlated, parse_message, progress
 from automation.runs.store import FailedInvocationParser, OpenEvents
+from tests.automation.factories import FUNCTION, NOW, at
 from tests.automation.tables import cases
-from tests.automation.worlds import FUNCTION, NOW, at
 
 IDS = {"third_party_id": "shop", "parser_id": "orders", "service": {"name": "f"}, "logger": "function"}
 EVENT = {"source": "shop", "id": "e-1", "type": "order.paid", "subject": "17"}

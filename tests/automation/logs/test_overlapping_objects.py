@@ -2,8 +2,8 @@
 
 from automation.logs.lines import PodLine
 from automation.logs.sources import BucketLogStore
-from tests.automation.memory import MemoryObjects
-from tests.automation.worlds import FUNCTION
+from tests.automation.factories import FUNCTION
+from tests.automation.memory_stores import MemoryObjects
 
 
 def test_deduplicates_overlap_but_keeps_repeats():

@@ -12,9 +12,9 @@ from automation.outbox import outbox
 from automation.outbox.cloudevents import source
 from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink, retry_delay
 from tests.automation.conftest import CODE
+from tests.automation.factories import approving, dry, with_meta
+from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
-from tests.automation.telling import EmittingWorld
-from tests.automation.worlds import approving, dry, with_meta
 from tests.waiting import wait_for
 
 FIRST = ["build.started", "function.created", "build.completed", "service.created"]

@@ -23,13 +23,13 @@ from automation.functions.state_machine import code_request, decide
 from automation.outbox.cloudevents import duration, message, source
 from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
 from components.manifests.flux import BUILD, CDEVENTS, EVENTS, LIFECYCLE
-from tests.automation import worlds
+from tests.automation import factories
+from tests.automation.factories import FUNCTION, NOW, absent, building, running, updating
+from tests.automation.outbox_harness import validated_data
 from tests.automation.tables import cases
-from tests.automation.telling import validated_data
-from tests.automation.worlds import FUNCTION, NOW, absent, building, running, updating
 
-BUILT, FAILED = worlds.complete(build=worlds.build()), worlds.failed(build=worlds.build())
-QUEUED = replace(worlds.build(), status=BuildStatus.QUEUED, started_at=None, lost_at=None)
+BUILT, FAILED = factories.complete(build=factories.build()), factories.failed(build=factories.build())
+QUEUED = replace(factories.build(), status=BuildStatus.QUEUED, started_at=None, lost_at=None)
 WAITING = replace(building(), build=QUEUED)
 
 
@@ -40,7 +40,7 @@ class Emission:
         event = cause if hasattr(cause, "meta") else None
         if event:
             cause = EventInput(event=event)
-            cause = worlds.ready(event, content) if code_request(state, cause, NOW) else cause
+            cause = factories.ready(event, content) if code_request(state, cause, NOW) else cause
         self.after = decide(state, cause, NOW)[0]
         config = OutboxConfig(kinds=frozenset(kinds), environment="dev", url_of="http://{}.test".format)
         change = StateChange(before=state, after=self.after, event=event, now=NOW)
@@ -67,23 +67,23 @@ class Emission:
 
 
 @cases(
-    (absent(), worlds.start(), "build.started function.created"),
-    (worlds.deleted(), worlds.start(), "build.started function.created"),
-    (building(), worlds.start("e2", force=True), "build.cancelled build.started"),
-    (WAITING, worlds.start("e2", force=True), "build.cancelled build.started"),
+    (absent(), factories.start(), "build.started function.created"),
+    (factories.deleted(), factories.start(), "build.started function.created"),
+    (building(), factories.start("e2", force=True), "build.cancelled build.started"),
+    (WAITING, factories.start("e2", force=True), "build.cancelled build.started"),
     (building(), BUILT, "build.completed service.created"),
     (updating(), BUILT, "build.completed function.updated service.updated"),
     (updating(), FAILED, "build.failed"),
-    (worlds.broken(), worlds.start("e2", force=True), "build.started"),
-    (worlds.broken(), worlds.delete(), "function.deleted"),
+    (factories.broken(), factories.start("e2", force=True), "build.started"),
+    (factories.broken(), factories.delete(), "function.deleted"),
     (updating(), replace(FAILED, reason="deadline"), "build.timeout"),
-    (running(), worlds.failed(build=running().build), ""),
-    (building(), worlds.cancel(), "build.cancelled"),
-    (WAITING, worlds.cancel(), "build.cancelled"),
-    (updating(), worlds.delete(), "build.cancelled function.deleted service.deleted"),
-    (absent(), worlds.delete(), ""),
-    (worlds.with_three_revisions(), worlds.rollback(), "function.updated service.updated"),
-    (worlds.with_three_revisions(), worlds.rollback(revision="2"), "function.updated service.updated"),
+    (running(), factories.failed(build=running().build), ""),
+    (building(), factories.cancel(), "build.cancelled"),
+    (WAITING, factories.cancel(), "build.cancelled"),
+    (updating(), factories.delete(), "build.cancelled function.deleted service.deleted"),
+    (absent(), factories.delete(), ""),
+    (factories.with_three_revisions(), factories.rollback(), "function.updated service.updated"),
+    (factories.with_three_revisions(), factories.rollback(revision="2"), "function.updated service.updated"),
 )
 def test_events_follow_from_state_change(state, event, types):
     assert Emission(state, event).types() == types
@@ -99,7 +99,7 @@ def test_admitted_build_emits_started():
 
 
 def test_events_have_cause_trace_and_stable_ids():
-    event = worlds.with_meta(worlds.start("e7"), traceparent="00-" + "a" * 32, tracestate="a=1")
+    event = factories.with_meta(factories.start("e7"), traceparent="00-" + "a" * 32, tracestate="a=1")
     emission, again = Emission(absent(), event), Emission(absent(), event)
     assert (emission.emitted, len({emitted.id for emitted in emission.emitted})) == (
         again.emitted,
@@ -115,17 +115,17 @@ def test_events_have_cause_trace_and_stable_ids():
 
 @cases(set(), {Kind.AUDIT}, {Kind.CDEVENTS}, {Kind.LIFECYCLE})
 def test_emits_only_configured_kinds(kinds):
-    assert {event.kind for event in Emission(running(), worlds.delete(), kinds=kinds).emitted} == kinds
+    assert {event.kind for event in Emission(running(), factories.delete(), kinds=kinds).emitted} == kinds
 
 
 COMMANDS = {
-    "start": lambda id, state: worlds.start(id),
-    "force": lambda id, state: worlds.start(id, force=True),
-    "complete": lambda id, state: worlds.complete(id, state.build),
-    "fail": lambda id, state: worlds.failed(id, state.build),
-    "cancel": lambda id, state: worlds.cancel(id),
-    "roll back": lambda id, state: state.previous and worlds.rollback(id, str(state.previous[-1].number)),
-    "delete": lambda id, state: worlds.delete(id),
+    "start": lambda id, state: factories.start(id),
+    "force": lambda id, state: factories.start(id, force=True),
+    "complete": lambda id, state: factories.complete(id, state.build),
+    "fail": lambda id, state: factories.failed(id, state.build),
+    "cancel": lambda id, state: factories.cancel(id),
+    "roll back": lambda id, state: state.previous and factories.rollback(id, str(state.previous[-1].number)),
+    "delete": lambda id, state: factories.delete(id),
     "again": lambda id, state: None,
 }
 STEPS = st.tuples(st.sampled_from(list(COMMANDS)), st.sampled_from(["v1", "v2"]))
@@ -134,7 +134,7 @@ STEPS = st.tuples(st.sampled_from(list(COMMANDS)), st.sampled_from(["v1", "v2"])
 @given(st.lists(STEPS, min_size=8, max_size=25))
 def test_start_and_end_events_alternate(history):
     """An observer who counts never sees an end without a beginning, nor two beginnings without an end."""
-    state, event, seen, ids = absent(), worlds.start("first"), [], []
+    state, event, seen, ids = absent(), factories.start("first"), [], []
     for number, (command, content) in enumerate(history):
         emission = Emission(
             state, event := COMMANDS[command](f"e{number}", state) or event, content, checked=False
@@ -180,7 +180,7 @@ def test_retryable_flag_and_duration_format():
     ({"source": "bob", "sender": Sender()}, "unverified source: bob"),
 )
 def test_audit_event_names_verified_sender(meta, user):
-    emission = Emission(building(), worlds.with_meta(worlds.cancel(reason="wrong branch"), **meta))
+    emission = Emission(building(), factories.with_meta(factories.cancel(reason="wrong branch"), **meta))
     (audit,) = emission.data(Kind.AUDIT)
     assert (emission.types(Kind.AUDIT), audit["details"]["status"]) == ("audit.change", "cancelled")
     assert (audit["user"], audit["action"], audit["reason"]) == (user, "build.cancel", "wrong branch")
@@ -192,8 +192,8 @@ def test_build_failure_alerts_and_resolves():
         Emission(building(), FAILED),
         Emission(building(), replace(FAILED, reason="vulnerabilities")),
     )
-    again = Emission(failed.after, worlds.start("e2"), "v2").after
-    recovered, ordinary = Emission(again, worlds.complete("c2", again.build)), Emission(building(), BUILT)
+    again = Emission(failed.after, factories.start("e2"), "v2").after
+    recovered, ordinary = Emission(again, factories.complete("c2", again.build)), Emission(building(), BUILT)
     alerts = [emission.types(Kind.ALERTS) for emission in (failed, recovered, ordinary, rejected)]
     assert alerts == ["alert.warning", "alert.info", "", "alert.warning alert.critical"]
     (warning,), (over,) = failed.data(Kind.ALERTS), recovered.data(Kind.ALERTS)
@@ -203,7 +203,7 @@ def test_build_failure_alerts_and_resolves():
 
 @cases((BUILT, ""), (replace(FAILED, message="no space"), "no space"))
 def test_scheduler_callback_has_build_outcome(end, why):
-    with_context = replace(building(), build=replace(worlds.build(), context_id="ctx-7"))
+    with_context = replace(building(), build=replace(factories.build(), context_id="ctx-7"))
     callback = {"contextId": "ctx-7", "succeeded": not why, "eventEntries": (), "errorMessage": why}
     assert Emission(with_context, end).data(Kind.CALLBACKS) == [callback]
     assert Emission(building(), end).data(Kind.CALLBACKS) == []
@@ -224,7 +224,7 @@ def test_finished_build_emits_cdevents():
 
 
 def test_cdevents_match_flux_receivers():
-    updated, deleted = Emission(updating(), BUILT), Emission(running(), worlds.delete())
+    updated, deleted = Emission(updating(), BUILT), Emission(running(), factories.delete())
     types = {*updated.sent(Kind.CDEVENTS), *deleted.sent(Kind.CDEVENTS)}
     incident = Emission(building(), FAILED).sent(Kind.CDEVENTS)["dev.cdevents.incident.detected.0.2.0"][
         "data"
@@ -238,17 +238,17 @@ def test_cdevents_match_flux_receivers():
 
 def pending(percent=100, is_first=False):
     """Return a function whose fourth revision is on its way."""
-    third = replace(worlds.with_three_revisions().deployment, revision="fn-00003")
+    third = replace(factories.with_three_revisions().deployment, revision="fn-00003")
     stable = {} if is_first else {"stable": 3, "stable_revision": "fn-00003"}
     policy = RolloutPolicy(pause_seconds=60)
-    rollout = Rollout(policy=policy, percent=percent, began_at=worlds.at(-120), **stable)
-    fourth = replace(worlds.deployment("v4"), number=4, cause="e4")
+    rollout = Rollout(policy=policy, percent=percent, began_at=factories.at(-120), **stable)
+    fourth = replace(factories.deployment("v4"), number=4, cause="e4")
     return replace(running(), deployment=fourth, previous=() if is_first else (third,), rollout=rollout)
 
 
 def observe(state, failure="", revision="fn-00004"):
     """Return what follows from an observation of the function's Service."""
-    how = {"failed_since": worlds.at(-60), "message": failure} if failure else {"revision": revision}
+    how = {"failed_since": factories.at(-60), "message": failure} if failure else {"revision": revision}
     return Emission(state, RolloutObserved(number=state.deployment.number, ready=not failure, **how))
 
 

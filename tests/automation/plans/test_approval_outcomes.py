@@ -18,10 +18,10 @@ from automation.pending_plan_index import Query
 from automation.planner import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World
+from tests.automation.factories import NOW, approving, dry, with_meta
 from tests.automation.fakes import raise_unavailable
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import NOW, approving, dry, with_meta
-from tests.searching import examples
+from tests.hypothesis_budget import examples
 
 DELETING = '[{"name": "no-deleting", "when": {"steps": ["replace", "delete"], "kinds": ["Service"]}}]'
 BUILDING = GateSettings(rules='[{"name": "building", "when": {"kinds": ["Job"]}}]')

@@ -8,9 +8,9 @@ from automation.errors import DependencyUnavailable, PlanOutdated
 from automation.events.configuration import Configuration, JobLimits
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
+from tests.automation.factories import approving, dry, with_meta
 from tests.automation.fakes import raise_unavailable
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import approving, dry, with_meta
 
 EXPENSIVE = GateSettings(rules='[{"name": "expensive", "when": {"monthly_usd_above": 100}}]')
 ALL = GateSettings(rules='[{"name": "all", "when": {"kinds": ["Job", "Service"]}}]')

@@ -10,8 +10,8 @@ from automation.events.model import Notice
 from automation.planner import diff_files, read_files
 from automation.source.build_context import pack
 from tests.automation.conftest import CODE, OTHER_DIGEST
+from tests.automation.factories import approving, dry
 from tests.automation.tables import cases, expect_error
-from tests.automation.worlds import approving, dry
 
 NEWER, KINDS = CODE + b"# newer\n", ["ConfigMap", "Job", "Service", "ServiceAccount", "Trigger"]
 

@@ -4,7 +4,7 @@ import pytest
 
 from automation.events.configuration import Configuration
 from tests.automation.conftest import CODE, WRAPPERS
-from tests.automation.worlds import dry
+from tests.automation.factories import dry
 
 
 @pytest.fixture(params=["wrapper", "objects"])

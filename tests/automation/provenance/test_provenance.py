@@ -13,10 +13,10 @@ from automation.events.scan_policy import Finding, Scan
 from automation.functions import serialization
 from automation.functions.state import ImageReuse
 from components.settings.scan import ScanSettings
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.environments import settings
-from tests.automation.memory import MemoryStream
+from tests.automation.memory_stores import MemoryStream
 from tests.automation.tables import cases, expect_error
 
 REQUEST_EVENT = {"id": "asked", "source": "network.notifi.tp1"}
@@ -72,7 +72,7 @@ async def test_chains_outlive_function(world):
 
 
 async def test_legacy_chain_has_gaps_and_search_is_limited(world):
-    state = serialization.loads(serialization.dumps(worlds.with_three_revisions()))
+    state = serialization.loads(serialization.dumps(factories.with_three_revisions()))
     store = provenance.ProvenanceRecorder(world.archive, world.logs, world.settings)
     chain = provenance.revision_chain(state, 3)
     assert (chain["event"], chain["source"]["location"]) == (None, None)
@@ -80,7 +80,7 @@ async def test_legacy_chain_has_gaps_and_search_is_limited(world):
     for deployment in (
         replace(state.deployment, number=number) for number in range(provenance.MAX_SEARCH_RESULTS + 1)
     ):
-        store.after(worlds.building(), replace(state, deployment=deployment), None)
+        store.after(factories.building(), replace(state, deployment=deployment), None)
     assert len(await world.evidence.by_digest(DIGEST)) == provenance.MAX_SEARCH_RESULTS
 
 
@@ -101,9 +101,9 @@ async def test_statement_has_event_code_and_job(world):
 
 
 def test_layered_image_is_attested_as_derived():
-    build = replace(worlds.build(), digest=DIGEST)
+    build = replace(factories.build(), digest=DIGEST)
     reuse = ImageReuse(image=f"r.test/f@{OTHER_DIGEST}", by_service=True)
-    definition = provenance.build_statement(worlds.FUNCTION, build, settings(), reuse)["predicate"][
+    definition = provenance.build_statement(factories.FUNCTION, build, settings(), reuse)["predicate"][
         "buildDefinition"
     ]
     assert definition["buildType"] == "https://build.notifi.network/code-layer/v1"

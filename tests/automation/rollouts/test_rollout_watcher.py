@@ -21,10 +21,10 @@ from automation.rollout_watcher import (
     service_observation,
 )
 from state_storage.stack_files import Storage
+from tests.automation.factories import at
 from tests.automation.fakes import Services, raise_unavailable
+from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
-from tests.automation.telling import EmittingWorld
-from tests.automation.worlds import at
 
 CANARY = RolloutPolicy(steps=(20,), pause_seconds=60)
 SHARED = [("stable", "fn-1", 80), ("canary", "latest", 20)]

@@ -4,8 +4,8 @@ import pytest
 
 from automation.runs.record import FAILED, Entry, TriggeringEvent
 from automation.runs.store import RunStore, sample_failures
-from tests.automation.memory import MemoryObjects
-from tests.automation.worlds import FUNCTION, at
+from tests.automation.factories import FUNCTION, at
+from tests.automation.memory_stores import MemoryObjects
 
 
 @pytest.mark.parametrize(("events", "tries", "count"), [(10, range(4), 10), (2, range(6), 2), (2, [3, 4], 2)])

@@ -24,10 +24,10 @@ from automation.runs.store import (
     RunStore,
     sample_failures,
 )
+from tests.automation.factories import FUNCTION, at
 from tests.automation.logs.test_lines import HANDLED, calls, failed, line, logged
-from tests.automation.memory import MemoryObjects
+from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases
-from tests.automation.worlds import FUNCTION, at
 
 OTHER = FunctionId("tp2", "parser1")
 

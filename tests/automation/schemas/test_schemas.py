@@ -15,8 +15,8 @@ from monitor.events import build_message
 from monitor.failures import Diagnosis, Reason
 from monitor.pod_status import Verdict
 from monitor.settings import Build
+from tests.automation.factories import DIGEST, NOW
 from tests.automation.tables import cases
-from tests.automation.worlds import DIGEST, NOW
 
 ALL = {(name, version) for name, kind in TYPES.items() for version in kind.versions}
 DEFINITIONS = json.loads((schemas.FOLDER / "definitions.json").read_text())["$defs"]

@@ -27,7 +27,7 @@ from emulator.builder import arguments, dockerfile
 from emulator.builder.build_steps import Run, plan
 from emulator.images import Image, ImageConfig
 from service.console_pages.code import MAX_EDITABLE_BYTES, ArchiveFiles, edit_archive
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.environments import settings
 from tests.automation.source.projects import PY, TOOLS, code, context
 from tests.automation.tables import cases, expect_error
@@ -225,7 +225,7 @@ def test_mirror_is_passed_to_package_manager(make, mirror, option):
 
 
 def pod(secret):
-    args = replace(build_args(worlds.building(), worlds.build(), settings()), packages_secret=secret)
+    args = replace(build_args(factories.building(), factories.build(), settings()), packages_secret=secret)
     return job(args)["spec"]["template"]["spec"]
 
 

@@ -9,9 +9,9 @@ from components.build import BuildComponent
 from components.manifests import kaniko, rescan
 from components.manifests.scan import ScanArgs
 from monitor.settings import settings_from
-from tests.components.declaring import declare
 from tests.components.examples import BUILD, HASH, IDS
-from tests.components.facts import RESTRICTED, at, labels, that, variables
+from tests.components.manifest_assertions import RESTRICTED, at, labels, that, variables
+from tests.components.pulumi_mocks import declare
 
 MINIO = {"s3_endpoint": "http://minio.test", "static_keys": True, "insecure_registry": True}
 ECR = "123456789012.dkr.ecr.eu-west-1.amazonaws.com"

@@ -15,9 +15,9 @@ from components.manifests.containers import Compute, plain_values
 from components.manifests.observability import telemetry
 from components.manifests.scan import ScanArgs
 from emulator.node.environment_variables import expand
-from tests.components.declaring import declare
 from tests.components.examples import BUILD, FUNCTION, IDS
-from tests.components.facts import RESTRICTED, at, labels, that
+from tests.components.manifest_assertions import RESTRICTED, at, labels, that
+from tests.components.pulumi_mocks import declare
 
 LABELS = labels("function") | IDS
 OURS = "namespace: knative-lambda-dev"

@@ -10,9 +10,9 @@ from components.manifests.function_connections import Connection, NoPods, servic
 from components.manifests.mesh import MESHES
 from components.manifests.metadata import function_labels, platform_labels
 from components.manifests.network_policies import network_policies
-from tests.components.declaring import environment, environment_with, parse
-from tests.components.facts import that
+from tests.components.manifest_assertions import that
 from tests.components.netpol import OURS, Address, Pod, allows, network_args
+from tests.components.pulumi_mocks import environment, environment_with, parse
 
 
 def broker_pod(role, broker="knative-lambda-broker-dev"):

@@ -14,10 +14,10 @@ from components.manifests.flux import FluxResource
 from components.manifests.function_connections import Connection
 from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsError
 from components.settings.scan import SCANNER_IMAGE
-from tests.components.declaring import ROOT, configured, declare, parse
 from tests.components.every_key import EVERY_KEY, TABLE
 from tests.components.examples import ACCOUNT
-from tests.components.facts import at, variables
+from tests.components.manifest_assertions import at, variables
+from tests.components.pulumi_mocks import ROOT, configured, declare, parse
 from tests.docs.generate import stack_keys
 
 STACKS = ROOT / "stacks"

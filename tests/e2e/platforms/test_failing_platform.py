@@ -15,7 +15,7 @@ from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECRET_KEY
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from tests.e2e.platforms.flaky import FlakyProxy
+from tests.e2e.platforms.flaky_proxy import FlakyProxy
 
 SHARE = 0.3
 THIRD_PARTY = "chaos"

@@ -14,7 +14,7 @@ import pytest
 
 from console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
-from tests.kn_lambda.world import isolate_home, run_command_line
+from tests.kn_lambda.cli_helpers import isolate_home, run_command_line
 from tests.runtimes.toolchains import GO_SETTINGS
 
 pytestmark = pytest.mark.long

@@ -12,7 +12,7 @@ import urllib3
 import yaml
 
 from tests.emulator.apiserver.client import Api, make_object
-from tests.emulator.apiserver.running import local_server
+from tests.emulator.apiserver.server_thread import local_server
 
 POOL_OPTIONS = {"maxsize": 8, "retries": False, "timeout": 20}
 

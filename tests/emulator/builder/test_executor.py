@@ -13,7 +13,7 @@ import pytest
 from emulator.builder import run_commands
 from emulator.objectstore import ObjectStore
 from tests.emulator.builder.conftest import BASE, DESTINATION, Builder
-from tests.emulator.node.world import alive
+from tests.emulator.node.harness import alive
 from tests.emulator.objectstore.conftest import serving
 from tests.waiting import wait_for
 

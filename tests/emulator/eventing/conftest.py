@@ -11,7 +11,7 @@ from aiohttp import web
 from emulator.apiserver.kinds import BROKER, KSERVICE, NAMESPACE, TRIGGER
 from emulator.apiserver.store import Store
 from emulator.eventing import Eventing
-from tests.emulator.node.world import until
+from tests.emulator.node.harness import until
 
 NS = "knative-lambda-local"
 FUNCTION = {"ref": {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": "fn"}}

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.emulator.node.world import running_node
+from tests.emulator.node.harness import running_node
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from emulator.images import ImageConfig
 from emulator.node import closed_connections, confinement
 from emulator.node.paths import PathMap
 from emulator.node.pod_addresses import real_port
-from tests.emulator.node.world import NS, python, running_node, shell, until
+from tests.emulator.node.harness import NS, python, running_node, shell, until
 
 PRINT_CONTEXT = (
     "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"

@@ -6,7 +6,7 @@ import pytest
 
 from emulator.apiserver.kinds import JOB
 from emulator.node.job_rules import DeletedPods, plan
-from tests.emulator.node.world import NS, alive, until
+from tests.emulator.node.harness import NS, alive, until
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 LOST_NODE = {"action": "Count", "onPodConditions": [{"type": "DisruptionTarget"}]}

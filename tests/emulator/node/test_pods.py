@@ -11,7 +11,7 @@ import pytest
 from emulator import log_files
 from emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
 from emulator.node import kubernetes_events, probes
-from tests.emulator.node.world import NS, alive, python, running_node, shell, until
+from tests.emulator.node.harness import NS, alive, python, running_node, shell, until
 from tests.tinyserver import Response, TinyServer
 
 FALLBACK = {"terminationMessagePolicy": "FallbackToLogsOnError"}
@@ -21,7 +21,7 @@ WORK = {"work": {"emptyDir": {}}}
 STUBBORN = "trap '' TERM; sleep 600 & echo $$$$ $!; wait"
 PLATFORM = f"""
 import asyncio, importlib, pathlib, sys
-from tests.emulator.node.world import running_node, shell
+from tests.emulator.node.harness import running_node, shell
 
 async def main():
     async with running_node(pathlib.Path(sys.argv[1])) as world:

@@ -12,7 +12,7 @@ import pytest
 from emulator.apiserver.kinds import KSERVICE, REVISION
 from emulator.apiserver.store import Write
 from emulator.serving import Serving, ServingOptions
-from tests.emulator.node.world import NS, LiveObject, running_node, until
+from tests.emulator.node.harness import NS, LiveObject, running_node, until
 
 
 class Function(LiveObject):

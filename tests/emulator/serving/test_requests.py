@@ -15,7 +15,7 @@ from emulator.serving.load_balancing import Backend, Throttler, Unavailable
 from emulator.serving.routing import Split, parse_host
 from emulator.serving.statuses import Target
 from tests.components.examples import FUNCTION
-from tests.emulator.node.world import alive, until
+from tests.emulator.node.harness import alive, until
 
 
 async def test_host_headers_match_knative(fn):

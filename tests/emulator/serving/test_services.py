@@ -9,7 +9,7 @@ from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROU
 from emulator.apiserver.store import Write
 from emulator.serving.manifests import pod_of
 from tests.components.examples import FUNCTION
-from tests.emulator.node.world import NS, LiveObject, until
+from tests.emulator.node.harness import NS, LiveObject, until
 
 
 async def test_new_service_has_knative_status(fn):

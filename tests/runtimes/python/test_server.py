@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from runtimes.python.wrapper.http11 import BadRequest, RequestReader, Response, encode
 from runtimes.python.wrapper.server import Limits, Server
-from tests.runtimes.compared import chunked
+from tests.runtimes.parity_cases import chunked
 from tests.runtimes.process import PATIENCE_SECONDS
 from tests.waiting import wait_for
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.service.console_world import populated_platform, signed_in
-from tests.service.shop_world import shop
+from tests.service.console_helpers import populated_platform, signed_in
+from tests.service.shop_harness import shop
 
 
 @pytest.fixture

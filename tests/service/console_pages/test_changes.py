@@ -6,10 +6,10 @@ import re
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from console.starter_code import load_starter
-from tests.service.console_world import HOSTILE, assert_shows, form_of, page_text
+from tests.service.console_helpers import HOSTILE, assert_shows, form_of, page_text
 from tests.service.messages import DELETE, NEWER
-from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
-from tests.service.shop_world import SUBSCRIBERS, set_function_response
+from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST
+from tests.service.shop_harness import SUBSCRIBERS, set_function_response
 
 DEPLOY, PROMOTE, ROLLBACK = (f"{NEWER}command.function.{name}" for name in ("deploy", "promote", "rollback"))
 HELLO, EVENTS, NEW = "/console/functions/acme/hello", "/console/events", "/console/new"

@@ -13,7 +13,7 @@ from automation.calls.messages import start_event_id
 from components.manifests.function import START_EVENT
 from service.sessions import COOKIE, SCHEME
 from tests.service.clients import Client, error_text
-from tests.service.console_world import (
+from tests.service.console_helpers import (
     HOSTILE,
     assert_shows,
     follow,
@@ -21,8 +21,8 @@ from tests.service.console_world import (
     signed_in,
     submit_confirmation,
 )
-from tests.service.rest_world import client_of
-from tests.service.shop_world import PRICES, ShopHarness
+from tests.service.rest_harness import client_of
+from tests.service.shop_harness import PRICES, ShopHarness
 
 PATH = "/console/dead-letters"
 

@@ -18,10 +18,10 @@ from service.console_pages.source_excerpts import excerpt, find_step_location
 from service.rest import environment
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
-from tests.service.console_world import HOSTILE, PAGES, assert_shows, page_text
+from tests.service.console_helpers import HOSTILE, PAGES, assert_shows, page_text
 from tests.service.messages import binary
-from tests.service.rest_world import client_of
-from tests.service.shop_world import PAGE
+from tests.service.rest_harness import client_of
+from tests.service.shop_harness import PAGE
 
 CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; "

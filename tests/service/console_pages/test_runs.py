@@ -11,8 +11,8 @@ from automation.events.model import FunctionId
 from automation.runs.record import REQUESTED, STARTED, SUCCEEDED, Entry, TriggeringEvent
 from service.console_pages import runs
 from tests.automation.tables import cases
-from tests.service.console_world import HOSTILE, assert_shows, follow, page_text, submit_confirmation
-from tests.service.shop_world import PAGE, PRICES, orders, set_function_response
+from tests.service.console_helpers import HOSTILE, assert_shows, follow, page_text, submit_confirmation
+from tests.service.shop_harness import PAGE, PRICES, orders, set_function_response
 
 
 async def test_failed_run_shows_code_data_and_retries(mia, shopping):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.service.rest_world import client_of
+from tests.service.rest_harness import client_of
 
 
 @pytest.fixture

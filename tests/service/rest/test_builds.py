@@ -11,10 +11,10 @@ from automation.events.scan_policy import Scan
 from automation.ports import LiveLog
 from service.rate_limits import Rate
 from tests.automation.conftest import DIGEST
-from tests.automation.memory import MemoryStream
+from tests.automation.memory_stores import MemoryStream
 from tests.service.clients import error_text, eventually, sent_events
 from tests.service.messages import NEWER
-from tests.service.rest_world import TOKEN, client_of
+from tests.service.rest_harness import TOKEN, client_of
 
 LOG = b"INFO[0000] one\nINFO[0001] two\nERROR three\n"
 

@@ -13,12 +13,12 @@ from automation.function_stacks import function_list
 from automation.functions.state import RolloutObserved
 from components import naming
 from service.rest import functions
-from tests.automation.calls.ended_pods import terminated_pod
+from tests.automation.calls.terminated_pods import terminated_pod
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
 from tests.service.clients import eventually, listed_names, pages_of, sent_events
 from tests.service.messages import DATA
-from tests.service.rest_world import OTHER_CODE, OTHER_DIGEST
+from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST
 
 LONG = "0307ea43639b4616b044d190310a26bd"  # its stack names are truncated
 NAMES = ["acme/a", "acme-two/c", "Acme/d", f"{LONG}/{'y' * 60}", "acme/b"]

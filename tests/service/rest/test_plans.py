@@ -12,7 +12,7 @@ from automation.functions import approval_policy
 from tests.automation.tables import cases
 from tests.service.clients import error_text, listed_names
 from tests.service.messages import DELETE, OLDER, binary, structured
-from tests.service.rest_world import GATES, OTHER_CODE, OTHER_DIGEST, bearer
+from tests.service.rest_harness import GATES, OTHER_CODE, OTHER_DIGEST, bearer
 
 NAMES = ["zed/a", "acme/b", "acme/c", "acme-two/d"]
 ANN, BOB = bearer("ann-0123456789abcdef"), bearer("bob-0123456789abcdef")

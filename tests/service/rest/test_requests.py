@@ -10,13 +10,13 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.outbox.outbox import EventRejected
 from service.rate_limits import Rate
-from tests.automation.calls.ended_pods import terminated_pod
+from tests.automation.calls.terminated_pods import terminated_pod
 from tests.automation.conftest import DIGEST
 from tests.automation.tables import cases
 from tests.service.clients import error_text
-from tests.service.console_world import assert_shows, browser_of, sign_in
+from tests.service.console_helpers import assert_shows, browser_of, sign_in
 from tests.service.messages import DATA
-from tests.service.rest_world import BEARER, OTHER, TOKEN, bearer
+from tests.service.rest_harness import BEARER, OTHER, TOKEN, bearer
 from tests.tinyserver import Response
 
 

@@ -11,7 +11,7 @@ from service import dead_letter_client
 from tests.automation.tables import cases
 from tests.service.clients import error_text
 from tests.service.messages import NEWER, structured
-from tests.service.shop_world import orders, set_function_response
+from tests.service.shop_harness import orders, set_function_response
 
 
 @pytest.fixture

@@ -4,7 +4,7 @@ from typing import Any
 
 from engine.cli.display import diff, summary
 from engine.cli.display.tree import DisplayOptions
-from engine.tests.cli.display.story import EventFeed, urn
+from engine.tests.cli.display.event_feed import EventFeed, urn
 from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXT
 
 MASKED_SECRET = {SIGNATURE: SECRET, "ciphertext": "[secret]"}

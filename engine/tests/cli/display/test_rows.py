@@ -2,7 +2,7 @@
 
 from engine.cli.display import summary
 from engine.cli.display.tree import DisplayOptions
-from engine.tests.cli.display.story import EventFeed
+from engine.tests.cli.display.event_feed import EventFeed
 
 
 def test_running_step_shows_ephemeral_message() -> None:

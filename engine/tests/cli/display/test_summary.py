@@ -2,7 +2,7 @@
 
 from engine.cli.display import summary
 from engine.cli.display.tree import DisplayOptions
-from engine.tests.cli.display.story import EventFeed
+from engine.tests.cli.display.event_feed import EventFeed
 from engine.values.signatures import SECRET, SIGNATURE
 
 MASKED_SECRET = {SIGNATURE: SECRET, "ciphertext": "[secret]"}

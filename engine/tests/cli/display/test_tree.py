@@ -5,7 +5,7 @@ from typing import Any
 from engine.cli.display import summary
 from engine.cli.display.tree import DisplayOptions
 from engine.state import urns
-from engine.tests.cli.display.story import EventFeed, urn
+from engine.tests.cli.display.event_feed import EventFeed, urn
 
 
 def test_tree_shows_status_and_duration() -> None:

@@ -4,7 +4,7 @@ import pytest
 
 from engine.kubernetes import KubernetesProvider, KubernetesProviders
 from engine.provider import ProviderError
-from engine.tests.kubernetes.settings_map import URN, inputs
+from engine.tests.kubernetes.sample_config_map import URN, inputs
 from engine.values.model import UNKNOWN
 
 SEED = b"\1" * 32

@@ -1,6 +1,6 @@
 """Kinds of a cluster."""
 
-from engine.tests.kubernetes.settings_map import live
+from engine.tests.kubernetes.sample_config_map import live
 from tests.tinyserver import Response
 
 

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.provider import PartialFailure, ProviderError
-from engine.tests.kubernetes.settings_map import URN, inputs, live, outputs, own_managed_fields, update
+from engine.tests.kubernetes.sample_config_map import URN, inputs, live, outputs, own_managed_fields, update
 from tests.tinyserver import Response, status
 
 

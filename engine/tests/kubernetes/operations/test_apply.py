@@ -7,7 +7,15 @@ import pytest
 
 from engine.kubernetes import KubernetesProviders
 from engine.provider import OutcomeUnknown, ProviderError
-from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields, update
+from engine.tests.kubernetes.sample_config_map import (
+    ENTRY,
+    URN,
+    inputs,
+    live,
+    outputs,
+    own_managed_fields,
+    update,
+)
 from tests.tinyserver import Response, status
 
 

@@ -7,7 +7,7 @@ import pytest
 from engine.kubernetes import KubernetesProviders
 from engine.kubernetes.objects.creation_id import ANNOTATION
 from engine.provider import CREATION_ID, OutcomeUnknown, OwnerUnknown, ProviderError
-from engine.tests.kubernetes.settings_map import ENTRY, PATH, URN, inputs, live, outputs, update
+from engine.tests.kubernetes.sample_config_map import ENTRY, PATH, URN, inputs, live, outputs, update
 from engine.values.model import UNKNOWN, Secret
 from tests.tinyserver import Response, status
 

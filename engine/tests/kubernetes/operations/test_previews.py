@@ -4,7 +4,7 @@ import pytest
 
 from engine.kubernetes import KubernetesProviders
 from engine.provider import ProviderError
-from engine.tests.kubernetes.settings_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
+from engine.tests.kubernetes.sample_config_map import ENTRY, URN, inputs, live, outputs, own_managed_fields
 from engine.values.model import UNKNOWN
 from tests.tinyserver import Response, status
 

@@ -3,7 +3,7 @@
 import pytest
 
 from engine.kubernetes.operations.reading import SINGLE_READS
-from engine.tests.kubernetes.settings_map import PATH, URN, inputs, live, outputs
+from engine.tests.kubernetes.sample_config_map import PATH, URN, inputs, live, outputs
 from tests.tinyserver import Response, status
 
 

@@ -7,7 +7,7 @@ import yaml
 
 from engine.kubernetes import KubernetesProviders
 from engine.provider import ProviderError
-from engine.tests.kubernetes.settings_map import URN, inputs
+from engine.tests.kubernetes.sample_config_map import URN, inputs
 from engine.values.model import Secret
 
 CRD_URN = "urn:pulumi:dev::project::kubernetes:apiextensions.k8s.io/v1:CustomResourceDefinition::zones"

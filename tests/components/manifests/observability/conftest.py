@@ -31,7 +31,7 @@ from service.collectors import (
     periodic_task_metrics,
 )
 from service.rate_limits import Rate
-from tests.components.manifests.observability.exposed import series
+from tests.components.manifests.observability.known_metrics import series
 from tests.runtimes.python.wrapper_process import Function
 from tests.service.conftest import Recorder
 

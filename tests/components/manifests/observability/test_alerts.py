@@ -8,10 +8,10 @@ import pytest
 import yaml
 
 from components.manifests.observability.prometheus_rules import groups
-from tests.components.declaring import environment, environment_with
 from tests.components.examples import SCOPE
-from tests.components.facts import that
+from tests.components.manifest_assertions import that
 from tests.components.manifests.observability.promql import promtool_case
+from tests.components.pulumi_mocks import environment, environment_with
 
 # This loader does not parse `0x10` as a number.
 CASES = yaml.load(Path(__file__).with_name("alerts.yaml").read_text(), yaml.CBaseLoader)

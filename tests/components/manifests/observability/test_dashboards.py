@@ -9,13 +9,13 @@ import pytest
 from components.manifests.observability.dashboards import panels
 from components.manifests.observability.dashboards.config_maps import config_maps
 from components.manifests.observability.prometheus_rules import groups
-from tests.components.declaring import ROOT, environment
 from tests.components.examples import SCOPE
-from tests.components.facts import at
+from tests.components.manifest_assertions import at
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
-from tests.components.manifests.observability.exposed import FOREIGN
 from tests.components.manifests.observability.grafana_schema import schema_errors
+from tests.components.manifests.observability.known_metrics import FOREIGN
 from tests.components.manifests.observability.promql import promtool_case, substitute_variables
+from tests.components.pulumi_mocks import ROOT, environment
 
 KEYS = ["overview", "builds", "functions", "dead-letters", "slo", "cost"]
 MODELS = {key: json.loads(*made["data"].values()) for key, made in config_maps(SCOPE, "ns", {}).items()}

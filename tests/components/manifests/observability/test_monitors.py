@@ -15,12 +15,12 @@ from components.manifests.observability.monitors import monitors
 from components.manifests.observability.objectives import CALLS, PERIOD
 from components.manifests.observability.prometheus_rules import groups
 from tests.alerts.prometheus import running, scrapes
-from tests.components.declaring import ROOT, environment, environment_with
 from tests.components.examples import SCOPE
-from tests.components.facts import at, labels, that, variables
+from tests.components.manifest_assertions import at, labels, that, variables
 from tests.components.manifests.observability.conftest import Recorder, application, send_everything
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.promql import selectors, substitute_variables
+from tests.components.pulumi_mocks import ROOT, environment, environment_with
 
 
 def test_observability_resources_have_configured_labels():

@@ -11,12 +11,12 @@ from components.manifests.observability import objectives
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.prometheus_rules import alerts, groups
 from components.manifests.observability.promql import FUNCTIONS_JOB
-from tests.components.declaring import ROOT, environment, environment_with
 from tests.components.examples import SCOPE
-from tests.components.facts import at
+from tests.components.manifest_assertions import at
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
-from tests.components.manifests.observability.exposed import FOREIGN, TARGET_LABELS
+from tests.components.manifests.observability.known_metrics import FOREIGN, TARGET_LABELS
 from tests.components.manifests.observability.promql import promtool_case, selectors
+from tests.components.pulumi_mocks import ROOT, environment, environment_with
 
 RULES = [rule for group in groups(SCOPE) for rule in group["rules"]]
 PANELS = [query for _, source, query in dashboard_queries() if source != LOKI]

@@ -12,7 +12,7 @@ import boto3
 
 from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
-from tests import authority
+from tests import certificate_authority
 from tests.cluster.server import Manifest, Server, eventually, path_of
 from tests.node import servers
 from tests.node.conftest import KEY
@@ -135,7 +135,7 @@ class DependencyPods:
         home, host = self.folder, f"{RABBITMQ}.{self.namespace}.svc"
         for part, name in (("metrics", host), ("amqp", f"{host}.cluster.local")):
             (home / part).mkdir()
-            authority.issue(home / part, name)
+            certificate_authority.issue(home / part, name)
         (home / "ca.crt").write_text("".join(file.read_text() for file in home.glob("*/ca.crt")))
         ours = rabbitmq_cluster.configuration(tls=True, size=rabbitmq_cluster.SIZES["dev"])
         (home / "rabbitmq.conf").write_text(ours + _RABBITMQ.format(home))

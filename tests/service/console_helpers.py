@@ -5,7 +5,7 @@ import re
 
 from tests.service.clients import Client
 from tests.service.messages import DELETE, structured
-from tests.service.rest_world import GATES, TOKEN, RestHarness
+from tests.service.rest_harness import GATES, TOKEN, RestHarness
 
 SAME_ORIGIN = {"sec-fetch-site": "same-origin"}
 HOSTILE = "<b id=injected>bold</b><script>document.title='injected'</script>"

@@ -19,7 +19,7 @@ from tests.automation.durable.entries import LocalRun
 from tests.automation.durable.handlers import CONTEXT
 from tests.automation.environments import settings
 from tests.automation.fakes import Broker
-from tests.automation.memory import MemoryObjects
+from tests.automation.memory_stores import MemoryObjects
 
 SHIP = FunctionId("acme", "f")
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)

@@ -17,12 +17,12 @@ from automation.functions import serialization
 from automation.functions.state import RolloutObserved
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE, OTHER_DIGEST
-from tests.automation.functions import stories
+from tests.automation.factories import dry, with_meta
+from tests.automation.functions import scenarios
 from tests.automation.functions.rollouts import CANARY
+from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
-from tests.automation.telling import EmittingWorld
-from tests.automation.worlds import dry, with_meta
-from tests.killing import CrashingBackend, CrashPoints, CrashSnapshots
+from tests.crash_points import CrashingBackend, CrashPoints, CrashSnapshots
 
 pytestmark = pytest.mark.long
 
@@ -116,11 +116,13 @@ STEPS = {
     "rollback": lambda world: world.do(world.rollback("1", "rollback")),
     "code": lambda world: world.specify("deploy", code={"parser.py": CODE}, language="python"),
     "configure": lambda world: world.specify("configure", has_source=False, configuration=VARIABLE),
-    "image": lambda world: world.specify("deploy", image=stories.OTHER),
+    "image": lambda world: world.specify("deploy", image=scenarios.OTHER),
     "ready": lambda world: observe_ready(world, 1),
     "canary": lambda world: world.specify("canary", **NEWER),
     "ready-2": lambda world: observe_ready(world, 2),
-    "promote": lambda world: world.do(replace(with_meta(stories.promote(), id="p"), function=world.function)),
+    "promote": lambda world: world.do(
+        replace(with_meta(scenarios.promote(), id="p"), function=world.function)
+    ),
     "plan": lambda world: approve(world, dry(world.delete("delete"))),
     "park": lambda world: approve(world, world.delete("delete")),
     "turn": lambda world: world.build_starter.round(),

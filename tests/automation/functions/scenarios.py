@@ -16,15 +16,15 @@ from automation.functions import serialization
 from automation.functions.description import describe
 from automation.functions.state import ApplyStack, BuildStatus, EventInput, FunctionState, RolloutObserved
 from automation.functions.state_machine import code_request, decide
-from tests.automation import worlds
-from tests.automation.worlds import at
+from tests.automation import factories
+from tests.automation.factories import at
 
 OTHER = "registry.test/other@sha256:" + "e" * 64
 
 
 @dataclass(frozen=True)
 class Function:
-    state: FunctionState = field(default_factory=worlds.absent)
+    state: FunctionState = field(default_factory=factories.absent)
     seconds: int = 0
     replies: tuple = ()
     commands: tuple = ()
@@ -78,12 +78,12 @@ class Function:
         return Function(state, self.seconds, self.replies, commands)
 
     def _request(self, event, environment):
-        event = worlds.with_meta(event, id=event.meta.id or f"step-{len(self.replies)}")
+        event = factories.with_meta(event, id=event.meta.id or f"step-{len(self.replies)}")
         request = EventInput(event=event, **environment)
         code = code_request(self.state, request, at(self.seconds))
         if code is None:
             return request
-        prepared = worlds.prepared(code.event, code.event.source_prefix or "v1")
+        prepared = factories.prepared(code.event, code.event.source_prefix or "v1")
         build = replace(prepared, named=code.handler or "", handler=code.handler or prepared.handler)
         return replace(request, build=build)
 
@@ -113,51 +113,53 @@ def _time(seconds):
 
 def start(content=None, id="", sent=None, **fields):
     """A build.start event. Its source prefix stands for the content."""
-    return worlds.start(id, _time(sent), source_prefix=content, **fields)
+    return factories.start(id, _time(sent), source_prefix=content, **fields)
 
 
 def code(content, **fields):
     """What `kn-lambda deploy` sends."""
-    return worlds.deploy("", source_prefix=content, **{"said": frozenset(), **fields})
+    return factories.deploy("", source_prefix=content, **{"said": frozenset(), **fields})
 
 
 def image(name=OTHER, **fields):
     """An image that was built elsewhere; the settings stay, unless others are given."""
-    return worlds.deploy("", image=name, **fields, **({} if "configuration" in fields else {"said": set()}))
+    return factories.deploy(
+        "", image=name, **fields, **({} if "configuration" in fields else {"said": set()})
+    )
 
 
 def configure(reason="", **settings):
     """An update of these settings alone."""
     said = frozenset({*settings, *(["secrets"] if "env" in settings else [])})
     configuration = Configuration(**settings)
-    return worlds.deploy("", has_source=False, configuration=configuration, said=said, reason=reason)
+    return factories.deploy("", has_source=False, configuration=configuration, said=said, reason=reason)
 
 
 def promote(percent=100):
-    meta = worlds.meta("", type="io.knative.lambda.command.function.promote")
-    return FunctionPromote(meta=meta, function=worlds.FUNCTION, percent=percent)
+    meta = factories.meta("", type="io.knative.lambda.command.function.promote")
+    return FunctionPromote(meta=meta, function=factories.FUNCTION, percent=percent)
 
 
 def rollback(revision=None, sent=None):
-    return worlds.rollback("", revision, _time(sent))
+    return factories.rollback("", revision, _time(sent))
 
 
 def cancel(sent=None, **fields):
-    return worlds.cancel("", _time(sent), **fields)
+    return factories.cancel("", _time(sent), **fields)
 
 
 def delete(sent=None):
-    return worlds.delete("", _time(sent))
+    return factories.delete("", _time(sent))
 
 
 def built(**fields):
     """The latest build succeeds."""
-    return lambda function: worlds.complete("", function.state.build, **fields)
+    return lambda function: factories.complete("", function.state.build, **fields)
 
 
 def failed(**fields):
     """The latest build fails."""
-    return lambda function: worlds.failed("", function.state.build, **fields)
+    return lambda function: factories.failed("", function.state.build, **fields)
 
 
 def ready(seconds=None, **fields):
@@ -181,7 +183,7 @@ def crashing(seconds, since=0, **fields):
 
 def runs(content, **fields):
     """An image of this content is deployed, and works."""
-    return [image(f"registry.test/i@sha256:{worlds.content_hash(content)}", **fields), ready()]
+    return [image(f"registry.test/i@sha256:{factories.content_hash(content)}", **fields), ready()]
 
 
 def breaks(content):

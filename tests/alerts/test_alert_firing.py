@@ -19,14 +19,14 @@ import pytest
 from components import naming
 from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.promql import DEAD_LETTERS_JOB, DISPATCHER_PODS, SERVICE_JOB
-from tests.alerts import neighbours
+from tests.alerts import dependencies
 from tests.alerts.environment import HEALTHY_CODE, SERVICE_MIB, Environment
 from tests.cluster.server import Server, eventually
 from tests.components.examples import SCOPE
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.promql import selectors
 from tests.docs.pages import ROOT
-from tests.node import published
+from tests.node import public_packages
 from tests.node.conftest import Make
 from tests.node.images import Images
 from tests.node.test_failing_builds import SLOW, installing
@@ -61,9 +61,9 @@ def environment(
     if missing := [name for name in ("kubectl", "go", "micromamba") if not shutil.which(name)]:
         pytest.skip(f"the watch needs {' and '.join(missing)} on the PATH")
     folder, namespace = tmp_path_factory.mktemp("watch"), f"watch-{uuid.uuid4().hex[:6]}-around"
-    neighbours.install(folder / "programs")
+    dependencies.install(folder / "programs")
     with contextlib.ExitStack() as stack:
-        around = neighbours.DependencyPods(server, namespace, images.base, folder / "programs", stack)
+        around = dependencies.DependencyPods(server, namespace, images.base, folder / "programs", stack)
         deployed = Environment(server, make, around, folder, stack)
         deployed.start_prometheus(SPEED)
         deployed.deploy("sound", DIVIDES, on=["order.paid"])
@@ -105,7 +105,7 @@ def within(minutes: float, probe: Callable[[], Any], seconds: float = ROUNDS_SEC
 def test_no_alerts_without_user_impact(
     environment: Environment, registries: Registries, tmp_path: Path
 ) -> None:
-    published.mirror_dependencies(registries, ROOT / "examples" / "refund", tmp_path)
+    public_packages.mirror_dependencies(registries, ROOT / "examples" / "refund", tmp_path)
     began = time.monotonic()
     environment.deploy("wrong", files={"requirements.txt": "no-such-package\n"}, works=False)
     shutil.copytree(ROOT / "examples" / "refund", environment.folder / "refund")
@@ -271,8 +271,8 @@ FAULTS = {
     "one event fails": Row(one_event_fails, LETTERS, "", 5, "ZeroDivisionError"),
     "does not start": Row(does_not_start, "FunctionDoesNotWork", "acme/new", 2, "no_such_name"),
     "no third party": Row(event_without_tenant, "EventsWithheld", "order.paid", 0, "shop", ends=15),
-    "RabbitMQ away": Row(outage(neighbours.RABBITMQ), "RabbitMQDown", "", 2, "Stopping container"),
-    "storage away": Row(outage(neighbours.STORAGE), "DependencyServiceDown", "storage", 1, "minio"),
+    "RabbitMQ away": Row(outage(dependencies.RABBITMQ), "RabbitMQDown", "", 2, "Stopping container"),
+    "storage away": Row(outage(dependencies.STORAGE), "DependencyServiceDown", "storage", 1, "minio"),
     "service away": Row(SERVICE, "BuilderServiceDown", "", 2, "0/0"),
     "letters away": Row(HANDLER, "DeliveryPartDown", "dead-letters", 2, "0/0"),
     "slow function": Row(slow_function, "FunctionBacklog", "acme/mail", 10, "acme/mail"),

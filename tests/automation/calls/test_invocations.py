@@ -33,12 +33,12 @@ from automation.functions.state import Deployment, FunctionState, Rollout
 from automation.outbox.outbox import BreakerPolicy, CircuitBreaker, EventRejected, GuardedSink
 from components.manifests.function import START_EVENT
 from runtimes.python.wrapper.events import decode
-from tests.automation import worlds
-from tests.automation.calls.ended_pods import terminated_pod
+from tests.automation import factories
+from tests.automation.calls.terminated_pods import terminated_pod
+from tests.automation.factories import NOW, at
 from tests.automation.fakes import SUCCESS_RESPONSE, Broker, Functions
-from tests.automation.memory import MemoryObjects
+from tests.automation.memory_stores import MemoryObjects
 from tests.automation.tables import cases
-from tests.automation.worlds import NOW, at
 
 NEWER, NAME, GREETER = "io.knative.lambda.", "lambda-acme-greeter", FunctionId("acme", "greeter")
 UNAVAILABLE, SERVICE = DependencyUnavailable("it is away"), "serving.knative.dev/service"
@@ -95,7 +95,7 @@ def test_handler_sees_original_or_scheduled_event():
     original = json.loads(
         json.loads(messages.start_event(call("async"), subject="order 7").body)["invocation"]
     )
-    ping = worlds.with_meta(call("async"), type="dev.knative.sources.ping")
+    ping = factories.with_meta(call("async"), type="dev.knative.sources.ping")
     assert (original["id"], original["source"], original["subject"]) == ("e 1", "ci", "order 7")
     assert json.loads(messages.direct_request(ping, None).body)["type"] == f"{NEWER}invoke.scheduled"
 
@@ -117,7 +117,7 @@ async def test_skips_dry_run_and_rejects_undeployed(kind, world):
     planned = await world.take(kind, {"dryrun": True})
     with pytest.raises(errors.FunctionUnknown, match="no function acme/nobody"):
         await world.take(kind, functionName="nobody")
-    world.state = FunctionState(function=GREETER, build=worlds.build())
+    world.state = FunctionState(function=GREETER, build=factories.build())
     with pytest.raises(FunctionNotReady, match="acme/greeter is building"):
         await world.take(kind)
     assert (planned.status, planned.kind, world.broker.sent) == ("planned", "plan", [])
@@ -335,7 +335,7 @@ class Replicas:
         self.objects, self.now, self.function = MemoryObjects(), NOW, AsyncMock(side_effect=outcomes)
 
     async def send(self, **changes):
-        meta = replace(worlds.meta(), **{"message_id": "m1", **changes})
+        meta = replace(factories.meta(), **{"message_id": "m1", **changes})
         return await SignedInvocations(self.objects, lambda: self.now, seconds=50).run_once(
             meta, self.function
         )
@@ -425,7 +425,7 @@ async def test_rejected_report_is_final_and_outage_opens_breaker(scheduler):
 
 
 async def test_function_at_limit_can_invoke_itself(world):
-    released, nested = threading.Event(), worlds.with_meta(call(), is_nested=True, id="nested")
+    released, nested = threading.Event(), factories.with_meta(call(), is_nested=True, id="nested")
     world.functions.call = lambda name, message, *_: (
         ("nested" in repr(message) or released.wait()) and SUCCESS_RESPONSE
     )

@@ -15,7 +15,7 @@ from components.declarations import Program
 from components.settings.builds import BuildSettings
 from state_storage import locks
 from state_storage.stack_names import StackRef
-from tests.automation import worlds
+from tests.automation import factories
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.fakes import raise_unavailable
 from tests.automation.tables import cases, expect_error
@@ -74,7 +74,7 @@ async def test_notices_and_rejected_events_create_no_stack(world):
     with expect_error("spec.source.image"):
         await world.send(world.function_deploy(image="elsewhere.test/x:1"))
     with expect_error("is not in the platform's repository registry"):
-        await world.send(worlds.complete(image_uri="elsewhere.test/x:1"))
+        await world.send(factories.complete(image_uri="elsewhere.test/x:1"))
     world.store.objects.clear()
     with pytest.raises(SourceNotFound):
         await world.send(world.build_start())

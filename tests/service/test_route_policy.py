@@ -20,9 +20,9 @@ from tests.automation.tables import cases
 from tests.docs.generate import routes as route_reference
 from tests.service import clients, messages
 from tests.service.clients import Client
-from tests.service.console_world import SAME_ORIGIN, browser_of, sign_in
+from tests.service.console_helpers import SAME_ORIGIN, browser_of, sign_in
 from tests.service.messages import NEWER, OLDER, STRUCTURED, alone_in_a_batch, binary, sign, structured
-from tests.service.rest_world import TOKEN_LINES, bearer
+from tests.service.rest_harness import TOKEN_LINES, bearer
 
 REQUIRED_PERMISSIONS = {
     "nothing": """

@@ -17,9 +17,9 @@ from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text, eventually
-from tests.service.durable_world import wait_for_state
+from tests.service.durable_helpers import wait_for_state
 from tests.service.messages import CALL, NEWER, TRACE, binary, raw, structured
-from tests.service.rest_world import TOKEN_LINES, bearer, client_of
+from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.tinyserver import Response
 
 CUSTOM_EVENTS_PATH, RESPONSE_TYPE = "/foreign-events", f"{NEWER}response.success"

@@ -17,7 +17,7 @@ from automation.events.types import NEWER
 from automation.functions.state import RolloutObserved
 from automation.runs.record import FAILED, Entry, TriggeringEvent
 from tests.automation.fakes import KNATIVE, START_EPOCH
-from tests.service.rest_world import RestHarness
+from tests.service.rest_harness import RestHarness
 
 PAGE = "/console/functions/shop/prices"
 PRICES = FunctionId("shop", "prices")

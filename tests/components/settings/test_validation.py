@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from components.settings import KEYS, PlatformSettings, SettingsError
 from tests.components import examples
-from tests.components.declaring import configured, declare, parse
+from tests.components.pulumi_mocks import configured, declare, parse
 
 INVALID_SETTINGS = r"""
 allowedRegistries=a:70000 -> 'a:70000' is not a registry

@@ -15,7 +15,7 @@ from emulator.node import confinement
 from kn_lambda.errors import Exit
 from tests.cluster.server import eventually
 from tests.trials import shop
-from tests.trials.effects import replay_code_with_side_effects
+from tests.trials.side_effects import replay_code_with_side_effects
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="session"),

@@ -15,7 +15,7 @@ from components.manifests.observability.alerts import service as service_alerts
 from components.manifests.observability.dashboards import dead_letters
 from components.manifests.observability.promql import Scope
 from components.settings.environment_defaults import CAPACITIES
-from tests.components.declaring import declare
+from tests.components.pulumi_mocks import declare
 
 SCOPE = Scope(environment="dev", namespace="ns", rabbitmq_namespace="mq", rabbitmq_cluster="mq", builds=1)
 COUNTS = dict.fromkeys(objectives.WINDOWS, "up")

@@ -10,7 +10,7 @@ from starlette.responses import Response
 from service.dead_letters.app import create_app
 from service.dead_letters.settings import read
 from tests.service.messages import event
-from tests.service.rest_world import serving
+from tests.service.rest_harness import serving
 
 TYPE = "io.knative.lambda.invoke.async"
 QUICK = {"MAX_BODY_BYTES": "65536", "PATIENCE_SECONDS": "0", "REPLAY_DELAY_MS": "0"}

@@ -15,8 +15,8 @@ from automation.adapters import observability as adapter
 from automation.calls import statistics
 from components.settings.functions import FunctionSettings
 from tests.service.clients import eventually
-from tests.service.console_world import HOSTILE, assert_shows, page_text
-from tests.service.rest_world import client_of
+from tests.service.console_helpers import HOSTILE, assert_shows, page_text
+from tests.service.rest_harness import client_of
 from tests.tinyserver import Response
 
 PAGE = "/console/functions/tp1/p1"

@@ -6,8 +6,8 @@ from unittest.mock import ANY
 
 import pytest
 
-from tests.runtimes.compared import TABLES, NormalizedResponse
 from tests.runtimes.conftest import LANGUAGES
+from tests.runtimes.parity_cases import TABLES, NormalizedResponse
 from tests.runtimes.process import EVENT
 
 VOLATILE_HEADERS = frozenset({"ce-time", "connection", "content-length", "date", "keep-alive"})

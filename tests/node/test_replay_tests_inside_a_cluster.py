@@ -6,9 +6,9 @@ import pytest
 
 from tests.cluster.server import eventually
 from tests.node.conftest import HOST, Make
-from tests.node.serving import serving
+from tests.node.fake_serving import serving
 from tests.trials import shop
-from tests.trials.effects import replay_code_with_side_effects
+from tests.trials.side_effects import replay_code_with_side_effects
 
 pytestmark = pytest.mark.timeout(450)
 

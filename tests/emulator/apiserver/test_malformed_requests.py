@@ -12,7 +12,7 @@ from emulator.apiserver.errors import ApiError
 from emulator.apiserver.kinds import CONFIGMAP, kind_of
 from emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, binding, configmap, deployment, job, make_object
-from tests.searching import examples
+from tests.hypothesis_budget import examples
 
 pytestmark = pytest.mark.long
 

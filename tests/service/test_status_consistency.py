@@ -16,10 +16,10 @@ from automation.runs.record import REQUESTED, STARTED, Entry, TriggeringEvent
 from service.console_pages import responses
 from service.rest import environment
 from tests.automation.tables import cases
-from tests.service.console_world import deletion, page_text, signed_in
-from tests.service.durable_world import REFUNDS, begin, deploy_refunds, start_waiting_run
-from tests.service.rest_world import GATES, client_of
-from tests.service.shop_world import PRICES, WORKS, ShopHarness
+from tests.service.console_helpers import deletion, page_text, signed_in
+from tests.service.durable_helpers import REFUNDS, begin, deploy_refunds, start_waiting_run
+from tests.service.rest_harness import GATES, client_of
+from tests.service.shop_harness import PRICES, WORKS, ShopHarness
 
 NO_NODE = {"type": "PodScheduled", "reason": "Unschedulable", "message": "1 Insufficient cpu"}
 NOT_READY = {"type": "Ready", "status": "False", "lastTransitionTime": "2026-01-01T00:00:00Z"}
