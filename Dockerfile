@@ -14,14 +14,11 @@ RUN python -m pip install --no-cache-dir --no-compile --no-deps --require-hashes
     && python -m compileall -q --invalidation-mode unchecked-hash /packages
 COPY automation /app/automation
 COPY components /app/components
-COPY console /app/console
 COPY engine /app/engine
-COPY kubernetes_client /app/kubernetes_client
+COPY kn_common /app/kn_common
 COPY monitor /app/monitor
 COPY runtimes /app/runtimes
 COPY service /app/service
-COPY state_storage /app/state_storage
-COPY textfiles /app/textfiles
 # What the base lacks is found here, and not when the first pod starts.
 RUN python -m compileall -q --invalidation-mode unchecked-hash /app \
     && cd /app && PYTHONPATH=/packages python -Bc "import grpc, engine.kubernetes, monitor.__main__, service.__main__"

@@ -51,7 +51,7 @@ from automation.events.http_binding import PREFIX, TRACE, UNQUOTED, is_structure
 from components.event_paths import FOREIGN_EVENTS_PATH
 from components.manifests.function import START_EVENT
 from components.naming import function_name
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 ATTRIBUTE_PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
 """Attribute prefixes of the CloudEvents AMQP binding 1.0.2 and of eventing-rabbitmq."""

@@ -47,7 +47,7 @@ from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, Roll
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0
 """Time for running updates to finish their present step, after the grace period of the workers."""

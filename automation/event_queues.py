@@ -24,7 +24,7 @@ from automation.functions import replies
 from automation.functions.transition import DUPLICATE_CACHE_SECONDS
 from automation.ports import NULL_TRACER, Tracer
 from automation.threads import FairSemaphore
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 _LOG: Final = logging.getLogger(__name__)
 

@@ -19,7 +19,7 @@ from concurrent.futures.process import BrokenProcessPool
 from typing import Final, ParamSpec, TypeVar
 
 from automation.errors import DependencyUnavailable, Saturated
-from state_storage.system import REAL
+from kn_common.state_storage.system import REAL
 
 SHORT_BYTES: Final = 8 * 1024
 """Input up to this length is processed in this process. That takes some milliseconds at worst."""

@@ -24,7 +24,7 @@ from automation.functions.plan_model import PendingApproval
 from automation.functions.state import FunctionState
 from automation.functions.transition import SUPERSEDED
 from automation.ports import DeploymentEngine, ObjectStore
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 DEFAULT_LIMIT: Final = function_list.DEFAULT_LIMIT
 MAX_LIMIT: Final = function_list.MAX_LIMIT

@@ -13,7 +13,7 @@ from typing import Final, Protocol, TypeVar
 
 from automation.errors import PlatformError
 from automation.functions.serialization import UnreadableRecord
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 DEBOUNCE_SECONDS: Final = 0.1
 ROLLOUTS: Final = "rollouts"

@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import IO, Final
 
-import textfiles
 from automation.builds import revision_code
 from automation.builds.preparation import PreparedContext
 from automation.calls.job_runs import max_concurrent_jobs
@@ -54,6 +53,7 @@ from automation.functions.state_machine import after_build, decide
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from components.manifests import function as manifests
+from kn_common import textfiles
 
 # Compares the function's files in two build contexts.
 

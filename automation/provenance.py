@@ -20,7 +20,7 @@ from automation.functions.state import Build, Deployment, FunctionState, ImageRe
 from automation.ports import ByteStream, LiveLogs, ObjectStore
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # The provenance chain of a revision, and its object keys.
 #

@@ -8,7 +8,7 @@ from typing import Final, Protocol
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions.address_status import AddressProblem, Json, find_problem
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 CACHE_SECONDS: Final = 5.0
 """How long cert-manager's objects are reused. Clients that watch a function poll several times a second."""

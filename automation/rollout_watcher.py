@@ -27,7 +27,7 @@ from automation.functions.state import BlockedRoute, RolloutObserved
 from automation.periodic_tasks import Isolated
 from components import naming
 from components.manifests.function import NUMBER, ON, ROLLOUT
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Checks whether events reach functions. The Broker drops events until a Trigger is ready.
 

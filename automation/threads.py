@@ -6,7 +6,7 @@ from collections.abc import Callable, Hashable, Iterable
 from typing import Final, Generic, TypeVar
 
 from automation.errors import DependencyUnavailable, Saturated
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Slots for the work of tenants. Each tenant gets at most half of the free slots, so it cannot block others.
 

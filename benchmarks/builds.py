@@ -47,7 +47,7 @@ TARGETS = {
 _SERVER: Final = """
 import asyncio, json, logging, sys, uvloop
 from pathlib import Path
-from emulator.objectstore.server import ObjectStore
+from local.emulator.objectstore.server import ObjectStore
 
 async def main():
     options = json.loads(sys.argv[2])

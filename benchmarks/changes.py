@@ -21,7 +21,7 @@ from benchmarks.node import node
 from components import naming
 from components.manifests import function, kaniko
 from components.manifests.build_monitor import MONITOR
-from kubernetes_client.rest import ApiError, Client, Gone, Json, Unreachable
+from kn_common.kubernetes_client.rest import ApiError, Client, Gone, Json, Unreachable
 from tests.cluster.server import eventually
 from tests.node.environment import Environment
 from tests.registries import PAGES, go_sum

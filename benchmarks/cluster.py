@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Final
 
 from engine.kubernetes.yaml.manifests import decode
-from kubernetes_client.kubeconfig import Source, connect
-from kubernetes_client.rest import Client, NotFound
+from kn_common.kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.rest import Client, NotFound
 from tests.cluster.server import eventually
 
 SHARED: Final = Path(__file__).parents[2] / "shared"

@@ -19,8 +19,8 @@ from typing import Any, Final
 import aiohttp
 
 from benchmarks.main import THIRD_PARTY, Bench
-from emulator.addresses import Addresses
 from local.deploy import TENANT as BUILDER
+from local.emulator.addresses import Addresses
 from local.processes import Session
 
 FUNCTIONS: Final = 16

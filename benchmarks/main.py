@@ -22,12 +22,12 @@ import aiohttp
 
 from benchmarks.measure import Measured, cpu_seconds, options, percentiles, publish, rss_mib
 from components.manifests.function import START_EVENT
-from emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
-from emulator.ports import Ports
 from local.api_tokens import tokens_file
 from local.client import SERVICES, Client
 from local.commands import CACHE, EXAMPLES
 from local.deploy import Deployment, Example
+from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
+from local.emulator.ports import Ports
 from local.event_recorder import EventRecorder
 from local.processes import SERVICE, Session
 

@@ -19,9 +19,9 @@ from benchmarks.main import Bench, with_platform
 from benchmarks.measure import Measured, options, publish, timed
 from benchmarks.scale import STATES, states_in_bucket
 from components.manifests.function import PENDING, ROLLOUT
-from emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
-from kubernetes_client.rest import Client, NotFound
+from kn_common.kubernetes_client.rest import Client, NotFound
 from local.api_tokens import tokens_file
+from local.emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
 
 _POLL_SECONDS: Final = 0.2
 _TEMPLATE: Final = "function-0000"

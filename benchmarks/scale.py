@@ -27,9 +27,9 @@ from automation.periodic_tasks import PeriodicTask
 from benchmarks.main import UNLIMITED, Bench, with_platform
 from benchmarks.measure import Measured, cpu_seconds, rss_mib, wait_until_idle
 from components import naming
-from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
-from emulator.ports import Ports
 from local.deploy import TENANT
+from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
+from local.emulator.ports import Ports
 from local.processes import PLATFORM, SERVICE, Session
 from local.settings import service_environment
 from service.settings import read

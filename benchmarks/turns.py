@@ -18,7 +18,7 @@ from typing import IO
 
 import psutil
 
-from emulator.ports import free_port
+from local.emulator.ports import free_port
 
 ROUNDS = 120
 REQUESTS = 160

@@ -4,36 +4,12 @@ import functools
 import importlib.metadata
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
 
 from components.immutable_fields import IMMUTABLE, kind_of
 from components.manifests.metadata import Manifest
+from kn_common.declarations import Component, Resource
 
-
-@dataclass(frozen=True, kw_only=True)
-class Resource:
-    """A Kubernetes object of a component. Options are those of `pulumi.ResourceOptions`."""
-
-    type: str
-    name: str
-    inputs: Mapping[str, Any]
-    version: str = ""
-    depends_on: tuple[str, ...] = ()
-    """Names of earlier resources of the component."""
-    ignore_changes: tuple[str, ...] = ()
-    replace_on_changes: tuple[str, ...] = ()
-    delete_before_replace: bool | None = None
-
-
-@dataclass(frozen=True, kw_only=True)
-class Component:
-    """A component with its resources, in the order of their creation."""
-
-    type: str
-    name: str
-    resources: tuple[Resource, ...]
-    outputs: Mapping[str, str] = field(default_factory=dict)
-    """Known once the resources exist."""
+__all__ = ["Component", "Program", "Resource", "kubernetes_resource", "sdk_version", "type_token"]
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,7 +9,7 @@ from components.manifests.build_monitor import MONITOR_COMPUTE
 from components.manifests.kaniko import EXECUTOR_COMPUTE
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from kubernetes_client.rest import NotFound
+from kn_common.kubernetes_client.rest import NotFound
 
 DISPATCHER_PODS: Final[Mapping[str, int]] = {"Broker": 2, "Trigger": 1, "RabbitmqSource": 1}
 """Pods that eventing-rabbitmq creates. A Broker has an ingress and a dead letter dispatcher."""

@@ -7,7 +7,7 @@ from typing import Any, Final
 from doctor.finding import Finding, State
 from engine.kubernetes.objects import cluster
 from engine.kubernetes.objects.kinds import Kind
-from kubernetes_client.rest import Client
+from kn_common.kubernetes_client.rest import Client
 
 Manifest = dict[str, Any]
 

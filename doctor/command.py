@@ -29,8 +29,8 @@ from doctor.stack import Stack
 from engine.cli import terminal
 from engine.cli.main import MODULE, command_name, report_error
 from engine.cli.session import GlobalFlags, Session
-from kubernetes_client.kubeconfig import ConfigError, connect
-from kubernetes_client.rest import ApiError, Client, Unreachable
+from kn_common.kubernetes_client.kubeconfig import ConfigError, connect
+from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 
 _STYLES: Final[Mapping[State, str]] = {State.OK: "green", State.NOTE: "yellow", State.MISSING: "bold red"}
 

@@ -10,7 +10,7 @@ from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from kubernetes_client.rest import NotFound
+from kn_common.kubernetes_client.rest import NotFound
 
 _GATEWAYS: Final = r".*/(kourier-internal|knative-local-gateway)|contour-internal/envoy"
 """The cluster-local gateway Services that Knative Serving supports, as `namespace/name`."""

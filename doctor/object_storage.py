@@ -11,8 +11,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 from components.manifests.service import NAME
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from state_storage.s3_client import S3Client
-from state_storage.s3_contention import CREATED, REPLACED, find_broken_conditions
+from kn_common.state_storage.s3_client import S3Client
+from kn_common.state_storage.s3_contention import CREATED, REPLACED, find_broken_conditions
 
 _SUBJECT: Final = "storage"
 _TIMEOUT_SECONDS: Final = 5

@@ -15,7 +15,7 @@ from doctor.finding import Finding, State
 from doctor.lost_functions import load_settings
 from doctor.network import find_manifest
 from doctor.public_addresses import list_domain_mappings
-from kubernetes_client.rest import NotFound
+from kn_common.kubernetes_client.rest import NotFound
 from service.variables import SettingsError
 
 _SUBJECT: Final = "public functions"

@@ -22,7 +22,7 @@ from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import FUNCTIONS_POLICY, allowed_peers, find_function_domain, find_manifest
 from engine.kubernetes.readiness.rules import condition
-from kubernetes_client.rest import ApiError, NotFound
+from kn_common.kubernetes_client.rest import ApiError, NotFound
 
 _SUBJECT: Final = "public addresses"
 _EXTERNAL_GATEWAYS: Final = r".*/(kourier|istio-ingressgateway)|contour-external/envoy"

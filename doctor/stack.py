@@ -10,7 +10,7 @@ from engine.cli import configuration, providers
 from engine.cli.program import ProjectProgram
 from engine.cli.session import Session
 from engine.values.model import unwrap
-from kubernetes_client.kubeconfig import Source
+from kn_common.kubernetes_client.kubeconfig import Source
 
 
 @dataclass(frozen=True)

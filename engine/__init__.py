@@ -24,10 +24,10 @@ from engine.errors import (
 from engine.options import Options
 from engine.provider import DiffKind, PropertyDiff
 from engine.results import PreviewResult, ResourceRecord, StackOutputs, StackSummary, StepRecord, UpdateResult
-from state_storage.backend import Backend, open_backend
-from state_storage.folder import FileBackend
-from state_storage.stack_files import ABSENT
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.backend import Backend, open_backend
+from kn_common.state_storage.folder import FileBackend
+from kn_common.state_storage.stack_files import ABSENT
+from kn_common.state_storage.stack_names import StackRef
 
 if TYPE_CHECKING:
     from engine.api import Engine

@@ -15,10 +15,10 @@ from engine.reporting.events import EventSink
 from engine.results import PreviewResult, UpdateResult
 from engine.stacks import Stacks, plain, secret_names
 from engine.state import checkpoint
-from state_storage.backend import Backend
-from state_storage.compression import Compression
-from state_storage.stack_files import ABSENT, StorageOptions, checkpoint_version
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.backend import Backend
+from kn_common.state_storage.compression import Compression
+from kn_common.state_storage.stack_files import ABSENT, StorageOptions, checkpoint_version
+from kn_common.state_storage.stack_names import StackRef
 
 
 class Engine(Stacks):

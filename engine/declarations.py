@@ -1,34 +1,11 @@
 """Programs that also describe their resources and outputs as data, known before they run."""
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
-from typing import Any
+from dataclasses import dataclass
 
+from kn_common.declarations import Component, Resource
 
-@dataclass(frozen=True, kw_only=True)
-class Resource:
-    """A resource of a component, with plain inputs. Options are those of `pulumi.ResourceOptions`."""
-
-    type: str
-    name: str
-    inputs: Mapping[str, Any]
-    version: str = ""
-    depends_on: tuple[str, ...] = ()
-    """Names of earlier resources of the component."""
-    ignore_changes: tuple[str, ...] = ()
-    replace_on_changes: tuple[str, ...] = ()
-    delete_before_replace: bool | None = None
-
-
-@dataclass(frozen=True, kw_only=True)
-class Component:
-    """A component with its resources, in the order of their creation."""
-
-    type: str
-    name: str
-    resources: tuple[Resource, ...]
-    outputs: Mapping[str, str] = field(default_factory=dict)
-    """Known once the resources exist."""
+__all__ = ["Component", "DeclaredProgram", "Resource"]
 
 
 @dataclass(frozen=True, kw_only=True)

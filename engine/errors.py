@@ -16,14 +16,14 @@
 Messages are for users and contain no secrets.
 """
 
-from state_storage.errors import (
+from kn_common.state_storage.errors import (
     BackendError,
     CheckpointRefused,
     ConcurrentUpdateError,
     Replaced,
     StackNotFound,
 )
-from state_storage.errors import StackError as EngineError
+from kn_common.state_storage.errors import StackError as EngineError
 
 __all__ = [
     "BackendError",

@@ -42,8 +42,8 @@ from engine.state.checkpoint import Document
 from engine.state.codec import Codec
 from engine.state.encryption import Secrets
 from engine.state.snapshot import Snapshot
-from state_storage.stack_files import ABSENT, Storage, checkpoint_version
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_files import ABSENT, Storage, checkpoint_version
+from kn_common.state_storage.stack_names import StackRef
 
 _Argument = TypeVar("_Argument")
 

@@ -10,8 +10,8 @@ from typing import Any, Protocol
 from engine.options import DEFAULTS, Options
 from engine.reporting.events import EventSink
 from engine.results import PreviewResult, ResourceRecord, StackOutputs, StackSummary, UpdateResult
-from state_storage.listing import ListedStack
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.listing import ListedStack
+from kn_common.state_storage.stack_names import StackRef
 
 Program = Callable[[], object]
 """An inline Pulumi program: declares resources and exports outputs of the current stack."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from engine.provider import Properties, PropertyDiff
 from engine.reporting.events import Step
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_names import StackRef
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -9,8 +9,8 @@ from engine.state.checkpoint import Document
 from engine.state.codec import Codec
 from engine.state.encryption import Secrets
 from engine.state.snapshot import Snapshot
-from state_storage.stack_files import Storage
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_files import Storage
+from kn_common.state_storage.stack_names import StackRef
 
 
 class StackReader:

@@ -22,13 +22,19 @@ from engine.state.encryption import Secrets
 from engine.state.snapshot import Snapshot
 from engine.values.model import contains_secret, contains_unknown, unwrap
 from engine.values.signatures import UNKNOWN_TEXT
-from state_storage.backend import Backend
-from state_storage.compat import with_replace
-from state_storage.errors import WaitCanceled
-from state_storage.listing import ListedStack
-from state_storage.locks import StackMutexes
-from state_storage.stack_files import ABSENT, PULUMI_DEFAULTS, Storage, StorageOptions, checkpoint_version
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.backend import Backend
+from kn_common.state_storage.compat import with_replace
+from kn_common.state_storage.errors import WaitCanceled
+from kn_common.state_storage.listing import ListedStack
+from kn_common.state_storage.locks import StackMutexes
+from kn_common.state_storage.stack_files import (
+    ABSENT,
+    PULUMI_DEFAULTS,
+    Storage,
+    StorageOptions,
+    checkpoint_version,
+)
+from kn_common.state_storage.stack_names import StackRef
 
 _MAX_CONCURRENT_READS: Final = 16
 """Maximum number of checkpoints that are read concurrently."""

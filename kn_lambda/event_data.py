@@ -9,9 +9,9 @@ import sys
 from pathlib import Path
 from typing import Any, Final
 
-import textfiles
+from kn_common import textfiles
+from kn_common.textfiles import json_comments
 from kn_lambda.errors import CommandError, Exit
-from textfiles import json_comments
 
 _JSON_PREFIXES: Final = ("{", "[", '"')
 """Input that starts with one of these is JSON. A syntax error must not turn it into text."""

@@ -50,7 +50,7 @@ def _tenant(text: str) -> Flag:
 
 def _template(name: str) -> str:
     """Return the documented name of a template, so that argparse also accepts its former name."""
-    from console.starter_code import resolve_template_name
+    from service.console.starter_code import resolve_template_name
 
     return resolve_template_name(name)
 

@@ -8,7 +8,7 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Any, Final
 
-import textfiles
+from kn_common import textfiles
 from kn_lambda.errors import CommandError, Exit
 
 MANIFESTS: Final = ("function.yaml", "function.yml")
@@ -179,7 +179,7 @@ class _LiteralYamlReader:
         """Return the document, None if it is empty. Raises yaml.YAMLError and RecursionError."""
         import yaml
 
-        from textfiles.yaml import loader
+        from kn_common.textfiles.yaml import loader
 
         node = yaml.compose(text, Loader=loader())
         return None if node is None else self._value(node, ())

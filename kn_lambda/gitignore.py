@@ -21,7 +21,7 @@ from fnmatch import fnmatchcase
 from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Final
 
-import textfiles
+from kn_common import textfiles
 from kn_lambda import git
 from kn_lambda.errors import CommandError, Exit
 

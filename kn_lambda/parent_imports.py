@@ -14,10 +14,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-import textfiles
 from automation.source.go import imports_of, module_path
 from automation.source.handler_files import InvalidManifest, is_support_file
 from automation.source.nodejs_project import IMPORT, TYPE_IMPORT
+from kn_common import textfiles
+from kn_common.textfiles import json_comments
 from kn_lambda.function_folders import PROJECT_FILES
 from kn_lambda.package_json import (
     MANIFEST,
@@ -26,7 +27,6 @@ from kn_lambda.package_json import (
     read_package,
     workspace_members,
 )
-from textfiles import json_comments
 
 _MAX_SOURCE_BYTES: Final = 1024 * 1024
 """Larger source files are generated."""

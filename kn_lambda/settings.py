@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
-import textfiles
+from kn_common import textfiles
 from kn_lambda import local_platforms
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL, REVIEWER, TOKENS

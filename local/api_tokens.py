@@ -4,8 +4,8 @@ import json
 import secrets
 from pathlib import Path
 
-from emulator.addresses import Addresses
 from kn_lambda.local_platforms import LOCAL, TOKENS
+from local.emulator.addresses import Addresses
 
 
 def tokens_file(addresses: Addresses, user: str = LOCAL) -> Path:

@@ -19,8 +19,8 @@ from urllib.parse import quote
 
 import aiohttp
 
-from emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
 from kn_lambda.project_files import list_files
+from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
 
 TENANT_LABEL = "build.notifi.network/third-party-id"
 FUNCTION_LABEL = "build.notifi.network/parser-id"

@@ -16,15 +16,15 @@ from rich.console import Console
 from rich.text import Text
 
 from automation.source.languages import detect
-from emulator import installed_languages
-from emulator.addresses import Addresses
-from emulator.ports import FIXED_PORTS
 from kn_lambda import local_platforms
 from kn_lambda.settings import state_folder
 from local import start_message
 from local.api_tokens import admin_token
 from local.client import Client, ClientError
 from local.deploy import DeployFailed, Deployment, Example
+from local.emulator import installed_languages
+from local.emulator.addresses import Addresses
+from local.emulator.ports import FIXED_PORTS
 from local.event_recorder import EventRecorder
 from local.examples import ExampleTracker, Step
 from local.processes import ROOT, Session, StartFailed

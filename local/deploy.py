@@ -8,11 +8,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NoReturn
 
-import textfiles
-from emulator.addresses import NAMESPACE, SOURCE_BUCKET
+from kn_common import textfiles
 from kn_lambda.errors import CommandError
 from kn_lambda.function_yaml import read_manifest
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
+from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET
 from local.event_recorder import EventRecorder, RecordedEvent
 from local.progress import Phase, Timeline
 

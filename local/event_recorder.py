@@ -16,8 +16,8 @@ from typing import Any, Self
 
 from aiohttp import web
 
-from emulator.addresses import BROKER, NAMESPACE
 from local.client import TRIGGERS, Client, ClientError
+from local.emulator.addresses import BROKER, NAMESPACE
 
 _MAX_EVENTS = 1000
 _LABEL = "local/event-recorder"

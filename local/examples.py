@@ -7,11 +7,11 @@ from dataclasses import asdict, dataclass, replace
 from enum import Enum, auto
 from pathlib import Path
 
-from emulator.addresses import SOURCE_BUCKET
 from kn_lambda.errors import CommandError
 from kn_lambda.project_files import list_files
 from local.client import Client
 from local.deploy import TENANT
+from local.emulator.addresses import SOURCE_BUCKET
 
 
 @dataclass(frozen=True)

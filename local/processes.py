@@ -20,15 +20,15 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from emulator.addresses import OBJECTS, Addresses
-from emulator.log_files import shorten
-from emulator.ports import Ports, free_port
 from kn_lambda import restoration
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.client import Service
 from kn_lambda.settings import Settings
 from local import stack, unused_images
 from local.api_tokens import admin_token, tokens_file
+from local.emulator.addresses import OBJECTS, Addresses
+from local.emulator.log_files import shorten
+from local.emulator.ports import Ports, free_port
 from local.settings import dead_letter_environment, service_environment
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -159,7 +159,7 @@ class Session:
         await self._spawn(
             PLATFORM,
             [
-                "emulator.platform",
+                "local.emulator.platform",
                 f"--data={self.data}",
                 f"--cache={self.cache}",
                 *ports,

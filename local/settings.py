@@ -5,8 +5,11 @@ import os
 from pathlib import Path
 
 from components.event_paths import START_EVENTS_PATH
-from emulator import installed_languages
-from emulator.addresses import (
+from local import stack, start_message
+from local.api_tokens import write_token_list
+from local.deploy import TENANT
+from local.emulator import installed_languages
+from local.emulator.addresses import (
     ACCESS_KEY,
     CONTEXT_BUCKET,
     KANIKO_IMAGE,
@@ -19,9 +22,6 @@ from emulator.addresses import (
     SOURCE_BUCKET,
     Addresses,
 )
-from local import stack, start_message
-from local.api_tokens import write_token_list
-from local.deploy import TENANT
 
 
 def service_environment(addresses: Addresses, port: int) -> dict[str, str]:

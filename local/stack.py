@@ -14,7 +14,14 @@ from typing import Any
 
 import yaml
 
-from emulator.addresses import ACCESS_KEY, ENVIRONMENT, INGRESS_HOST, NAMESPACE, SECRET_KEY, Addresses
+from local.emulator.addresses import (
+    ACCESS_KEY,
+    ENVIRONMENT,
+    INGRESS_HOST,
+    NAMESPACE,
+    SECRET_KEY,
+    Addresses,
+)
 
 ROOT = Path(__file__).resolve().parent.parent
 PROJECT = "knative-lambda"

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from emulator.addresses import Addresses
 from kn_lambda import hints
 from kn_lambda.platform_code import IS_CHECKOUT, ROOT
 from local.api_tokens import tokens_file
+from local.emulator.addresses import Addresses
 from service import sign_in_links
 
 GATED_EXAMPLE: Final = "four-eyes"

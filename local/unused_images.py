@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Final
 
 from components.naming import EXPIRING
-from emulator.addresses import CONTEXT_BUCKET, OBJECTS
-from emulator.images import ImageStore
-from emulator.objectstore.storage import Storage
+from local.emulator.addresses import CONTEXT_BUCKET, OBJECTS
+from local.emulator.images import ImageStore
+from local.emulator.objectstore.storage import Storage
 
 RETENTION_SECONDS: Final = 7 * 24 * 3600.0
 """Age at which unused artifacts are removed. Equals `storageContextDays` of an AWS environment."""

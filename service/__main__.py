@@ -65,7 +65,7 @@ def application(settings: Settings) -> Starlette:
     if settings.automation.drift.checks_per_minute:
         metrics.registry.register(CallbackCollector(drift_metrics, automation.drift.counts))
     if settings.http.console_program:
-        from console.rendering import set_program_name
+        from service.console.rendering import set_program_name
 
         set_program_name(settings.http.console_program)
     tune_garbage_collector()

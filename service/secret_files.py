@@ -5,8 +5,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Generic, TypeVar
 
-import textfiles
 from components.settings.fields import BadLine
+from kn_common import textfiles
 from service.logs import fields
 
 T = TypeVar("T")

@@ -20,7 +20,7 @@ import pytest
 ROOT = Path(__file__).parents[1]
 SECONDS = 60
 CACHE = ROOT / ".import_linter_cache"
-ENGINE = ("engine/", "state_storage/", "kubernetes_client/")
+ENGINE = ("engine/", "kn_common/state_storage/", "kn_common/kubernetes_client/")
 """Only changes in these directories run the engine tests."""
 END_TO_END = ("tests/e2e", "tests/local")
 """Tests that start all programs. They run last, if time remains."""
@@ -83,7 +83,7 @@ def _graph() -> grimp.ImportGraph:
     packages = {path.parent.name for path in ROOT.glob("*/__init__.py")}
     packages |= {"tests", "engine.tests"}
     graph = grimp.build_graph(*packages, exclude_type_checking_imports=True, cache_dir=str(CACHE))
-    for line in _git("grep", "-oE", r'"-m", "[a-z_.]+"', "--", "tests", "engine/tests", "emulator"):
+    for line in _git("grep", "-oE", r'"-m", "[a-z_.]+"', "--", "tests", "engine/tests", "local"):
         path, *_, program, _ = re.split('[:"]', line)
         started = f"{program}.__main__" if f"{program}.__main__" in graph.modules else program
         if started in graph.modules:

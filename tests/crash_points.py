@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from state_storage.backend import Backend
+from kn_common.state_storage.backend import Backend
 
 KILLED = -signal.SIGKILL
 

@@ -6,7 +6,7 @@ from typing import Any
 from urllib.parse import quote
 
 from engine import open_backend
-from state_storage.s3 import S3Backend
+from kn_common.state_storage.s3 import S3Backend
 
 _BUCKETS = itertools.count(1)
 

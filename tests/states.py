@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_names import StackRef
 
 
 def checkpoint_file(root: Path, stack: StackRef) -> Path:

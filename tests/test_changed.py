@@ -19,8 +19,8 @@ def test_engine_tests_run_for_engine_and_dependencies():
         return "engine/tests/storage/test_locks.py" in affected_tests([change])
 
     assert runs("engine/api.py")
-    assert runs("state_storage/locks.py")
-    assert not runs("textfiles/yaml.py")
+    assert runs("kn_common/state_storage/locks.py")
+    assert not runs("kn_common/textfiles/yaml.py")
     assert not runs("tests/conftest.py")
 
 
@@ -28,7 +28,9 @@ def test_engine_tests_run_for_engine_and_dependencies():
     ("change", "test"),
     [
         pytest.param(
-            "emulator/builder/build_steps.py", "tests/emulator/builder/test_build_steps.py", id="a program"
+            "local/emulator/builder/build_steps.py",
+            "tests/emulator/builder/test_build_steps.py",
+            id="a program",
         ),
         pytest.param("runtimes/go/wrapper/routes.go", "tests/runtimes/test_routes.py", id="a runtime"),
         pytest.param("service/openapi.yaml", "tests/service/test_openapi_conformance.py", id="a document"),

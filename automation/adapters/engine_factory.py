@@ -7,11 +7,11 @@ from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import DeploymentEngine
 from automation.settings import AutomationSettings
 from components.engines import AUTOMATION_API, ENGINES
-from kubernetes_client.kubeconfig import Source, connect
-from kubernetes_client.rest import Client
-from state_storage.backend import open_backend
-from state_storage.errors import BackendError
-from state_storage.stack_files import Storage, StorageOptions
+from kn_common.kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.rest import Client
+from kn_common.state_storage.backend import open_backend
+from kn_common.state_storage.errors import BackendError
+from kn_common.state_storage.stack_files import Storage, StorageOptions
 
 HISTORY_LIMIT: Final = 20
 """Number of updates in a function's history. Each event adds one of about 60 KB."""

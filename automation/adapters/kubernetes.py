@@ -31,9 +31,17 @@ from components.manifests.function import ANSWERS, CONTAINER, MIN_SCALE, NUMBER,
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
 from components.manifests.service import VERSION_LABEL
-from kubernetes_client.kubeconfig import ConfigError, Source, connect
-from kubernetes_client.rest import AlreadyExists, ApiError, Client, Conflict, Gone, NotFound, Unreachable
-from kubernetes_client.selectors import selector_text
+from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
+from kn_common.kubernetes_client.rest import (
+    AlreadyExists,
+    ApiError,
+    Client,
+    Conflict,
+    Gone,
+    NotFound,
+    Unreachable,
+)
+from kn_common.kubernetes_client.selectors import selector_text
 from monitor import event_sender
 from monitor.build_log import MAX_LINES
 from monitor.caller import RESPONSE_LOG_MESSAGE

@@ -31,7 +31,7 @@ from automation.source.image_layers import PushedImage
 from components.manifests import aws_regions
 from components.manifests import ecr_lifecycle as manifests
 from components.manifests.aws_regions import Cloud
-from state_storage.s3_retries import error_code
+from kn_common.state_storage.s3_retries import error_code
 
 _LOG: Final = logging.getLogger(__name__)
 

@@ -27,10 +27,10 @@ from automation.source.archives import select_source_files
 from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.languages import object_name
 from components.naming import DURABLE_RUNS
-from state_storage import s3_contention
-from state_storage.s3_client import S3Client
-from state_storage.s3_retries import error_code
-from state_storage.system import REAL, System
+from kn_common.state_storage import s3_contention
+from kn_common.state_storage.s3_client import S3Client
+from kn_common.state_storage.s3_retries import error_code
+from kn_common.state_storage.system import REAL, System
 
 # Converts S3 errors to platform errors: either the sender can fix them, or a dependency is unavailable.
 

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 from automation.errors import PlatformError
 from automation.periodic_tasks import TaskCursor
 from automation.ports import Topology
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Checks whether each dependency responds.
 

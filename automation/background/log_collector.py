@@ -36,7 +36,7 @@ from automation.runs.invocation_history import (
 )
 from automation.runs.record import FAILED, Entry
 from automation.runs.store import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 LOG_SECONDS: Final = 10.0
 LOCAL_LOG_SECONDS: Final = 1.0

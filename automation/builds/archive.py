@@ -13,7 +13,7 @@ from automation.events import model
 from automation.events.model import Event, FunctionId
 from automation.functions.state import Build, BuildStatus, BuiltImage, FunctionState
 from automation.ports import ByteStream, ObjectStore
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Build statuses in lists and in the REST API.
 

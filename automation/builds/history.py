@@ -26,7 +26,7 @@ from automation.functions.state import Build, BuildStatus, FunctionState
 from automation.ports import LiveLogs, Tracer
 from automation.source import image_layers
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 _LOG: Final = logging.getLogger(__name__)
 

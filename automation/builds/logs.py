@@ -14,8 +14,8 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 from automation.builds.archive import Archive, Entry
 from automation.errors import DependencyUnavailable, PlatformError, Saturated
 from automation.ports import ByteStream, LiveLogs
+from kn_common.state_storage.system import REAL, System
 from monitor.build_log import MASK, clean
-from state_storage.system import REAL, System
 
 # Splits a build's log into numbered lines, and masks secrets.
 #

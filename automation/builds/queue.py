@@ -22,7 +22,7 @@ from automation.periodic_tasks import Isolated
 from automation.ports import Admissions, BuildObserver, Reservation
 from automation.settings import BuildLimits
 from components.manifests import kaniko
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Reads the environment's build queue from the Jobs in the cluster.
 #

@@ -16,7 +16,7 @@ from automation.source.build_context import SPOOL_BYTES
 from automation.source.code import Code
 from automation.threads import BoundedExecutor
 from components import naming
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 _SUFFIX: Final = ".tar.gz"
 _LOG: Final = logging.getLogger(__name__)

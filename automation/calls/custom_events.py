@@ -51,7 +51,7 @@ from automation.outbox.outbox import EventRejected, EventSink
 from automation.rollout_watcher import FunctionTriggers
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 _UNREACHABLE_STATUS: Final = 424
 """Status of the dead letter for an unreachable function.

@@ -37,7 +37,7 @@ from automation.outbox.outbox import EventRejected, EventSink
 from automation.periodic_tasks import Isolated
 from automation.ports import ObjectStore
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Runs a signed invocation only once across replicas, because anyone who saw it could replay it.
 #

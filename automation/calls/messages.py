@@ -25,7 +25,7 @@ from automation.outbox.outbox import BreakerPolicy, EventRejected, GuardedSink
 from automation.runs.record import FAILURE_RESPONSE, SUCCEEDED, Entry, TriggeringEvent
 from automation.threads import BoundedExecutor
 from components.manifests.function import START_EVENT, start_source
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Converts the responses of functions and gateways to events and run entries.
 

@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 from automation.errors import Saturated
 from automation.events.model import FunctionId
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 _T = TypeVar("_T")
 _SHARES: Final = 3

@@ -12,7 +12,7 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Invocation statistics for the console: per minute for one function, and per hour for all functions.
 

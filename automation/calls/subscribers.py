@@ -16,7 +16,7 @@ from automation.events.triggers import matcher, types_of
 from automation.events.types import NEWER, PING
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import SCHEDULE_EXTENSION
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Finds an event's subscribers by their `spec.on`. Pure, except for the index, which the watcher replaces.
 #

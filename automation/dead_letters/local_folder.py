@@ -35,11 +35,12 @@ from automation.dead_letters.model import (
 )
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED, TRACE, is_structured
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # The local platform's dead-letter store, which keeps one file per dead letter in a folder.
 #
-# Each file is `{"received": time, "event": CloudEvent as JSON}`, as emulator.eventing writes it. Replays are
+# Each file is `{"received": time, "event": CloudEvent as JSON}`, as local.emulator.eventing writes it.
+# Replays are
 # posted to a Broker. A file lock admits one process at a time. Each call reads all files, which is fast
 # enough for hundreds of dead letters but not for thousands.
 

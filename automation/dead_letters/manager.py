@@ -32,7 +32,7 @@ from automation.dead_letters.views import (
     detail,
     to_replay_message,
 )
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
 """Maximum size of the bodies in memory at one time. Further dead letters wait for the next call."""

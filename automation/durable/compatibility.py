@@ -37,7 +37,7 @@ from automation.events.types import NEWER
 from automation.functions.state import Deployment, FunctionState
 from automation.runs.redaction import redact_error
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Determines how new code treats a run, by replaying the run without side effects.
 #

@@ -60,7 +60,7 @@ from automation.runs.record import SUCCEEDED as ENDED_WELL
 from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
 from components.manifests.function import revision_tag
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 OUTCOMES: Final = ("begun", "succeeded", "failed", "timed_out", "stopped")
 AWS: Final = "aws"

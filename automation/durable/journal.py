@@ -28,7 +28,7 @@ from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from components.naming import DURABLE_RUNS
 from components.settings.approval_rules import MAX_RUNS
-from state_storage.system import REAL, System, Thread
+from kn_common.state_storage.system import REAL, System, Thread
 
 # Journals of durable runs, in the bucket of the function stacks.
 #

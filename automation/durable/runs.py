@@ -35,7 +35,7 @@ from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Sender
 from automation.functions import texts
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # The callbacks that a durable run waits for, and their prompts.
 

@@ -11,10 +11,10 @@ from typing import Any, Final
 from automation.function_stacks.objects import name_of
 from automation.ports import Snapshot
 from components.declarations import Component, Resource
-from state_storage.errors import CheckpointRefused
-from state_storage.stack_files import checkpoint_version
-from state_storage.stack_names import StackRef
-from state_storage.system import REAL, System
+from kn_common.state_storage.errors import CheckpointRefused
+from kn_common.state_storage.stack_files import checkpoint_version
+from kn_common.state_storage.stack_names import StackRef
+from kn_common.state_storage.system import REAL, System
 
 Json = dict[str, Any]
 

@@ -8,9 +8,17 @@ from typing import Any, Final, NamedTuple
 
 from automation.functions.plan_model import Difference, Step
 from components.declarations import Component, Resource
-from kubernetes_client.kubeconfig import ConfigError
-from kubernetes_client.rest import AlreadyExists, ApiError, Client, Conflict, Invalid, NotFound, Unreachable
-from state_storage.system import REAL, System
+from kn_common.kubernetes_client.kubeconfig import ConfigError
+from kn_common.kubernetes_client.rest import (
+    AlreadyExists,
+    ApiError,
+    Client,
+    Conflict,
+    Invalid,
+    NotFound,
+    Unreachable,
+)
+from kn_common.state_storage.system import REAL, System
 
 Json = dict[str, Any]
 

@@ -22,7 +22,7 @@ from automation.functions.program import ADDRESS_TYPE, PUBLIC_URL, outputs
 from automation.functions.state import FunctionState
 from automation.ports import DeploymentEngine, StackMoved
 from automation.settings import AutomationSettings
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 _CONFLICT_PAUSES: Final = (0.005, 0.01, 0.02, 0.04, 0.08, 0.16, 0.32)
 """Retry delays in seconds after another update has finished."""

@@ -11,9 +11,9 @@ written its lease into the state therefore owns the stack until it releases the 
 
 `pulumi`, `python -m engine` and 0.1.0 replicas take Pulumi's lock files and then read the state. The control
 plane therefore checks for locks before its first write and after its last one (see
-`state_storage/stack_files.py`). A lock that appears in between may belong to a process that overwrites the
-record, so the event is decided again. If the storage ignores conditional writes, the control plane takes such
-locks itself and raises the alert StateStorageUnsafe.
+`kn_common/state_storage/stack_files.py`). A lock that appears in between may belong to a process that
+overwrites the record, so the event is decided again. If the storage ignores conditional writes, the control
+plane takes such locks itself and raises the alert StateStorageUnsafe.
 """
 
 import contextlib
@@ -36,10 +36,10 @@ from automation.function_stacks.update import Update
 from automation.functions.plan_model import Step
 from automation.ports import ResourceGone, Snapshot, StackEntry, StackMoved
 from components.declarations import Program
-from state_storage.errors import BackendError, ConcurrentUpdateError, Replaced, StackError
-from state_storage.locks import StackMutexes
-from state_storage.stack_files import Storage
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.errors import BackendError, ConcurrentUpdateError, Replaced, StackError
+from kn_common.state_storage.locks import StackMutexes
+from kn_common.state_storage.stack_files import Storage
+from kn_common.state_storage.stack_names import StackRef
 
 _LOG: Final = logging.getLogger(__name__)
 

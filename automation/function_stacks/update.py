@@ -33,9 +33,9 @@ from automation.function_stacks.objects import (
     with_update_id,
 )
 from components.declarations import Program, Resource
-from state_storage.stack_files import Storage, checkpoint_version
-from state_storage.stack_names import StackRef
-from state_storage.system import System
+from kn_common.state_storage.stack_files import Storage, checkpoint_version
+from kn_common.state_storage.stack_names import StackRef
+from kn_common.state_storage.system import System
 
 LEASE_SECONDS: Final = 12
 """Time after its last write for which an update keeps other processes from changing the stack."""

@@ -24,7 +24,7 @@ from automation.logs.sources import (
 )
 from automation.threads import BoundedExecutor
 from components import naming
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Merges the logs of a function's pods, including deleted ones and, with `follow`, future ones.
 #

@@ -17,7 +17,7 @@ from automation.logs.lines import SECOND, PodLine
 from automation.logs.sanitizer import LineCleaner, is_record_fragment
 from automation.ports import ObjectStore
 from components.manifests.function import NUMBER
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Reads a pod's log in chunks, across restarts of its container.
 

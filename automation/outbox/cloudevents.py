@@ -11,8 +11,8 @@ from automation.events.http_binding import STRUCTURED
 from automation.events.model import PREFIX, FunctionId, Kind, OutboxEvent, derive_event_id, encode
 from automation.events.types import NEWER
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
+from kn_common.state_storage.system import REAL, System
 from monitor.failures import Reason
-from state_storage.system import REAL, System
 
 # The data of lifecycle events.
 #

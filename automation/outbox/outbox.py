@@ -15,7 +15,7 @@ from automation.functions.state import FunctionState
 from automation.outbox.cloudevents import Message, message
 from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
 from automation.threads import ThreadSafeCounter
-from state_storage.system import REAL, System, Thread
+from kn_common.state_storage.system import REAL, System, Thread
 
 _LOG: Final = logging.getLogger(__name__)
 

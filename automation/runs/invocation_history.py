@@ -44,7 +44,7 @@ from components import naming
 from components.manifests import job_run
 from components.manifests.containers import plain_values
 from components.manifests.kept_calls import HistorySettings
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 MAX_INVOCATIONS: Final = 500
 """Number of invocations kept per function with their data. The same number is kept without data."""

@@ -36,7 +36,7 @@ from automation.runs.record import (
     user_frames,
 )
 from automation.threads import BoundedExecutor
-from state_storage.system import REAL, System
+from kn_common.state_storage.system import REAL, System
 
 # Finds failed invocations in a pod's log. The runtimes end each with one line that has all IDs.
 

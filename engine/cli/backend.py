@@ -8,8 +8,8 @@ from typing import Any
 from engine.cli.exit_codes import usage_error
 from engine.cli.project import Project
 from engine.state.codec import ENGINE_VERSION
-from state_storage.compression import Compression
-from state_storage.stack_files import StorageOptions
+from kn_common.state_storage.compression import Compression
+from kn_common.state_storage.stack_files import StorageOptions
 
 
 def home(env: Mapping[str, str]) -> Path:

@@ -4,7 +4,7 @@ import enum
 from typing import TypeGuard
 
 from engine import errors
-from textfiles import UnreadableText
+from kn_common.textfiles import UnreadableText
 
 
 class Exit(enum.IntEnum):

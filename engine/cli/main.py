@@ -16,7 +16,7 @@ from engine.cli.session import GlobalFlags, Session
 from engine.cli.terminal import Terminal
 from engine.errors import EngineError
 from engine.provider import ProviderFactory
-from textfiles import UnreadableText
+from kn_common.textfiles import UnreadableText
 
 Command = Callable[[Session, argparse.Namespace], int]
 

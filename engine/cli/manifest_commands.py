@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import textfiles
 from engine import StackRef
 from engine.cli.exit_codes import CliError, no_such_stack, usage_error
 from engine.cli.session import Session
+from kn_common import textfiles
 
 if TYPE_CHECKING:
     from engine.kubernetes.yaml.export import Export

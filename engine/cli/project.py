@@ -5,9 +5,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-import textfiles
 from engine.cli import yaml_file
 from engine.cli.exit_codes import usage_error
+from kn_common import textfiles
 
 FILE_NAMES: Final = ("Pulumi.yaml", "Pulumi.yml", "Pulumi.json")
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from engine.cli.backend import home, read_settings
 from engine.cli.project import Project
-from state_storage.stack_names import ORGANIZATION
+from kn_common.state_storage.stack_names import ORGANIZATION
 
 
 class Selection:

@@ -17,7 +17,7 @@ from engine.cli.terminal import Terminal
 from engine.provider import ProviderFactory
 from engine.stacks import Stacks
 from engine.state import encryption
-from state_storage.stack_names import ORGANIZATION
+from kn_common.state_storage.stack_names import ORGANIZATION
 
 if TYPE_CHECKING:
     from engine import Engine

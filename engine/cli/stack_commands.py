@@ -8,13 +8,13 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-import textfiles
 from engine.cli import config_values, confirmation, terminal, times
 from engine.cli.exit_codes import CliError, usage_error
 from engine.cli.session import Session
 from engine.reporting.masking import MASK
 from engine.state import urns
 from engine.state.checkpoint import number
+from kn_common import textfiles
 
 
 def show(session: Session, args: argparse.Namespace) -> int:

@@ -7,9 +7,9 @@ import os
 from pathlib import Path
 from typing import Any
 
-import textfiles
 from engine.cli import yaml_file
 from engine.cli.exit_codes import usage_error
+from kn_common import textfiles
 
 
 class StackFile:

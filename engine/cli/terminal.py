@@ -12,9 +12,9 @@ from typing import TextIO, cast
 from rich.console import Console
 from rich.text import Text
 
-import textfiles
 from engine.cli.exit_codes import CliError
 from engine.reporting.masking import masked
+from kn_common import textfiles
 
 
 @dataclass(frozen=True)

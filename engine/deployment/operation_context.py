@@ -10,7 +10,7 @@ from engine.deployment.journal import Journal
 from engine.options import DEFAULTS, Options
 from engine.reporting.events import Events, EventSink
 from engine.reporting.masking import MASK, config_secret_strings, masking
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_names import StackRef
 
 Arguments = ParamSpec("Arguments")
 Result = TypeVar("Result")

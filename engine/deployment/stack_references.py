@@ -18,7 +18,7 @@ from engine.stack_reader import StackReader
 from engine.state import urns
 from engine.state.snapshot import ResourceState
 from engine.values.model import contains_secret, same, unwrap
-from state_storage.stack_names import ORGANIZATION, StackRef
+from kn_common.state_storage.stack_names import ORGANIZATION, StackRef
 
 _STACK_REFERENCE: Final = "pulumi:pulumi:StackReference"
 _STASH: Final = "pulumi:index:Stash"

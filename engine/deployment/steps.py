@@ -32,7 +32,7 @@ from engine.state.codec import now
 from engine.state.snapshot import ResourceState, altered
 from engine.state.urns import is_provider_type
 from engine.values.model import same
-from kubernetes_client import progress
+from kn_common.kubernetes_client import progress
 
 _FATAL: Final = (BackendError, CheckpointRefused, Closed)
 """Errors that always stop the operation, because its steps could not be recorded."""

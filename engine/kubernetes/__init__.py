@@ -8,7 +8,7 @@ from engine.kubernetes.objects.annotations import BACKGROUND, FOREGROUND
 from engine.kubernetes.objects.cluster import Cluster, ClusterClient
 from engine.kubernetes.provider import KubernetesProvider
 from engine.provider import Provider
-from kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.kubeconfig import Source, connect
 
 __all__ = ["KubernetesProvider", "KubernetesProviders", "provider_factory"]
 

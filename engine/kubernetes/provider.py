@@ -44,8 +44,8 @@ from engine.provider import (
     without_creation_id,
 )
 from engine.values.model import contains_secret, contains_unknown, unwrap
-from kubernetes_client.kubeconfig import ConfigError, Source
-from kubernetes_client.rest import ApiError, NotFound, Unreachable
+from kn_common.kubernetes_client.kubeconfig import ConfigError, Source
+from kn_common.kubernetes_client.rest import ApiError, NotFound, Unreachable
 
 Json = dict[str, Any]
 ClusterFor = Callable[[Source], Cluster]

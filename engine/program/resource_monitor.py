@@ -32,7 +32,7 @@ from engine.provider import Properties, ProviderError
 from engine.state.urns import STACK_TYPE
 from engine.values import wire
 from engine.values.signatures import UNKNOWN_TEXTS
-from state_storage.stack_names import ORGANIZATION
+from kn_common.state_storage.stack_names import ORGANIZATION
 
 logger = logging.getLogger(__name__)
 

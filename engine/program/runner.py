@@ -22,7 +22,7 @@ from engine.deployment.worker_threads import Executor, Workers
 from engine.errors import EngineError
 from engine.program import sdk_shortcuts
 from engine.program.resource_monitor import LogSink, Monitor
-from state_storage.stack_names import ORGANIZATION
+from kn_common.state_storage.stack_names import ORGANIZATION
 
 Arguments = TypeVarTuple("Arguments")
 Result = TypeVar("Result")

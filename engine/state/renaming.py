@@ -9,7 +9,7 @@ from typing import Any
 from engine.state import urns
 from engine.state.urns import Urn
 from engine.values.signatures import OUTPUT, RESOURCE, SIGNATURE
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_names import StackRef
 
 Document = dict[str, Any]
 

@@ -17,7 +17,7 @@ from engine.deployment import journal
 from engine.options import Options
 from engine.tests.fake import Group, Thing
 from engine.tests.killable import FileWorld, engine_on
-from state_storage.backend import Backend
+from kn_common.state_storage.backend import Backend
 from tests import states
 from tests.crash_points import KILLED, CrashingBackend, CrashPoints, CrashSnapshots, run_forked
 

@@ -6,7 +6,7 @@ from argparse import Namespace
 from pathlib import Path
 from typing import Any
 
-import textfiles
+from kn_common import textfiles
 from kn_lambda import local_platforms, prompts
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit

@@ -4,10 +4,10 @@ import shlex
 from argparse import Namespace
 from pathlib import Path
 
-from console.starter_code import load_starter
 from kn_lambda import function_names
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
+from service.console.starter_code import load_starter
 
 
 def init(args: Namespace, output: Output) -> None:

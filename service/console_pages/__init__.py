@@ -1,4 +1,4 @@
-"""The pages of the console: their requests, data and limits. Their HTML is in `console/templates`."""
+"""The pages of the console: their requests, data and limits. Their HTML is in `service/console`."""
 
 import asyncio
 import contextlib
@@ -11,7 +11,7 @@ from starlette.responses import RedirectResponse, Response
 
 from automation.errors import PlatformError
 from automation.pending_plan_index import MAX_LIMIT, Query
-from console.rendering import ASSETS, PREFIX
+from service.console.rendering import ASSETS, PREFIX
 from service.console_pages import (
     change,
     code,

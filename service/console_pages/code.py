@@ -15,7 +15,6 @@ from typing import IO, Any, Final, Self
 from starlette.requests import Request
 from starlette.responses import Response
 
-import textfiles
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import NAME
 from automation.events.model import FunctionId
@@ -24,7 +23,8 @@ from automation.function_stacks.function_list import Query
 from automation.source import build_context
 from automation.source.build_context import File
 from automation.source.code import CHUNK_BYTES
-from console.starter_code import LANGUAGES, TEMPLATES, Starter, load_starter
+from kn_common import textfiles
+from service.console.starter_code import LANGUAGES, TEMPLATES, Starter, load_starter
 from service.console_pages.change import event_from_form, plan_page, result_page, send_for_reply
 from service.console_pages.responses import Console, redirect_to
 from service.errors import NotFound

@@ -21,8 +21,8 @@ from automation.events.parser import ACCEPTED_TYPES, is_custom_type
 from automation.events.types import LEGACY, NEWER, TYPES
 from automation.function_stacks.function_list import MAX_LIMIT, Query
 from automation.runs.record import run_id
-from console.event_form import Form, fields_of, invocation_data
 from service import strict_json
+from service.console.event_form import Form, fields_of, invocation_data
 from service.console_pages.change import event_from_form, plan_page, reply_data, send_event, send_for_reply
 from service.console_pages.responses import Console, problems_of
 from service.errors import NotFound

@@ -23,7 +23,7 @@ from automation.functions import texts
 from automation.functions.failure_groups import group_failures
 from automation.functions.status import Reason, status_of
 from automation.runs.record import DURABLE, JOB
-from console.graphs import InvocationChart, Pin, format_count, pins_of
+from service.console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console_pages.function_list import load_day_statistics
 from service.console_pages.function_log import RecentLines
 from service.console_pages.responses import Console, redirect_to

@@ -13,7 +13,7 @@ from starlette.responses import RedirectResponse, Response
 
 from automation.errors import PlatformError
 from automation.functions.status import Condition
-from console.rendering import render
+from service.console.rendering import render
 from service.dependencies import ServiceDependencies
 from service.errors import NotIdentified, Unauthorized, error_headers
 from service.responses import HTMLResponse

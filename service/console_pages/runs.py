@@ -33,7 +33,7 @@ from automation.runs.record import (
     milliseconds,
 )
 from automation.runs.store import MAX_LIMIT, Query
-from console.run_steps import Timeline, tree
+from service.console.run_steps import Timeline, tree
 from service.console_pages import dead_letters
 from service.console_pages.function_log import LogLine, to_log_line
 from service.console_pages.responses import Console, is_navigation, page_after, redirect_to

@@ -17,7 +17,7 @@ from aio_pika.abc import AbstractChannel, AbstractConnection, AbstractIncomingMe
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 from yarl import URL
 
-from emulator.eventing.retries import Policy, Response, compile_policy
+from local.emulator.eventing.retries import Policy, Response, compile_policy
 from tests.cluster.server import Manifest, RequestRejected, Server
 
 _UNAVAILABLE_ERRORS = (AMQPError, ChannelInvalidStateError, OSError, RequestRejected)

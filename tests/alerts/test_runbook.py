@@ -19,7 +19,7 @@ def test_commands_are_namespaced_and_read_only(command):
 
 def test_grepped_log_messages_exist():
     written = "\n".join(
-        text for folder in ("service", "automation", "state_storage") for text in logged_messages(folder)
+        text for folder in ("service", "automation", "kn_common") for text in logged_messages(folder)
     )
     sought = {text for command in COMMANDS for text in re.findall(r"grep '(\w+ [\w ]+)'", command)}
 

@@ -2,8 +2,8 @@
 
 import pickle
 
-from kubernetes_client.rest import AlreadyExists, ApiError, Conflict, NotFound
-from state_storage.system import REAL
+from kn_common.kubernetes_client.rest import AlreadyExists, ApiError, Conflict, NotFound
+from kn_common.state_storage.system import REAL
 from tests.automation.fakes import Fake
 
 

@@ -12,7 +12,7 @@ from automation.events.model import FunctionPromote
 from automation.functions.state import ServiceLost
 from automation.rollout_watcher import service_observation
 from components.settings.functions import FunctionSettings
-from emulator.serving.statuses import resolve_targets, route_status, service_status
+from local.emulator.serving.statuses import resolve_targets, route_status, service_status
 from tests.automation.test_public_access import ANONYMOUS, IMAGE, TOKEN_A, Site
 
 DURABLE = Configuration(durable=Durable())

@@ -13,8 +13,8 @@ from automation.functions.state import DriftHeal
 from automation.ports import NULL_REGISTRY
 from components.declarations import Program
 from components.settings.builds import BuildSettings
-from state_storage import locks
-from state_storage.stack_names import StackRef
+from kn_common.state_storage import locks
+from kn_common.state_storage.stack_names import StackRef
 from tests.automation import factories
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.fakes import raise_unavailable
@@ -166,7 +166,7 @@ def test_image_deployment_stays_within_complexity_budget(world):
             files.add(frame.f_code.co_filename)
             depths.append(depths[-1] + {"call": 1, "return": -1}.get(event, 0))
 
-    names = ("automation", "components", "state_storage", "kubernetes_client", "engine")
+    names = ("automation", "components", "kn_common", "engine")
     packages, files, depths = tuple(f"{Path(__file__).parents[2] / name}/" for name in names), set(), [0]
     event = world.function_deploy(image=f"{OURS}:built")
     sys.setprofile(note)

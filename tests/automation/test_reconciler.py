@@ -10,7 +10,7 @@ from automation.events.model import FunctionId
 from automation.functions.state import RolloutObserved
 from automation.reconciler import Reconciler
 from components.settings.functions import FunctionSettings
-from kubernetes_client.rest import ApiError, Unreachable
+from kn_common.kubernetes_client.rest import ApiError, Unreachable
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases
 

@@ -18,7 +18,7 @@ from automation.errors import DependencyUnavailable, Saturated, StackBusy
 from automation.functions.serialization import UnreadableRecord
 from automation.periodic_tasks import Isolated, PeriodicTask, PeriodicTasks, TaskLease
 from automation.threads import BoundedExecutor, FairSemaphore
-from state_storage.locks import process_identity
+from kn_common.state_storage.locks import process_identity
 from tests.automation.conftest import Clock
 from tests.automation.memory_stores import MemoryScanCursor
 from tests.automation.tables import cases, expect_error

@@ -5,8 +5,8 @@ import shlex
 
 import pytest
 
-from console.command_lines import format_command
 from kn_lambda.flags import build_parser
+from service.console.command_lines import format_command
 
 
 @pytest.mark.parametrize(

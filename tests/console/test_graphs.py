@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from console.graphs import InvocationChart, Pin, hourly_sparkline, pins_of
+from service.console.graphs import InvocationChart, Pin, hourly_sparkline, pins_of
 
 NAN = math.nan
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)

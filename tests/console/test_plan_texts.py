@@ -3,7 +3,7 @@
 import pytest
 
 from automation.functions.texts import describe_intent
-from console.diff_lines import number_lines
+from service.console.diff_lines import number_lines
 
 
 def test_diff_lines_have_file_line_numbers():

@@ -1,7 +1,7 @@
 """Tests template rendering and asset URLs."""
 
-from console import rendering
-from console.rendering import ASSETS, Asset, asset_url, render
+from service.console import rendering
+from service.console.rendering import ASSETS, Asset, asset_url, render
 
 
 def test_escapes_values():
@@ -15,7 +15,7 @@ def test_asset_url_changes_with_content(monkeypatch):
     before = asset_url("console.css")
     monkeypatch.setitem(rendering.ASSETS, "console.css", Asset(b"body {}", "text/css"))
 
-    assert before.startswith("/console/static/console.css?v=")
+    assert before.startswith("/service/console/static/console.css?v=")
     assert asset_url("console.css") != before
 
 

@@ -5,8 +5,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from console.run_steps import Timeline, format_step_duration, tree
-from console.times import format_long_duration
+from service.console.run_steps import Timeline, format_step_duration, tree
+from service.console.times import format_long_duration
 
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)
 

@@ -7,8 +7,8 @@ import pytest
 
 from automation.source.code import in_memory
 from automation.source.languages import detect
-from console.starter_code import LANGUAGES, TEMPLATES, load_starter
 from kn_lambda.flags import FLAGS
+from service.console.starter_code import LANGUAGES, TEMPLATES, load_starter
 
 
 @pytest.mark.parametrize(

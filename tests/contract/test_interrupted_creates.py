@@ -15,7 +15,7 @@ from components.kubernetes_objects import kubernetes_object
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProvider, KubernetesProviders
 from engine.kubernetes.objects.creation_id import ANNOTATION
-from kubernetes_client.rest import ApiError, Client
+from kn_common.kubernetes_client.rest import ApiError, Client
 from tests.cluster.server import Server
 from tests.contract.conftest import needs_cli
 from tests.emulator.apiserver.server_thread import local_server

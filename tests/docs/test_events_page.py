@@ -22,8 +22,8 @@ from automation.settings import AutomationSettings
 from components.function import FunctionArgs
 from components.manifests.function import start_trigger
 from components.naming import function_name
-from emulator.addresses import Addresses
-from emulator.ports import FIXED_PORTS
+from local.emulator.addresses import Addresses
+from local.emulator.ports import FIXED_PORTS
 from service import errors as http_errors
 from service import strict_json
 from service.cloudevents import decode

@@ -11,7 +11,6 @@ DOCS = [*PAGES, *READMES, *sorted(ROOT.glob("examples/*/README.md"))]
 SOURCES = (
     "automation",
     "components",
-    "console",
     "doctor",
     "engine",
     "kn_lambda",

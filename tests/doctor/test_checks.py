@@ -16,7 +16,7 @@ from doctor.command import _LABELS
 from doctor.environment import check_objects
 from doctor.network import check_cilium, check_gateway, check_policies
 from doctor.secrets_at_rest import check_encryption
-from kubernetes_client.rest import NotFound
+from kn_common.kubernetes_client.rest import NotFound
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import Like
 from tests.tinyserver import Response, TinyServer

@@ -13,10 +13,10 @@ import pytest
 
 from doctor import lost_functions, object_storage
 from doctor.stack import Stack
-from emulator.objectstore import ObjectStore
 from engine.cli import terminal
 from engine.cli.session import GlobalFlags, Session
-from state_storage import s3_contention
+from kn_common.state_storage import s3_contention
+from local.emulator.objectstore import ObjectStore
 from tests.automation.conftest import CODE, World
 from tests.automation.storage import s3_settings
 from tests.emulator.objectstore.conftest import serving

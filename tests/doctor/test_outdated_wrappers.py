@@ -9,7 +9,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import summary
 from components.settings.functions import FunctionSettings
 from doctor import outdated_wrappers
-from emulator.objectstore import ObjectStore
+from local.emulator.objectstore import ObjectStore
 from tests.automation.factories import NOW
 from tests.automation.test_public_access import PRIVATE, TOKEN_A, Site
 from tests.doctor.test_checks import cluster, format_findings, make_object

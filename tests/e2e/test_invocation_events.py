@@ -6,8 +6,8 @@ import uuid
 
 import pytest
 
-from emulator.addresses import NAMESPACE
 from local.deploy import TENANT
+from local.emulator.addresses import NAMESPACE
 from tests.e2e.conftest import objects
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")

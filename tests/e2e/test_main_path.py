@@ -14,9 +14,9 @@ import pytest
 from automation.adapters.kubernetes import KubernetesBuilds
 from automation.builds.unreported import overdue_result
 from automation.settings import AutomationSettings
-from emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.client import JOBS, SERVICES, selector
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.progress import Phase
 from tests.e2e.conftest import eventually, new_function, objects
 

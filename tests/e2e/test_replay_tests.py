@@ -11,8 +11,8 @@ from urllib.request import Request, urlopen
 
 import pytest
 
-from emulator.node import confinement
 from kn_lambda.errors import Exit
+from local.emulator.node import confinement
 from tests.cluster.server import eventually
 from tests.trials import shop
 from tests.trials.side_effects import replay_code_with_side_effects

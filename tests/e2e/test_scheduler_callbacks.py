@@ -5,9 +5,9 @@ import asyncio
 import pytest
 import pytest_asyncio
 
-from emulator.addresses import BROKER, NAMESPACE
 from local.client import TRIGGERS
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from local.emulator.addresses import BROKER, NAMESPACE
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 

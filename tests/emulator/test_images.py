@@ -7,7 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from emulator.images import ImageConfig, ImageNotFound, ImageStore, InvalidReference, InvalidRootfs
+from local.emulator.images import (
+    ImageConfig,
+    ImageNotFound,
+    ImageStore,
+    InvalidReference,
+    InvalidRootfs,
+)
 
 CONFIG = ImageConfig(("python", "-m", "wrapper"), (), {"PORT": "8080"}, "/app", "1000:1000", ("8080/tcp",))
 UNKNOWN = "sha256:" + "0" * 64

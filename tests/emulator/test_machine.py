@@ -3,7 +3,7 @@
 import runpy
 import socket
 
-from emulator import installed_languages, ports
+from local.emulator import installed_languages, ports
 
 
 def load_fresh(module):

@@ -14,11 +14,11 @@ from pathlib import Path
 import pytest
 
 from automation.source.nodejs import COMPILER
-from emulator.ports import free_port
 from kn_lambda import child_processes
 from kn_lambda.errors import Exit
 from kn_lambda.file_changes import FolderWatcher
 from kn_lambda.project_files import list_files
+from local.emulator.ports import free_port
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import CALL, PYTHON, Like, containing, ctrl_c, handlers, write_files
 from tests.on_the_path import needs

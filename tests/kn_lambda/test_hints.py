@@ -20,7 +20,7 @@ from tests.kn_lambda.cli_helpers import (
 )
 
 LOCAL_PROGRAM = ".venv/bin/kn-lambda"
-PACKAGES = ("kn_lambda", "automation", "service", "console", "components", "local", "doctor")
+PACKAGES = ("kn_lambda", "automation", "service", "components", "local", "doctor")
 GROUPS = "|".join({name.split()[0] for name in (*COMMANDS, *FORMER_COMMANDS)})
 HINT = re.compile(rf"kn-lambda ((?:{GROUPS})\b.*?)(?=$|[`,;\n]| &&| looks for| in a Git)")
 PLACEHOLDER_HINTS = {
@@ -63,7 +63,7 @@ def test_every_hint_parses():
     sources = (path.read_text() for package in PACKAGES for path in (ROOT / package).rglob("*.py"))
     trees = map(ast.parse, filter(re.compile(r"kn-lambda |\b(CommandError|Remedy)\(").search, sources))
     texts = [text for tree in trees for text in texts_of(tree)]
-    for page in (ROOT / "console" / "templates").glob("*.html"):
+    for page in (ROOT / "service" / "console" / "templates").glob("*.html"):
         commands = re.findall(r'{{ command\("(.*?)\) }}', page.read_text())
         texts += [
             "kn-lambda " + re.sub(r'" ~ [^"]*("|$)', "1", command.partition(" ~ (")[0]).strip('"')

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from kubernetes_client.kubeconfig import Connection
-from kubernetes_client.rest import Client
+from kn_common.kubernetes_client.kubeconfig import Connection
+from kn_common.kubernetes_client.rest import Client
 from tests.certificates import Certificate
 from tests.tinyserver import Response, TinyServer
 
@@ -33,8 +33,8 @@ def client(server):
 
 def make_hang(server, monkeypatch, seconds=0.4, doubtful=0.1):
     """Make the server block until the returned event is set."""
-    monkeypatch.setattr("kubernetes_client.transport.READ_TIMEOUT_SECONDS", seconds)
-    monkeypatch.setattr("kubernetes_client.transport.REDUCED_TIMEOUT_SECONDS", doubtful)
+    monkeypatch.setattr("kn_common.kubernetes_client.transport.READ_TIMEOUT_SECONDS", seconds)
+    monkeypatch.setattr("kn_common.kubernetes_client.transport.REDUCED_TIMEOUT_SECONDS", doubtful)
     released = threading.Event()
 
     def respond(request):

@@ -11,8 +11,14 @@ from pathlib import Path
 
 import pytest
 
-from kubernetes_client.kubeconfig import ConfigError, Source, active_cluster, connect, is_content
-from kubernetes_client.rest import Client
+from kn_common.kubernetes_client.kubeconfig import (
+    ConfigError,
+    Source,
+    active_cluster,
+    connect,
+    is_content,
+)
+from kn_common.kubernetes_client.rest import Client
 from tests.kubernetes_client.conftest import CONFIG
 from tests.tinyserver import Response, TinyServer
 
@@ -246,7 +252,7 @@ def test_a_pod_uses_its_service_account(monkeypatch, tmp_path):
     (tmp_path / "token").write_text("pod-token\n")
     (tmp_path / "namespace").write_text("builds")
     (tmp_path / "ca.crt").write_text(Path(ssl.get_default_verify_paths().cafile or _bundle()).read_text())
-    monkeypatch.setattr("kubernetes_client.kubeconfig.SERVICE_ACCOUNT", tmp_path)
+    monkeypatch.setattr("kn_common.kubernetes_client.kubeconfig.SERVICE_ACCOUNT", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "fd00::1")
     monkeypatch.setenv("KUBERNETES_SERVICE_PORT", "6443")
     connection = connect(Source())
@@ -256,7 +262,7 @@ def test_a_pod_uses_its_service_account(monkeypatch, tmp_path):
 
 
 def test_missing_service_account_is_reported(monkeypatch, tmp_path):
-    monkeypatch.setattr("kubernetes_client.kubeconfig.SERVICE_ACCOUNT", tmp_path)
+    monkeypatch.setattr("kn_common.kubernetes_client.kubeconfig.SERVICE_ACCOUNT", tmp_path)
     monkeypatch.setenv("KUBERNETES_SERVICE_HOST", "10.0.0.1")
 
     with pytest.raises(ConfigError, match="automountServiceAccountToken"):

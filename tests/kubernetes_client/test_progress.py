@@ -1,6 +1,6 @@
 """Tests progress reports from provider calls."""
 
-from kubernetes_client import progress
+from kn_common.kubernetes_client import progress
 
 
 def test_report_without_listener_does_nothing() -> None:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kubernetes_client.kubeconfig import ConfigError, Source, connect
+from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
 from tests.kubernetes_client.conftest import CONFIG
 
 TEXT = json.dumps(CONFIG)

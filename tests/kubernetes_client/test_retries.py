@@ -6,9 +6,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from kubernetes_client import progress, retries
-from kubernetes_client.kubeconfig import Connection
-from kubernetes_client.rest import ApiError, Client, Unreachable
+from kn_common.kubernetes_client import progress, retries
+from kn_common.kubernetes_client.kubeconfig import Connection
+from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 from tests.kubernetes_client.conftest import make_hang
 from tests.tinyserver import Response, TinyServer, status
 

@@ -5,8 +5,8 @@ import json
 
 import pytest
 
-from kubernetes_client.kubeconfig import Source, connect
-from kubernetes_client.rest import Client, Unreachable
+from kn_common.kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.rest import Client, Unreachable
 from tests.certificates import Certificate
 from tests.tinyserver import Response, TinyServer
 

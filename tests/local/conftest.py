@@ -1,6 +1,6 @@
 import pytest
 
-from emulator.addresses import Addresses
+from local.emulator.addresses import Addresses
 
 
 @pytest.fixture

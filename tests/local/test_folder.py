@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from emulator.addresses import CONTEXT_BUCKET, Addresses
-from emulator.images import ImageConfig, ImageStore
 from kn_lambda.settings import resolve_settings
 from local import commands, stack, unused_images
 from local.api_tokens import tokens_file, write_token_list
+from local.emulator.addresses import CONTEXT_BUCKET, Addresses
+from local.emulator.images import ImageConfig, ImageStore
 from local.processes import Session, StartFailed
 from local.settings import service_environment, tracing_environment
 

@@ -12,13 +12,13 @@ from unittest import mock
 import pytest
 from rich.console import Console
 
-from emulator.addresses import BROKER, SOURCE_BUCKET
-from emulator.apiserver.kinds import TRIGGER
-from emulator.apiserver.server import ApiServer
-from emulator.apiserver.tokens import Tokens
 from local import commands
 from local.client import Client
 from local.deploy import DeployFailed, Example
+from local.emulator.addresses import BROKER, SOURCE_BUCKET
+from local.emulator.apiserver.kinds import TRIGGER
+from local.emulator.apiserver.server import ApiServer
+from local.emulator.apiserver.tokens import Tokens
 from local.event_recorder import EventRecorder
 from local.examples import ExampleTracker, Step
 from local.restarts import Backoff, PlatformEnded, supervise

@@ -13,7 +13,7 @@ from typing import Any
 
 import httpx
 
-from emulator.eventing.retries import parse_duration
+from local.emulator.eventing.retries import parse_duration
 from tests.rabbitmq.conftest import Rabbit, free_ports
 
 PROGRAMS = "EVENTING_RABBITMQ"

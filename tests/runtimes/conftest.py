@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from emulator.eventing.messages import decode
+from local.emulator.eventing.messages import decode
 from tests.runtimes import versions
 from tests.runtimes.python.wrapper_process import Function
 from tests.runtimes.toolchains import toolchains, write

@@ -18,7 +18,7 @@ import pytest
 from automation.calls import messages
 from automation.events.model import EventMeta, FunctionId, Invocation, to_json_text
 from automation.events.parser import parse
-from emulator.eventing.messages import decode
+from local.emulator.eventing.messages import decode
 from tests.automation.durable.processes import Processes
 from tests.automation.storage import CONTEXTS
 from tests.runtimes.conftest import deliver, npm, only, side_by_side

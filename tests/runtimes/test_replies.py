@@ -14,8 +14,8 @@ from automation import schemas
 from automation.dead_letters.local_folder import extract_rejected_event
 from automation.dead_letters.model import parse_dead_letter
 from components.manifests.dead_letters import refused_trigger
-from emulator.eventing.messages import decode
-from emulator.eventing.statuses import compile_filter
+from local.emulator.eventing.messages import decode
+from local.emulator.eventing.statuses import compile_filter
 from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, EXHAUSTED, INVALID, JSON, PERMANENT, TRACE, TRACEPARENT, TRANSIENT
 from tests.servers import serve_in_thread

@@ -14,7 +14,7 @@ IMAGE_FOLDERS = set(re.findall(r"(?m)^COPY (\w+) /app/\1$", (ROOT / "Dockerfile"
 """Our folders that the image has."""
 STARTED = (
     "service.__main__, monitor.__main__, automation.adapters.engine_factory, automation.adapters.s3, "
-    "state_storage.s3, engine.kubernetes"
+    "kn_common.state_storage.s3, engine.kubernetes"
 )
 EXCLUDED_PACKAGES = {
     "kubernetes": "for kubeconfigs; a pod has its account",
@@ -28,7 +28,7 @@ EXCLUDED_PACKAGES = {
 @functools.cache
 def imported(folder):
     """Return the top-level modules that a folder imports, including imports inside functions."""
-    never_run = {ROOT / "engine" / "tests", ROOT / "console" / "starters"}
+    never_run = {ROOT / "engine" / "tests", ROOT / "service" / "console" / "starters"}
     texts = (path.read_text() for path in (ROOT / folder).rglob("*.py") if never_run.isdisjoint(path.parents))
     return {name for text in texts for name in re.findall(r"^ *(?:from|import) (\w+)", text, re.MULTILINE)}
 

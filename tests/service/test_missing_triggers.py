@@ -11,8 +11,8 @@ from automation.errors import DependencyUnavailable
 from automation.reconciler import Reconciler
 from automation.rollout_watcher import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from components import naming
+from kn_common.state_storage.system import System
 from service.app import create_app
-from state_storage.system import System
 from tests.automation import factories, fakes
 from tests.service.clients import settings_of_app
 from tests.service.messages import NEWER, structured

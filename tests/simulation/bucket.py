@@ -3,8 +3,8 @@
 import itertools
 from typing import NamedTuple
 
-from state_storage.errors import BackendError, Replaced
-from state_storage.pages import Part
+from kn_common.state_storage.errors import BackendError, Replaced
+from kn_common.state_storage.pages import Part
 
 
 class Stored(NamedTuple):

@@ -6,7 +6,7 @@ import datetime
 from automation.errors import DependencyUnavailable
 from automation.ports import Admissions
 from components.manifests.function import CANARY_TAG, ROLLOUT
-from kubernetes_client.rest import Unreachable
+from kn_common.kubernetes_client.rest import Unreachable
 from tests.automation import fakes
 from tests.automation.fake_cluster import Cluster
 

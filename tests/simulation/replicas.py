@@ -23,8 +23,8 @@ from automation.runs.record import TriggeringEvent, milliseconds
 from components.manifests.trial import CALLER, NEW
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
-from state_storage.stack_files import Storage, StorageOptions
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_files import Storage, StorageOptions
+from kn_common.state_storage.stack_names import StackRef
 from tests.automation import environments, fakes, memory_stores
 from tests.automation.conftest import SETTINGS, WRAPPERS, Registry
 from tests.simulation.bucket import Bucket, BucketClient

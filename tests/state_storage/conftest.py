@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from state_storage.backend import Backend, open_backend
+from kn_common.state_storage.backend import Backend, open_backend
 from tests import emulated_aws, minio, s3server
 
 

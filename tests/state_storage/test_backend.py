@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from state_storage.backend import Backend, open_backend
-from state_storage.errors import BackendError, Replaced
-from state_storage.folder import FileBackend
+from kn_common.state_storage.backend import Backend, open_backend
+from kn_common.state_storage.errors import BackendError, Replaced
+from kn_common.state_storage.folder import FileBackend
 from tests import s3server
 
 
@@ -122,7 +122,7 @@ def test_lists_only_direct_children(backend: Backend) -> None:
 
 def test_lists_all_pages(backend: Backend, monkeypatch: pytest.MonkeyPatch) -> None:
     """The names do not fit in one response."""
-    monkeypatch.setattr("state_storage.s3.PAGE_SIZE", 7)
+    monkeypatch.setattr("kn_common.state_storage.s3.PAGE_SIZE", 7)
     names = [f"{number:02d}" for number in range(30)]
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda name: backend.write(f"long/{name}", b"", durable=False), names))
@@ -169,7 +169,7 @@ def test_create_rejects_existing_file(tmp_path: Path) -> None:
 
 
 def test_unreachable_server_error_names_url(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("state_storage.s3.ATTEMPTS", 1)
+    monkeypatch.setattr("kn_common.state_storage.s3.ATTEMPTS", 1)
     backend = s3server.open_s3_backend(s3server.url("http://127.0.0.1:9", "bucket", "pre"))
 
     with pytest.raises(BackendError, match=r"cannot read s3://bucket/pre/a: Could not connect"):

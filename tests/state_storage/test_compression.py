@@ -7,8 +7,8 @@ import zstandard
 from hypothesis import given
 from hypothesis import strategies as st
 
-from state_storage import compression
-from state_storage.errors import CheckpointRefused
+from kn_common.state_storage import compression
+from kn_common.state_storage.errors import CheckpointRefused
 
 Kind = Literal["none", "gzip", "zstd"]
 MAGIC: dict[Kind, bytes] = {"none": b"{", "gzip": b"\x1f\x8b", "zstd": b"\x28\xb5\x2f\xfd"}

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from state_storage.backend import open_backend
-from state_storage.errors import BackendError
-from state_storage.folder import FileBackend
+from kn_common.state_storage.backend import open_backend
+from kn_common.state_storage.errors import BackendError
+from kn_common.state_storage.folder import FileBackend
 
 
 def test_resolves_folder_urls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -34,8 +34,8 @@ def test_failed_write_leaves_no_files(tmp_path: Path, monkeypatch: pytest.Monkey
     def raise_disk_full(*_: object, **__: object) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("state_storage.folder.os.replace", raise_disk_full)
-    monkeypatch.setattr("state_storage.folder.os.fdopen", raise_disk_full)
+    monkeypatch.setattr("kn_common.state_storage.folder.os.replace", raise_disk_full)
+    monkeypatch.setattr("kn_common.state_storage.folder.os.fdopen", raise_disk_full)
     actions: dict[str, Callable[[], None]] = {
         "write": lambda: backend.write("folder/file", b"new"),
         "replace": lambda: backend.replace("folder/file", b"new", b"old"),
@@ -61,7 +61,7 @@ def test_kill_leaves_no_partial_file(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
     backend = FileBackend(tmp_path)
     backend.write("folder/file", b"old")
-    monkeypatch.setattr(f"state_storage.folder.os.{step}", kill)
+    monkeypatch.setattr(f"kn_common.state_storage.folder.os.{step}", kill)
     with pytest.raises(Killed):
         backend.write("folder/file", b"new")
     with pytest.raises(Killed):

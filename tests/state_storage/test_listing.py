@@ -7,13 +7,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from state_storage import folder, s3
-from state_storage.backend import open_backend
-from state_storage.folder import FileBackend
-from state_storage.listing import list_stacks
-from state_storage.pages import Part
-from state_storage.stack_files import Storage
-from state_storage.stack_names import StackRef
+from kn_common.state_storage import folder, s3
+from kn_common.state_storage.backend import open_backend
+from kn_common.state_storage.folder import FileBackend
+from kn_common.state_storage.listing import list_stacks
+from kn_common.state_storage.pages import Part
+from kn_common.state_storage.stack_files import Storage
+from kn_common.state_storage.stack_names import StackRef
 
 FOLDER = ".pulumi/stacks/p"
 NAMES = ["a", "a-b", "a-b-1", "a-b-2", "a-c", "a.b", "a0", "b", "b-1", "b-1-x", "b-2", "c"]

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from state_storage import lock_leases, locks
-from state_storage.backend import open_backend
-from state_storage.errors import BackendError
-from state_storage.folder import FileBackend
-from state_storage.stack_files import Storage
-from state_storage.stack_names import StackRef
-from state_storage.system import REAL
+from kn_common.state_storage import lock_leases, locks
+from kn_common.state_storage.backend import open_backend
+from kn_common.state_storage.errors import BackendError
+from kn_common.state_storage.folder import FileBackend
+from kn_common.state_storage.stack_files import Storage
+from kn_common.state_storage.stack_names import StackRef
+from kn_common.state_storage.system import REAL
 from tests.waiting import wait_for
 
 STACK = StackRef("proj", "dev")

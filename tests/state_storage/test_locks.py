@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from state_storage import locks
-from state_storage.backend import Backend, open_backend
-from state_storage.errors import BackendError, ConcurrentUpdateError, WaitCanceled
-from state_storage.folder import FileBackend
-from state_storage.locks import StackMutexes
-from state_storage.stack_names import StackRef
+from kn_common.state_storage import locks
+from kn_common.state_storage.backend import Backend, open_backend
+from kn_common.state_storage.errors import BackendError, ConcurrentUpdateError, WaitCanceled
+from kn_common.state_storage.folder import FileBackend
+from kn_common.state_storage.locks import StackMutexes
+from kn_common.state_storage.stack_names import StackRef
 
 STACK = StackRef("proj", "dev")
 
@@ -130,8 +130,8 @@ def test_waits_for_another_process(tmp_path: Path) -> None:
     code = (
         "import sys\n"
         "from state_storage import locks\n"
-        "from state_storage.folder import FileBackend\n"
-        "from state_storage.stack_names import StackRef\n"
+        "from kn_common.state_storage.folder import FileBackend\n"
+        "from kn_common.state_storage.stack_names import StackRef\n"
         "with locks.held(FileBackend(sys.argv[1]), StackRef('proj', 'dev')):\n"
         "    print('held', flush=True)\n"
         "    sys.stdin.readline()\n"

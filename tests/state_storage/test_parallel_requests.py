@@ -6,11 +6,11 @@ import threading
 
 import pytest
 
-from state_storage.parallel_requests import ParallelRequests
+from kn_common.state_storage.parallel_requests import ParallelRequests
 
 SHUTDOWN_SCRIPT = """
 import concurrent.futures.thread as threads, sys, threading, time
-from state_storage.parallel_requests import ParallelRequests
+from kn_common.state_storage.parallel_requests import ParallelRequests
 
 requests = ParallelRequests(is_parallel=True)
 

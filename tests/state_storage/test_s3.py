@@ -2,9 +2,9 @@
 
 import pytest
 
-from state_storage import s3
-from state_storage.backend import open_backend
-from state_storage.errors import BackendError
+from kn_common.state_storage import s3
+from kn_common.state_storage.backend import open_backend
+from kn_common.state_storage.errors import BackendError
 from tests import s3server
 
 
@@ -51,7 +51,7 @@ def test_boto3_is_not_imported_for_folders() -> None:
     import sys
 
     code = (
-        "import sys; from state_storage.backend import open_backend; open_backend('state');"
+        "import sys; from kn_common.state_storage.backend import open_backend; open_backend('state');"
         "sys.exit('boto3' in sys.modules or 'zstandard' in sys.modules)"
     )
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

@@ -2,10 +2,10 @@
 
 import pytest
 
-from state_storage import s3_address
-from state_storage.backend import open_backend
-from state_storage.errors import BackendError
-from state_storage.s3_address import S3Address
+from kn_common.state_storage import s3_address
+from kn_common.state_storage.backend import open_backend
+from kn_common.state_storage.errors import BackendError
+from kn_common.state_storage.s3_address import S3Address
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,7 @@
 """Tests the cache of S3 objects."""
 
-from state_storage.stack_files import Storage
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_files import Storage
+from kn_common.state_storage.stack_names import StackRef
 from tests import s3server
 
 

@@ -13,8 +13,8 @@ from botocore.response import StreamingBody
 
 from automation.adapters.s3 import S3Store, create_client
 from components.settings.storage import StorageSettings
-from state_storage import s3_client, s3_retries
-from state_storage.system import REAL
+from kn_common.state_storage import s3_client, s3_retries
+from kn_common.state_storage.system import REAL
 from tests import s3server
 from tests.automation.storage import CONTEXTS, s3_settings
 from tests.certificates import Certificate

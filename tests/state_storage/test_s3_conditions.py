@@ -6,9 +6,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from state_storage import s3_contention
-from state_storage.errors import BackendError, Replaced
-from state_storage.s3 import S3Backend
+from kn_common.state_storage import s3_contention
+from kn_common.state_storage.errors import BackendError, Replaced
+from kn_common.state_storage.s3 import S3Backend
 from tests import s3server
 from tests.servers import serve_in_thread
 from tests.waiting import wait_for
@@ -92,7 +92,7 @@ class _Handler(BaseHTTPRequestHandler):
 @pytest.fixture(autouse=True)
 def no_pauses(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
-    monkeypatch.setattr("state_storage.s3._CONDITIONAL_DELAYS", (0.0,) * 4)
+    monkeypatch.setattr("kn_common.state_storage.s3._CONDITIONAL_DELAYS", (0.0,) * 4)
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,10 @@ def no_pauses(s3_credentials: None, monkeypatch: pytest.MonkeyPatch) -> None:
 def test_writes_state_with_any_conditional_write_support(
     caplog: pytest.LogCaptureFixture, kind: str, heeds: bool, requests: list[str] | None
 ) -> None:
-    with serve_in_thread(Storage(kind)) as storage, caplog.at_level(logging.WARNING, "state_storage"):
+    with (
+        serve_in_thread(Storage(kind)) as storage,
+        caplog.at_level(logging.WARNING, "kn_common.state_storage"),
+    ):
         backend_url = s3server.url(f"http://127.0.0.1:{storage.server_port}", "states")
         ours, theirs = s3server.open_s3_backend(backend_url), s3server.open_s3_backend(backend_url)
         known = None

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from botocore.awsrequest import AWSResponse
 
-from state_storage import s3, s3_retries
-from state_storage.errors import BackendError
+from kn_common.state_storage import s3, s3_retries
+from kn_common.state_storage.errors import BackendError
 from tests import s3server
 
 
@@ -38,7 +38,7 @@ class _Raw(io.BytesIO):
 @pytest.fixture
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep the number of retries, but remove the delays."""
-    monkeypatch.setattr("state_storage.s3_retries.DURABLE_DELAYS", (0.0,) * 10)
+    monkeypatch.setattr("kn_common.state_storage.s3_retries.DURABLE_DELAYS", (0.0,) * 10)
     monkeypatch.setattr("botocore.retryhandler.delay_exponential", lambda **_: 0.0)
 
 

@@ -8,14 +8,14 @@ from typing import Literal
 
 import pytest
 
-from emulator.addresses import ACCESS_KEY, SECRET_KEY
-from emulator.objectstore import ObjectStore
-from state_storage import compression
-from state_storage.backend import open_backend
-from state_storage.errors import BackendError, Replaced, StackNotFound
-from state_storage.folder import FileBackend
-from state_storage.stack_files import Storage, StorageOptions
-from state_storage.stack_names import StackRef
+from kn_common.state_storage import compression
+from kn_common.state_storage.backend import open_backend
+from kn_common.state_storage.errors import BackendError, Replaced, StackNotFound
+from kn_common.state_storage.folder import FileBackend
+from kn_common.state_storage.stack_files import Storage, StorageOptions
+from kn_common.state_storage.stack_names import StackRef
+from local.emulator.addresses import ACCESS_KEY, SECRET_KEY
+from local.emulator.objectstore import ObjectStore
 from tests import s3server, states
 from tests.emulator.objectstore.conftest import serving
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from state_storage.errors import StackError
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.errors import StackError
+from kn_common.state_storage.stack_names import StackRef
 
 
 @pytest.mark.parametrize("name", ["", "a/b", "..", "x" * 101, "späti", "a b"])

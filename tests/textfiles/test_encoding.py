@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-import textfiles
+from kn_common import textfiles
 
 TEXT = 'name: "Größe"\nnext: 東京\n'
 BYTE_ORDER_MARKS = {

@@ -2,7 +2,7 @@
 
 import pytest
 
-from textfiles import json_comments
+from kn_common.textfiles import json_comments
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from automation.source.handler_files import InvalidManifest, read_json
 from components.settings.event_signature_keys import signature_key
 from engine.kubernetes.yaml import manifests
 from engine.provider import ProviderError
-from kubernetes_client.kubeconfig import ConfigError, Source, connect
+from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
 from local.deploy import DeployFailed, Example
 from service.secret_files import SecretLines
 

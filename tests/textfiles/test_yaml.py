@@ -3,7 +3,7 @@
 import pytest
 import yaml
 
-from textfiles.yaml import loader
+from kn_common.textfiles.yaml import loader
 
 
 @pytest.mark.parametrize(

@@ -41,8 +41,8 @@ from engine.state.urns import is_default_provider
 from engine.values import signatures as specials
 from engine.values.model import Secret
 from engine.values.signatures import SECRET, SIGNATURE
-from state_storage.stack_files import Storage, checkpoint_version
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.stack_files import Storage, checkpoint_version
+from kn_common.state_storage.stack_names import StackRef
 
 # Pulumi's CLI: found on the PATH, run as child processes, stopped by interrupts.
 #

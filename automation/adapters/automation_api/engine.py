@@ -45,10 +45,10 @@ from engine.protocol import Program
 from engine.reporting.events import EventSink
 from engine.stacks import Stacks
 from engine.state import checkpoint
-from state_storage.listing import ListedStack
-from state_storage.locks import StackMutexes
-from state_storage.stack_files import Storage
-from state_storage.stack_names import StackRef
+from kn_common.state_storage.listing import ListedStack
+from kn_common.state_storage.locks import StackMutexes
+from kn_common.state_storage.stack_files import Storage
+from kn_common.state_storage.stack_names import StackRef
 
 # Runs operations on resources with the CLI, and returns their steps and changes.
 

@@ -10,8 +10,8 @@ from engine.kubernetes.objects.error_messages import provider_error
 from engine.kubernetes.objects.kinds import Kind, builtin_kind, custom_kind, is_builtin, parse_token
 from engine.provider import ProviderError
 from engine.values.model import unwrap
-from kubernetes_client.kubeconfig import ConfigError
-from kubernetes_client.rest import ApiError, Unreachable
+from kn_common.kubernetes_client.kubeconfig import ConfigError
+from kn_common.kubernetes_client.rest import ApiError, Unreachable
 
 Json = dict[str, Any]
 

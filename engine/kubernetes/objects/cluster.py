@@ -9,8 +9,8 @@ from typing import Any
 
 from engine.kubernetes.objects.kinds import Kind, builtin_kind
 from engine.provider import ProviderError
-from kubernetes_client.kubeconfig import ConfigError
-from kubernetes_client.rest import Client, NotFound, Response
+from kn_common.kubernetes_client.kubeconfig import ConfigError
+from kn_common.kubernetes_client.rest import Client, NotFound, Response
 
 Json = dict[str, Any]
 

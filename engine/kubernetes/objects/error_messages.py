@@ -5,7 +5,14 @@ from typing import Any
 
 from engine.kubernetes.objects.cluster import Target
 from engine.provider import ProviderError
-from kubernetes_client.rest import AlreadyExists, ApiError, Conflict, Forbidden, NotFound, Unreachable
+from kn_common.kubernetes_client.rest import (
+    AlreadyExists,
+    ApiError,
+    Conflict,
+    Forbidden,
+    NotFound,
+    Unreachable,
+)
 
 Json = dict[str, Any]
 

@@ -14,7 +14,7 @@ from typing import Any
 from engine.kubernetes.objects.unsupported import unsupported
 from engine.provider import CheckFailure, DiffKind, DiffResult, Properties, PropertyDiff, ProviderError
 from engine.values.model import contains_unknown, unwrap
-from kubernetes_client.kubeconfig import ConfigError, Source, active_cluster
+from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, active_cluster
 
 _CLUSTER_KEYS = ("kubeconfig", "context", "cluster")
 _RENDER_KEY = "renderYamlToDirectory"

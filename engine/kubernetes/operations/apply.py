@@ -20,7 +20,7 @@ from engine.kubernetes.operations.field_ownership import (
     without_defaults,
 )
 from engine.values import paths
-from kubernetes_client.rest import Conflict, Invalid, NotFound
+from kn_common.kubernetes_client.rest import Conflict, Invalid, NotFound
 
 Json = dict[str, Any]
 

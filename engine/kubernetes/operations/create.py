@@ -11,7 +11,7 @@ from engine.kubernetes.operations import apply, patches
 from engine.kubernetes.operations.delete import wait_until_gone
 from engine.kubernetes.operations.field_ownership import CREATE_MANAGER
 from engine.provider import OwnerUnknown
-from kubernetes_client.rest import AlreadyExists, NotFound
+from kn_common.kubernetes_client.rest import AlreadyExists, NotFound
 
 Json = dict[str, Any]
 

@@ -7,8 +7,8 @@ from typing import Any
 from engine.kubernetes.objects.cluster import Target
 from engine.parallel_calls import waiting
 from engine.provider import ProviderError
-from kubernetes_client import progress
-from kubernetes_client.rest import ApiError, Conflict, Gone, NotFound, Unreachable
+from kn_common.kubernetes_client import progress
+from kn_common.kubernetes_client.rest import ApiError, Conflict, Gone, NotFound, Unreachable
 
 Json = dict[str, Any]
 

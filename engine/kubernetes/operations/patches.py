@@ -12,7 +12,7 @@ from engine.kubernetes.objects.annotations import annotation
 from engine.kubernetes.objects.cluster import Target
 from engine.kubernetes.objects.error_messages import is_missing
 from engine.provider import ProviderError
-from kubernetes_client.rest import Conflict, Invalid, NotFound
+from kn_common.kubernetes_client.rest import Conflict, Invalid, NotFound
 
 Json = dict[str, Any]
 

@@ -11,7 +11,13 @@ from engine.kubernetes.objects.cluster import Target
 from engine.kubernetes.objects.error_messages import provider_error
 from engine.kubernetes.operations.field_ownership import CREATE_MANAGER
 from engine.provider import Properties
-from kubernetes_client.rest import AlreadyExists, ApiError, Forbidden, NotFound, Unreachable
+from kn_common.kubernetes_client.rest import (
+    AlreadyExists,
+    ApiError,
+    Forbidden,
+    NotFound,
+    Unreachable,
+)
 
 Json = dict[str, Any]
 

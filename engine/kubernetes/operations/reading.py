@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from engine.kubernetes.objects.cluster import Target
-from kubernetes_client.rest import ApiError
+from kn_common.kubernetes_client.rest import ApiError
 
 Json = dict[str, Any]
 

@@ -6,7 +6,7 @@ from typing import Any, Protocol
 
 from engine.kubernetes.objects.kinds import group_of
 from engine.kubernetes.objects.normalization import quantity
-from kubernetes_client.selectors import selector_text
+from kn_common.kubernetes_client.selectors import selector_text
 
 Json = dict[str, Any]
 

@@ -23,9 +23,9 @@ from engine.kubernetes.readiness.rules import (
     unready,
 )
 from engine.kubernetes.readiness.wait_for import conditions
-from kubernetes_client import progress
-from kubernetes_client.rest import ApiError, Gone, NotFound, Unreachable
-from kubernetes_client.selectors import selector_text
+from kn_common.kubernetes_client import progress
+from kn_common.kubernetes_client.rest import ApiError, Gone, NotFound, Unreachable
+from kn_common.kubernetes_client.selectors import selector_text
 
 Json = dict[str, Any]
 

@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-import textfiles
 from engine.kubernetes.objects.kinds import is_list
 from engine.provider import ProviderError
-from textfiles.yaml import loader
+from kn_common import textfiles
+from kn_common.textfiles.yaml import loader
 
 Json = dict[str, Any]
 

@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from textfiles.yaml import NUMBER_FIRST_CHARACTERS, NUMBER_PATTERNS
+from kn_common.textfiles.yaml import NUMBER_FIRST_CHARACTERS, NUMBER_PATTERNS
 
 Json = dict[str, Any]
 

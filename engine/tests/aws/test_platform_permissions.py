@@ -17,7 +17,7 @@ from components import naming
 from components.settings.storage import StorageSettings
 from engine.tests.aws.cloud import REGION, Cloud
 from engine.tests.aws.environments import environment_program
-from state_storage.backend import open_backend
+from kn_common.state_storage.backend import open_backend
 
 pytestmark = pytest.mark.long
 

@@ -7,7 +7,7 @@ import pytest
 
 from engine import FileBackend, StackRef
 from engine.tests.cli.conftest import SampleProject
-from state_storage.locks import acquire_lock
+from kn_common.state_storage.locks import acquire_lock
 
 
 def test_a_new_stack_is_selected_and_listed(dev: SampleProject) -> None:

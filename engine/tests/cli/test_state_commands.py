@@ -7,7 +7,7 @@ import pytest
 
 from engine import FileBackend, StackRef
 from engine.tests.cli.conftest import PROGRAM, SampleProject
-from state_storage.locks import acquire_lock
+from kn_common.state_storage.locks import acquire_lock
 
 PREFIX = "urn:pulumi:dev::shop::fake:index:"
 FIRST, SECOND = f"{PREFIX}Group$fake:index:Thing::first", f"{PREFIX}Thing::second"

@@ -10,14 +10,14 @@ from dataclasses import dataclass
 
 import pytest
 
-from emulator.apiserver import kinds
-from emulator.apiserver.server import ApiServer
-from emulator.apiserver.store import Store
-from emulator.apiserver.tokens import Tokens
 from engine.kubernetes import KubernetesProviders
 from engine.tests.golden.golden_stack import GoldenStack, recorded
 from engine.tests.golden.program import to_namespace
-from kubernetes_client.rest import Client
+from kn_common.kubernetes_client.rest import Client
+from local.emulator.apiserver import kinds
+from local.emulator.apiserver.server import ApiServer
+from local.emulator.apiserver.store import Store
+from local.emulator.apiserver.tokens import Tokens
 
 
 @dataclass

@@ -15,7 +15,7 @@ from engine.state.codec import Codec
 from engine.state.encryption import Secrets
 from engine.tests.golden.program import from_namespace, to_namespace
 from engine.values.model import unwrap
-from kubernetes_client.rest import Client, Invalid, NotFound
+from kn_common.kubernetes_client.rest import Client, Invalid, NotFound
 from tests import salts, states
 
 HERE = Path(__file__).parent

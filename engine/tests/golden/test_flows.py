@@ -16,7 +16,7 @@ from engine.tests.golden.conftest import MakeSite
 from engine.tests.golden.edits import await_image
 from engine.tests.golden.golden_stack import FLOWS, PASSPHRASE, STACK, GoldenStack, recorded
 from engine.tests.golden.program import from_namespace, program
-from kubernetes_client.rest import NotFound
+from kn_common.kubernetes_client.rest import NotFound
 
 SAME: Json = {"changes": {"same": 28}, "steps": []}
 NEW_IMAGE = "registry.local/nothing:2"

@@ -3,7 +3,7 @@
 from types import TracebackType
 from typing import Any
 
-from kubernetes_client.transport import Channel
+from kn_common.kubernetes_client.transport import Channel
 
 
 class Recorder:

@@ -11,12 +11,12 @@ from pathlib import Path
 import pulumi
 import pytest
 
-from emulator.apiserver.kinds import KINDS
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from engine.kubernetes.objects.kinds import builtin_kind
 from engine.kubernetes.yaml.components import type_token
-from kubernetes_client.rest import NotFound
+from kn_common.kubernetes_client.rest import NotFound
+from local.emulator.apiserver.kinds import KINDS
 from tests.emulator.apiserver.conftest import running  # noqa: F401 (a fixture)
 
 from .every_kind import builtin, custom, definition

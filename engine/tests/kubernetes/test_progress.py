@@ -5,7 +5,7 @@ from typing import Any
 from engine import Engine, StackRef
 from engine.provider import Properties
 from engine.tests.fake import Thing, World
-from kubernetes_client import progress
+from kn_common.kubernetes_client import progress
 
 
 def test_progress_is_ephemeral_and_deduplicated(engine: Engine, stack: StackRef, world: World) -> None:

@@ -12,8 +12,8 @@ from engine.kubernetes import KubernetesProviders
 from engine.kubernetes.operations.reading import SINGLE_READS
 from engine.provider import PartialFailure, ProviderError
 from engine.values.model import unwrap
-from kubernetes_client.kubeconfig import Source, connect
-from kubernetes_client.rest import Client, Forbidden, NotFound
+from kn_common.kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.rest import Client, Forbidden, NotFound
 
 pytestmark = pytest.mark.cluster
 

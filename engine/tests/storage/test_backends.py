@@ -37,7 +37,7 @@ def test_works_without_hard_links(tmp_path: Path, world: World, monkeypatch: pyt
     def fail(*_: object, **__: object) -> None:
         raise OSError(errno.EOPNOTSUPP, os.strerror(errno.EOPNOTSUPP))
 
-    monkeypatch.setattr("state_storage.folder.os.link", fail)
+    monkeypatch.setattr("kn_common.state_storage.folder.os.link", fail)
     stack, engine = StackRef("proj", "dev"), Engine(FileBackend(tmp_path), {"fake": world.provider})
     for size in (1, 2, 3):
         engine.up(stack, lambda size=size: Thing("a", size=size))  # type: ignore[misc]

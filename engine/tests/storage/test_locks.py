@@ -25,7 +25,7 @@ from engine import (
     UpdateCanceled,
 )
 from engine.tests.fake import Thing, World
-from state_storage.locks import process_identity
+from kn_common.state_storage.locks import process_identity
 
 STACK = StackRef("proj", "dev")
 

@@ -8,8 +8,8 @@ import pytest
 
 from engine import Engine, FileBackend, StackRef
 from engine.tests.fake import Thing, World
-from state_storage import compression
-from state_storage.stack_files import Storage
+from kn_common.state_storage import compression
+from kn_common.state_storage.stack_files import Storage
 from tests import states
 
 STACK = StackRef("proj", "dev")

@@ -22,7 +22,7 @@ from components.engines import AUTOMATION_API, EMBEDDED
 from engine import Engine, FileBackend, StackRef, errors
 from engine.cancellation import Cancellation
 from engine.values.signatures import SECRET, SIGNATURE
-from state_storage.stack_files import Storage
+from kn_common.state_storage.stack_files import Storage
 from tests import emulated_aws, s3server
 from tests.automation.environments import settings
 from tests.automation.tables import cases, expect_error

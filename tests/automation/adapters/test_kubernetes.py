@@ -17,12 +17,12 @@ from components.manifests.function import ANSWERS, MIN_SCALE, ON, PENDING, ROLLO
 from components.manifests.metadata import function_labels, platform_labels
 from components.manifests.service import VERSION_LABEL
 from components.settings.delivery import DeliverySettings
-from emulator.apiserver.kinds import NAMESPACE
-from emulator.apiserver.server import ApiServer
-from emulator.apiserver.store import Store
-from emulator.apiserver.tokens import Tokens
-from kubernetes_client.kubeconfig import Source, connect
-from kubernetes_client.rest import Client
+from kn_common.kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.rest import Client
+from local.emulator.apiserver.kinds import NAMESPACE
+from local.emulator.apiserver.server import ApiServer
+from local.emulator.apiserver.store import Store
+from local.emulator.apiserver.tokens import Tokens
 from monitor.events import Message
 from tests.automation.environments import settings
 from tests.automation.factories import NOW

@@ -16,7 +16,7 @@ from automation.errors import DependencyUnavailable, InvalidEvent, SourceDenied,
 from automation.ports import ObjectLocation
 from automation.source.code import CHUNK_BYTES
 from components.settings.builds import BuildSettings
-from emulator.objectstore import ObjectStore
+from local.emulator.objectstore import ObjectStore
 from monitor.failures import Exit, Reason, classify
 from tests.automation.failing_proxy import proxy
 from tests.automation.memory_stores import MemoryObjects, MemoryStore
@@ -167,7 +167,9 @@ def test_durable_runs_use_state_bucket(url, buckets, closed):
 
 
 def test_durable_functions_require_conditional_writes(url, buckets, monkeypatch):
-    monkeypatch.setattr("state_storage.s3_contention.KEYS", 1)  # more are for faults that show at times only
+    monkeypatch.setattr(
+        "kn_common.state_storage.s3_contention.KEYS", 1
+    )  # more are for faults that show at times only
     with proxy(url) as (failing_proxy, address):
         failing_proxy.fail("PUT", "durable", failing_proxy.drop)
         conditions = ConditionalWriteCheck(s3_settings(address))

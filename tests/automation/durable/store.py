@@ -7,7 +7,7 @@ import asyncio
 import sys
 from pathlib import Path
 
-from emulator.objectstore import ObjectStore
+from local.emulator.objectstore import ObjectStore
 
 
 async def main(folder):

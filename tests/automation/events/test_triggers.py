@@ -18,8 +18,8 @@ from automation.events.filters import (
     parse_filter,
 )
 from automation.events.triggers import is_schedule, matcher, types_of
+from kn_common.textfiles.yaml import loader
 from tests.automation.tables import cases, expect_error
-from textfiles.yaml import loader
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
 

@@ -18,8 +18,8 @@ from automation.ports import ResourceGone
 from components.kubernetes_objects import declare
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
-from kubernetes_client.rest import Client, Unreachable
-from state_storage.system import REAL
+from kn_common.kubernetes_client.rest import Client, Unreachable
+from kn_common.state_storage.system import REAL
 from tests.automation.environments import settings
 from tests.automation.functions.test_function_program import BUILD, DEPLOYMENT, STATE
 from tests.automation.tables import cases

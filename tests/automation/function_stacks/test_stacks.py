@@ -18,11 +18,11 @@ from automation.function_stacks.records import retry_on_conflict
 from automation.function_stacks.stacks import FunctionStacks
 from automation.ports import StackMoved
 from components.declarations import Component, Program, kubernetes_resource
-from kubernetes_client.rest import Unreachable
-from state_storage.folder import FileBackend
-from state_storage.stack_files import Storage, StorageOptions
-from state_storage.stack_names import StackRef
-from state_storage.system import REAL
+from kn_common.kubernetes_client.rest import Unreachable
+from kn_common.state_storage.folder import FileBackend
+from kn_common.state_storage.stack_files import Storage, StorageOptions
+from kn_common.state_storage.stack_names import StackRef
+from kn_common.state_storage.system import REAL
 from tests.automation.fake_cluster import Cluster
 from tests.automation.fakes import Killed
 from tests.automation.tables import cases, expect_error

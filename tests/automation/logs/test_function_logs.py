@@ -16,7 +16,7 @@ from automation.logs import queries, sources
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.queries import CorrelatedLogs, FunctionLog, Query
 from automation.logs.sources import HOUR, MINUTE, SPAN, BucketLogStore
-from state_storage.system import REAL
+from kn_common.state_storage.system import REAL
 from tests.automation import factories
 from tests.automation.fakes import KNATIVE, START_EPOCH, Pods, raise_unavailable
 from tests.automation.logs.test_lines import logged

@@ -20,7 +20,7 @@ from automation.rollout_watcher import (
     RolloutWatcher,
     service_observation,
 )
-from state_storage.stack_files import Storage
+from kn_common.state_storage.stack_files import Storage
 from tests.automation.factories import at
 from tests.automation.fakes import Services, raise_unavailable
 from tests.automation.outbox_harness import EmittingWorld

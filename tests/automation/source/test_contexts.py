@@ -23,9 +23,9 @@ from automation.source.languages import PYTHON, DetectedHandler
 from automation.source.limits import MAX_TEXT_BYTES, SourceLimits, problems
 from automation.source.nodejs_project import Packages
 from components.manifests.kaniko import job
-from emulator.builder import arguments, dockerfile
-from emulator.builder.build_steps import Run, plan
-from emulator.images import Image, ImageConfig
+from local.emulator.builder import arguments, dockerfile
+from local.emulator.builder.build_steps import Run, plan
+from local.emulator.images import Image, ImageConfig
 from service.console_pages.code import MAX_EDITABLE_BYTES, ArchiveFiles, edit_archive
 from tests.automation import factories
 from tests.automation.environments import settings

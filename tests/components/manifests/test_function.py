@@ -14,7 +14,7 @@ from components.manifests import amqp_program, function, function_connections, j
 from components.manifests.containers import Compute, plain_values
 from components.manifests.observability import telemetry
 from components.manifests.scan import ScanArgs
-from emulator.node.environment_variables import expand
+from local.emulator.node.environment_variables import expand
 from tests.components.examples import BUILD, FUNCTION, IDS
 from tests.components.manifest_assertions import RESTRICTED, at, labels, that
 from tests.components.pulumi_mocks import declare

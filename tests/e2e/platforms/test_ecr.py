@@ -4,9 +4,9 @@ import json
 
 import pytest
 
-from emulator.addresses import ACCESS_KEY, SECRET_KEY
 from local.client import JOBS, Client, selector
 from local.deploy import TENANT, Deployment, Example
+from local.emulator.addresses import ACCESS_KEY, SECRET_KEY
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.automation.adapters.test_ecr import REGISTRY, address

@@ -11,8 +11,8 @@ import uuid
 import aiohttp
 import pytest
 
-from emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECRET_KEY, SOURCE_BUCKET
 from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
+from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECRET_KEY, SOURCE_BUCKET
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.e2e.platforms.flaky_proxy import FlakyProxy

@@ -12,7 +12,7 @@ import time
 
 import pytest
 
-from console.starter_code import TEMPLATES
+from service.console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
 from tests.kn_lambda.cli_helpers import isolate_home, run_command_line
 from tests.runtimes.toolchains import GO_SETTINGS

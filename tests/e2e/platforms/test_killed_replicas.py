@@ -5,7 +5,7 @@ import pytest
 from benchmarks import kills
 from benchmarks.main import UNLIMITED, with_platform
 from benchmarks.scale import states_in_bucket
-from emulator.ports import Ports
+from local.emulator.ports import Ports
 
 
 @pytest.mark.long

@@ -8,13 +8,13 @@ import signal
 
 import pytest
 
-from emulator.addresses import OBJECTS
-from emulator.images import ImageStore
 from kn_lambda import restoration
 from kn_lambda.client import Service
 from kn_lambda.settings import Settings
 from local.client import JOBS, SERVICES, TRIGGERS, Client
 from local.deploy import TENANT, Deployment, Example
+from local.emulator.addresses import OBJECTS
+from local.emulator.images import ImageStore
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.e2e.conftest import new_function, objects

@@ -3,9 +3,9 @@
 from contextlib import contextmanager
 from types import SimpleNamespace
 
-from emulator.apiserver.server import ApiServer
-from emulator.apiserver.store import Store
-from emulator.apiserver.tokens import Tokens
+from local.emulator.apiserver.server import ApiServer
+from local.emulator.apiserver.store import Store
+from local.emulator.apiserver.tokens import Tokens
 from tests.emulator.objectstore.conftest import serving
 
 

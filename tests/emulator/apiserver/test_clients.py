@@ -12,7 +12,7 @@ from dataclasses import replace
 
 import pytest
 
-from emulator.apiserver.protobuf import MAGIC
+from local.emulator.apiserver.protobuf import MAGIC
 from tests.emulator.apiserver.client import (
     JOBS,
     KNATIVE,

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import CONFIGMAP, kind_of
-from emulator.apiserver.store import Store, Write
+from local.emulator.apiserver.errors import ApiError
+from local.emulator.apiserver.kinds import CONFIGMAP, kind_of
+from local.emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, binding, configmap, deployment, job, make_object
 from tests.hypothesis_budget import examples
 

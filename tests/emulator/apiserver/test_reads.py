@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from emulator.apiserver import etcd, pod_logs
-from emulator.apiserver.tokens import Tokens
+from local.emulator.apiserver import etcd, pod_logs
+from local.emulator.apiserver.tokens import Tokens
 from tests.emulator.apiserver.client import JOBS, RBAC, SIDE, WEB, Api, binding, configmap, job, make_object
 from tests.emulator.apiserver.server_thread import local_server
 from tests.waiting import wait_for

@@ -4,10 +4,20 @@ import os
 
 import pytest
 
-from emulator.apiserver.errors import ApiError
-from emulator.apiserver.kinds import CONFIGMAP, EVENT, JOB, KINDS, KSERVICE, NAMESPACE, POD, SECRET, TRIGGER
-from emulator.apiserver.schemas.quantities import canonical, number
-from emulator.apiserver.store import Store, Write
+from local.emulator.apiserver.errors import ApiError
+from local.emulator.apiserver.kinds import (
+    CONFIGMAP,
+    EVENT,
+    JOB,
+    KINDS,
+    KSERVICE,
+    NAMESPACE,
+    POD,
+    SECRET,
+    TRIGGER,
+)
+from local.emulator.apiserver.schemas.quantities import canonical, number
+from local.emulator.apiserver.store import Store, Write
 from tests.emulator.apiserver.client import KNATIVE, WEB, deployment, job
 
 WORKLOAD = {"spec": deployment(WEB)["spec"] | {"serviceName": "s"}}

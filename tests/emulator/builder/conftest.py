@@ -16,9 +16,9 @@ from unittest import mock
 
 import pytest
 
-from emulator.builder.__main__ import main
-from emulator.builder.base_images import register_builder_images
-from emulator.images import ImageStore
+from local.emulator.builder.__main__ import main
+from local.emulator.builder.base_images import register_builder_images
+from local.emulator.images import ImageStore
 from tests.runtimes.toolchains import GO_SETTINGS
 
 REPO = Path(__file__).parents[3]

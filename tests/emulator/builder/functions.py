@@ -9,8 +9,8 @@ from automation.builds import preparation
 from automation.source import build_context, monorepos
 from automation.source.code import in_memory
 from automation.source.language_versions import Toolchain
-from emulator import installed_languages
-from emulator.builder.base_images import programs_image
+from local.emulator import installed_languages
+from local.emulator.builder.base_images import programs_image
 from tests.emulator.builder.conftest import BASE, REPO
 from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import fill_go_cache

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from emulator.builder.dockerfile import parse
-from emulator.builder.dockerfile_variables import expand, split_words
-from emulator.builder.errors import DockerfileError
+from local.emulator.builder.dockerfile import parse
+from local.emulator.builder.dockerfile_variables import expand, split_words
+from local.emulator.builder.errors import DockerfileError
 from tests.emulator.builder.conftest import BASE
 
 EVERYTHING = f"""# syntax=x

@@ -10,8 +10,8 @@ import tarfile
 
 import pytest
 
-from emulator.builder import run_commands
-from emulator.objectstore import ObjectStore
+from local.emulator.builder import run_commands
+from local.emulator.objectstore import ObjectStore
 from tests.emulator.builder.conftest import BASE, DESTINATION, Builder
 from tests.emulator.node.harness import alive
 from tests.emulator.objectstore.conftest import serving

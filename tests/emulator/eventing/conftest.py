@@ -8,9 +8,9 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from emulator.apiserver.kinds import BROKER, KSERVICE, NAMESPACE, TRIGGER
-from emulator.apiserver.store import Store
-from emulator.eventing import Eventing
+from local.emulator.apiserver.kinds import BROKER, KSERVICE, NAMESPACE, TRIGGER
+from local.emulator.apiserver.store import Store
+from local.emulator.eventing import Eventing
 from tests.emulator.node.harness import until
 
 NS = "knative-lambda-local"

@@ -7,8 +7,8 @@ from datetime import UTC, datetime
 
 import pytest
 
-from emulator.addresses import BROKER, Addresses
-from emulator.eventing.retries import Policy, PolicyError, Response, compile_policy
+from local.emulator.addresses import BROKER, Addresses
+from local.emulator.eventing.retries import Policy, PolicyError, Response, compile_policy
 from local.settings import dead_letter_environment
 from tests.emulator.eventing.conftest import NS, binary
 from tests.rabbitmq.sinks import Sink

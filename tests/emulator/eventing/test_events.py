@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.events.filters import InvalidFilter
-from emulator.apiserver.kinds import BROKER
-from emulator.eventing.messages import InvalidEventError, Message, decode
-from emulator.eventing.statuses import compile_filter
+from local.emulator.apiserver.kinds import BROKER
+from local.emulator.eventing.messages import InvalidEventError, Message, decode
+from local.emulator.eventing.statuses import compile_filter
 from tests.emulator.eventing.conftest import NS, binary, until
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "s", "type": "t"}

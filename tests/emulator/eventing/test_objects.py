@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from emulator import json_lines
-from emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
-from emulator.eventing.undelivered_events import Journal
+from local.emulator import json_lines
+from local.emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
+from local.emulator.eventing.undelivered_events import Journal
 from tests.emulator.eventing.conftest import FUNCTION, NS, until
 
 CORE_SERVICE = {"ref": {"apiVersion": "v1", "kind": "Service", "name": "fn"}}

@@ -5,12 +5,12 @@ import itertools
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from emulator.apiserver.kinds import EVENT, JOB, NAMESPACE, POD
-from emulator.apiserver.store import Store
-from emulator.apiserver.tokens import Tokens
-from emulator.images import ImageConfig, ImageStore
-from emulator.node import JobController, Node, NodeOptions
-from emulator.objects import controller_of
+from local.emulator.apiserver.kinds import EVENT, JOB, NAMESPACE, POD
+from local.emulator.apiserver.store import Store
+from local.emulator.apiserver.tokens import Tokens
+from local.emulator.images import ImageConfig, ImageStore
+from local.emulator.node import JobController, Node, NodeOptions
+from local.emulator.objects import controller_of
 
 NS = "lambda"
 

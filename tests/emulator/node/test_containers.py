@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from emulator.apiserver.kinds import CONFIGMAP, SECRET
-from emulator.images import ImageConfig
-from emulator.node import closed_connections, confinement
-from emulator.node.paths import PathMap
-from emulator.node.pod_addresses import real_port
+from local.emulator.apiserver.kinds import CONFIGMAP, SECRET
+from local.emulator.images import ImageConfig
+from local.emulator.node import closed_connections, confinement
+from local.emulator.node.paths import PathMap
+from local.emulator.node.pod_addresses import real_port
 from tests.emulator.node.harness import NS, python, running_node, shell, until
 
 PRINT_CONTEXT = (

@@ -4,8 +4,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from emulator.apiserver.kinds import JOB
-from emulator.node.job_rules import DeletedPods, plan
+from local.emulator.apiserver.kinds import JOB
+from local.emulator.node.job_rules import DeletedPods, plan
 from tests.emulator.node.harness import NS, alive, until
 
 START = datetime(2026, 1, 1, tzinfo=UTC)

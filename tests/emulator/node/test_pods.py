@@ -8,9 +8,9 @@ from subprocess import PIPE
 
 import pytest
 
-from emulator import log_files
-from emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
-from emulator.node import kubernetes_events, probes
+from local.emulator import log_files
+from local.emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
+from local.emulator.node import kubernetes_events, probes
 from tests.emulator.node.harness import NS, alive, python, running_node, shell, until
 from tests.tinyserver import Response, TinyServer
 

@@ -11,9 +11,9 @@ from botocore.exceptions import ClientError
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from emulator.objectstore import ObjectStore
-from emulator.objectstore.keys import from_name, to_path
-from emulator.objectstore.listing import page
+from local.emulator.objectstore import ObjectStore
+from local.emulator.objectstore.keys import from_name, to_path
+from local.emulator.objectstore.listing import page
 from tests.emulator.objectstore.conftest import client, serving
 
 HELLO, EMPTY = '"5d41402abc4b2a76b9719d911017c592"', '"d41d8cd98f00b204e9800998ecf8427e"'

@@ -11,7 +11,7 @@ from botocore.auth import SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
-from emulator.objectstore import ObjectStore
+from local.emulator.objectstore import ObjectStore
 from tests.emulator.objectstore.conftest import client, serving
 
 STREAM = {"x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER"}

@@ -9,9 +9,9 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from emulator.apiserver.kinds import KSERVICE, REVISION
-from emulator.apiserver.store import Write
-from emulator.serving import Serving, ServingOptions
+from local.emulator.apiserver.kinds import KSERVICE, REVISION
+from local.emulator.apiserver.store import Write
+from local.emulator.serving import Serving, ServingOptions
 from tests.emulator.node.harness import NS, LiveObject, running_node, until
 
 

@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from components.manifests.function import knative_service
-from emulator.serving.autoscaling import Autoscaler, Scaling
-from emulator.serving.load_balancing import Backend, Throttler, Unavailable
-from emulator.serving.routing import Split, parse_host
-from emulator.serving.statuses import Target
+from local.emulator.serving.autoscaling import Autoscaler, Scaling
+from local.emulator.serving.load_balancing import Backend, Throttler, Unavailable
+from local.emulator.serving.routing import Split, parse_host
+from local.emulator.serving.statuses import Target
 from tests.components.examples import FUNCTION
 from tests.emulator.node.harness import alive, until
 

@@ -5,9 +5,9 @@ from dataclasses import replace
 
 from automation.rollout_watcher import service_observation
 from components.manifests.function import knative_service
-from emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
-from emulator.apiserver.store import Write
-from emulator.serving.manifests import pod_of
+from local.emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISION, ROUTE
+from local.emulator.apiserver.store import Write
+from local.emulator.serving.manifests import pod_of
 from tests.components.examples import FUNCTION
 from tests.emulator.node.harness import NS, LiveObject, until
 

@@ -5,7 +5,7 @@ import re
 
 from automation.events.model import FunctionId
 from automation.events.parser import ACCEPTED_TYPES
-from console.starter_code import load_starter
+from service.console.starter_code import load_starter
 from tests.service.console_helpers import HOSTILE, assert_shows, form_of, page_text
 from tests.service.messages import DELETE, NEWER
 from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST

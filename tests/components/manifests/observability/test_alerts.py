@@ -131,7 +131,7 @@ def test_stack_keys_configure_alerts(keys, name, pattern):
 
 
 def test_suggested_grep_patterns_exist_in_source():
-    folders = (Path(__file__).parents[4] / name for name in ("automation", "service", "state_storage"))
+    folders = (Path(__file__).parents[4] / name for name in ("automation", "service", "kn_common"))
     source = "".join(path.read_text() for folder in folders for path in folder.rglob("*.py"))
     summaries = "\n".join(rule["annotations"]["summary"] for rule in WATCHED)
     searched = re.findall(r"\| grep '([\w ]+)'", summaries)

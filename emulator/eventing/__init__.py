@@ -1,5 +1,0 @@
-"""Knative Eventing of the local platform: Brokers, Triggers, deliveries, retries and dead letters."""
-
-from emulator.eventing.eventing import Eventing
-
-__all__ = ["Eventing"]

@@ -1,5 +1,0 @@
-"""Object storage of the local platform: a subset of S3's REST API on a folder."""
-
-from emulator.objectstore.server import ObjectStore
-
-__all__ = ["ObjectStore"]

@@ -1,0 +1,106 @@
+"""Stacks in the order of their names, from paged listings of files.
+
+Storages sort files, not stacks: `a-b.json` comes before `a.json`. If the file of a stack may be on a later
+page, the stack is looked up by name.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from kn_common.state_storage.backend import Backend
+from kn_common.state_storage.compression import EXTENSIONS
+from kn_common.state_storage.stack_names import StackRef, is_name
+from kn_common.state_storage.system import REAL, System
+
+STACKS: Final = ".pulumi/stacks"
+CHECKPOINT: Final = re.compile(r"(?P<stack>.+)\.json(\.gz|\.zst)?")
+KEY_CACHE_SECONDS: Final = 60.0
+"""Seconds for which the keys of checkpoints are remembered."""
+_SEPARATOR: Final = re.compile(r"[-.]")
+"""Characters of names that sort before the `.json` of a file."""
+
+
+class ListedStack(NamedTuple):
+    """A stack in a listing."""
+
+    name: str
+    mark: str
+    """Changes with every write of the state. Empty if unknown."""
+    key: str
+    """Key of the checkpoint. Empty if unknown."""
+
+
+def list_stacks(backend: Backend, project: str, prefix: str = "", after: str = "") -> Iterator[ListedStack]:
+    """Yield the project's stacks whose names start with `prefix` and sort after `after`, sorted by name."""
+    folder = f"{STACKS}/{project}"
+    looked_up: set[str] = set()  # Stacks whose files may be on a later page, or that are known not to exist.
+    for files, has_more in backend.pages(folder, prefix, after):
+        stacks: dict[str, ListedStack] = {}
+        for file, version in files:
+            match = CHECKPOINT.fullmatch(file)
+            name = match["stack"] if match else ""
+            if name > after and name not in looked_up and is_name(name):
+                is_unique = name not in stacks
+                stacks[name] = (
+                    ListedStack(name, version, f"{folder}/{file}") if is_unique else _ambiguous(name)
+                )
+        candidates: set[str] = set()
+        if has_more and files:
+            last = files[-1][0].rpartition(".json")[0] or files[-1][0]
+            if last in stacks:
+                looked_up.add(last)
+                stacks[last] = _ambiguous(last)
+            shorter = (
+                {last[: match.start()] for match in _SEPARATOR.finditer(last)} - looked_up - stacks.keys()
+            )
+            candidates = {
+                name for name in shorter if name > after and name.startswith(prefix) and is_name(name)
+            }
+            looked_up |= candidates
+        for name in sorted(stacks.keys() | candidates):
+            if name in stacks:
+                yield stacks[name]
+            elif _exists(backend, StackRef(project, name)):
+                yield _ambiguous(name)
+
+
+def _ambiguous(name: str) -> ListedStack:
+    """Return a stack that may have several files."""
+    return ListedStack(name, "", "")
+
+
+def _exists(backend: Backend, stack: StackRef) -> bool:
+    return bool(backend.modified(*checkpoint_keys(stack)))
+
+
+def checkpoint_keys(stack: StackRef) -> list[str]:
+    """Return the keys that a stack's checkpoint may have."""
+    return [stack.checkpoint_key + extension for extension in EXTENSIONS.values()]
+
+
+class CheckpointKeyCache:
+    """Caches the keys of listed, read and written checkpoints for 60 seconds. Thread-safe.
+
+    The time is short, because another process may write the checkpoint with another compression and thus
+    another key.
+    """
+
+    def __init__(self, system: System = REAL) -> None:
+        self._system = system
+        self._keys: dict[StackRef, tuple[float, str]] = {}
+        self._lock = system.lock()
+
+    def remember(self, stack: StackRef, key: str) -> None:
+        """Remember a key."""
+        now = self._system.monotonic()
+        with self._lock:
+            self._keys.pop(stack, None)
+            self._keys[stack] = now, key
+            while now - next(iter(self._keys.values()))[0] > KEY_CACHE_SECONDS:
+                del self._keys[next(iter(self._keys))]
+
+    def key(self, stack: StackRef) -> str:
+        """Return the key. Empty if it is unknown or too old."""
+        cached_at, key = self._keys.get(stack, (0.0, ""))
+        return key if self._system.monotonic() - cached_at <= KEY_CACHE_SECONDS else ""

@@ -1,0 +1,310 @@
+"""Stack locks: one file per holder in the stack's lock folder, as in Pulumi's DIY backend.
+
+Locks do not expire. After a hard kill they stay until they are cancelled. Our lock files have a lease
+(`lock_leases`), so that abandoned ones can be recognized. Those of Pulumi's CLI have none.
+
+There is no compare-and-swap, so two contenders may both fail. Waiters retry after random delays. The CLI
+treats every file in the folder as a lock, so no other files may be written there.
+"""
+
+import contextlib
+import datetime
+import functools
+import getpass
+import json
+import math
+import os
+import socket
+from collections.abc import Callable, Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final
+
+from kn_common.state_storage.backend import Backend
+from kn_common.state_storage.errors import BackendError, ConcurrentUpdateError, WaitCanceled
+from kn_common.state_storage.folder import ATTRS_SUFFIX
+from kn_common.state_storage.lock_leases import LEASE_SECONDS, Lease
+from kn_common.state_storage.stack_names import ORGANIZATION, StackRef
+from kn_common.state_storage.system import REAL, System
+
+_OWN_LOCKS: Final = set[str]()
+"""File names of the locks that this process holds or is about to acquire, in any backend."""
+os.register_at_fork(after_in_child=_OWN_LOCKS.clear)
+
+_LEASE_FIELD: Final = "leaseSeconds"
+"""Member of a lock file with the lease in seconds. Pulumi's CLI ignores it."""
+
+_PROCESS_IDENTITY_FIELD: Final = "processBirth"
+"""Member that distinguishes the holder from other processes with its process id."""
+
+_INITIAL_DELAY_SECONDS: Final = 0.05
+_MAX_DELAY_SECONDS: Final = 2.0
+"""Maximum seconds between two checks of a held lock. Each check is one listing."""
+
+
+def _never() -> bool:
+    return False
+
+
+class StackMutexes:
+    """Mutexes for stacks, between the threads of this process. Thread-safe.
+
+    Lock files alone would also work, but with them two contenders may both fail.
+    """
+
+    def __init__(self, system: System = REAL) -> None:
+        self._system = system
+        self._busy: set[StackRef] = set()
+        self._changed = system.condition()
+
+    @contextlib.contextmanager
+    def acquire(
+        self, stack: StackRef, timeout: float = 0.0, is_canceled: Callable[[], bool] = _never
+    ) -> Iterator[None]:
+        """Hold the stack's mutex. Waits at most `timeout` seconds, then raises ConcurrentUpdateError.
+
+        Raises WaitCanceled as soon as `is_canceled` returns True while waiting.
+        """
+        deadline = self._system.monotonic() + timeout
+        with self._changed:
+            while stack in self._busy:
+                if is_canceled():
+                    raise _canceled_error(stack)
+                remaining = deadline - self._system.monotonic()
+                if remaining <= 0:
+                    raise ConcurrentUpdateError(
+                        f"the stack is currently locked by 1 lock(s): another operation on {stack} is "
+                        "running in this process. Wait for it to finish"
+                    )
+                self._changed.wait(min(remaining, _MAX_DELAY_SECONDS))
+            self._busy.add(stack)
+        try:
+            yield
+        finally:
+            with self._changed:
+                self._busy.discard(stack)
+                self._changed.notify_all()
+
+
+@contextlib.contextmanager
+def acquire_lock(
+    backend: Backend,
+    stack: StackRef,
+    timeout: float = 0.0,
+    given_up: Callable[[], bool] = _never,
+    system: System = REAL,
+) -> Iterator[Lease]:
+    """Hold the stack's lock. The holder must confirm the lease before each write.
+
+    Waits at most `timeout` seconds, then raises ConcurrentUpdateError with the owners. Raises WaitCanceled as
+    soon as `is_canceled` returns True while waiting.
+    """
+    name = f"{system.uuid()}.json"
+    key = f"{stack.locks_folder}/{name}"
+    lease = Lease(backend, key, system)
+    _OWN_LOCKS.add(name)
+    try:
+        _acquire_with_retries(backend, stack, name, system.monotonic() + timeout, given_up, system)
+        lease.begin()
+        try:
+            yield lease
+        except BaseException:
+            lease.end()
+            with contextlib.suppress(BackendError):  # the error of the operation is more important
+                backend.delete(key)
+            raise
+        lease.end()
+        backend.delete(key)
+    finally:
+        _OWN_LOCKS.discard(name)
+
+
+def _acquire_with_retries(
+    backend: Backend,
+    stack: StackRef,
+    name: str,
+    deadline: float,
+    is_canceled: Callable[[], bool],
+    system: System,
+) -> None:
+    delay, check_first = _INITIAL_DELAY_SECONDS, False
+    while True:
+        try:
+            return _try_acquire(backend, stack, name, system, check_first=check_first)
+        except ConcurrentUpdateError as error:
+            if is_canceled():
+                raise _canceled_error(stack) from error
+            remaining = deadline - system.monotonic()
+            if remaining <= 0:
+                raise
+        # Random delays, because contenders with equal delays would collide for ever.
+        system.sleep(min(remaining, delay * system.random.uniform(0.5, 1.0)))
+        delay, check_first = min(2 * delay, _MAX_DELAY_SECONDS), True
+
+
+def _canceled_error(stack: StackRef) -> WaitCanceled:
+    return WaitCanceled(
+        f"the operation on {stack} was canceled while it waited for the stack's lock; nothing was changed"
+    )
+
+
+def _try_acquire(backend: Backend, stack: StackRef, name: str, system: System, *, check_first: bool) -> None:
+    """Write the lock file, and remove it again if there are others.
+
+    A waiter checks first, so that it does not disturb other contenders. The first attempt skips that request,
+    because most locks are free.
+    """
+    if check_first:
+        raise_if_locked(backend, stack, own_name=name)
+    key = f"{stack.locks_folder}/{name}"
+    try:
+        backend.create(key, _content(system.now()))
+        raise_if_locked(backend, stack, own_name=name)
+    except BaseException:
+        backend.delete(key)
+        raise
+
+
+def folder_of(project: str) -> str:
+    """Return the folder with the lock folders of a project's stacks."""
+    return f".pulumi/locks/{ORGANIZATION}/{project}"
+
+
+def break_all(backend: Backend, stack: StackRef) -> int:
+    """Delete every lock file of the stack and return their number. Does not stop the holders."""
+    names = _names(backend, stack)
+    for name in names:
+        backend.delete(f"{stack.locks_folder}/{name}")
+    return len(names)
+
+
+def break_abandoned(backend: Backend, stack: StackRef, older_than_seconds: float) -> int:
+    """Delete the locks of holders that no longer run, and return their number.
+
+    A lock is abandoned if its holder was a process of this host that has ended, if it is older than its lease
+    and the holder is not known to run, or if it is older than `older_than_seconds`. An empty or corrupt file
+    has a lease of 60 seconds, because its writer was killed or lost power.
+    """
+    abandoned = [
+        name for name in _names(backend, stack) if _is_abandoned(backend, stack, name, older_than_seconds)
+    ]
+    for name in abandoned:
+        backend.delete(f"{stack.locks_folder}/{name}")
+    return len(abandoned)
+
+
+def _names(backend: Backend, stack: StackRef) -> list[str]:
+    """Return the names of the lock files, without the attribute files of Pulumi's CLI."""
+    return [name for name in backend.list(stack.locks_folder) if not name.endswith(ATTRS_SUFFIX)]
+
+
+def _is_abandoned(backend: Backend, stack: StackRef, name: str, older_than_seconds: float) -> bool:
+    if name in _OWN_LOCKS:
+        return False
+    key = f"{stack.locks_folder}/{name}"
+    lease = _lease_seconds(backend.read(key) or b"")
+    if not lease:
+        return True
+    age = backend.age(key)
+    return age is not None and age > min(older_than_seconds, lease)
+
+
+def _lease_seconds(content: bytes) -> float:
+    """Return the seconds for which a lock counts as held after its last touch; 0 if its holder has ended."""
+    try:
+        lock = json.loads(content)
+    except ValueError:
+        return LEASE_SECONDS
+    try:
+        is_alive = _is_holder_alive(lock) if lock["hostname"] == socket.gethostname() else None
+        if is_alive is False:
+            return 0.0
+        # The lease of a running process never counts as expired, because the clock may have been set forward.
+        return math.inf if is_alive else float(lock.get(_LEASE_FIELD, math.inf))
+    except (ValueError, KeyError, TypeError):
+        return math.inf  # The file is complete, but was written by an unknown program.
+
+
+def _is_holder_alive(lock: Mapping[str, Any]) -> bool | None:
+    """Return whether a lock holder on this host runs; None if another process may have its process id."""
+    pid = int(lock["pid"])
+    if pid == os.getpid():
+        return False  # Left by a process with our ID before this host or container restarted.
+    current, recorded = process_identity(pid), lock.get(_PROCESS_IDENTITY_FIELD)
+    if current and recorded:
+        return bool(current == recorded)
+    return None if current is not None else False
+
+
+def raise_if_locked(backend: Backend, stack: StackRef, own_name: str = "") -> None:
+    """Raise ConcurrentUpdateError with the holders if any lock other than `own_name` exists."""
+    other_locks = [name for name in _names(backend, stack) if name != own_name]
+    if other_locks:
+        owners = "".join(
+            f"\n  {_describe_owner(backend, f'{stack.locks_folder}/{name}')}" for name in other_locks
+        )
+        raise ConcurrentUpdateError(
+            f"the stack is currently locked by {len(other_locks)} lock(s). Either wait for the other "
+            f"process(es) "
+            f"to end or delete the lock file with the command `cancel`.{owners}"
+        )
+
+
+def _describe_owner(backend: Backend, key: str) -> str:
+    try:
+        lock = json.loads(backend.read(key) or b"{}")
+        return (
+            f"{backend.url}/{key}: created by {lock['username']}@{lock['hostname']} (pid {lock['pid']}) "
+            f"at {lock['timestamp']}"
+        )
+    except (ValueError, KeyError, TypeError, BackendError):
+        return f"{backend.url}/{key}: cannot read the lock owner"
+
+
+def _content(now: datetime.datetime) -> bytes:
+    times = {"timestamp": f"{now:%Y-%m-%dT%H:%M:%S.%f}000Z", _LEASE_FIELD: LEASE_SECONDS}
+    return json.dumps({**_holder(os.getpid()), **times}, separators=(",", ":")).encode()
+
+
+@functools.cache
+def _holder(pid: int) -> Mapping[str, Any]:
+    """Return the description of this process. Keyed by its id, because a forked process has another."""
+    return {
+        "pid": pid,
+        "username": _user(),
+        "hostname": socket.gethostname(),
+        _PROCESS_IDENTITY_FIELD: process_identity(pid),
+    }
+
+
+def _user() -> str:
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):  # the user of a container may be missing in the password file
+        return str(os.getuid())
+
+
+UNKNOWN: Final = ""
+"""The process runs, but cannot be distinguished from earlier ones with its id."""
+
+_BOOT: Final = Path("/proc/sys/kernel/random/boot_id")
+_ENDED: Final = ("Z", "X")
+"""States of processes that have ended but were not waited for."""
+
+
+def process_identity(pid: int) -> str | None:
+    """Return a string that uniquely identifies a process on this host.
+
+    Returns None if no process has the ID.
+    """
+    with contextlib.suppress(OSError):
+        # The second field is the program's name in brackets, which may contain anything. See
+        # proc_pid_stat(5).
+        state, *fields = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
+        return None if state in _ENDED else f"{_BOOT.read_text().strip()}/{fields[18]}"
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return None
+    except PermissionError:
+        return UNKNOWN
+    return UNKNOWN

@@ -1,0 +1,437 @@
+"""The state backend for S3 and compatible servers such as MinIO.
+
+The keys are those of Pulumi's s3:// backend, so both can use the same bucket. Objects are written atomically,
+and readers see a write as soon as S3 has confirmed it. This module imports boto3, so `backend.open_backend`
+imports it only for s3:// URLs.
+"""
+
+import contextlib
+import datetime
+import email.utils
+import functools
+import logging
+import os
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
+
+import boto3
+import botocore.session
+from botocore import UNSIGNED
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
+from botocore.loaders import create_loader
+
+from kn_common.state_storage import s3_address, s3_contention
+from kn_common.state_storage.errors import BackendError, Replaced
+from kn_common.state_storage.pages import FIRST_PAGE_SIZE, PAGE_SIZE, Part, oldest_first
+from kn_common.state_storage.s3_address import S3Address
+from kn_common.state_storage.s3_cache import ObjectCache
+from kn_common.state_storage.s3_client import S3Client, is_absent, is_unsupported
+from kn_common.state_storage.s3_contention import IfMatch
+from kn_common.state_storage.s3_retries import ATTEMPTS, RETRY_MODE, error_code, send
+from kn_common.state_storage.system import REAL, System, Thread
+
+CONNECT_TIMEOUT: Final = 5.0
+"""Seconds to wait for a connection."""
+
+READ_TIMEOUT: Final = 30.0
+"""Seconds to wait for a response, or for its next bytes."""
+
+
+CONNECTIONS: Final = 64
+"""Maximum number of pooled connections, for all threads."""
+
+_STYLES: Final = {None: "auto", True: "path", False: "virtual"}
+"""`auto` means `path` with an endpoint, otherwise the style that fits the bucket's name."""
+_USER_AGENT: Final = "knative-lambda-engine"
+"""A fixed string, because botocore takes half a millisecond to compose one for each request."""
+_HINTS: Final = {
+    "NoSuchBucket": "create the bucket first, or correct the URL",
+    "AccessDenied": "the credentials need s3:ListBucket on the bucket, and s3:GetObject, s3:PutObject and "
+    "s3:DeleteObject on its objects",
+    "InvalidAccessKeyId": "check AWS_ACCESS_KEY_ID, the profile or the role",
+    "SignatureDoesNotMatch": "check AWS_SECRET_ACCESS_KEY",
+    "PermanentRedirect": "specify the bucket's region: ?region=…",
+    "AuthorizationHeaderMalformed": "specify the bucket's region: ?region=…",
+}
+_MAX_ERROR_LENGTH: Final = 256
+_CONDITIONAL_DELAYS: Final = (0.0, 0.0, 0.2, 1.0)
+"""Delays before each attempt of a write that is rejected although the object has not changed."""
+_VERSIONING_UNKNOWN_CODES: Final = frozenset(
+    ("AccessDenied", "NotImplemented", "MethodNotAllowed", "403", "501", "405")
+)
+"""Errors of storages that do not report their versioning status."""
+_LOG: Final = logging.getLogger(__name__)
+
+
+class S3Backend:
+    """States under a prefix of a bucket, given as `s3://bucket/prefix?region=…&endpoint=…`.
+
+    Credentials are found as by AWS tools: environment, shared files, the named profile, a role. The first
+    request is sent on the first use.
+    """
+
+    def __init__(self, url: str, system: System = REAL) -> None:
+        self._system = system
+        self._address = s3_address.parse(url)
+        self._cache = ObjectCache(system)
+        self._is_conditional = True
+        """Whether the storage honours If-Match and If-None-Match, as far as is known."""
+        # AWS supports it. Other storages are tested on first use.
+        self._if_match = None if self._address.endpoint else IfMatch(there=True, gone=True)
+        self._is_ordered = None if self._address.endpoint else True
+        self._probe_thread: Thread | None = None
+        self._was_trusted = False
+        """Whether `is_ordered` has returned True, so that callers may write without a lock."""
+        self._keeps_versions: bool | None = None
+        with _as_backend_error("open", self._address.url):
+            try:
+                session = _session(self._address)
+                self.client = _client(self._address, session)
+                """The boto3 client, for callers that observe its requests."""
+            except ValueError as error:  # raised by botocore for a malformed endpoint
+                raise BackendError(f"cannot open {self._address.url}: {error}") from error
+        self._encryption = {
+            name: value
+            for name, value in (
+                ("ServerSideEncryption", self._address.encryption),
+                ("SSEKMSKeyId", self._address.kms_key),
+            )
+            if value
+        }
+        self._s3 = S3Client(
+            self.client,
+            session,
+            connect=CONNECT_TIMEOUT,
+            read=READ_TIMEOUT,
+            plain=_is_plain(self._address),
+            write_options=self._encryption,
+            system=system,
+        )
+
+    @property
+    def url(self) -> str:
+        """The bucket and prefix, without parameters."""
+        return self._address.url
+
+    def read(self, key: str) -> bytes | None:
+        """Return the object's content, or None if it does not exist."""
+        with self._translate_errors("read", key):
+            result = self._s3.get_with_etag(self._address.bucket, self._key(key))
+        if result is None:
+            return None
+        self._cache.put(key, *result)
+        return result[0]
+
+    def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
+        """Put the object. `durable` retries for 30 more seconds."""
+        with self._translate_errors("write", key):
+            self._send(lambda: self._s3.put(self._address.bucket, self._key(key), data), durable=durable)
+
+    def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
+        """Put the object on the condition of its ETag. Retries as a durable write.
+
+        Where conditional writes do not work, the comparison and the write are two requests.
+        """
+        with self._translate_errors("write", key):
+            self._send(lambda: self._cache.put(key, data, self._replace_once(key, data, known)), durable=True)
+
+    def _replace_once(self, key: str, data: bytes, known: bytes | None) -> str:
+        """Put the object once, and return its ETag."""
+        if self._is_conditional:
+            etag = self._put_conditionally(key, data, known)
+            if etag is None and self._etag_format_changed():
+                etag = self._put_conditionally(key, data, known)
+            if etag is not None:
+                return etag
+            self._disable_conditions(key)
+        location = self._address.bucket, self._key(key)
+        if self._s3.get(*location) not in (known, data):
+            raise Replaced(f"{self.url}/{key}")
+        return self._s3.put(*location, data)
+
+    def _put_conditionally(self, key: str, data: bytes, known: bytes | None) -> str | None:
+        """Put the object and return its ETag; None if the storage's conditions do not work."""
+        location = self._address.bucket, self._key(key)
+        tag = None if known is None else self._cache.etag(key, known)
+        for delay in _CONDITIONAL_DELAYS:
+            if delay:
+                self._system.sleep(delay)
+            if tag and not self._if_match_support().there:
+                return None
+            if tag and not self._if_match_support().gone and self._s3.get_with_etag(*location) is None:
+                raise Replaced(f"{self.url}/{key}")
+            try:
+                new_etag = self._s3.replace(*location, data, tag and self._if_match_support().format(tag))
+            except ClientError as error:
+                if is_unsupported(error):
+                    return None
+                raise
+            if new_etag is not None:
+                return new_etag
+            current, tag = self._s3.get_with_etag(*location) or (None, None)
+            if current == data:  # The response to an earlier attempt was lost.
+                return tag or ""
+            if current != known:
+                raise Replaced(f"{self.url}/{key}")
+        return None
+
+    def _etag_format_changed(self) -> bool:
+        """Test If-Match again, because an upgrade of the storage may change the format that it accepts."""
+        before = self._if_match
+        if before is None or not before.there:
+            return False
+        self._if_match = None
+        after = self._if_match_support()
+        return after.there and after.quoted != before.quoted
+
+    def _disable_conditions(self, key: str) -> None:
+        """Fall back to locks. Raises BackendError if the current write may not be protected by one."""
+        if self._is_conditional:
+            self._is_conditional = False
+            _LOG.warning("conditional writes do not work on %s: function stacks use locks", self.url)
+        if self._was_trusted:
+            raise BackendError(
+                f"cannot write {self.url}/{key}: conditional writes have stopped working. Nothing was "
+                "written; retry the operation, which will then use a lock"
+            )
+
+    def is_ordered(self) -> bool | None:
+        """See Backend. AWS is trusted. Other storage is tested in the background, from the first call."""
+        if not self._is_conditional:
+            return False
+        if self._is_ordered is None and not (self._probe_thread and self._probe_thread.is_alive()):
+            self._probe_thread = self._system.spawn(self._probe_conditional_writes, "storage-trial")
+        is_ordered = self._is_ordered
+        self._was_trusted |= bool(is_ordered)
+        return is_ordered
+
+    def _probe_conditional_writes(self) -> None:
+        folder = self._key(".pulumi/tried/")
+        with contextlib.suppress(ClientError, BotoCoreError):  # The next call tries again.
+            failed = s3_contention.find_broken_conditions(
+                self._s3, self._address.bucket, folder, system=self._system
+            )
+            self._is_ordered = not failed
+            if failed:
+                _LOG.warning(
+                    "%s does not let exactly one writer succeed with %s: function stacks use locks",
+                    self.url,
+                    " and ".join(sorted(failed)),
+                )
+
+    def keeps_versions(self) -> bool:
+        """See Backend. Without permission to check, versioning is assumed to be off."""
+        if self._keeps_versions is None:
+            with self._translate_errors("read", "versioning"):
+                try:
+                    versioning = self.client.get_bucket_versioning(Bucket=self._address.bucket)
+                except ClientError as error:
+                    if error_code(error) not in _VERSIONING_UNKNOWN_CODES:
+                        raise
+                    versioning = {}
+            self._keeps_versions = versioning.get("Status") == "Enabled"
+        return self._keeps_versions
+
+    def _if_match_support(self) -> IfMatch:
+        support = self._if_match
+        if support is None:
+            key = self._key(f".pulumi/{self._system.uuid().hex}.tried")
+            support = self._if_match = s3_contention.probe_if_match(self._s3, self._address.bucket, key)
+        return support
+
+    def _send(self, request: Callable[[], object], *, durable: bool) -> None:
+        send(request, durable=durable, system=self._system)
+
+    def create(self, key: str, data: bytes) -> None:
+        """Put the object.
+
+        Names of new files are unique, so that no check for an existing object is needed.
+        """
+        self.write(key, data, durable=False)
+
+    def copy(self, source: str, target: str) -> None:
+        """Copy the object on the server."""
+        with self._translate_errors("copy", target):
+            bucket = self._address.bucket
+            self._s3.copy((bucket, self._key(source)), (bucket, self._key(target)))
+
+    def delete(self, key: str) -> None:
+        """Delete the object. S3 also succeeds if it does not exist."""
+        with self._translate_errors("delete", key):
+            self._s3.delete(self._address.bucket, self._key(key))
+
+    def list(self, folder: str) -> list[str]:
+        """Return the names of objects and common prefixes directly under a prefix."""
+        with self._translate_errors("list", folder):
+            return sorted(self._s3.names(self._address.bucket, f"{self._key(folder)}/"))
+
+    def pages(self, folder: str, prefix: str = "", after: str = "") -> Iterator[Part]:
+        """Request one page of the listing at a time."""
+        start = f"{self._key(folder)}/"
+        first: dict[str, Any] = {
+            "MaxKeys": FIRST_PAGE_SIZE,
+            **({"StartAfter": start + after} if after else {}),
+        }
+        with self._translate_errors("list", folder):
+            for page in self._pages(start + prefix, **first):
+                files = [
+                    (entry["Key"][len(start) :], f"{entry['ETag']}{entry['LastModified']}")
+                    for entry in page.get("Contents", ())
+                ]
+                if files:
+                    yield Part(files, bool(page.get("IsTruncated")))
+
+    def modified(self, *keys: str) -> dict[str, float]:
+        """Return the modification times, with one listing whose prefix is the shortest key.
+
+        This suits keys with a common prefix, such as those of a checkpoint. Other keys need one listing each.
+        """
+        return {key: written for key, (written, _) in self._list_objects(*keys).items()}
+
+    def latest(self, *keys: str) -> tuple[Sequence[str], bytes | None]:
+        """Download the newest object only if its ETag is not cached."""
+        objects = self._list_objects(*keys)
+        existing = oldest_first({key: written for key, (written, _) in objects.items()})
+        if not existing:
+            return [], None
+        newest = existing[-1]
+        cached = self._cache.get(newest, objects[newest][1])
+        return existing, self.read(newest) if cached is None else cached
+
+    def _list_objects(self, *keys: str) -> dict[str, tuple[float, str]]:
+        """Return the write times and ETags of the objects that exist, in the order of the keys."""
+        by_full_key = {self._key(key): key for key in keys}
+        shortest = min(by_full_key, key=len)
+        if not all(key.startswith(shortest) for key in by_full_key):
+            return {name: entry for key in keys for name, entry in self._list_objects(key).items()}
+        objects: dict[str, tuple[float, str]] = {}
+        with self._translate_errors("list", by_full_key[shortest]):
+            for page in self._pages(shortest):
+                for entry in page.get("Contents", ()):
+                    if entry["Key"] in by_full_key:
+                        written = datetime.datetime.fromisoformat(entry["LastModified"])
+                        objects[by_full_key[entry["Key"]]] = written.timestamp(), entry["ETag"]
+        return {key: objects[key] for key in keys if key in objects}
+
+    def recent(self, key: str) -> bytes | None:
+        """See RemoteBackend."""
+        return self._cache.recent(key)
+
+    def touch(self, key: str, *, durable: bool = False) -> bool:
+        """Copy the object onto itself on the server."""
+        location = {"Bucket": self._address.bucket, "Key": self._key(key)}
+        options = {**location, "CopySource": location, "MetadataDirective": "REPLACE", **self._encryption}
+        with self._translate_errors("touch", key):
+            try:
+                self._send(lambda: self.client.copy_object(**options), durable=durable)
+            except ClientError as error:
+                if is_absent(error):
+                    return False
+                raise
+        return True
+
+    def age(self, key: str) -> float | None:
+        """Compare the object's write time with the time of the server's response."""
+        with self._translate_errors("read", key):
+            try:
+                response = self.client.head_object(Bucket=self._address.bucket, Key=self._key(key))
+            except ClientError as error:
+                if is_absent(error):
+                    return None
+                raise
+        written = response["LastModified"]
+        now = response["ResponseMetadata"]["HTTPHeaders"].get("date", written)
+        elapsed = email.utils.parsedate_to_datetime(now) - email.utils.parsedate_to_datetime(written)
+        return max(0.0, elapsed.total_seconds())
+
+    def _key(self, key: str) -> str:
+        return self._address.prefix + key
+
+    def _pages(self, prefix: str, **first: Any) -> Iterator[dict[str, Any]]:
+        return self._s3.pages(self._address.bucket, prefix, first, Delimiter="/", MaxKeys=PAGE_SIZE)
+
+    def _translate_errors(self, verb: str, key: str) -> contextlib.AbstractContextManager[None]:
+        return _as_backend_error(verb, f"{self.url}/{key}")
+
+
+def _is_plain(address: S3Address) -> bool:
+    """Return whether requests need no more than a signature."""
+    return not (address.anonymous or address.encryption or address.kms_key or address.request_checksums)
+
+
+def _session(address: S3Address) -> botocore.session.Session:
+    session = botocore.session.Session(profile=address.profile)
+    session.register_component("data_loader", _loader(session.get_config_variable("data_path")))
+    # Timestamps stay strings, because parsing them dominates the time of a long listing.
+    session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
+    return session
+
+
+def _client(address: S3Address, core: botocore.session.Session) -> Any:
+    session = boto3.Session(botocore_session=core)
+    # Pulumi's CLI uses AWS_REGION, boto3 only AWS_DEFAULT_REGION. The region is needed only for the
+    # signature, and servers other than AWS accept any.
+    region = address.region or os.environ.get("AWS_REGION") or session.region_name or "us-east-1"
+    return session.client(
+        "s3",
+        region_name=region,
+        endpoint_url=address.endpoint,
+        use_ssl=address.https,
+        config=_config(address),
+    )
+
+
+@functools.cache
+def _loader(folders: str | None) -> Any:
+    """Return the loader of botocore's API descriptions. All backends share it, because it takes megabytes."""
+    return create_loader(folders)
+
+
+def _config(address: S3Address) -> Config:
+    options: dict[str, Any] = {
+        "connect_timeout": CONNECT_TIMEOUT,
+        "read_timeout": READ_TIMEOUT,
+        "max_pool_connections": CONNECTIONS,
+        "retries": {"mode": RETRY_MODE, "total_max_attempts": ATTEMPTS},
+        "tcp_keepalive": True,
+        "user_agent": _USER_AGENT,
+        "s3": {
+            "addressing_style": _STYLES[address.path_style],
+            "use_accelerate_endpoint": address.accelerate,
+        },
+        "use_dualstack_endpoint": address.dualstack or None,
+        "use_fips_endpoint": address.fips or None,
+        "request_checksum_calculation": address.request_checksums or _default_checksum_mode(address),
+        "response_checksum_validation": address.response_checksums,
+        "signature_version": UNSIGNED if address.anonymous else None,
+    }
+    return Config(**{name: value for name, value in options.items() if value is not None})
+
+
+def _default_checksum_mode(address: S3Address) -> str | None:
+    # Servers other than AWS often reject the checksums that newer SDKs send by default.
+    configured = os.environ.get("AWS_REQUEST_CHECKSUM_CALCULATION")
+    return "when_required" if address.endpoint and not configured else None
+
+
+@contextlib.contextmanager
+def _as_backend_error(verb: str, location: str) -> Iterator[None]:
+    try:
+        yield
+    except ClientError as error:
+        raise BackendError(f"cannot {verb} {location}: {_reason(error)}") from error
+    except NoCredentialsError as error:
+        raise BackendError(
+            f"cannot {verb} {location}: no AWS credentials were found; set AWS_ACCESS_KEY_ID and "
+            "AWS_SECRET_ACCESS_KEY, or specify a profile: ?profile=…"
+        ) from error
+    except BotoCoreError as error:
+        raise BackendError(f"cannot {verb} {location}: {str(error)[:_MAX_ERROR_LENGTH]}") from error
+
+
+def _reason(error: ClientError) -> str:
+    code = error_code(error)
+    message = str(error.response.get("Error", {}).get("Message", ""))[:_MAX_ERROR_LENGTH]
+    hint = f" ({_HINTS[code]})" if code in _HINTS else ""
+    return f"{code}: {message}{hint}"

@@ -1,0 +1,155 @@
+"""One broker's data plane: event filters, the journal, and a queue for each Trigger."""
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable, Coroutine
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from automation.events.filters import Filter
+from local.emulator.eventing.delivery import Delivery, Route
+from local.emulator.eventing.messages import Message
+from local.emulator.eventing.retries import PolicyError
+from local.emulator.eventing.undelivered_events import Journal
+from local.emulator.objects import Json
+
+_log = logging.getLogger(__name__)
+_PARALLELISM = "rabbitmq.eventing.knative.dev/parallelism"
+DEFAULT_PARALLELISM, _MAX_PARALLELISM = 100, 1000
+"""As in the RabbitMQ broker."""
+
+
+class TriggerQueue:
+    """A Trigger's FIFO queue with limited parallelism. Runs on one event loop and never blocks.
+
+    `deliver` processes one message completely.
+    """
+
+    def __init__(self, deliver: Callable[[int, Message, Route], Coroutine[Any, Any, None]]) -> None:
+        self._deliver = deliver
+        self._waiting: deque[tuple[int, Message]] = deque()
+        self._running: dict[asyncio.Task[None], int] = {}
+        self._route: Route | None = None
+        self._parallelism = 1
+        self._closed = False
+
+    def put(self, number: int, message: Message) -> None:
+        """Queue a message. It is dispatched at once if the limit allows it."""
+        self._waiting.append((number, message))
+        self._dispatch()
+
+    def configure(self, route: Route | None, parallelism: int) -> None:
+        """Set the route (None: messages wait) and the maximum number of parallel deliveries."""
+        self._route, self._parallelism = route, parallelism
+        self._dispatch()
+
+    async def close(self, *, grace_seconds: float) -> None:
+        """Stop dispatching, wait for running deliveries, then cancel them.
+
+        Unfinished messages stay in the journal.
+        """
+        self._closed = True
+        if self._running:
+            _, late = await asyncio.wait(self._running, timeout=grace_seconds)
+            for task in late:
+                task.cancel()
+            await asyncio.gather(*late, return_exceptions=True)
+
+    def discard(self) -> list[int]:
+        """Drop all messages, because the Trigger was deleted. Return their numbers."""
+        self._closed = True
+        for task in self._running:
+            task.cancel()
+        return [*self._running.values(), *(number for number, _ in self._waiting)]
+
+    def _dispatch(self) -> None:
+        while self._waiting and len(self._running) < self._parallelism and self._route and not self._closed:
+            number, message = self._waiting.popleft()
+            task = asyncio.create_task(self._deliver(number, message, self._route))
+            self._running[task] = number
+            task.add_done_callback(self._end_delivery)
+
+    def _end_delivery(self, task: asyncio.Task[None]) -> None:
+        self._running.pop(task)
+        if not task.cancelled() and (error := task.exception()):
+            # A bug or a full disk: the message stays in the journal and is delivered after a restart.
+            _log.error("delivery failed unexpectedly", exc_info=error)
+        self._dispatch()
+
+
+def parallelism_of(trigger: Json) -> int:
+    """Return how many messages of a Trigger are delivered at the same time. Raises PolicyError."""
+    text = str((trigger["metadata"].get("annotations") or {}).get(_PARALLELISM, DEFAULT_PARALLELISM))
+    if not (text.isascii() and text.isdigit() and len(text) < 6 and 1 <= int(text) <= _MAX_PARALLELISM):
+        raise PolicyError(
+            f"the annotation {_PARALLELISM} is {text!r}; it must be between 1 and {_MAX_PARALLELISM}"
+        )
+    return int(text)
+
+
+class BrokerQueues:
+    """The queues of one broker. Messages of an earlier process are delivered once their Trigger is added.
+
+    `journal` is the path of the broker's file.
+    """
+
+    def __init__(self, journal: Path, delivery: Delivery) -> None:
+        self._journal = Journal(journal)
+        self._delivery = delivery
+        self._queues: dict[str, TriggerQueue] = {}
+        self._filters: dict[str, Filter | None] = {}
+        self._recovered: dict[str, list[tuple[int, Message]]] = {}
+        for number, name, entry in self._journal.pending():
+            self._recovered.setdefault(name, []).append((number, Message.from_entry(entry)))
+
+    def publish(self, message: Message) -> None:
+        """Accept a message. One without a matching Trigger is dropped. Raises OSError."""
+        names = [
+            name
+            for name, event_filter in self._filters.items()
+            if event_filter and event_filter(message.attributes)
+        ]
+        if names:
+            number = self._journal.put(message.to_entry(), names)
+            for name in names:
+                self._queues[name].put(number, message)
+
+    def set_trigger(
+        self, name: str, event_filter: Filter | None, route: Route | None, parallelism: int
+    ) -> None:
+        """Add or change a Trigger.
+
+        Without a filter it gets no new messages. Without a route its messages wait.
+        """
+        queue = self._queues.get(name)
+        if queue is None:
+            queue = self._queues[name] = TriggerQueue(partial(self._deliver, name))
+            for number, message in self._recovered.pop(name, ()):
+                queue.put(number, message)
+        self._filters[name] = event_filter
+        queue.configure(route, parallelism)
+
+    def remove_trigger(self, name: str) -> None:
+        """Remove a Trigger and drop its pending messages."""
+        self._filters.pop(name, None)
+        if (queue := self._queues.pop(name, None)) is not None:
+            for number in queue.discard():
+                self._journal.ack(number, name)
+
+    async def close(self, *, grace_seconds: float) -> None:
+        """Shut down gracefully. The next process delivers the pending messages."""
+        await asyncio.gather(*(queue.close(grace_seconds=grace_seconds) for queue in self._queues.values()))
+        self._journal.close()
+
+    def remove(self) -> None:
+        """Drop all messages, because the Broker was deleted."""
+        for name in list(self._queues):
+            self.remove_trigger(name)
+        self._journal.remove()
+
+    async def _deliver(self, name: str, number: int, message: Message, route: Route) -> None:
+        if reply := await self._delivery.deliver(message, route):
+            self.publish(reply)
+        self._journal.ack(number, name)

@@ -1,0 +1,96 @@
+"""Delivers one message to one subscriber: attempts, retries, the reply, and the dead letter sink."""
+
+import asyncio
+import base64
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from local.emulator.eventing.messages import InvalidEventError, Message, decode, is_event
+from local.emulator.eventing.retries import Policy, Response
+from local.emulator.eventing.sender import Sender
+from local.emulator.objects import now
+
+_log = logging.getLogger(__name__)
+_MAX_ERROR_DATA = 1024
+"""Maximum length of the extension knativeerrordata in characters, as in Knative."""
+
+
+@dataclass(frozen=True)
+class Route:
+    """The destination of a Trigger's messages."""
+
+    subscriber: str
+    dead_letter_sink: str | None
+    policy: Policy
+
+
+class Delivery:
+    """Delivers messages. All queues share one instance.
+
+    The callback stores an event if there is no dead letter sink, or if the sink does not accept it.
+    """
+
+    def __init__(self, sender: Sender, store_dead_letter: Callable[[Message], None]) -> None:
+        self._sender = sender
+        self._store_dead_letter = store_dead_letter
+
+    async def deliver(self, message: Message, route: Route) -> Message | None:
+        """Deliver a message, or send it to the dead letter sink. Return the subscriber's reply, if any."""
+        response, reply_event = await self._attempt(message, route.subscriber, route.policy)
+        if not response.is_success:
+            await self._dead_letter(message, response, route)
+        reply = reply_event and message.with_reply(reply_event)
+        if reply is None or reply.hops > 0:
+            return reply
+        hop_limit_error = Response(
+            400, {}, b"the event went round the broker too often: its hop limit is used up"
+        )
+        await self._dead_letter(reply, hop_limit_error, route)
+        return None
+
+    async def _attempt(self, message: Message, url: str, policy: Policy) -> tuple[Response, Message | None]:
+        """Send the message, with retries. Return the last response and, after a success, the reply."""
+        attempt = 0
+        while True:
+            response, reply = _parse_reply(await self._sender.send(url, message, policy.timeout))
+            if response.is_success or not response.is_retryable or attempt >= policy.retry:
+                return response, reply
+            await asyncio.sleep(policy.wait(attempt, response.retry_after(now())))
+            attempt += 1
+
+    async def _dead_letter(self, message: Message, response: Response, route: Route) -> None:
+        """Forward a failed message with the cause in Knative's error extensions."""
+        _log.warning(
+            "event %s dead-lettered: %s answered %d",
+            message.attributes["id"],
+            route.subscriber,
+            response.status,
+        )
+        data = base64.b64encode(response.body).decode()[:_MAX_ERROR_DATA]
+        error_extensions = {
+            "knativeerrordest": route.subscriber,
+            "knativeerrorcode": str(500 if response.status == -1 else response.status),
+            **({"knativeerrordata": data} if data else {}),
+        }
+        dead_letter, sink = (
+            replace(message, attributes={**message.attributes, **error_extensions}),
+            route.dead_letter_sink,
+        )
+        if sink is None or not (await self._attempt(dead_letter, sink, route.policy))[0].is_success:
+            self._store_dead_letter(dead_letter)
+
+
+def _parse_reply(response: Response) -> tuple[Response, Message | None]:
+    """Return the response and its event. A success with an invalid event becomes a 502."""
+    if not response.is_success:
+        return response, None
+    if is_event(response.headers):
+        try:
+            return response, decode(response.headers, response.body)[0]
+        except InvalidEventError as error:
+            return Response(502, response.headers, f"the reply is malformed: {error}".encode()), None
+    if response.body:
+        reason = b"the reply is neither empty nor a CloudEvent: " + response.body
+        return Response(502, response.headers, reason), None
+    return response, None

@@ -1,0 +1,85 @@
+"""The HTTP side of the brokers: events in, dead letters in and out.
+
+POST /{namespace}/{broker}   an event, or a batch of them, for a broker; 202 when it is accepted
+POST /dead-letters           an event for the built-in dead letter store
+GET  /dead-letters           all of them, as a JSON array
+GET  /healthz                200
+"""
+
+import logging
+from collections.abc import Mapping
+
+from aiohttp import web
+
+from local.emulator.eventing.broker import BrokerQueues
+from local.emulator.eventing.dead_letters import DeadLetters
+from local.emulator.eventing.messages import InvalidEventError, decode
+from local.emulator.http_server import read_at_most, send_continue
+
+_log = logging.getLogger(__name__)
+MAX_BODY_BYTES = 8 << 20
+"""The default size limit of an event or a batch."""
+
+
+class Ingress:
+    """Handles requests. `brokers` is read again for each of them."""
+
+    def __init__(
+        self, brokers: Mapping[tuple[str, str], BrokerQueues], dead_letters: DeadLetters, max_body_bytes: int
+    ) -> None:
+        self._brokers = brokers
+        self._dead_letters = dead_letters
+        self._max_body_bytes = max_body_bytes
+
+    async def handle(self, request: web.BaseRequest) -> web.Response:
+        """Handle one request."""
+        try:
+            return await self._route(request)
+        except InvalidEventError as error:
+            return _reject(request, 400, str(error))
+        except OSError as error:
+            _log.exception("event not accepted")
+            return web.Response(status=503, text=f"the event could not be stored: {error.strerror}\n")
+
+    async def _route(self, request: web.BaseRequest) -> web.Response:
+        path = request.path.rstrip("/")
+        is_dead_letter = path == "/dead-letters"
+        if is_dead_letter and request.method == "GET":
+            return web.json_response(self._dead_letters.documents())
+        if path in ("/healthz", "/health"):
+            return web.Response(text="ok\n")
+        if request.method == "OPTIONS":
+            # Respond to the handshake of the CloudEvents webhook specification as Knative does.
+            webhook = {"WebHook-Allowed-Origin": "*", "WebHook-Allowed-Rate": "*"}
+            return web.Response(headers={"Allow": "POST, OPTIONS", **webhook})
+        if request.method != "POST":
+            return _reject(
+                request,
+                405,
+                f"method {request.method} is not allowed; use POST to send an event",
+                Allow="POST, OPTIONS",
+            )
+        await send_continue(request)
+        if (body := await read_at_most(request.content, self._max_body_bytes)) is None:
+            return _reject(
+                request, 413, f"the body exceeds this broker's limit of {self._max_body_bytes} bytes"
+            )
+        namespace, _, name = path.removeprefix("/").partition("/")
+        broker = self._brokers.get((namespace, name))
+        if broker is None and not is_dead_letter:
+            text = f"broker {name!r} not found in namespace {namespace!r}; the path must be /namespace/broker"
+            return _reject(request, 404, text)
+        messages = decode({name.lower(): value for name, value in request.headers.items()}, body)
+        # If one event has no hops left, the whole batch is rejected.
+        if broker and (expired := [event.attributes["id"] for event in messages if event.hops <= 0]):
+            raise InvalidEventError(
+                f"event {expired[0]!r} passed through the broker too many times: its TTL has expired"
+            )
+        for message in messages:
+            (broker.publish if broker else self._dead_letters.add)(message)
+        return web.Response(status=202)
+
+
+def _reject(request: web.BaseRequest, status: int, text: str, **headers: str) -> web.Response:
+    _log.info("event rejected: %s %s", request.path, text)
+    return web.Response(status=status, text=f"{text}\n", headers=headers)

@@ -1,0 +1,182 @@
+"""Events inside a broker, and their conversion from and to HTTP.
+
+The `cloudevents` package validates attributes and writes binary mode. It is not used for parsing, because it
+would change what a broker must forward unchanged: it parses data and truncates times to microseconds.
+"""
+
+import base64
+import contextlib
+import datetime
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+from unicodedata import category
+from urllib.parse import unquote
+
+from cloudevents.core.bindings import http
+from cloudevents.core.exceptions import CloudEventValidationError
+from cloudevents.core.formats.json import JSONFormat
+from cloudevents.core.v1.event import CloudEvent
+
+from automation.events.http_binding import BATCH, PREFIX, STRUCTURED, is_structured, media_type
+from local.emulator.objects import Json
+
+TTL = "knativebrokerttl"
+"""The extension in which Knative's brokers count hops. Subscribers never see it."""
+MAX_HOPS = 255
+_FORWARDED_HEADERS = ("traceparent", "tracestate", "x-request-id")
+_MAX_BATCH = 1000
+_TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d):(?:[0-5]\d|60)(?:\.\d+)?(Z|[+-]\d\d:\d\d)", re.ASCII)
+
+
+class InvalidEventError(ValueError):
+    """The message is not a valid CloudEvent. The text tells the sender which field is missing or wrong."""
+
+
+class _VerbatimEvent(CloudEvent):
+    """An event with exactly the attributes that it arrived with. The base class fills in missing ones."""
+
+    def __init__(self, attributes: Json, data: Any = None) -> None:
+        self._attributes, self._data = attributes, data
+
+
+@dataclass(frozen=True)
+class Message:
+    """An event, its remaining hops, and the HTTP headers that are passed on, with names in lower case."""
+
+    attributes: Mapping[str, str]
+    """Attributes and extensions, as the strings that filters compare."""
+    data: bytes | None = None
+    hops: int = MAX_HOPS
+    headers: Mapping[str, str] = field(default_factory=dict)
+
+    def to_http(self) -> http.HTTPMessage:
+        """Return the event in binary mode."""
+        return http.to_binary(
+            _VerbatimEvent({"specversion": "1.0", **self.attributes}, self.data), JSONFormat()
+        )
+
+    def to_document(self) -> Json:
+        """Return the event in the JSON event format. Data that is no JSON is in base64."""
+        document = {"specversion": "1.0", **self.attributes}
+        if self.data is None:
+            return document
+        if _is_json(self.attributes):
+            with contextlib.suppress(ValueError):
+                return document | {"data": json.loads(self.data)}
+        return document | {"data_base64": base64.b64encode(self.data).decode()}
+
+    def to_entry(self) -> Json:
+        """Return the message as an entry of the journal."""
+        return vars(self) | {"data": None if self.data is None else base64.b64encode(self.data).decode()}
+
+    @classmethod
+    def from_entry(cls, entry: Json) -> "Message":
+        """Return the message of a journal's entry."""
+        return cls(**entry | {"data": None if entry["data"] is None else base64.b64decode(entry["data"])})
+
+    def with_reply(self, reply: "Message") -> "Message":
+        """Return a subscriber's reply with this message's headers, and one hop less."""
+        return replace(reply, hops=self.hops - 1, headers=self.headers)
+
+
+def is_event(headers: Mapping[str, str]) -> bool:
+    """Return whether a message with these headers (names in lower case) is marked as a single CloudEvent."""
+    return "ce-specversion" in headers or is_structured(headers.get("content-type"))
+
+
+def decode(headers: Mapping[str, str], body: bytes) -> list[Message]:
+    """Return the events of an HTTP message; only batch mode has several. Raises InvalidEventError.
+
+    Header names are in lower case.
+    """
+    mode = media_type(headers.get("content-type", ""))
+    if mode != BATCH and not is_event(headers):
+        raise InvalidEventError(
+            "not a CloudEvent: the ce-specversion header is missing; use binary mode (ce-specversion: "
+            f"1.0, ce-id, ce-source, ce-type) or structured mode (content-type: {STRUCTURED})"
+        )
+    try:
+        if mode not in (STRUCTURED, BATCH):
+            return [_to_message(_binary(headers), body or None, headers)]
+        documents = json.loads(body) if mode == BATCH else [json.loads(body)]
+        if not isinstance(documents, list) or len(documents) > _MAX_BATCH:
+            raise ValueError(f"a batch must be an array of at most {_MAX_BATCH} events")
+        return [_to_message(*_structured(document), headers) for document in documents]
+    except CloudEventValidationError as error:
+        problems = "; ".join(str(reasons[0]) for reasons in error.errors.values())
+        raise InvalidEventError(f"invalid CloudEvent: {problems}") from None
+    except (ValueError, TypeError, RecursionError) as error:
+        raise InvalidEventError(f"invalid CloudEvent: {error}") from None
+
+
+def _binary(headers: Mapping[str, str]) -> dict[str, str]:
+    """Return the attributes of binary mode. The HTTP binding allows their values in quotes."""
+    attributes = {
+        name.removeprefix(PREFIX): _attribute_string(
+            name.removeprefix(PREFIX), unquote(value.strip().strip('"'))
+        )
+        for name, value in headers.items()
+        if name.startswith(PREFIX)
+    }
+    if "content-type" in headers:
+        attributes["datacontenttype"] = _attribute_string("datacontenttype", headers["content-type"])
+    return attributes
+
+
+def _structured(document: Any) -> tuple[dict[str, str], bytes | None]:
+    """Return the attributes and the data of a JSON document."""
+    if not isinstance(document, dict):
+        raise ValueError("a structured event must be a JSON object")
+    data, encoded = document.pop("data", None), document.pop("data_base64", None)
+    attributes = {
+        name: _attribute_string(name, value) for name, value in document.items() if value is not None
+    }
+    if data is None:
+        return attributes, None if encoded is None else base64.b64decode(encoded, validate=True)
+    if encoded is not None:
+        raise ValueError("an event cannot have both data and data_base64")
+    if isinstance(data, str) and not _is_json(attributes):
+        return attributes, data.encode(errors="surrogatepass")
+    return attributes, json.dumps(data, separators=(",", ":")).encode()
+
+
+def _to_message(raw_attributes: dict[str, str], data: bytes | None, headers: Mapping[str, str]) -> Message:
+    """Return the message of a valid event, whose hop count is reduced by one."""
+    _VerbatimEvent._validate_attribute(
+        raw_attributes | ({"time": _minute(raw_attributes["time"])} if "time" in raw_attributes else {})
+    )
+    attributes = {name: value for name, value in raw_attributes.items() if name != "specversion"}
+    forwarded = {
+        name: value
+        for name, value in headers.items()
+        if name in _FORWARDED_HEADERS or name.startswith("knative-")
+    }
+    ttl = attributes.pop(TTL, None)
+    hops = MAX_HOPS if ttl is None else min(int(ttl) if ttl.isdecimal() else 0, MAX_HOPS) - 1
+    return Message(
+        attributes, data, hops, {name: value for name, value in forwarded.items() if value.isascii()}
+    )
+
+
+def _minute(time: str) -> datetime.datetime:
+    """Return the minute of a time: `datetime` has no leap seconds. Raises ValueError."""
+    if match := _TIME.fullmatch(time.upper()):
+        with contextlib.suppress(ValueError):
+            return datetime.datetime.fromisoformat(match[1] + match[2])
+    raise ValueError(f"time is {time[:64]!r}; expected RFC 3339, such as 2024-01-31T12:00:00Z")
+
+
+def _attribute_string(name: str, value: Any) -> str:
+    # Undecodable bytes of a header have become surrogates, which cannot be sent on.
+    if isinstance(value, str) and not any(category(char) in ("Cc", "Cs") for char in value):
+        return value
+    if isinstance(value, int):
+        return json.dumps(value)
+    raise ValueError(f"{name} must be an integer, a boolean, or a UTF-8 string without control characters")
+
+
+def _is_json(attributes: Mapping[str, str]) -> bool:
+    return media_type(attributes.get("datacontenttype", "application/json")).endswith(("/json", "+json"))

@@ -1,0 +1,59 @@
+"""Settings of the node, and the services that it gives to pods."""
+
+import asyncio
+import os
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from local.emulator.apiserver.store import Store
+from local.emulator.apiserver.tokens import Tokens
+from local.emulator.images import ImageStore
+from local.emulator.node.kubernetes_events import Recorder
+from local.emulator.node.pod_addresses import Addresses
+from local.emulator.node.processes import Launcher
+
+
+@dataclass(frozen=True, kw_only=True)
+class NodeOptions:
+    """Settings of a node. The defaults are the kubelet's where it has the same setting."""
+
+    max_concurrent_jobs: int = field(default_factory=lambda: os.cpu_count() or 1)
+    """Pods of Jobs that run at the same time; further ones stay Pending."""
+    backoff_seconds: tuple[float, float] = (1.0, 60.0)
+    """The initial and maximum delay before a container restart or an image lookup is retried.
+
+    These are the kubelet's values with the feature gate ReduceDefaultCrashLoopBackOffDecay. Without it they
+    are 10 and 300 seconds.
+    """
+    retry_seconds: float = 1.0
+    """The delay before a missing ConfigMap or Secret is checked again. The kubelet takes up to a minute."""
+    stop_grace_seconds: float = 5.0
+    """Maximum grace period of containers when the platform stops, in seconds."""
+    own_addresses: bool | None = None
+    """Whether each pod gets a loopback address of its own; None: where the system has them."""
+
+
+class Host:
+    """The services of one node. `folder` is absolute; every pod has its own below it."""
+
+    def __init__(
+        self,
+        store: Store,
+        tokens: Tokens,
+        images: ImageStore,
+        api_url: str,
+        folder: Path,
+        options: NodeOptions,
+    ) -> None:
+        self.store = store
+        self.tokens = tokens
+        self.images = images
+        self.api_url = api_url
+        self.folder = folder
+        self.options = options
+        self.programs = folder / "bin"
+        """The first folder on the PATH of containers."""
+        self.launcher = Launcher()
+        self.recorder = Recorder(store, "kubelet")
+        self.addresses = Addresses(options.own_addresses)
+        self.job_slots = asyncio.Semaphore(options.max_concurrent_jobs)

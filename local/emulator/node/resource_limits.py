@@ -1,0 +1,58 @@
+"""Enforces containers' memory limits and CPU priorities, without control groups.
+
+Not every machine allows writing control groups, and they would remain after `kill -9`. Instead, memory is
+sampled, and a container above its limit is killed, as by the kernel's OOM killer. Containers of Jobs run at a
+lower CPU priority than others.
+"""
+
+import asyncio
+import contextlib
+import os
+from collections.abc import Callable
+from pathlib import Path
+
+from local.emulator.apiserver.schemas import quantities
+from local.emulator.objects import Json
+
+SAMPLE_SECONDS = 0.1
+"""Time between two samples of a container near its memory limit; far below it five times as long.
+
+One sample costs 0.05 to 0.2 ms.
+"""
+_BATCH_NICE = 10
+_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
+
+
+def memory_limit(container: Json) -> int | None:
+    """Return the container's memory limit in bytes, None if it has none."""
+    text = container.get("resources", {}).get("limits", {}).get("memory")
+    return None if text is None else int(quantities.number(text))
+
+
+def niceness(pod: Json) -> int:
+    """Return the nice value of a pod. Jobs get a lower priority than pods that serve requests."""
+    return 0 if pod["spec"].get("restartPolicy", "Always") == "Always" else _BATCH_NICE
+
+
+def memory_used(pid: int) -> int:
+    """Return the bytes of anonymous memory of a process and its descendants, 0 if it is gone or unknown.
+
+    Pages that several of them share after a fork count once for each, unlike in a control group.
+    """
+    total = 0
+    pending = [pid]
+    while pending:
+        process = Path("/proc", str(pending.pop()))
+        with contextlib.suppress(OSError, ValueError, IndexError):
+            fields = (process / "statm").read_text().split()
+            total += (int(fields[1]) - int(fields[2])) * _PAGE_BYTES
+            for thread in (process / "task").iterdir():
+                pending += map(int, (thread / "children").read_text().split())
+    return total
+
+
+async def watch_memory(pid: int, limit: int, exceeded: Callable[[], None]) -> None:
+    """Call `exceeded` once when the process and its descendants use more than `limit` bytes."""
+    while (used := memory_used(pid)) <= limit:
+        await asyncio.sleep(SAMPLE_SECONDS * (5 - 4 * used / limit))
+    exceeded()

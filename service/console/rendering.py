@@ -1,0 +1,156 @@
+"""Renders pages from templates, whose values are always escaped, and reads the static files."""
+
+import datetime
+import hashlib
+import json
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
+from jinja2.runtime import Context
+
+from automation.dead_letters import views as letter_texts
+from automation.functions import failure_groups, status, texts
+from service.console import diff_lines, graphs, run_steps, times
+from service.console.command_lines import format_command
+
+PREFIX: Final = "/console/static/"
+
+_MEDIA_TYPES: Final = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
+
+
+@dataclass(frozen=True)
+class Asset:
+    """A static file."""
+
+    content: bytes
+    media_type: str
+
+
+ASSETS: Final = {
+    path.name: Asset(path.read_bytes(), _MEDIA_TYPES[path.suffix])
+    for path in sorted((Path(__file__).parent / "static").iterdir())
+}
+"""Static files by name."""
+
+_TEMPLATES: Final = Path(__file__).parent / "templates"
+_MAX_SUMMARY_LENGTH: Final = 160
+
+
+def render(template: str, **values: Any) -> str:
+    """Return the page of a template."""
+    now = datetime.datetime.now(datetime.UTC)
+    return _ENVIRONMENT.get_template(f"{template}.html").render(now=now, **values)
+
+
+def set_program_name(program: str) -> None:
+    """Set the program name that pages show in commands. Call this before the first render."""
+    _ENVIRONMENT.globals["program"] = program
+
+
+def asset_url(name: str) -> str:
+    """Return a static file's URL, with a hash of the content: browsers can cache it for ever."""
+    return f"{PREFIX}{name}?v={hashlib.sha256(ASSETS[name].content).hexdigest()[:12]}"
+
+
+def _compact_json(value: Any) -> str:
+    """Format a value as JSON on one line."""
+    return json.dumps(value, ensure_ascii=False)
+
+
+def _indented_json(value: Any) -> str:
+    """Format a value as JSON on several lines."""
+    return json.dumps(value, ensure_ascii=False, indent=2)
+
+
+def _truncate(text: str, max_length: int = _MAX_SUMMARY_LENGTH) -> str:
+    """Return the first line of a string, truncated to fit a table row."""
+    line = text.strip().partition("\n")[0]
+    return line if len(line) <= max_length else f"{line[:max_length].rstrip()}…"
+
+
+def _heading(text: str) -> str:
+    """Capitalize a title, unless it starts with an event type."""
+    return text if "." in text.partition(" ")[0] else text[:1].upper() + text[1:]
+
+
+def _sentence(text: str) -> str:
+    """Capitalize a phrase and end it with a period."""
+    text = text.strip()
+    return text[:1].upper() + text[1:] + ("" if not text or text.endswith((".", "!", "?", "…")) else ".")
+
+
+@pass_context
+def _you(context: Context, name: str | None) -> str | None:
+    """Return a user's name for the start of a sentence: `You` for the signed-in user."""
+    return "You" if name and name == context["holder"].name else name
+
+
+def _traffic_share(revision: Mapping[str, Any], function: Mapping[str, Any]) -> tuple[int, int] | None:
+    """Return a revision's number and its share of the traffic in percent; None if it has none."""
+    percent = texts.traffic_percent(function, revision)
+    return (revision["revision"], percent) if percent else None
+
+
+def _short_digest(text: str | None) -> str:
+    """Return a shortened digest."""
+    return (text or "").rpartition(":")[2][:12]
+
+
+_ENVIRONMENT: Final = Environment(
+    loader=FileSystemLoader(_TEMPLATES),
+    autoescape=True,
+    auto_reload=False,  # Templates change only with the code that fills them.
+    undefined=StrictUndefined,
+    trim_blocks=True,
+    lstrip_blocks=True,
+)
+_ENVIRONMENT.filters.update(
+    when=times.past_time_element,
+    age=times.past_time_element,
+    ahead=times.future_time_element,
+    awaited=texts.describe_wait,
+    far=texts.format_progress,
+    span=times.format_long_duration,
+    took=run_steps.format_step_duration,
+    clock=times.format_time_of_day,
+    duration=times.duration,
+    left=times.format_remaining,
+    short=_truncate,
+    heading=_heading,
+    sentence=_sentence,
+    shared=_traffic_share,
+    you=_you,
+    reasoned=texts.change_reason,
+    commit=texts.format_commit,
+    moment=times.format_timestamp,
+    digest=_short_digest,
+    json=_compact_json,
+    lines=_indented_json,
+    kind=texts.short_event_type,
+    command_line=format_command,
+    quoted=shlex.quote,
+    tuple=tuple,
+    numbered=diff_lines.number_lines,
+    run_title=texts.title_of,
+    run_event=texts.event_of,
+    run_error=failure_groups.message_of,
+)
+_ENVIRONMENT.globals.update(
+    answer=texts.describe_callback_response,
+    asset=asset_url,
+    chart_of_hours=graphs.hourly_sparkline,
+    count=graphs.format_count,
+    deed=texts.describe_revision_change,
+    differences=texts.differences,
+    intention=texts.describe_intent,
+    of_letter=letter_texts,
+    program="kn-lambda",
+    promotions=status.promotions,
+    standing=texts.describe_revision_traffic,
+    traffic=texts.traffic_percent,
+    wanted=texts.describe_pending_intent,
+)

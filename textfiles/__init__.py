@@ -1,5 +1,0 @@
-"""Reads text files from any editor in one consistent way, for all packages."""
-
-from textfiles.encoding import UnreadableText, decode, read
-
-__all__ = ["UnreadableText", "decode", "read"]
