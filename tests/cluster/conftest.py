@@ -60,7 +60,7 @@ def guards(engine: Engine, real_kubeconfig: str, server: Server, mesh: Mesh | No
         bad = changed(manifest, lambda spec: spec.update(hostPID=True))
         eventually(
             lambda bad=bad, component=component: (
-                f"{component} pod: namespaces" in rejection_message(server, bad)
+                f"{component} pod: host namespaces" in rejection_message(server, bad)
             )
         )
     wrong = relabelled(build_objects(namespace)[0], "none-of-ours")
