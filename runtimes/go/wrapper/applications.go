@@ -14,29 +14,29 @@ import (
 	"strings"
 )
 
-// Web applications as handlers. An application is an http.Handler, a function with the arguments of one, or a function
-// without arguments that returns one. An event reaches it as `POST /` with the event's data, and its answer becomes the
-// call's result.
+// Web applications as handlers. An application is an http.Handler, a function with the signature of ServeHTTP, or a
+// function without arguments that returns an http.Handler. It receives an event as `POST /` with the event's data. Its
+// response becomes the invocation's result.
 
-const shownBytes = 200
+const maxErrorBodyBytes = 200
 
-// eventRefused says that an application has answered an event with the status of an error.
+// eventRefused reports that an application responded to an event with an error status.
 type eventRefused struct {
 	status int
 	body   []byte
 }
 
 func (e *eventRefused) Error() string {
-	said := strings.Join(strings.Fields(string(e.body[:min(len(e.body), shownBytes)])), " ")
-	return fmt.Sprintf("events and invocations are sent to a web application as POST /, which returned %d: %s", e.status, said)
+	excerpt := strings.Join(strings.Fields(string(e.body[:min(len(e.body), maxErrorBodyBytes)])), " ")
+	return fmt.Sprintf("events and invocations are sent to a web application as POST /, which returned %d: %s", e.status, excerpt)
 }
 
 func (e *eventRefused) Retryable() bool {
 	return e.status == http.StatusRequestTimeout || e.status == http.StatusTooManyRequests || e.status >= 500
 }
 
-// ListenAndServe stands in for that of net/http in a project's own `func main`: the port is the wrapper's, whichever the
-// project asks for. It does not return.
+// ListenAndServe replaces http.ListenAndServe in a project's `func main`. It ignores the address and listens on the
+// wrapper's port. It does not return.
 func ListenAndServe(_ string, handler http.Handler) error {
 	if handler == nil {
 		handler = http.DefaultServeMux
@@ -45,26 +45,26 @@ func ListenAndServe(_ string, handler http.Handler) error {
 	return nil
 }
 
-// applicationOf returns the application that a parser's handler is; nil if it is none.
+// applicationOf returns the handler as an http.Handler, or nil if it is not a web application.
 func applicationOf(handler any) http.Handler {
-	switch found := handler.(type) {
+	switch typed := handler.(type) {
 	case http.Handler:
-		return found
+		return typed
 	case func(http.ResponseWriter, *http.Request):
-		return http.HandlerFunc(found)
+		return http.HandlerFunc(typed)
 	}
-	kind := reflect.TypeOf(handler)
-	if kind == nil || kind.Kind() != reflect.Func || kind.NumIn() != 0 || kind.NumOut() != 1 ||
-		!kind.Out(0).Implements(reflect.TypeFor[http.Handler]()) {
+	handlerType := reflect.TypeOf(handler)
+	if handlerType == nil || handlerType.Kind() != reflect.Func || handlerType.NumIn() != 0 || handlerType.NumOut() != 1 ||
+		!handlerType.Out(0).Implements(reflect.TypeFor[http.Handler]()) {
 		return nil
 	}
-	made, _ := reflect.ValueOf(handler).Call(nil)[0].Interface().(http.Handler)
-	return made
+	application, _ := reflect.ValueOf(handler).Call(nil)[0].Interface().(http.Handler)
+	return application
 }
 
-// fitApplication turns an application into a function that takes a call: one with an exchange, or with an event.
-func fitApplication(application http.Handler) function {
-	return func(c *call) (func() (any, error), error) {
+// adaptApplication adapts an application so that it handles both web requests and events.
+func adaptApplication(application http.Handler) function {
+	return func(c *invocation) (func() (any, error), error) {
 		if c.exchange != nil {
 			return func() (any, error) { return nil, c.exchange.serve(application) }, nil
 		}
@@ -72,40 +72,40 @@ func fitApplication(application http.Handler) function {
 		if err := json.Compact(&data, c.event.data); err != nil {
 			return nil, notJSON(err)
 		}
-		kept := newExchange(requestOf(c.event, data.Bytes()), c)
+		buffered := newExchange(requestFromEvent(c.event, data.Bytes()), c)
 		return func() (any, error) {
-			if err := kept.serve(application); err != nil {
+			if err := buffered.serve(application); err != nil {
 				return nil, err
 			}
-			return resultOf(kept)
+			return resultFromResponse(buffered)
 		}, nil
 	}
 }
 
-// serve has an application answer.
+// serve passes the request to the application and completes the response.
 func (e *exchange) serve(application http.Handler) error {
-	limit, cancel := context.WithCancel(e.call)
+	ctx, cancel := context.WithCancel(e.call)
 	defer e.watching.Wait()
 	defer cancel()
-	head := e.request.head.WithContext(limit)
+	head := e.request.head.WithContext(ctx)
 	head.Body, head.ContentLength = io.NopCloser(bytes.NewReader(e.request.body)), int64(len(e.request.body))
-	head.TransferEncoding, head.RemoteAddr = nil, e.request.remote()
+	head.TransferEncoding, head.RemoteAddr = nil, e.request.remoteAddress()
 	e.request.head, e.cancel = head, cancel
 	application.ServeHTTP(e, head)
 	return e.end()
 }
 
-// requestOf returns the request for an event, whose data is this JSON unless it is bytes.
-func requestOf(event *event, body []byte) *request {
-	kind := jsonData
+// requestFromEvent builds the request for an event. The body is the given JSON unless the event's data is binary.
+func requestFromEvent(event *event, body []byte) *request {
+	contentType := jsonData
 	if raw, isBytes := event.content.([]byte); isBytes {
-		kind, body = "application/octet-stream", raw
+		contentType, body = "application/octet-stream", raw
 	} else if string(body) == "null" {
 		body = []byte("{}")
 	}
-	head, _ := http.NewRequest(http.MethodPost, "/", nil) // these always make one
+	head, _ := http.NewRequest(http.MethodPost, "/", nil) // cannot fail for these arguments
 	head.Host, head.RequestURI = "localhost", "/"
-	head.Header.Set("Content-Type", kind)
+	head.Header.Set("Content-Type", contentType)
 	head.Header.Set("Content-Length", strconv.Itoa(len(body)))
 	for _, name := range []string{"specversion", "id", "source", "type", "subject", "time"} {
 		if value := event.attribute(name); value != "" {
@@ -115,19 +115,19 @@ func requestOf(event *event, body []byte) *request {
 	return &request{method: head.Method, path: "/", header: head.Header, body: body, head: head}
 }
 
-// resultOf returns an answer as a handler would have returned it.
-func resultOf(kept *exchange) (any, error) {
-	kind, result := kept.head.Get("Content-Type"), map[string]any{"statusCode": kept.status, "body": nil}
-	switch isJSON := strings.Contains(kind, "json"); {
-	case kept.status >= 400:
-		return nil, &eventRefused{kept.status, kept.body}
-	case len(kept.body) == 0:
-	case !isText(kind, kept.body), isJSON && !json.Valid(kept.body):
-		return encoded{kept.status, kept.body, true}, nil
+// resultFromResponse converts a buffered response to a handler result.
+func resultFromResponse(buffered *exchange) (any, error) {
+	contentType, result := buffered.head.Get("Content-Type"), map[string]any{"statusCode": buffered.status, "body": nil}
+	switch isJSON := strings.Contains(contentType, "json"); {
+	case buffered.status >= 400:
+		return nil, &eventRefused{buffered.status, buffered.body}
+	case len(buffered.body) == 0:
+	case !isText(contentType, buffered.body), isJSON && !json.Valid(buffered.body):
+		return binaryResult{buffered.status, buffered.body, true}, nil
 	case isJSON:
-		result["body"] = json.RawMessage(kept.body)
+		result["body"] = json.RawMessage(buffered.body)
 	default:
-		result["body"] = string(kept.body)
+		result["body"] = string(buffered.body)
 	}
 	return result, nil
 }

@@ -14,10 +14,10 @@ import (
 	"unicode/utf16"
 )
 
-// Bodies that are no plain UTF-8: packed by gzip, or texts in another charset. Pure.
+// Decodes bodies that are compressed with gzip or use a charset other than UTF-8. No I/O.
 
-// mostUnpacked is the length of an unpacked body: a short one may hold gigabytes.
-const mostUnpacked = 10 << 20
+// maxDecompressedBytes limits a decompressed body, because a small body can expand to gigabytes.
+const maxDecompressedBytes = 10 << 20
 
 var (
 	charsetName = regexp.MustCompile(`(?i)charset\s*=\s*["']?([\w.:-]+)`)
@@ -25,8 +25,8 @@ var (
 	windows1252 = []rune("€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ")
 )
 
-// unpacked returns a body without its content encoding.
-func unpacked(body []byte, encoding string) ([]byte, error) {
+// decompress removes the content encoding from a body.
+func decompress(body []byte, encoding string) ([]byte, error) {
 	switch strings.ToLower(encoding) {
 	case "", "identity":
 		return body, nil
@@ -37,28 +37,28 @@ func unpacked(body []byte, encoding string) ([]byte, error) {
 	}
 	reader, err := gzip.NewReader(bytes.NewReader(body))
 	if err != nil {
-		return nil, refuse("content-encoding is gzip, but the body is not valid gzip data")
+		return nil, invalidEventf("content-encoding is gzip, but the body is not valid gzip data")
 	}
-	data, err := io.ReadAll(io.LimitReader(reader, mostUnpacked+1))
+	data, err := io.ReadAll(io.LimitReader(reader, maxDecompressedBytes+1))
 	switch {
-	case len(data) > mostUnpacked:
-		return nil, refuse("the body exceeds %d bytes after decompression", mostUnpacked)
+	case len(data) > maxDecompressedBytes:
+		return nil, invalidEventf("the body exceeds %d bytes after decompression", maxDecompressedBytes)
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		return nil, refuse("content-encoding is gzip, but the body is truncated")
+		return nil, invalidEventf("content-encoding is gzip, but the body is truncated")
 	case err != nil:
-		return nil, refuse("content-encoding is gzip, but the body is not valid gzip data")
+		return nil, invalidEventf("content-encoding is gzip, but the body is not valid gzip data")
 	}
 	return data, nil
 }
 
-// textOf returns a text in the charset that its content type names. Go's library knows few.
-func textOf(body []byte, contentType string) (string, error) {
-	named := charsetName.FindStringSubmatch(contentType)
-	if named == nil {
-		return "", refuse("content type '%s': the body is not UTF-8; specify a charset, as in text/csv; "+
+// decodeCharset decodes a body with the charset of its content type. The standard library supports few charsets.
+func decodeCharset(body []byte, contentType string) (string, error) {
+	match := charsetName.FindStringSubmatch(contentType)
+	if match == nil {
+		return "", invalidEventf("content type '%s': the body is not UTF-8; specify a charset, as in text/csv; "+
 			"charset=windows-1252", contentType)
 	}
-	switch strings.ToLower(named[1]) {
+	switch strings.ToLower(match[1]) {
 	case "windows-1252", "cp1252", "iso-8859-1", "latin1", "us-ascii":
 		text := make([]rune, len(body))
 		for index, octet := range body {
@@ -69,20 +69,20 @@ func textOf(body []byte, contentType string) (string, error) {
 		}
 		return string(text), nil
 	case "utf-16", "utf-16le", "utf-16be":
-		return fromUTF16(body, strings.EqualFold(named[1], "utf-16be")), nil
+		return fromUTF16(body, strings.EqualFold(match[1], "utf-16be")), nil
 	}
-	return "", refuse("content type '%s': the body is not UTF-8 and cannot be decoded as %s", contentType, named[1])
+	return "", invalidEventf("content type '%s': the body is not UTF-8 and cannot be decoded as %s", contentType, match[1])
 }
 
-// fromUTF16 heeds a byte order mark, which is no part of the text.
-func fromUTF16(body []byte, isBig bool) string {
+// fromUTF16 decodes UTF-16. A byte order mark sets the byte order and is removed.
+func fromUTF16(body []byte, isBigEndian bool) string {
 	if bytes.HasPrefix(body, []byte{0xfe, 0xff}) || bytes.HasPrefix(body, []byte{0xff, 0xfe}) {
-		isBig, body = body[0] == 0xfe, body[2:]
+		isBigEndian, body = body[0] == 0xfe, body[2:]
 	}
 	units := make([]uint16, len(body)/2)
 	for index := range units {
 		low, high := uint16(body[2*index]), uint16(body[2*index+1])
-		if isBig {
+		if isBigEndian {
 			low, high = high, low
 		}
 		units[index] = high<<8 | low

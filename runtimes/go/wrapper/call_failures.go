@@ -17,22 +17,22 @@ import (
 	"syscall"
 )
 
-// Errors to the platform's error classes. The table is the Python wrapper's (call_failures.py) in Go's words:
+// Maps errors to the platform's error classes, as call_failures.py does in the Python wrapper:
 //
 //	class             retryable  HTTP  when
-//	VALIDATION_ERROR  no         422   data that does not fit the handler's argument, text that is no number;
-//	                                   400: no event at all
+//	VALIDATION_ERROR  no         422   data does not match the handler's argument, or a number cannot be parsed;
+//	                                   400: the request is not an event
 //	RUNTIME_ERROR     no         422   any other error, a panic, a result that is not JSON
-//	TRANSIENT_ERROR   yes        500   the network failed, a deadline of the parser's own
-//	SYSTEM_ERROR      yes        500   no memory, no space, no descriptors; 503: no room, or shutting down
-//	TIMEOUT_ERROR     yes        504   the parser took longer than TIMEOUT_SECONDS
+//	TRANSIENT_ERROR   yes        500   a network failure, or a deadline that the handler set
+//	SYSTEM_ERROR      yes        500   out of memory, disk space or descriptors; 503: at capacity or shutting down
+//	TIMEOUT_ERROR     yes        504   the handler took longer than TIMEOUT_SECONDS
 //
-// An error that has a method `Retryable() bool` decides for itself. Why 422: a Knative trigger retries 5xx and sends
-// other statuses to the dead-letter sink at once.
+// An error can override this with a method `Retryable() bool`. Permanent errors use 422 because a Knative Trigger
+// retries 5xx and sends other statuses straight to the dead-letter sink.
 
 const maxMessageCharacters = 2000
 
-// failure is why a call has no result; kind is the metrics' error_type.
+// failure describes a failed invocation. kind is the error_type label in the metrics.
 type failure struct {
 	code      string
 	message   string
@@ -42,7 +42,7 @@ type failure struct {
 	stack     string
 }
 
-// panicked is a panic of the parser, with the stack of where it happened.
+// panicked is a recovered panic of the handler, with its stack trace.
 type panicked struct {
 	value any
 	stack string
@@ -50,7 +50,7 @@ type panicked struct {
 
 func (p *panicked) Error() string { return fmt.Sprintf("panic: %v", p.value) }
 
-// mismatch says that the event's data does not fit the handler's argument.
+// mismatch reports that the event's data does not match the handler's argument type.
 type mismatch struct{ cause error }
 
 func (m *mismatch) Error() string {
@@ -59,56 +59,56 @@ func (m *mismatch) Error() string {
 
 func fromError(err error) *failure {
 	code, kind := classify(err)
-	var chosen interface{ Retryable() bool }
-	if errors.As(err, &chosen) {
+	var retryHint interface{ Retryable() bool }
+	if errors.As(err, &retryHint) {
 		switch permanent := code == "RUNTIME_ERROR" || code == "VALIDATION_ERROR"; {
-		case chosen.Retryable() && permanent:
+		case retryHint.Retryable() && permanent:
 			code = "TRANSIENT_ERROR"
-		case !chosen.Retryable() && !permanent:
+		case !retryHint.Retryable() && !permanent:
 			code = "RUNTIME_ERROR"
 		}
 	}
-	made := &failure{code: code, message: cut(describe(err)) + placeToWrite(err), kind: kind, status: 422}
-	if kind == "network" && isLate(err) {
-		if address := unanswered(); address != "" {
-			made.message += "; " + closed(address)
+	failed := &failure{code: code, message: truncateMessage(formatError(err)) + writablePathHint(err), kind: kind, status: 422}
+	if kind == "network" && isTimeout(err) {
+		if address := pendingAddress(); address != "" {
+			failed.message += "; " + blockedConnectionHint(address)
 		}
 	}
 	if code == "TRANSIENT_ERROR" || code == "SYSTEM_ERROR" {
-		made.retryable, made.status = true, 500
+		failed.retryable, failed.status = true, 500
 	}
-	var fallen *panicked
-	if errors.As(err, &fallen) {
-		made.stack = fallen.stack
+	var panicErr *panicked
+	if errors.As(err, &panicErr) {
+		failed.stack = panicErr.stack
 	}
-	return made
+	return failed
 }
 
 func timedOut(seconds float64, limit string) *failure {
 	message := fmt.Sprintf("the handler did not return within %.3g s (%s)", seconds, limit)
-	if address := unanswered(); address != "" {
-		message += ": " + closed(address)
+	if address := pendingAddress(); address != "" {
+		message += ": " + blockedConnectionHint(address)
 		return &failure{code: "TRANSIENT_ERROR", message: message, retryable: true, status: 500, kind: "network"}
 	}
 	return &failure{code: "TIMEOUT_ERROR", message: message, retryable: true, status: 504, kind: "timeout"}
 }
 
-func closed(address string) string {
+func blockedConnectionHint(address string) string {
 	const advice = "functions can only reach port 443 and their `connections`"
 	return fmt.Sprintf("it is still trying to connect to %s; %s", address, advice)
 }
 
-// pastDeadline is the failure of an event that came after its own deadline; a retry would come later still.
+// pastDeadline is the failure for an event that arrived after its deadline. A retry would also be too late.
 func pastDeadline() *failure {
 	const message = "the event arrived after its metadata.deadlineAt; the handler was not called"
 	return &failure{code: "TIMEOUT_ERROR", message: message, status: 504, kind: "timeout"}
 }
 
-func invalidRequest(why *invalidEvent) *failure {
-	return &failure{code: "VALIDATION_ERROR", message: cut(why.message), status: why.status, kind: "request"}
+func invalidRequest(reason *invalidEvent) *failure {
+	return &failure{code: "VALIDATION_ERROR", message: truncateMessage(reason.message), status: reason.status, kind: "request"}
 }
 
-// unavailable is the failure of a call that has not begun, and may later or elsewhere.
+// unavailable is the failure for an invocation that did not start and can be retried.
 func unavailable(message string) *failure {
 	return &failure{code: "SYSTEM_ERROR", message: message, retryable: true, status: 503, kind: "other"}
 }
@@ -117,64 +117,66 @@ func saturated(limit int) *failure {
 	return unavailable(fmt.Sprintf("%d invocations are running (MAX_CONCURRENCY) and none finished in time", limit))
 }
 
-func callerGone() *failure { return unavailable("the client disconnected; the handler was not called") }
+func clientDisconnected() *failure {
+	return unavailable("the client disconnected; the handler was not called")
+}
 
 func shuttingDown() *failure { return unavailable("the instance is shutting down") }
 
-// resultNotJSON is the failure of a result that has no JSON form for what is at this place in it.
-func resultNotJSON(place string, err error) *failure {
+// resultNotJSON is the failure for a result whose value at the given path is not JSON-serializable.
+func resultNotJSON(path string, err error) *failure {
 	const remedy = "return maps with string keys, structs, slices, strings, finite numbers, booleans and nil"
-	if place != "" {
-		place += ": "
+	if path != "" {
+		path += ": "
 	}
-	why := strings.TrimPrefix(err.Error(), "json: ")
-	message := fmt.Sprintf("the handler's result is not JSON-serializable: %s%s; %s", place, why, remedy)
-	return &failure{code: "RUNTIME_ERROR", message: cut(message), status: 422, kind: "runtime"}
+	reason := strings.TrimPrefix(err.Error(), "json: ")
+	message := fmt.Sprintf("the handler's result is not JSON-serializable: %s%s; %s", path, reason, remedy)
+	return &failure{code: "RUNTIME_ERROR", message: truncateMessage(message), status: 422, kind: "runtime"}
 }
 
-// tooLong is the failure of a call whose answer the Broker would not take, however often it is made.
-func tooLong(size int) *failure {
+// resultTooLarge is the failure for a result that exceeds the Broker's size limit. It is not retryable.
+func resultTooLarge(size int) *failure {
 	const remedy = "store the result and return its location"
 	message := fmt.Sprintf("the result is %d bytes, but at most %d are allowed; %s", size, maxResultBytes, remedy)
 	return &failure{code: "RUNTIME_ERROR", message: message, status: 422, kind: "runtime"}
 }
 
-// badAnswer is the failure of a request of the web whose answer is a server's error, or cannot be sent.
-func badAnswer(message string) *failure {
-	return &failure{code: "RUNTIME_ERROR", message: cut(message), status: 500, kind: "runtime"}
+// badResponse is the failure for a web request whose response is a 5xx or cannot be sent.
+func badResponse(message string) *failure {
+	return &failure{code: "RUNTIME_ERROR", message: truncateMessage(message), status: 500, kind: "runtime"}
 }
 
 func classify(err error) (code, kind string) {
 	var (
-		unfit    *mismatch
-		number   *strconv.NumError
-		badType  *json.UnmarshalTypeError
-		badJSON  *json.SyntaxError
-		errno    syscall.Errno
-		resolver *net.DNSError
+		mismatchErr *mismatch
+		number      *strconv.NumError
+		badType     *json.UnmarshalTypeError
+		badJSON     *json.SyntaxError
+		errno       syscall.Errno
+		resolver    *net.DNSError
 	)
 	switch {
-	case errors.As(err, &unfit), errors.As(err, &number), errors.As(err, &badType), errors.As(err, &badJSON):
+	case errors.As(err, &mismatchErr), errors.As(err, &number), errors.As(err, &badType), errors.As(err, &badJSON):
 		return "VALIDATION_ERROR", "validation"
-	case errors.As(err, &errno) && exhausted(errno):
+	case errors.As(err, &errno) && isExhaustionErrno(errno):
 		return "SYSTEM_ERROR", "other"
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		return "RUNTIME_ERROR", "permission"
-	case errors.As(err, &errno) && unreachable(errno), errors.As(err, &resolver), isLate(err), isCutOff(err):
+	case errors.As(err, &errno) && isNetworkErrno(errno), errors.As(err, &resolver), isTimeout(err), isConnectionLost(err):
 		return "TRANSIENT_ERROR", "network"
 	}
 	return "RUNTIME_ERROR", "runtime"
 }
 
-// isLate says whether an error, or one that it wraps, came for lack of an answer.
-func isLate(err error) bool {
+// isTimeout reports whether err is or wraps a timeout.
+func isTimeout(err error) bool {
 	var timed interface{ Timeout() bool }
 	return errors.Is(err, context.DeadlineExceeded) || errors.As(err, &timed) && timed.Timeout()
 }
 
-// isCutOff says whether a connection ended before its time. The end of anything else that is read is the same io.EOF, so
-// the types around it have to tell.
-func isCutOff(err error) bool {
+// isConnectionLost reports whether a connection closed prematurely. Every reader returns io.EOF, so the wrapping error
+// types decide whether it came from a connection.
+func isConnectionLost(err error) bool {
 	var request *url.Error
 	if errors.Is(err, net.ErrClosed) || errors.Is(err, driver.ErrBadConn) ||
 		errors.As(err, &request) && strings.Contains(request.Err.Error(), "connection") {
@@ -183,15 +185,15 @@ func isCutOff(err error) bool {
 	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return false
 	}
-	for each := err; each != nil; each = errors.Unwrap(each) {
-		if name := strings.ToLower(fmt.Sprintf("%T", each)); name == "*url.error" || strings.Contains(name, "conn") {
+	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
+		if name := strings.ToLower(fmt.Sprintf("%T", cause)); name == "*url.error" || strings.Contains(name, "conn") {
 			return true
 		}
 	}
 	return false
 }
 
-func exhausted(errno syscall.Errno) bool {
+func isExhaustionErrno(errno syscall.Errno) bool {
 	switch errno {
 	case syscall.ENOSPC, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EDQUOT:
 		return true
@@ -199,7 +201,7 @@ func exhausted(errno syscall.Errno) bool {
 	return false
 }
 
-func unreachable(errno syscall.Errno) bool {
+func isNetworkErrno(errno syscall.Errno) bool {
 	switch errno {
 	case syscall.ECONNREFUSED, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ETIMEDOUT,
 		syscall.EHOSTDOWN, syscall.EHOSTUNREACH, syscall.ENETDOWN, syscall.ENETRESET, syscall.ENETUNREACH:
@@ -208,8 +210,8 @@ func unreachable(errno syscall.Errno) bool {
 	return false
 }
 
-// describe returns the error's text after its type, where that is one of the parser's own.
-func describe(err error) string {
+// formatError returns the error message, prefixed with the error's type unless that type is generic.
+func formatError(err error) string {
 	switch name := fmt.Sprintf("%T", err); name {
 	case "*errors.errorString", "*fmt.wrapError", "*wrapper.panicked", "*wrapper.mismatch", "*wrapper.eventRefused":
 		return err.Error()
@@ -218,18 +220,18 @@ func describe(err error) string {
 	}
 }
 
-// placeToWrite returns where files can be written, for an error that one could not be; else nothing.
-func placeToWrite(err error) string {
-	var refused *fs.PathError
+// writablePathHint returns a hint about /tmp if the error is a failed write, or "" otherwise.
+func writablePathHint(err error) string {
+	var pathErr *fs.PathError
 	text := err.Error()
-	if errors.As(err, &refused) && (errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EACCES)) ||
+	if errors.As(err, &pathErr) && (errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EACCES)) ||
 		strings.Contains(text, "readonly database") || strings.Contains(text, "unable to open database file") {
 		return "; functions can only write files under /tmp"
 	}
 	return ""
 }
 
-func cut(text string) string {
+func truncateMessage(text string) string {
 	if len(text) <= maxMessageCharacters {
 		return text
 	}

@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// call is one call of the handler; as a context it ends when the handler's time is over.
-type call struct {
+// invocation is one handler invocation. It is also a context.Context that is cancelled at the deadline.
+type invocation struct {
 	settings      *settings
 	deadline      *deadline
 	event         *event
@@ -21,21 +21,21 @@ type call struct {
 	correlationID string
 	trace         trace
 	coldStart     bool
-	// recording has the spans of the call; nil if it is not sampled.
+	// recording holds the invocation's spans. It is nil if the invocation is not sampled.
 	recording *recording
-	// came is the request, where an answer that refuses it for good has to hold it; else nil.
-	came *arrival
-	// exchange is the request of the web that the call is for; nil for an event.
+	// original is the request, if a permanent rejection must include it. Otherwise it is nil.
+	original *originalRequest
+	// exchange is the web request being served. It is nil for an event.
 	exchange *exchange
-	// requests are those that it has sent, where they are kept.
+	// requests are the recorded outgoing requests.
 	requests []*outgoing
 }
 
-// trace is a W3C trace context; its texts are empty if the request had none, or a malformed one. It is the handler's
-// span where spans are sent, else the sender's.
+// trace is a W3C trace context. Its fields are empty if the request had no valid one. It identifies the handler's span
+// if tracing is enabled, and the sender's span otherwise.
 type trace struct{ traceparent, traceID, spanID, flags, tracestate string }
 
-// sampledID returns the trace's id if it is sampled, else an empty text.
+// sampledID returns the trace ID if the trace is sampled, or "" otherwise.
 func (t trace) sampledID() string {
 	if flags, err := strconv.ParseUint(t.flags, 16, 8); err != nil || flags&1 == 0 {
 		return ""
@@ -43,8 +43,8 @@ func (t trace) sampledID() string {
 	return t.traceID
 }
 
-// contextID returns the scheduler's contextId, if the reply must contain it; else an empty text.
-func (c *call) contextID() string {
+// contextID returns the scheduler's contextId if the reply must contain it, or "" otherwise.
+func (c *invocation) contextID() string {
 	if !c.settings.reportContext || len(c.event.data) == 0 {
 		return ""
 	}
@@ -52,21 +52,21 @@ func (c *call) contextID() string {
 	if json.Unmarshal(c.event.data, &fields) != nil {
 		return ""
 	}
-	return text(fields["contextId"])
+	return jsonString(fields["contextId"])
 }
 
-type callKey struct{}
+type invocationKey struct{}
 
-// Value answers what a parser may ask of its context without importing anything: the event's attributes by their
-// names ("id", "source", "type", ...), and "correlation_id", "invocation_id", "function_name",
-// "function_namespace", "third_party_id", "parser_id", "traceparent", "tracestate" (texts), "cold_start" (a bool) and
-// "metadata", an invocation event's own (map[string]any).
-func (c *call) Value(key any) any {
-	if key == (callKey{}) {
+// Value exposes metadata under string keys, so that a handler needs no import. The keys are the event's attribute names
+// ("id", "source", "type", ...); "correlation_id", "invocation_id", "function_name", "function_namespace",
+// "third_party_id", "parser_id", "traceparent" and "tracestate" (strings); "cold_start" (bool); and "metadata" of an
+// invocation event (map[string]any).
+func (c *invocation) Value(key any) any {
+	if key == (invocationKey{}) {
 		return c
 	}
-	name, isText := key.(string)
-	if !isText {
+	name, isString := key.(string)
+	if !isString {
 		return nil
 	}
 	switch name {
@@ -97,34 +97,35 @@ func (c *call) Value(key any) any {
 	return nil
 }
 
-func newCall(settings *settings, header http.Header, event *event, coldStart bool) *call {
-	made := &call{settings: settings, event: event, coldStart: coldStart}
-	made.invocationID = event.invocationID
-	if made.invocationID == "" {
-		made.invocationID = newID()
+func newInvocation(settings *settings, header http.Header, event *event, coldStart bool) *invocation {
+	c := &invocation{settings: settings, event: event, coldStart: coldStart}
+	c.invocationID = event.invocationID
+	if c.invocationID == "" {
+		c.invocationID = newID()
 	}
-	made.correlationID = correlationID(
+	c.correlationID = correlationID(
 		header.Get("X-Correlation-Id"), event.attribute("correlationid"), event.correlationID, event.attribute("id"),
 	)
-	made.trace = parseTrace(header.Get("Traceparent"), event.attribute("traceparent"), event.traceparent())
-	if found := made.trace.traceparent; found != "" && found == header.Get("Traceparent") {
-		made.trace.tracestate = tracestate(header.Get("Tracestate"))
-	} else if found != "" {
-		made.trace.tracestate = tracestate(event.attribute("tracestate"))
+	c.trace = parseTrace(header.Get("Traceparent"), event.attribute("traceparent"), event.traceparent())
+	if traceparent := c.trace.traceparent; traceparent != "" && traceparent == header.Get("Traceparent") {
+		c.trace.tracestate = tracestate(header.Get("Tracestate"))
+	} else if traceparent != "" {
+		c.trace.tracestate = tracestate(event.attribute("tracestate"))
 	}
-	return made
+	return c
 }
 
-// tracestate returns the state to propagate: longer ones than 512 characters, as all have to accept, are dropped.
+// tracestate returns the state to propagate. It drops values that are invalid or exceed the 512 characters that W3C
+// requires vendors to accept.
 func tracestate(text string) string {
-	isOdd := func(character rune) bool { return unprintable(character) && character != ' ' && character != '\t' }
-	if len(text) > 512 || strings.ContainsFunc(text, isOdd) {
+	isInvalid := func(character rune) bool { return unprintable(character) && character != ' ' && character != '\t' }
+	if len(text) > 512 || strings.ContainsFunc(text, isInvalid) {
 		return ""
 	}
 	return text
 }
 
-// randomBytes returns bytes for unique ids, not for secrets: the system's own would cost a system call.
+// randomBytes returns bytes for unique IDs, not for secrets. crypto/rand would cost a system call.
 func randomBytes() (raw [16]byte) {
 	binary.NativeEndian.PutUint64(raw[:8], rand.Uint64())
 	binary.NativeEndian.PutUint64(raw[8:], rand.Uint64())
@@ -146,7 +147,7 @@ func newID() string {
 	return string(text[:])
 }
 
-// correlationID returns the first candidate that is fit for a header and a log line, else a new id.
+// correlationID returns the first candidate that is safe in a header and a log line, or a new ID.
 func correlationID(candidates ...string) string {
 	for _, text := range candidates {
 		if text != "" && len(text) <= 256 && strings.IndexFunc(text, unprintable) < 0 {
@@ -158,7 +159,7 @@ func correlationID(candidates ...string) string {
 
 func unprintable(character rune) bool { return character < 0x21 || character > 0x7e }
 
-// parseTrace returns the first well-formed traceparent of those given, else an empty trace.
+// parseTrace returns the first well-formed traceparent, or an empty trace.
 func parseTrace(candidates ...string) trace {
 	for _, text := range candidates {
 		parts := strings.SplitN(text, "-", 5)

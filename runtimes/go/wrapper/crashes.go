@@ -12,134 +12,135 @@ import (
 	"time"
 )
 
-// Events that end the process: log.Fatal, a panic in a goroutine, too much memory.
+// Isolates events that crash the process through log.Fatal, a panic in a goroutine or running out of memory.
 //
-// All calls that end with it are delivered again, at the same moments, and would meet the one that did it at every try
-// until all of them are dead letters. So a small file, which outlives the container, has a mark of each event whose
-// handler runs. Events whose marks the next process finds there are suspects: each runs alone, after those that come
-// with it, and after suspects that were there at fewer ends. So every end makes the next try better.
+// All invocations in flight during a crash are redelivered at the same times. They would crash with the faulty event on
+// every retry, until all are dead letters. To prevent this, a small file that outlives the container holds a hash of
+// each event in flight. The next process treats these events as suspects. Each suspect runs alone, after other events
+// that arrive with it and after suspects with fewer crashes.
 
 const (
-	// headStart is how much later a suspect goes for each end that it was there at.
-	headStart = 300 * time.Millisecond
-	// patience is how long a suspect waits for calls that run, and how long others then wait for it.
-	patience = 5 * time.Second
-	// sending is how long it then waits for their answers to be sent.
-	sending = 50 * time.Millisecond
-	// longestQueue is how long a suspect waits for others. All its waits are shorter than what Knative adds to the
-	// function's time.
-	longestQueue = 15 * time.Second
-	// suspicion is how long an event is suspected that does not come again.
-	suspicion    = 10 * time.Minute
-	mostSuspects = 1000
+	// delayPerCrash delays a suspect once for each crash that it was involved in.
+	delayPerCrash = 300 * time.Millisecond
+	// suspectDrainTimeout limits how long a suspect waits for running invocations, and how long others then wait for
+	// it.
+	suspectDrainTimeout = 5 * time.Second
+	// responseFlushDelay is the additional wait for their responses to be sent.
+	responseFlushDelay = 50 * time.Millisecond
+	// maxSuspectWait limits how long a suspect waits for other suspects. All waits together are shorter than the margin
+	// that Knative adds to the function's timeout.
+	maxSuspectWait = 15 * time.Second
+	// suspectTTL is when a suspect that is not redelivered expires.
+	suspectTTL  = 10 * time.Minute
+	maxSuspects = 1000
 )
 
-// suspects knows the events whose handlers run, and those whose handlers ran when an earlier process ended.
+// suspects tracks the events in flight, and those that were in flight when an earlier process crashed.
 type suspects struct {
-	// running has the marks of calls, each at its place; 0: no call has the place.
+	// running holds the event hash for each concurrency slot, or 0 if the slot is free.
 	running []atomic.Uint64
-	// known has each suspect as often as it was there at an end.
+	// known holds each suspect's hash once per crash.
 	known []atomic.Uint64
-	// turn is full while it is a suspect's turn. Who waits for it gets it in order.
-	turn chan struct{}
-	// alone is locked by the suspect whose turn it is: other calls do not begin.
-	alone sync.RWMutex
+	// queue is a FIFO semaphore that admits one suspect at a time.
+	queue chan struct{}
+	// exclusive is held by the admitted suspect, so that no other invocation starts.
+	exclusive sync.RWMutex
 }
 
-// newSuspects finds what an earlier process left in the folder; calls will have the places from 0.
-func newSuspects(folder string, places int) *suspects {
-	path := filepath.Join(folder, ".knative-lambda-calls")
-	left, _ := os.ReadFile(path)
-	var found []uint64
-	for ; len(left) >= 8 && len(found) < mostSuspects; left = left[8:] {
-		if mark := binary.NativeEndian.Uint64(left); mark != 0 {
-			found = append(found, mark)
+// newSuspects loads the hashes that an earlier process left in dir. Slots are numbered from 0.
+func newSuspects(dir string, slots int) *suspects {
+	path := filepath.Join(dir, ".knative-lambda-calls")
+	content, _ := os.ReadFile(path)
+	var previous []uint64
+	for ; len(content) >= 8 && len(previous) < maxSuspects; content = content[8:] {
+		if hashValue := binary.NativeEndian.Uint64(content); hashValue != 0 {
+			previous = append(previous, hashValue)
 		}
 	}
-	marks := lasting(path, places+len(found))
-	made := &suspects{running: marks[:places], known: marks[places:], turn: make(chan struct{}, 1)}
-	for index, mark := range found {
-		made.known[index].Store(mark)
+	hashes := persistentSlots(path, slots+len(previous))
+	tracker := &suspects{running: hashes[:slots], known: hashes[slots:], queue: make(chan struct{}, 1)}
+	for index, hashValue := range previous {
+		tracker.known[index].Store(hashValue)
 	}
-	if len(found) > 0 {
-		time.AfterFunc(suspicion, func() { forget(made.known) })
+	if len(previous) > 0 {
+		time.AfterFunc(suspectTTL, func() { clearHashes(tracker.known) })
 	}
-	return made
+	return tracker
 }
 
-// markOf returns the event's mark, never 0.
-func markOf(event *event) uint64 {
+// eventHash returns a nonzero hash of the event's source and ID.
+func eventHash(event *event) uint64 {
 	hash := fnv.New64a()
 	_, _ = hash.Write([]byte(event.attribute("source") + " " + event.attribute("id")))
 	return hash.Sum64() | 1
 }
 
-// await waits until the event may run; what it returns is called at the end, and lets others go on.
-func (s *suspects) await(mark uint64) (release func()) {
+// isolate waits until the event may run. Call release afterwards to unblock other events.
+func (s *suspects) isolate(hashValue uint64) (release func()) {
 	if len(s.known) == 0 {
 		return func() {}
 	}
-	ends := s.ends(mark)
-	if ends == 0 {
-		s.alone.RLock()
-		defer s.alone.RUnlock()
+	crashes := s.crashCount(hashValue)
+	if crashes == 0 {
+		s.exclusive.RLock()
+		defer s.exclusive.RUnlock()
 		return func() {}
 	}
-	time.Sleep(min(time.Duration(ends)*headStart, patience))
+	time.Sleep(min(time.Duration(crashes)*delayPerCrash, suspectDrainTimeout))
 	select {
-	case s.turn <- struct{}{}:
-	case <-time.After(longestQueue):
+	case s.queue <- struct{}{}:
+	case <-time.After(maxSuspectWait):
 		return func() {}
 	}
-	s.alone.Lock()
+	s.exclusive.Lock()
 	release = sync.OnceFunc(func() {
-		s.alone.Unlock()
-		<-s.turn
+		s.exclusive.Unlock()
+		<-s.queue
 	})
-	for began := time.Now(); time.Since(began) < patience; {
-		time.Sleep(5 * time.Millisecond) // first: a call that has just been let go on is in its place then
-		if !s.someRun() {
+	for start := time.Now(); time.Since(start) < suspectDrainTimeout; {
+		time.Sleep(5 * time.Millisecond) // sleep first, so that an invocation that was just unblocked has taken its slot
+		if !s.anyRunning() {
 			break
 		}
 	}
-	time.Sleep(sending)
-	time.AfterFunc(patience, release)
+	time.Sleep(responseFlushDelay)
+	time.AfterFunc(suspectDrainTimeout, release)
 	return release
 }
 
-// ends returns how many processes ended while the event was handled.
-func (s *suspects) ends(mark uint64) (count int) {
+// crashCount returns how many processes crashed while handling the event.
+func (s *suspects) crashCount(hashValue uint64) (count int) {
 	for index := range s.known {
-		if s.known[index].Load() == mark {
+		if s.known[index].Load() == hashValue {
 			count++
 		}
 	}
 	return count
 }
 
-func (s *suspects) someRun() bool {
-	for place := range s.running {
-		if s.running[place].Load() != 0 {
+func (s *suspects) anyRunning() bool {
+	for slot := range s.running {
+		if s.running[slot].Load() != 0 {
 			return true
 		}
 	}
 	return false
 }
 
-// begin marks the event as one whose handler runs.
-func (s *suspects) begin(place int, mark uint64) { s.running[place].Store(mark) }
+// begin marks the event as in flight.
+func (s *suspects) begin(slot int, hashValue uint64) { s.running[slot].Store(hashValue) }
 
-// end takes the mark away: the event's handler has ended, and the process has not.
-func (s *suspects) end(place int, mark uint64) {
-	s.running[place].Store(0)
+// end clears the event's hash after its handler returned without a crash.
+func (s *suspects) end(slot int, hashValue uint64) {
+	s.running[slot].Store(0)
 	for index := range s.known {
-		s.known[index].CompareAndSwap(mark, 0)
+		s.known[index].CompareAndSwap(hashValue, 0)
 	}
 }
 
-// forget takes marks away, whatever they are.
-func forget(marks []atomic.Uint64) {
-	for index := range marks {
-		marks[index].Store(0)
+// clearHashes sets all hashes to 0.
+func clearHashes(hashes []atomic.Uint64) {
+	for index := range hashes {
+		hashes[index].Store(0)
 	}
 }

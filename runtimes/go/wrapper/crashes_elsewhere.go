@@ -4,5 +4,5 @@ package wrapper
 
 import "sync/atomic"
 
-// lasting returns numbers that are lost with the process: only containers need those that are not.
-func lasting(_ string, count int) []atomic.Uint64 { return make([]atomic.Uint64, count) }
+// persistentSlots returns in-memory slots. Only containers need slots that survive a crash.
+func persistentSlots(_ string, count int) []atomic.Uint64 { return make([]atomic.Uint64, count) }

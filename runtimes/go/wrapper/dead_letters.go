@@ -9,27 +9,27 @@ import (
 	"strings"
 )
 
-// Events that a function refuses for good, in its answers, where the Broker would lose them.
+// Attaches a permanently rejected event to the response, because the Broker would otherwise lose it.
 //
-// eventing-rabbitmq's dispatcher takes such an answer for a delivery that went well, and hands it to the Broker. From
-// there it comes to the sink of dead letters, which keeps the event.
+// The eventing-rabbitmq dispatcher treats such a response as a successful delivery and publishes it to the Broker. The
+// Broker routes it to the dead-letter sink, which stores the event.
 
-// maxRefusedBytes is the longest event that an answer holds: 2 MiB as base64, which is what the automation service takes.
-const maxRefusedBytes = 3 << 19
+// maxRejectedBytes limits an attached event. It is 2 MiB in base64, the most that the control plane accepts.
+const maxRejectedBytes = 3 << 19
 
-// arrival is a request that an answer may have to hold.
-type arrival struct {
+// originalRequest is a request that may have to be attached to the response.
+type originalRequest struct {
 	header http.Header
 	body   []byte
 }
 
-// deadLetter returns the event as a member of an answer that refuses it for good, nil for any other. What is answered
-// with 500 or more is delivered again, and in the end dead-lettered. Who calls directly sees the answer.
-func (a *arrival) deadLetter(status int) []byte {
-	if a == nil || status < 400 || status >= 500 || len(a.body) > maxRefusedBytes {
+// deadLetter returns the event as a JSON member for a permanent rejection, or nil for any other response. A 5xx is
+// retried and eventually dead-lettered, and a direct caller sees the response.
+func (a *originalRequest) deadLetter(status int) []byte {
+	if a == nil || status < 400 || status >= 500 || len(a.body) > maxRejectedBytes {
 		return nil
 	}
-	if kind := a.header.Get("Ce-Type"); kind == "" || kind == directType {
+	if eventType := a.header.Get("Ce-Type"); eventType == "" || eventType == directType {
 		return nil
 	}
 	event := map[string]string{"data_base64": base64.StdEncoding.EncodeToString(a.body)}
@@ -41,7 +41,7 @@ func (a *arrival) deadLetter(status int) []byte {
 			event[strings.ToLower(name[3:])] = unquote(values[0])
 		}
 	}
-	text, _ := toJSON(event) // texts always can be
+	text, _ := toJSON(event) // cannot fail for strings
 	member := append([]byte(`,"deadLetter":{"status":`), strconv.Itoa(status)...)
 	return append(append(append(member, `,"event":`...), text...), '}')
 }

@@ -17,20 +17,20 @@ import (
 	"unicode/utf8"
 )
 
-// Requests to events: CloudEvents 1.0 over HTTP, binary and structured mode, and plain JSON. Pure but for ids.
+// Decodes requests into events: CloudEvents 1.0 over HTTP in binary and structured mode, and plain JSON. No I/O.
 //
-// A request with none of the `ce-` headers is a direct call: its body is the data, or has it as `payload` and nothing
-// else. The `io.knative.lambda.invoke.*` events wrap their data in `payload`; it is taken out, their `invocationId`,
-// `correlationId` and `metadata` (`deadlineAt`, `traceId`, `spanId`) are honoured. One that comes by the Broker is a
-// `parser.start` whose extension `invocation` says what it was.
+// A request without `ce-` headers is a direct invocation. Its body is the data, or an object whose only member is
+// `payload`. The `io.knative.lambda.invoke.*` events wrap their data in `payload`, which is unwrapped. Their
+// `invocationId`, `correlationId` and `metadata` (`deadlineAt`, `traceId`, `spanId`) are honoured. Through the Broker,
+// such an event arrives as `parser.start`, with its original attributes in the `invocation` extension.
 
 const (
-	directType   = "io.knative.lambda.invoke.sync"
-	directSource = "io.knative.lambda/direct"
-	invokePrefix = "io.knative.lambda.invoke."
-	startType    = "network.notifi.lambda.parser.start"
-	structuredAs = "application/cloudevents+json"
-	jsonData     = "application/json"
+	directType            = "io.knative.lambda.invoke.sync"
+	directSource          = "io.knative.lambda/direct"
+	invokePrefix          = "io.knative.lambda.invoke."
+	startType             = "network.notifi.lambda.parser.start"
+	structuredContentType = "application/cloudevents+json"
+	jsonData              = "application/json"
 
 	digits       = "0123456789"
 	alphanumeric = "abcdefghijklmnopqrstuvwxyz" + digits
@@ -40,50 +40,49 @@ const (
 
 var (
 	requiredNames = []string{"specversion", "id", "source", "type"}
-	nothing       = json.RawMessage("null")
-	// attributeHeaders are those that events have as a rule.
+	jsonNull      = json.RawMessage("null")
+	// attributeHeaders maps the most common headers to their attribute names.
 	attributeHeaders = map[string]string{
 		"Ce-Specversion": "specversion", "Ce-Id": "id", "Ce-Source": "source", "Ce-Type": "type",
 		"Ce-Subject": "subject", "Ce-Time": "time",
 	}
 )
 
-// invalidEvent says that the request holds no event: the sender's fault, never worth a retry.
+// invalidEvent reports that the request is not a valid event. It is a client error and is never retried.
 type invalidEvent struct {
 	message string
-	// status is that of the answer.
+	// status is the HTTP status of the response.
 	status int
 }
 
 func (e *invalidEvent) Error() string { return e.message }
 
-func refuse(format string, values ...any) error {
+func invalidEventf(format string, values ...any) error {
 	return &invalidEvent{fmt.Sprintf(format, values...), http.StatusBadRequest}
 }
 
-// byteOrderMark begins JSON that Windows' editors saved; RFC 8259 lets a reader skip it.
+// byteOrderMark starts JSON that some Windows editors save. RFC 8259 lets a parser skip it.
 var byteOrderMark = []byte("\uFEFF")
 
-// event is a decoded request. Attributes are all of its context attributes as text, extensions included.
+// event is a decoded request. attributes holds all context attributes as strings, including extensions.
 type event struct {
 	attributes map[string]string
-	// data is JSON whose syntax has not been looked at in binary mode; `null` when there is none. Bytes are a text
-	// in base64.
+	// data is JSON, or `null` if there is none. It is not validated in binary mode. Binary data is a base64 string.
 	data json.RawMessage
-	// content is what came as no JSON: a string or a []byte, else nil.
+	// content is non-JSON data as a string or []byte, or nil.
 	content any
-	// invocationID and correlationID are what an invocation event asked for, else empty.
+	// invocationID and correlationID come from an invocation event. Otherwise they are empty.
 	invocationID, correlationID string
-	// metadata is what an invocation event tells about itself: retryCount and whatever else its sender put there.
+	// metadata comes from an invocation event. It holds retryCount and any fields that the sender added.
 	metadata map[string]any
-	// deadlineAt is when the caller no longer wants the answer; zero if it did not say.
+	// deadlineAt is the caller's deadline, or zero if there is none.
 	deadlineAt time.Time
 }
 
 func (e *event) attribute(name string) string { return e.attributes[name] }
 
-// described returns what a request that is refused says of its event, as far as that could be read: it is in the log.
-func (e *event) described() *event {
+// forLogging returns the attributes that could be read from a rejected request, for the log.
+func (e *event) forLogging() *event {
 	attributes := map[string]string{}
 	if e != nil {
 		maps.Copy(attributes, e.attributes)
@@ -99,64 +98,66 @@ func decode(header http.Header, body []byte) (*event, error) {
 		contentType = jsonData // eventing-rabbitmq drops a content type that is an AMQP property
 	}
 	mediaType := mediaTypeOf(contentType)
-	if packed := header["Content-Encoding"]; packed != nil && (strings.HasPrefix(mediaType, "text/") || isJSON(mediaType)) {
-		plain, err := unpacked(body, packed[0]) // bytes reach the handler as they were sent
+	if encodings := header["Content-Encoding"]; encodings != nil && (strings.HasPrefix(mediaType, "text/") || isJSON(mediaType)) {
+		plain, err := decompress(body, encodings[0]) // binary data reaches the handler unchanged
 		if err != nil {
-			found, _ := decodeMode(header, mediaType, body)
-			return found, err
+			decoded, _ := decodeMode(header, mediaType, body)
+			return decoded, err
 		}
 		body = plain
 	}
-	found, err := decodeMode(header, mediaType, body)
+	decoded, err := decodeMode(header, mediaType, body)
 	if err != nil {
-		return found, err
+		return decoded, err
 	}
-	kind := found.attribute("type")
-	switch _, readdressed := found.attributes["invocation"]; {
-	case strings.HasPrefix(kind, invokePrefix):
-		return found, found.unwrap()
-	case kind == startType && readdressed:
-		return found, found.restore()
+	eventType := decoded.attribute("type")
+	switch _, readdressed := decoded.attributes["invocation"]; {
+	case strings.HasPrefix(eventType, invokePrefix):
+		return decoded, decoded.unwrap()
+	case eventType == startType && readdressed:
+		return decoded, decoded.restore()
 	}
-	return found, nil
+	return decoded, nil
 }
 
-// restore makes an event the call that it stands for: it had to take its function's address to get here.
+// restore recovers the original attributes of an event that was readdressed to reach this function.
 func (e *event) restore() error {
-	var said map[string]json.RawMessage
-	if json.Unmarshal([]byte(e.attributes["invocation"]), &said) != nil || said == nil {
-		return refuse("the invocation attribute must be a JSON object")
+	var fields map[string]json.RawMessage
+	if json.Unmarshal([]byte(e.attributes["invocation"]), &fields) != nil || fields == nil {
+		return invalidEventf("the invocation attribute must be a JSON object")
 	}
 	for _, name := range []string{"id", "source", "type"} {
-		if value := text(said[name]); value != "" {
+		if value := jsonString(fields[name]); value != "" {
 			e.attributes[name] = value
 		}
 	}
-	if subject, asked := said["subject"]; asked { // of an event that the function asked for; null: it had none
+	// Set for an event that the function subscribes to; null means no subject.
+	if subject, present := fields["subject"]; present {
 		delete(e.attributes, "subject")
-		if value := text(subject); value != "" {
+		if value := jsonString(subject); value != "" {
 			e.attributes["subject"] = value
 		}
 	}
-	e.invocationID = text(said["invocationId"])
-	return e.takeMetadata(said["metadata"])
+	e.invocationID = jsonString(fields["invocationId"])
+	return e.setMetadata(fields["metadata"])
 }
 
 func decodeMode(header http.Header, mediaType string, body []byte) (*event, error) {
 	switch {
-	case mediaType == structuredAs:
-		return structured(body)
+	case mediaType == structuredContentType:
+		return decodeStructured(body)
 	case strings.HasPrefix(mediaType, "application/cloudevents"):
-		return nil, refuse("content type '%s': batches are not supported; send one event per request as %s", mediaType, structuredAs)
+		return nil, invalidEventf("content type '%s': batches are not supported; send one event per request as %s",
+			mediaType, structuredContentType)
 	}
-	found, err := binaryOrPlain(header, mediaType)
+	decoded, err := decodeBinaryOrPlain(header, mediaType)
 	if err != nil {
-		return found, err
+		return decoded, err
 	}
-	if mediaType == "text/plain" && found.isDirect() && isObject(body) { // as browsers send it where code names no type
-		return found, refuse("content type 'text/plain': the body is JSON; send it as application/json")
+	if mediaType == "text/plain" && decoded.isDirect() && isObject(body) { // browsers default to text/plain
+		return decoded, invalidEventf("content type 'text/plain': the body is JSON; send it as application/json")
 	}
-	return found, found.hold(body, mediaType, header.Get("Content-Type"))
+	return decoded, decoded.setData(body, mediaType, header.Get("Content-Type"))
 }
 
 func (e *event) isDirect() bool { return e.attribute("source") == directSource }
@@ -165,8 +166,8 @@ func isObject(body []byte) bool {
 	return bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) && json.Valid(body)
 }
 
-// hold makes a body the event's data: JSON's value, a text, or the bytes of anything else.
-func (e *event) hold(body []byte, mediaType, contentType string) error {
+// setData stores a body as the event's data: JSON, text or bytes, depending on the media type.
+func (e *event) setData(body []byte, mediaType, contentType string) error {
 	isText := strings.HasPrefix(mediaType, "text/") && isBytes(mediaType)
 	switch {
 	case len(body) == 0:
@@ -176,12 +177,12 @@ func (e *event) hold(body []byte, mediaType, contentType string) error {
 			return nil
 		}
 		if !utf8.Valid(body) {
-			return refuse("the body is not JSON: it is not UTF-8")
+			return invalidEventf("the body is not JSON: it is not UTF-8")
 		}
 		e.data = body
 		return nil
 	case isText && !utf8.Valid(body):
-		text, err := textOf(body, contentType)
+		text, err := decodeCharset(body, contentType)
 		if err != nil {
 			return err
 		}
@@ -191,20 +192,20 @@ func (e *event) hold(body []byte, mediaType, contentType string) error {
 	case isBytes(mediaType):
 		e.content = body
 	default:
-		return refuse("content type '%s': the body must be JSON (application/json or %s), text (text/plain) "+
-			"or binary (application/octet-stream)", mediaType, structuredAs)
+		return invalidEventf("content type '%s': the body must be JSON (application/json or %s), text (text/plain) "+
+			"or binary (application/octet-stream)", mediaType, structuredContentType)
 	}
-	e.data, _ = json.Marshal(e.content) // texts and bytes always can be
+	e.data, _ = json.Marshal(e.content) // cannot fail for strings and bytes
 	return nil
 }
 
 func isJSON(mediaType string) bool {
 	kind, subtype, _ := strings.Cut(mediaType, "/")
-	format, isOne := strings.CutSuffix(subtype, "+json")
-	return consistsOf(kind, mediaName+"+") && (subtype == "json" || isOne && consistsOf(format, mediaName))
+	format, hasSuffix := strings.CutSuffix(subtype, "+json")
+	return consistsOf(kind, mediaName+"+") && (subtype == "json" || hasSuffix && consistsOf(format, mediaName))
 }
 
-// isBytes tells what reaches a handler as bytes; forms are refused, and so is what says no type.
+// isBytes reports whether a media type reaches the handler as bytes. Forms and missing types are rejected.
 func isBytes(mediaType string) bool {
 	kind, subtype, _ := strings.Cut(mediaType, "/")
 	return kind != "" && subtype != "" && !isFormType(mediaType)
@@ -215,7 +216,7 @@ func isFormType(mediaType string) bool {
 	return kind == "multipart" && subtype != "" || mediaType == "application/x-www-form-urlencoded"
 }
 
-// isForm says whether a request holds a form, and is no event.
+// isForm reports whether a request is a form submission and not an event.
 func isForm(header http.Header, body []byte) bool {
 	return header["Ce-Specversion"] == nil && len(body) > 0 && isFormType(mediaTypeOf(header.Get("Content-Type")))
 }
@@ -228,14 +229,14 @@ func mediaTypeOf(contentType string) string {
 	return strings.ToLower(strings.TrimSpace(mediaType))
 }
 
-func isWhole(number string) bool { return consistsOf(strings.TrimPrefix(number, "-"), digits) }
+func isInteger(number string) bool { return consistsOf(strings.TrimPrefix(number, "-"), digits) }
 
-// consistsOf says whether a text has these characters only, and at least one.
+// consistsOf reports whether text is nonempty and contains only the given characters.
 func consistsOf(text, characters string) bool {
 	return text != "" && strings.Trim(text, characters) == ""
 }
 
-// unwrap takes the payload of an invocation event for its data, if it has one.
+// unwrap replaces the data of an invocation event with its payload, if it has one.
 func (e *event) unwrap() error {
 	if first := bytes.TrimLeft(e.data, " \t\r\n"); len(first) == 0 || first[0] != '{' {
 		return nil
@@ -252,36 +253,36 @@ func (e *event) unwrap() error {
 	if string(fields["isBase64Encoded"]) == "true" {
 		raw, isBase64 := fromBase64(payload)
 		if !isBase64 {
-			return refuse("isBase64Encoded is true, but the payload is not valid base64")
+			return invalidEventf("isBase64Encoded is true, but the payload is not valid base64")
 		}
 		e.content = raw
 	}
-	e.invocationID, e.correlationID = text(fields["invocationId"]), text(fields["correlationId"])
-	return e.takeMetadata(fields["metadata"])
+	e.invocationID, e.correlationID = jsonString(fields["invocationId"]), jsonString(fields["correlationId"])
+	return e.setMetadata(fields["metadata"])
 }
 
-func (e *event) takeMetadata(raw json.RawMessage) error {
+func (e *event) setMetadata(raw json.RawMessage) error {
 	if raw == nil {
 		return nil
 	}
 	if json.Unmarshal(raw, &e.metadata) != nil {
-		return refuse("metadata must be a JSON object")
+		return invalidEventf("metadata must be a JSON object")
 	}
 	value := e.metadata["deadlineAt"]
 	if value == nil {
 		return nil
 	}
-	written, _ := value.(string)
-	at, err := time.Parse(time.RFC3339Nano, strings.ToUpper(written))
+	timestamp, _ := value.(string)
+	at, err := time.Parse(time.RFC3339Nano, strings.ToUpper(timestamp))
 	if _, offset := at.Zone(); err != nil || offset%86400 != offset {
 		const allowed = "expected an RFC 3339 timestamp, such as 2026-01-31T12:00:00Z"
-		return refuse("metadata.deadlineAt is '%.40v'; %s", value, allowed)
+		return invalidEventf("metadata.deadlineAt is '%.40v'; %s", value, allowed)
 	}
 	e.deadlineAt = at
 	return nil
 }
 
-// traceparent returns the trace that the metadata names, empty if none.
+// traceparent returns the trace context from the metadata, or "" if there is none.
 func (e *event) traceparent() string {
 	traceID, _ := e.metadata["traceId"].(string)
 	spanID, _ := e.metadata["spanId"].(string)
@@ -291,8 +292,8 @@ func (e *event) traceparent() string {
 	return "00-" + traceID + "-" + spanID + "-01"
 }
 
-// text returns a JSON text's value, empty if it is none.
-func text(raw json.RawMessage) string {
+// jsonString returns the value of a JSON string, or "" for any other JSON.
+func jsonString(raw json.RawMessage) string {
 	var value string
 	if json.Unmarshal(raw, &value) != nil {
 		return ""
@@ -300,14 +301,14 @@ func text(raw json.RawMessage) string {
 	return value
 }
 
-func binaryOrPlain(header http.Header, mediaType string) (*event, error) {
+func decodeBinaryOrPlain(header http.Header, mediaType string) (*event, error) {
 	attributes := make(map[string]string, 8)
 	for name, values := range header {
 		if len(name) <= 3 || name[:3] != "Ce-" {
 			continue
 		}
-		attribute, usual := attributeHeaders[name]
-		if !usual {
+		attribute, isCommon := attributeHeaders[name]
+		if !isCommon {
 			attribute = strings.ToLower(name[3:])
 		}
 		attributes[attribute] = unquote(values[0])
@@ -316,47 +317,47 @@ func binaryOrPlain(header http.Header, mediaType string) (*event, error) {
 		attributes["specversion"], attributes["id"] = "1.0", newID()
 		attributes["source"], attributes["type"] = directSource, directType
 		attributes["datacontenttype"] = cmp.Or(mediaType, jsonData)
-		return &event{attributes: attributes, data: nothing}, nil
+		return &event{attributes: attributes, data: jsonNull}, nil
 	}
 	if mediaType != "" {
 		attributes["datacontenttype"] = mediaType
 	}
-	return &event{attributes: attributes, data: nothing}, check(attributes, "the header ce-")
+	return &event{attributes: attributes, data: jsonNull}, validateAttributes(attributes, "the header ce-")
 }
 
-func structured(body []byte) (*event, error) {
+func decodeStructured(body []byte) (*event, error) {
 	body = bytes.TrimPrefix(body, byteOrderMark)
 	if !utf8.Valid(body) {
-		return nil, refuse("the body is not JSON: it is not UTF-8")
+		return nil, invalidEventf("the body is not JSON: it is not UTF-8")
 	}
 	var document map[string]json.RawMessage
 	if err := json.Unmarshal(body, &document); err != nil && len(body) > 0 && !json.Valid(body) {
 		return nil, notJSON(err)
 	}
 	if document == nil {
-		return nil, refuse("a structured event must be a JSON object")
+		return nil, invalidEventf("a structured event must be a JSON object")
 	}
-	data, encoded := take(document, "data"), take(document, "data_base64")
-	attributes, err := texts(document)
+	data, encoded := popMember(document, "data"), popMember(document, "data_base64")
+	attributes, err := stringifyAttributes(document)
 	if err == nil {
-		err = check(attributes, "the attribute ")
+		err = validateAttributes(attributes, "the attribute ")
 	}
-	found := &event{attributes: attributes, data: nothing}
+	decoded := &event{attributes: attributes, data: jsonNull}
 	switch {
 	case err != nil:
-		return found, err
+		return decoded, err
 	case data != nil && encoded != nil:
-		return found, refuse("data and data_base64 are mutually exclusive")
+		return decoded, invalidEventf("data and data_base64 are mutually exclusive")
 	case encoded != nil:
-		return found, found.holdBase64(encoded)
+		return decoded, decoded.setBase64Data(encoded)
 	case data != nil:
-		found.data = data
+		decoded.data = data
 	}
-	return found, nil
+	return decoded, nil
 }
 
-// take removes a member and returns it; null counts as absent.
-func take(document map[string]json.RawMessage, name string) json.RawMessage {
+// popMember removes a member and returns it. null counts as absent.
+func popMember(document map[string]json.RawMessage, name string) json.RawMessage {
 	value := document[name]
 	delete(document, name)
 	if string(value) == "null" {
@@ -365,82 +366,82 @@ func take(document map[string]json.RawMessage, name string) json.RawMessage {
 	return value
 }
 
-func texts(document map[string]json.RawMessage) (found map[string]string, err error) {
-	found = make(map[string]string, len(document))
+func stringifyAttributes(document map[string]json.RawMessage) (attributes map[string]string, err error) {
+	attributes = make(map[string]string, len(document))
 	for name, raw := range document {
 		token := string(raw)
 		switch {
 		case token == "null":
 		case raw[0] == '"':
-			found[name] = text(raw)
-		case token == "true" || token == "false" || isWhole(token):
-			found[name] = token
+			attributes[name] = jsonString(raw)
+		case token == "true" || token == "false" || isInteger(token):
+			attributes[name] = token
 		default:
-			err = refuse("the attribute '%s' must be a string, an integer or a boolean", name)
+			err = invalidEventf("the attribute '%s' must be a string, an integer or a boolean", name)
 		}
 	}
-	return found, err
+	return attributes, err
 }
 
-// check refuses attributes that are not an event's, and adds the type of data that JSON events may leave out.
-func check(attributes map[string]string, place string) error {
+// validateAttributes rejects invalid attributes and defaults datacontenttype to JSON.
+func validateAttributes(attributes map[string]string, prefix string) error {
 	var problems []string
 	for _, name := range requiredNames {
 		if attributes[name] == "" {
-			problems = append(problems, place+name+" is missing or empty")
+			problems = append(problems, prefix+name+" is missing or empty")
 		}
 	}
 	if version := attributes["specversion"]; version != "" && version != "1.0" {
 		problems = append(problems, fmt.Sprintf("specversion is '%.20s'; only 1.0 is supported", version))
 	}
-	var strange []string
+	var nameProblems []string
 	for name := range attributes {
 		if name == "data" {
-			strange = append(strange, place+"data is not allowed; send the data in the body")
+			nameProblems = append(nameProblems, prefix+"data is not allowed; send the data in the body")
 		} else if !isAttributeName(name) {
-			strange = append(strange, fmt.Sprintf("'%.80s' is not a valid attribute name (use a-z and 0-9)", name))
+			nameProblems = append(nameProblems, fmt.Sprintf("'%.80s' is not a valid attribute name (use a-z and 0-9)", name))
 		}
 	}
-	slices.Sort(strange)
-	if problems = append(problems, strange...); problems != nil {
-		return refuse("%s", strings.Join(problems, "; "))
+	slices.Sort(nameProblems)
+	if problems = append(problems, nameProblems...); problems != nil {
+		return invalidEventf("%s", strings.Join(problems, "; "))
 	}
-	if _, told := attributes["datacontenttype"]; !told {
+	if _, present := attributes["datacontenttype"]; !present {
 		attributes["datacontenttype"] = jsonData
 	}
 	return nil
 }
 
 func isAttributeName(name string) bool {
-	switch name { // what every event has: spares the search
+	switch name { // fast path for common attributes
 	case "specversion", "id", "source", "type", "datacontenttype", "subject", "time":
 		return true
 	}
 	return len(name) <= 64 && consistsOf(name, alphanumeric)
 }
 
-func (e *event) holdBase64(encoded json.RawMessage) error {
+func (e *event) setBase64Data(encoded json.RawMessage) error {
 	contentType := e.attribute("datacontenttype")
 	raw, isBase64 := fromBase64(encoded)
 	if !isBase64 {
-		return refuse("data_base64 is not valid base64")
+		return invalidEventf("data_base64 is not valid base64")
 	}
-	return e.hold(raw, mediaTypeOf(contentType), contentType)
+	return e.setData(raw, mediaTypeOf(contentType), contentType)
 }
 
-// fromBase64 decodes a JSON text, in which Go's library would skip line ends.
+// fromBase64 decodes a JSON string. Unlike the standard library, it rejects line breaks.
 func fromBase64(encoded json.RawMessage) (raw []byte, valid bool) {
-	written := text(encoded)
-	raw, err := base64.StdEncoding.DecodeString(written)
-	return raw, err == nil && encoded[0] == '"' && !strings.ContainsAny(written, "\r\n")
+	base64Text := jsonString(encoded)
+	raw, err := base64.StdEncoding.DecodeString(base64Text)
+	return raw, err == nil && encoded[0] == '"' && !strings.ContainsAny(base64Text, "\r\n")
 }
 
 func notJSON(err error) error {
-	return refuse("the body is not JSON: %v", err)
+	return invalidEventf("the body is not JSON: %v", err)
 }
 
-// unquote returns the text of an attribute: percent-encoded, or UTF-8 as it is.
-// The binding wants the first, and Knative sends the second. Anything else is latin-1. All may stand in double quotes.
+// unquote decodes an attribute from a header. The HTTP binding requires percent-encoding, but Knative sends raw UTF-8.
+// Anything else is read as Latin-1. The value may be in double quotes.
 func unquote(value string) string {
 	value = unescape(value)
 	if utf8.ValidString(value) && !strings.Contains(value, "%") {
@@ -463,7 +464,7 @@ func unquote(value string) string {
 	return raw.String()
 }
 
-// unescape takes the double quotes off a text, and the backslashes in it; any other text stays as it is.
+// unescape removes the quotes and backslashes from a quoted string. Other strings are returned unchanged.
 func unescape(value string) string {
 	if len(value) < 2 || value[0] != '"' || value[len(value)-1] != '"' {
 		return value

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// keptBytes is how much of an answer waits for its end, so that it is sent with its length.
-	keptBytes = 32 << 10
-	// headBytes are enough for the head of a usual answer.
+	// responseBufferBytes is how much of a response is buffered, so that it can be sent with a Content-Length.
+	responseBufferBytes = 32 << 10
+	// headBytes is enough for the status line and headers of a typical response.
 	headBytes = 256
-	// callerLook is how late a handler that streams hears that its caller has gone.
-	callerLook = 250 * time.Millisecond
+	// disconnectPollInterval is how often a streaming response checks whether the client has disconnected.
+	disconnectPollInterval = 250 * time.Millisecond
 )
 
 var (
@@ -27,38 +27,38 @@ var (
 	errLength = errors.New("the length of the response body does not match Content-Length")
 )
 
-// framingHeaders are the server's own.
+// framingHeaders are set by the server, not by the application.
 var framingHeaders = map[string]bool{"Connection": true, "Content-Length": true, "Keep-Alive": true, "Transfer-Encoding": true}
 
-// exchange is a request of the web with its answer, which is sent piece by piece as an application makes it. It is the
-// application's http.ResponseWriter. Without a peer the answer is kept, as for an event.
+// exchange is a web request and its response, which is streamed as the application writes it. It is the application's
+// http.ResponseWriter. Without a peer, as for an event, the response is buffered.
 type exchange struct {
 	request *request
-	// call ends when the time is over; cancel ends the context of the application's request.
+	// call is cancelled at the deadline. cancel cancels the context of the application's request.
 	call   context.Context
 	cancel func()
 	header http.Header
-	// head is the header as it was when the status was said; nil before.
+	// head is a snapshot of header from when the status was set. It is nil before that.
 	head http.Header
 	body []byte
-	// length is what its Content-Length says, -1 if it has none; written is how much of that was sent.
+	// length is the Content-Length, or -1 if there is none. written counts the bytes sent.
 	length, written  int64
 	hasBody, chunked bool
 	watching         sync.WaitGroup
-	// lock is for the fields below, which another goroutine reads when the time is over.
+	// lock guards the fields below, which another goroutine reads on timeout.
 	lock                 sync.Mutex
 	status               int
 	begun, ended, broken bool
 }
 
-func newExchange(request *request, c *call) *exchange {
+func newExchange(request *request, c *invocation) *exchange {
 	return &exchange{request: request, call: c, cancel: func() {}, header: http.Header{}}
 }
 
 // Header implements http.ResponseWriter.
 func (e *exchange) Header() http.Header { return e.header }
 
-// WriteHeader implements http.ResponseWriter; answers before the final one are left out.
+// WriteHeader implements http.ResponseWriter. It ignores 1xx responses.
 func (e *exchange) WriteHeader(status int) {
 	if e.head != nil || status >= 100 && status < 200 {
 		return
@@ -75,24 +75,24 @@ func (e *exchange) WriteHeader(status int) {
 }
 
 // Write implements http.ResponseWriter.
-func (e *exchange) Write(piece []byte) (int, error) {
+func (e *exchange) Write(chunk []byte) (int, error) {
 	e.WriteHeader(http.StatusOK)
-	e.body = append(e.body, piece...)
-	if len(e.body) > keptBytes {
+	e.body = append(e.body, chunk...)
+	if len(e.body) > responseBufferBytes {
 		if err := e.FlushError(); err != nil {
 			return 0, err
 		}
 	}
-	return len(piece), nil
+	return len(chunk), nil
 }
 
 // Flush implements http.Flusher.
 func (e *exchange) Flush() { _ = e.FlushError() }
 
-// FlushError sends what was written; http.ResponseController looks for it.
+// FlushError sends the buffered data. http.ResponseController calls it.
 func (e *exchange) FlushError() error { return e.send(false) }
 
-// end sends the rest. A caller who has gone is no error.
+// end sends the rest of the response. A disconnected client is not an error.
 func (e *exchange) end() error {
 	if err := e.send(true); !errors.Is(err, errBroken) {
 		return err
@@ -100,17 +100,17 @@ func (e *exchange) end() error {
 	return nil
 }
 
-// takeAway lets the application send nothing more, from any goroutine, and returns how far the answer has come.
-func (e *exchange) takeAway() (status int, begun, whole bool) {
+// abort blocks further writes and returns the progress of the response. It is safe for concurrent use.
+func (e *exchange) abort() (status int, begun, complete bool) {
 	e.lock.Lock()
 	defer e.lock.Unlock()
-	whole, e.broken = e.ended && !e.broken, true
-	return e.status, e.begun, whole
+	complete, e.broken = e.ended && !e.broken, true
+	return e.status, e.begun, complete
 }
 
-func (e *exchange) send(last bool) error {
+func (e *exchange) send(isFinal bool) error {
 	e.WriteHeader(http.StatusOK)
-	if _, said := e.head["Content-Type"]; !said && !e.begun && len(e.body) > 0 {
+	if _, declared := e.head["Content-Type"]; !declared && !e.begun && len(e.body) > 0 {
 		e.head.Set("Content-Type", http.DetectContentType(e.body))
 	}
 	peer := e.request.peer
@@ -119,35 +119,35 @@ func (e *exchange) send(last bool) error {
 	}
 	var head []byte
 	if !e.begun {
-		head = e.framedHead(last)
+		head = e.buildHead(isFinal)
 	}
-	whole, err := e.framed(head, last)
+	framed, err := e.frame(head, isFinal)
 	if err != nil {
 		return err
 	}
 	e.lock.Lock()
 	e.broken = e.broken || e.call.Err() != nil
 	broken := e.broken
-	e.begun, e.ended = e.begun || !broken, last
+	e.begun, e.ended = e.begun || !broken, isFinal
 	e.lock.Unlock()
 	if !broken {
-		peer.extendWriting()
-		_, err = peer.TCPConn.Write(whole)
+		peer.extendWriteDeadline()
+		_, err = peer.TCPConn.Write(framed)
 	}
 	if broken || err != nil {
-		e.takeAway()
+		e.abort()
 		e.cancel()
 		return errBroken
 	}
-	if head != nil && !last {
-		e.watch(peer)
+	if head != nil && !isFinal {
+		e.watchDisconnect(peer)
 	}
 	return nil
 }
 
-// watch ends the request's context when the caller of a stream has gone. It reads from the connection, so the next request
-// has to wait for `watching`.
-func (e *exchange) watch(peer *connection) {
+// watchDisconnect cancels the request's context when the client of a stream disconnects. It reads from the connection,
+// so the next request must wait for `watching`.
+func (e *exchange) watchDisconnect(peer *connection) {
 	ended, cancel := e.request.head.Context().Done(), e.cancel
 	e.watching.Add(1)
 	go func() {
@@ -156,8 +156,8 @@ func (e *exchange) watch(peer *connection) {
 			select {
 			case <-ended:
 				return
-			case <-time.After(callerLook):
-				if peer.gone() {
+			case <-time.After(disconnectPollInterval):
+				if peer.isDisconnected() {
 					cancel()
 				}
 			}
@@ -165,12 +165,12 @@ func (e *exchange) watch(peer *connection) {
 	}()
 }
 
-// framedHead returns the head; last says that the body is whole.
-func (e *exchange) framedHead(last bool) []byte {
+// buildHead returns the status line and headers. isFinal is true if the body is complete.
+func (e *exchange) buildHead(isFinal bool) []byte {
 	filterHeaders(e.head, e.request.admitted)
 	e.length = -1
-	if said := e.head["Content-Length"]; len(said) > 0 {
-		if length, err := strconv.ParseInt(said[0], 10, 64); err == nil && length >= 0 {
+	if declared := e.head["Content-Length"]; len(declared) > 0 {
+		if length, err := strconv.ParseInt(declared[0], 10, 64); err == nil && length >= 0 {
 			e.length = length
 		}
 	}
@@ -179,9 +179,9 @@ func (e *exchange) framedHead(last bool) []byte {
 	case e.length >= 0:
 		head.set("Content-Length", strconv.FormatInt(e.length, 10))
 	case !e.hasBody:
-	case last:
+	case isFinal:
 		head.set("Content-Length", strconv.Itoa(len(e.body)))
-	case !e.request.last: // else the end of the connection is that of the body: HTTP/1.0 has no chunks
+	case !e.request.last: // otherwise closing the connection ends the body, because HTTP/1.0 has no chunks
 		e.chunked = true
 		head.set("Transfer-Encoding", "chunked")
 	}
@@ -189,32 +189,32 @@ func (e *exchange) framedHead(last bool) []byte {
 		head.set("Connection", "close")
 	}
 	if len(e.head["Date"]) == 0 {
-		head.set("Date", date(time.Now()))
+		head.set("Date", dateHeader(time.Now()))
 	}
-	whole := bytes.NewBuffer(head.header)
-	_ = e.head.WriteSubset(whole, framingHeaders) // which leaves out what would break the framing
-	return append(whole.Bytes(), "\r\n"...)
+	buffer := bytes.NewBuffer(head.header)
+	_ = e.head.WriteSubset(buffer, framingHeaders) // omits headers that would break the framing
+	return append(buffer.Bytes(), "\r\n"...)
 }
 
-// framed takes what was written, and returns it behind the bytes given.
-func (e *exchange) framed(before []byte, last bool) ([]byte, error) {
-	piece := e.body
+// frame appends the buffered body to frameBytes and clears the buffer.
+func (e *exchange) frame(frameBytes []byte, isFinal bool) ([]byte, error) {
+	chunk := e.body
 	e.body = e.body[:0]
 	switch {
 	case !e.hasBody:
-		return before, nil
+		return frameBytes, nil
 	case e.chunked:
-		if len(piece) > 0 {
-			before = fmt.Appendf(before, "%x\r\n%s\r\n", len(piece), piece)
+		if len(chunk) > 0 {
+			frameBytes = fmt.Appendf(frameBytes, "%x\r\n%s\r\n", len(chunk), chunk)
 		}
-		if last {
-			before = append(before, "0\r\n\r\n"...)
+		if isFinal {
+			frameBytes = append(frameBytes, "0\r\n\r\n"...)
 		}
-		return before, nil
+		return frameBytes, nil
 	}
-	e.written += int64(len(piece))
-	if e.length >= 0 && (e.written > e.length || last && e.written < e.length) {
+	e.written += int64(len(chunk))
+	if e.length >= 0 && (e.written > e.length || isFinal && e.written < e.length) {
 		return nil, errLength
 	}
-	return append(before, piece...), nil
+	return append(frameBytes, chunk...), nil
 }

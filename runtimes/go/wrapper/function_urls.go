@@ -13,16 +13,16 @@ import (
 	"unicode/utf8"
 )
 
-// Requests as the events of AWS Lambda's function URLs, version 2.0, and results as their answers.
+// Converts requests to AWS Lambda function URL events (version 2.0), and handler results to responses.
 //
 // https://docs.aws.amazon.com/lambda/latest/dg/urls-invocation.html
 
 const defaultRoute = "$default"
 
-var errNoAnswer = errors.New("the handler returned an invalid HTTP response: " +
+var errInvalidResponse = errors.New("the handler returned an invalid HTTP response: " +
 	"statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string")
 
-// isText says whether a body is a text; others are base64 in JSON, and so are forms, as at AWS.
+// isText reports whether a body is text. As on AWS, other bodies, including forms, are base64-encoded.
 func isText(contentType string, body []byte) bool {
 	kind, _, _ := strings.Cut(strings.ToLower(contentType), ";")
 	switch strings.TrimSpace(kind[strings.LastIndexAny(kind, "/+")+1:]) {
@@ -33,7 +33,7 @@ func isText(contentType string, body []byte) bool {
 }
 
 // urlEvent returns the data of the event for a request.
-func urlEvent(request *request, c *call) []byte {
+func urlEvent(request *request, c *invocation) []byte {
 	head, now := request.head, time.Now().UTC()
 	headers := map[string]string{"host": head.Host}
 	for name, values := range head.Header {
@@ -41,9 +41,9 @@ func urlEvent(request *request, c *call) []byte {
 	}
 	delete(headers, "cookie")
 	prefix, _, _ := strings.Cut(head.Host, ".")
-	source, _, _ := net.SplitHostPort(request.remote())
+	source, _, _ := net.SplitHostPort(request.remoteAddress())
 	isEncoded := len(request.body) > 0 && !isText(headers["content-type"], request.body)
-	made := map[string]any{
+	urlRequest := map[string]any{
 		"version": "2.0", "routeKey": defaultRoute, "rawPath": request.rawPath(), "rawQueryString": head.URL.RawQuery,
 		"headers": headers, "isBase64Encoded": isEncoded,
 		"requestContext": map[string]any{
@@ -60,26 +60,26 @@ func urlEvent(request *request, c *call) []byte {
 	for cookie := range strings.SplitSeq(head.Header.Get("Cookie"), ";") {
 		if cookie = strings.TrimSpace(cookie); cookie != "" {
 			cookies = append(cookies, cookie)
-			made["cookies"] = cookies
+			urlRequest["cookies"] = cookies
 		}
 	}
 	query := map[string]string{}
 	for name, values := range head.URL.Query() {
 		query[name] = strings.Join(values, ",")
-		made["queryStringParameters"] = query
+		urlRequest["queryStringParameters"] = query
 	}
 	if isEncoded {
-		made["body"] = request.body
+		urlRequest["body"] = request.body
 	} else if len(request.body) > 0 {
-		made["body"] = string(request.body)
+		urlRequest["body"] = string(request.body)
 	}
-	data, _ := toJSON(made) // all of it is JSON
+	data, _ := toJSON(urlRequest) // cannot fail for these types
 	return data
 }
 
-// answerWith answers with a handler's result, which is JSON; the error says that it describes no answer.
-func (e *exchange) answerWith(result []byte) error {
-	var said struct {
+// writeResult sends a handler's JSON result as the response. It fails if the result is not a valid response.
+func (e *exchange) writeResult(result []byte) error {
+	var resp struct {
 		StatusCode      int
 		Headers         map[string]json.RawMessage
 		Cookies         []json.RawMessage
@@ -88,24 +88,24 @@ func (e *exchange) answerWith(result []byte) error {
 	}
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(result, &fields) != nil || fields["statusCode"] == nil {
-		said.StatusCode, said.Body = 200, result
-	} else if json.Unmarshal(result, &said) != nil || said.StatusCode < 200 || said.StatusCode > 599 {
-		return errNoAnswer
-	} else if string(said.Body) == "null" {
-		said.Body = nil
+		resp.StatusCode, resp.Body = 200, result
+	} else if json.Unmarshal(result, &resp) != nil || resp.StatusCode < 200 || resp.StatusCode > 599 {
+		return errInvalidResponse
+	} else if string(resp.Body) == "null" {
+		resp.Body = nil
 	}
-	body := []byte(plainText(said.Body))
-	if said.IsBase64Encoded {
+	body := []byte(plainText(resp.Body))
+	if resp.IsBase64Encoded {
 		var err error
 		if body, err = base64.StdEncoding.AppendDecode(nil, body); err != nil {
 			return errors.New("isBase64Encoded is true, but the response body is not valid base64")
 		}
 	}
 	e.header.Set("Content-Type", jsonData)
-	for name, value := range said.Headers {
+	for name, value := range resp.Headers {
 		e.header.Set(name, plainText(value))
 	}
-	for _, cookie := range said.Cookies {
+	for _, cookie := range resp.Cookies {
 		e.header.Add("Set-Cookie", plainText(cookie))
 	}
 	e.header.Del("Content-Length")
@@ -114,15 +114,15 @@ func (e *exchange) answerWith(result []byte) error {
 			return fmt.Errorf("the response header %q contains an invalid character", name)
 		}
 	}
-	e.WriteHeader(said.StatusCode)
+	e.WriteHeader(resp.StatusCode)
 	e.body = body
 	return e.end()
 }
 
-// plainText returns a text of JSON without its quotes, and any other value as it is.
+// plainText returns the value of a JSON string, or any other JSON unchanged.
 func plainText(value json.RawMessage) string {
 	if len(value) > 0 && value[0] == '"' {
-		return text(value)
+		return jsonString(value)
 	}
 	return string(value)
 }

@@ -12,18 +12,18 @@ import (
 	"strings"
 )
 
-// Fitting the parser's function. The rule, in full:
+// Adapts the user's handler to the wrapper. The rules are:
 //
-//  1. It takes the event, the context, both in either order, or nothing.
-//  2. The event's data is decoded into the argument's type, whatever it is: map[string]any, a struct, a slice, string,
-//     any, json.RawMessage. An event without data leaves it zero, but for a map, which is empty. A []byte gets a text
-//     decoded from base64, as encoding/json has it, and anything else as its JSON.
-//  3. The CloudEvents SDK's type for events gets the whole event instead. So does a struct that has fields for `source`,
-//     `type` and `data` (by JSON name), unless the data has all three itself. With HANDLER_EVENT `mixed`, or without it, it
-//     always does, and so does any type named Event that decodes itself: functions from before that variable rely on it.
-//  4. It returns a result, an error, both (the error last) or nothing.
+//  1. The handler accepts the event, the context, both in either order, or nothing.
+//  2. The event's data is decoded into the argument's type: map[string]any, a struct, a slice, string, any or
+//     json.RawMessage. Without data the argument is the zero value, or an empty map. A []byte receives a string
+//     decoded from base64, as in encoding/json, and any other value as JSON.
+//  3. The CloudEvents SDK's event type receives the full event instead. So does a struct with the JSON fields `source`,
+//     `type` and `data`, unless the data itself has all three. If HANDLER_EVENT is `mixed` or unset, such a struct always
+//     receives the full event, as does any json.Unmarshaler named Event. Functions older than that variable rely on this.
+//  4. The handler returns a result, an error, both (the error last) or nothing.
 
-const shapes = "write `func Handler(event map[string]any) (map[string]any, error)` " +
+const signatureHint = "write `func Handler(event map[string]any) (map[string]any, error)` " +
 	"or `func Handler(ctx context.Context, event T) (R, error)`"
 
 var (
@@ -34,11 +34,11 @@ var (
 	cloudEventType  = reflect.TypeFor[cloudEvent]()
 )
 
-// function calls a parser: the first step decodes the event and returns an *invalidEvent or *mismatch, the second,
-// which it returns, runs the parser.
-type function func(*call) (func() (any, error), error)
+// function invokes a handler in two steps. It decodes the event, which can fail with *invalidEvent or *mismatch. It
+// then returns a closure that runs the handler.
+type function func(*invocation) (func() (any, error), error)
 
-// cloudEvent is what the events of the CloudEvents SDK can do, in all of its versions.
+// cloudEvent matches the event type of every version of the CloudEvents SDK.
 type cloudEvent interface {
 	json.Unmarshaler
 	SpecVersion() string
@@ -46,86 +46,86 @@ type cloudEvent interface {
 	Type() string
 }
 
-// fit turns the parser's function into one that takes a call; mixed is settings.mixedEvent.
-func fit(handler any, mixed bool) (function, error) {
+// adaptHandler converts the user's handler to a function. mixed is settings.mixedEvent.
+func adaptHandler(handler any, mixed bool) (function, error) {
 	switch simple := handler.(type) {
 	case func(map[string]any) (map[string]any, error):
-		return fitSimple(simple), nil
+		return adaptSimple(simple), nil
 	case func(any) (map[string]any, error):
-		return fitSimple(simple), nil
+		return adaptSimple(simple), nil
 	}
 	value := reflect.ValueOf(handler)
 	if value.Kind() != reflect.Func {
-		return nil, fmt.Errorf("is a %T, not a function: %s", handler, shapes)
+		return nil, fmt.Errorf("is a %T, not a function: %s", handler, signatureHint)
 	}
-	kind := value.Type()
-	at, problem := eventPosition(kind)
+	typ := value.Type()
+	eventIndex, problem := eventPosition(typ)
 	if problem == "" {
-		problem = resultsProblem(kind)
+		problem = resultsProblem(typ)
 	}
 	if problem != "" {
-		return nil, fmt.Errorf("%s: %s", problem, shapes)
+		return nil, fmt.Errorf("%s: %s", problem, signatureHint)
 	}
-	decode := dataInto
+	decode := decodeData
 	switch {
-	case at < 0:
-	case isCloudEvent(kind.In(at)), mixed && decodesItself(kind.In(at)), mixed && resemblesEvent(kind.In(at)):
-		decode = wholeInto
-	case resemblesEvent(kind.In(at)):
-		decode = eitherInto
+	case eventIndex < 0:
+	case isCloudEvent(typ.In(eventIndex)), mixed && isUnmarshalerEvent(typ.In(eventIndex)), mixed && resemblesEvent(typ.In(eventIndex)):
+		decode = decodeFullEvent
+	case resemblesEvent(typ.In(eventIndex)):
+		decode = decodeDataOrEvent
 	}
-	return func(c *call) (func() (any, error), error) {
-		arguments := make([]reflect.Value, kind.NumIn())
+	return func(c *invocation) (func() (any, error), error) {
+		arguments := make([]reflect.Value, typ.NumIn())
 		for index := range arguments {
-			if index != at {
+			if index != eventIndex {
 				arguments[index] = reflect.ValueOf(c)
 				continue
 			}
-			argument := reflect.New(kind.In(at))
+			argument := reflect.New(typ.In(eventIndex))
 			if err := decode(c.event, argument.Interface()); err != nil {
 				return nil, err
 			}
-			arguments[at] = argument.Elem()
+			arguments[eventIndex] = argument.Elem()
 		}
-		return func() (any, error) { return results(value.Call(arguments)) }, nil
+		return func() (any, error) { return splitResults(value.Call(arguments)) }, nil
 	}, nil
 }
 
-// fitSimple spares the usual forms reflection.
-func fitSimple[T any](handler func(T) (map[string]any, error)) function {
-	return func(c *call) (func() (any, error), error) {
+// adaptSimple avoids reflection for the most common signatures.
+func adaptSimple[T any](handler func(T) (map[string]any, error)) function {
+	return func(c *invocation) (func() (any, error), error) {
 		var data T
-		err := dataInto(c.event, &data)
+		err := decodeData(c.event, &data)
 		return func() (any, error) { return handler(data) }, err
 	}
 }
 
-// eventPosition returns which argument is the event, -1 if none is.
-func eventPosition(kind reflect.Type) (at int, problem string) {
+// eventPosition returns the index of the event argument, or -1 if there is none.
+func eventPosition(typ reflect.Type) (eventIndex int, problem string) {
 	switch {
-	case kind.IsVariadic():
+	case typ.IsVariadic():
 		return 0, "is variadic"
-	case kind.NumIn() == 0, kind.NumIn() == 1 && kind.In(0) == contextType:
+	case typ.NumIn() == 0, typ.NumIn() == 1 && typ.In(0) == contextType:
 		return -1, ""
-	case kind.NumIn() == 1:
+	case typ.NumIn() == 1:
 		return 0, ""
-	case kind.NumIn() == 2 && kind.In(0) == contextType:
+	case typ.NumIn() == 2 && typ.In(0) == contextType:
 		return 1, ""
-	case kind.NumIn() == 2 && kind.In(1) == contextType:
+	case typ.NumIn() == 2 && typ.In(1) == contextType:
 		return 0, ""
 	}
-	return 0, fmt.Sprintf("takes %d arguments; it must accept (event) or (context, event)", kind.NumIn())
+	return 0, fmt.Sprintf("takes %d arguments; it must accept (event) or (context, event)", typ.NumIn())
 }
 
-func resultsProblem(kind reflect.Type) string {
-	count := kind.NumOut()
-	if count > 2 || (count == 2 && kind.Out(1) != errorType) {
+func resultsProblem(typ reflect.Type) string {
+	count := typ.NumOut()
+	if count > 2 || (count == 2 && typ.Out(1) != errorType) {
 		return fmt.Sprintf("returns %d values; it must return a result and an error, one of them, or nothing", count)
 	}
 	return ""
 }
 
-func results(values []reflect.Value) (any, error) {
+func splitResults(values []reflect.Value) (any, error) {
 	var result any
 	for _, value := range values {
 		if value.Type() == errorType {
@@ -137,7 +137,7 @@ func results(values []reflect.Value) (any, error) {
 	return result, nil
 }
 
-func dataInto(event *event, target any) error {
+func decodeData(event *event, target any) error {
 	if event.content != nil {
 		switch target := target.(type) {
 		case *any:
@@ -169,25 +169,25 @@ func dataInto(event *event, target any) error {
 	return nil
 }
 
-// eitherInto decodes the whole event, or data that is like one.
-func eitherInto(event *event, target any) error {
+// decodeDataOrEvent decodes the data if it looks like an event, and the full event otherwise.
+func decodeDataOrEvent(event *event, target any) error {
 	var names struct{ Source, Type, Data json.RawMessage }
 	if json.Unmarshal(event.data, &names) == nil && names.Source != nil && names.Type != nil && names.Data != nil {
-		return dataInto(event, target)
+		return decodeData(event, target)
 	}
-	return wholeInto(event, target)
+	return decodeFullEvent(event, target)
 }
 
-func wholeInto(event *event, target any) error {
+func decodeFullEvent(event *event, target any) error {
 	if !json.Valid(event.data) {
-		return refuse("the body is not JSON")
+		return invalidEventf("the body is not JSON")
 	}
 	document := make(map[string]any, len(event.attributes)+1)
 	for name, value := range event.attributes {
 		document[name] = value
 	}
 	name := "data"
-	if _, isBytes := event.content.([]byte); isBytes && decodesItself(reflect.TypeOf(target).Elem()) {
+	if _, isBytes := event.content.([]byte); isBytes && isUnmarshalerEvent(reflect.TypeOf(target).Elem()) {
 		name = "data_base64"
 	}
 	document[name] = event.data
@@ -201,34 +201,34 @@ func wholeInto(event *event, target any) error {
 	return nil
 }
 
-// isCloudEvent tells the events of the CloudEvents SDK, and pointers to them.
-func isCloudEvent(kind reflect.Type) bool {
-	return kind.Implements(cloudEventType) || reflect.PointerTo(kind).Implements(cloudEventType)
+// isCloudEvent reports whether typ is the CloudEvents SDK's event type or a pointer to it.
+func isCloudEvent(typ reflect.Type) bool {
+	return typ.Implements(cloudEventType) || reflect.PointerTo(typ).Implements(cloudEventType)
 }
 
-func resemblesEvent(kind reflect.Type) bool {
-	if kind.Kind() == reflect.Pointer {
-		kind = kind.Elem()
+func resemblesEvent(typ reflect.Type) bool {
+	if typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
 	}
-	if kind.Kind() != reflect.Struct {
+	if typ.Kind() != reflect.Struct {
 		return false
 	}
-	found := map[string]bool{}
-	for index := range kind.NumField() {
-		field := kind.Field(index)
+	fieldNames := map[string]bool{}
+	for index := range typ.NumField() {
+		field := typ.Field(index)
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		if name == "" {
 			name = field.Name
 		}
-		found[strings.ToLower(name)] = true
+		fieldNames[strings.ToLower(name)] = true
 	}
-	return found["source"] && found["type"] && found["data"]
+	return fieldNames["source"] && fieldNames["type"] && fieldNames["data"]
 }
 
-// decodesItself tells the events of the CloudEvents SDK, and what is like them.
-func decodesItself(kind reflect.Type) bool {
-	if kind.Kind() == reflect.Pointer {
-		kind = kind.Elem()
+// isUnmarshalerEvent reports whether typ is named Event and implements json.Unmarshaler.
+func isUnmarshalerEvent(typ reflect.Type) bool {
+	if typ.Kind() == reflect.Pointer {
+		typ = typ.Elem()
 	}
-	return kind.Name() == "Event" && reflect.PointerTo(kind).Implements(unmarshalerType)
+	return typ.Name() == "Event" && reflect.PointerTo(typ).Implements(unmarshalerType)
 }

@@ -21,7 +21,7 @@ import (
 
 const maxHeadBytes = 32 << 10
 
-// headEnds are the ends of a head; some write lines without CR.
+// headEnds are the terminators of a request head. Some clients omit the CR.
 var headEnds = [][]byte{[]byte("\r\n\r\n"), []byte("\n\n")}
 
 // request has no body until readBody.
@@ -29,10 +29,10 @@ type request struct {
 	method, path string
 	header       http.Header
 	body         []byte
-	// last says that the peer wants no other answer over this connection.
+	// last is true if the client wants the connection closed after the response.
 	last bool
 	peer *connection
-	// head is the request as net/http has read it.
+	// head is the request as parsed by net/http.
 	head     *http.Request
 	admitted admission
 }
@@ -52,23 +52,23 @@ type admission struct {
 // rawPath returns the path as it was sent.
 func (r *request) rawPath() string { return cmp.Or(r.head.URL.EscapedPath(), "/") }
 
-// remote returns the address and port of who asks.
-func (r *request) remote() string {
+// remoteAddress returns the client's address and port.
+func (r *request) remoteAddress() string {
 	if r.peer == nil {
 		return "127.0.0.1:0"
 	}
 	return clientAddress(r.header, r.peer.address, r.admitted.addressHeader)
 }
 
-// response is an answer without its framing.
+// response is an HTTP response without framing.
 type response struct {
 	status int
-	// header has lines, each with its end.
+	// header holds the header lines, each terminated by CRLF.
 	header []byte
 	body   []byte
-	// last says that the connection ends with it.
+	// last is true if the connection closes after this response.
 	last bool
-	// isSent says that the application has sent it by itself.
+	// isSent is true if the application has already sent the response.
 	isSent bool
 }
 
@@ -80,7 +80,7 @@ func (r *response) set(name, value string) {
 	r.header = append(append(append(append(r.header, name...), ": "...), value...), "\r\n"...)
 }
 
-// badRequest is the reason why a request cannot be served, with the status of its answer.
+// badRequest is the reason for rejecting a request, with the response status.
 type badRequest struct {
 	status  int
 	message string
@@ -88,89 +88,90 @@ type badRequest struct {
 
 func (b *badRequest) Error() string { return b.message }
 
-// singleHeaders decide something and may come once.
-var singleHeaders = map[string]bool{
+// uniqueHeaders affect how a request is handled and must not be repeated.
+var uniqueHeaders = map[string]bool{
 	"Authorization": true, "Content-Encoding": true, "Content-Type": true, "Expect": true, "X-Correlation-Id": true,
 }
 
-// connection is one peer.
+// connection is a client connection.
 type connection struct {
 	*net.TCPConn
 	reader  *bufio.Reader
 	address string
-	// idle says that no request has begun.
+	// idle is true between requests.
 	idle atomic.Bool
-	// left is how many more bytes are read.
-	left            int
+	// remaining is how many more bytes may be read.
+	remaining       int
 	readBy, writeBy time.Time
-	// inHead says that a request's head has begun and is not complete.
+	// inHead is true while a request head is being read.
 	inHead bool
 }
 
 // Read reads what the peer sends, up to the limit of a request's head.
-func (c *connection) Read(into []byte) (int, error) {
-	if c.left <= 0 {
+func (c *connection) Read(buffer []byte) (int, error) {
+	if c.remaining <= 0 {
 		return 0, &badRequest{http.StatusRequestHeaderFieldsTooLarge, "the request headers are too large"}
 	}
-	if c.inHead && !c.readBy.IsZero() { // the head comes in several pieces
+	if c.inHead && !c.readBy.IsZero() { // the head spans several reads
 		c.readBy = time.Time{}
 		_ = c.SetReadDeadline(time.Now().Add(headTimeout))
 	}
-	count, err := c.TCPConn.Read(into[:min(c.left, len(into))])
-	c.left -= count
+	count, err := c.TCPConn.Read(buffer[:min(c.remaining, len(buffer))])
+	c.remaining -= count
 	return count, err
 }
 
-// awaitRequest waits until the next request begins; false: there is none.
+// awaitRequest waits for the next request. It returns false if there is none.
 func (c *connection) awaitRequest(draining *atomic.Bool) bool {
-	c.extendReading()
-	c.left = maxHeadBytes
+	c.extendReadDeadline()
+	c.remaining = maxHeadBytes
 	c.idle.Store(true)
 	if draining.Load() {
 		return false
 	}
 	_, err := c.reader.Peek(1)
 	c.idle.Store(false)
-	c.extendReading() // a request has the whole time, however long its connection was idle
+	c.extendReadDeadline() // a request gets the full timeout, however long the connection was idle
 	return err == nil
 }
 
-// gone says whether the peer has ended the connection; finding that it has not takes a millisecond.
-func (c *connection) gone() bool {
+// isDisconnected reports whether the client closed the connection. It blocks for a millisecond if it is still open.
+func (c *connection) isDisconnected() bool {
 	c.readBy = time.Time{}
 	_ = c.SetReadDeadline(time.Now().Add(time.Millisecond))
 	_, err := c.reader.Peek(1)
 	return err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// extendReading gives the peer the whole time to send. A timer for each call would cost more than being a second late.
-func (c *connection) extendReading() {
+// extendReadDeadline resets the read timeout at most once a second, because a timer per request is expensive.
+func (c *connection) extendReadDeadline() {
 	if now := time.Now(); c.readBy.Sub(now) < readTimeout-time.Second {
 		c.readBy = now.Add(readTimeout)
 		_ = c.SetReadDeadline(c.readBy)
 	}
 }
 
-// readHead returns the request that has begun, without its body. The error is a *badRequest unless the peer is gone.
+// readHead reads the next request without its body. The error is a *badRequest unless the client disconnected.
 func (c *connection) readHead(maxBody int64) (*request, error) {
 	c.inHead = true
-	for next, _ := c.reader.Peek(2); string(next) == "\r\n"; next, _ = c.reader.Peek(2) { // so some clients end a body
+	// Some clients send CRLF after a body.
+	for next, _ := c.reader.Peek(2); string(next) == "\r\n"; next, _ = c.reader.Peek(2) {
 		_, _ = c.reader.Discard(2)
 	}
-	came := c.awaitHead()
+	rawHead := c.awaitHead()
 	head, err := http.ReadRequest(c.reader)
 	c.inHead = false
 	if err != nil {
-		return nil, unread(err)
+		return nil, classifyReadError(err)
 	}
-	c.left = math.MaxInt
+	c.remaining = math.MaxInt
 	if c.readBy.IsZero() {
-		c.extendReading()
+		c.extendReadDeadline()
 	}
-	if err := checkHead(head, came, maxBody); err != nil {
+	if err := checkHead(head, rawHead, maxBody); err != nil {
 		return nil, err
 	}
-	last := head.Close || !head.ProtoAtLeast(1, 1) || head.ContentLength < 0 && came == nil
+	last := head.Close || !head.ProtoAtLeast(1, 1) || head.ContentLength < 0 && rawHead == nil
 	return &request{method: head.Method, path: cmp.Or(head.URL.Path, "/"), header: head.Header, last: last, peer: c, head: head}, nil
 }
 
@@ -191,8 +192,8 @@ func (c *connection) readBody(request *request, maxBody int64, unverified *atomi
 		defer counted.release()
 		source, length = counted, -1 // an announced length must not reserve memory
 	}
-	if request.body, err = bodyOf(source, length, maxBody); err != nil {
-		return unread(err)
+	if request.body, err = readLimited(source, length, maxBody); err != nil {
+		return classifyReadError(err)
 	}
 	return nil
 }
@@ -204,8 +205,8 @@ type unverifiedBody struct {
 	size, limit int64
 }
 
-func (u *unverifiedBody) Read(into []byte) (int, error) {
-	count, err := u.source.Read(into)
+func (u *unverifiedBody) Read(buffer []byte) (int, error) {
+	count, err := u.source.Read(buffer)
 	u.size += int64(count)
 	if total := u.total.Add(int64(count)); total > u.limit && u.size > smallBodyBytes {
 		return count, &badRequest{http.StatusServiceUnavailable, "too many large signed requests are arriving; retry later"}
@@ -215,33 +216,33 @@ func (u *unverifiedBody) Read(into []byte) (int, error) {
 
 func (u *unverifiedBody) release() { u.total.Add(-u.size) }
 
-// awaitHead returns the bytes of a request's head before they are read, nil if the reader's buffer cannot hold them all.
+// awaitHead peeks at the raw request head. It returns nil if the head does not fit the reader's buffer.
 func (c *connection) awaitHead() []byte {
 	for {
-		came, _ := c.reader.Peek(c.reader.Buffered())
+		rawHead, _ := c.reader.Peek(c.reader.Buffered())
 		for _, end := range headEnds {
-			if at := bytes.Index(came, end); at >= 0 {
-				return came[:at]
+			if at := bytes.Index(rawHead, end); at >= 0 {
+				return rawHead[:at]
 			}
 		}
-		if _, err := c.reader.Peek(len(came) + 1); err != nil {
+		if _, err := c.reader.Peek(len(rawHead) + 1); err != nil {
 			return nil
 		}
 	}
 }
 
-// unread returns why a request could not be read.
-func unread(err error) error {
+// classifyReadError converts a read error to a *badRequest, unless the connection is broken.
+func classifyReadError(err error) error {
 	var (
-		refused *badRequest
-		broken  *net.OpError
+		rejection *badRequest
+		netErr    *net.OpError
 	)
 	switch {
-	case errors.As(err, &refused):
-		return refused
+	case errors.As(err, &rejection):
+		return rejection
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return &badRequest{http.StatusRequestTimeout, "the request did not arrive in time"}
-	case errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &broken):
+	case errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &netErr):
 		return err
 	case strings.HasPrefix(err.Error(), "unsupported transfer encoding"):
 		return &badRequest{http.StatusNotImplemented, "only chunked transfer encoding is supported"}
@@ -249,10 +250,9 @@ func unread(err error) error {
 	return &badRequest{http.StatusBadRequest, "malformed HTTP request: " + err.Error()}
 }
 
-// checkHead refuses what is not served, and joins headers that came in several pieces. `came` are the head's bytes, if
-// they are known: http.ReadRequest does not tell whether a chunked request had a length, too, which smuggles requests past
-// proxies, and whether there was an empty Host.
-func checkHead(head *http.Request, came []byte, maxBody int64) error {
+// checkHead rejects unsupported requests and joins repeated headers. rawHead may be nil. It is needed because
+// http.ReadRequest hides an empty Host, and a Content-Length on a chunked request, which allows request smuggling.
+func checkHead(head *http.Request, rawHead []byte, maxBody int64) error {
 	for name, values := range head.Header {
 		if strings.IndexByte(name, ' ') >= 0 {
 			return &badRequest{http.StatusBadRequest, "a header is not in the form `name: value`"}
@@ -260,7 +260,7 @@ func checkHead(head *http.Request, came []byte, maxBody int64) error {
 		if len(values) < 2 {
 			continue
 		}
-		if singleHeaders[name] || strings.HasPrefix(name, "Ce-") {
+		if uniqueHeaders[name] || strings.HasPrefix(name, "Ce-") {
 			return &badRequest{http.StatusBadRequest, "the header " + strings.ToLower(name) + " is duplicated"}
 		}
 		separator := ", "
@@ -272,9 +272,9 @@ func checkHead(head *http.Request, came []byte, maxBody int64) error {
 	switch expected := head.Header.Get("Expect"); {
 	case head.ProtoMajor != 1:
 		return &badRequest{http.StatusHTTPVersionNotSupported, head.Proto + " is not supported; use HTTP/1.1 or HTTP/1.0"}
-	case head.ContentLength < 0 && hasHeader(came, "content-length"):
+	case head.ContentLength < 0 && hasHeader(rawHead, "content-length"):
 		return &badRequest{http.StatusBadRequest, "Transfer-Encoding and Content-Length are mutually exclusive"}
-	case head.Host == "" && head.ProtoMinor > 0 && !hasHeader(came, "host"):
+	case head.Host == "" && head.ProtoMinor > 0 && !hasHeader(rawHead, "host"):
 		return &badRequest{http.StatusBadRequest, "the Host header is missing"}
 	case strings.Contains(head.Host, " "):
 		return &badRequest{http.StatusBadRequest, "the Host header is invalid"}
@@ -294,8 +294,8 @@ func tooLarge(maxBody int64) error {
 	return &badRequest{http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", maxBody)}
 }
 
-// bodyOf reads a body; length is -1 if it is not known.
-func bodyOf(source io.Reader, length, limit int64) ([]byte, error) {
+// readLimited reads a body. length is -1 if it is unknown.
+func readLimited(source io.Reader, length, limit int64) ([]byte, error) {
 	if length >= 0 {
 		body := make([]byte, length)
 		_, err := io.ReadFull(source, body)
@@ -308,20 +308,20 @@ func bodyOf(source io.Reader, length, limit int64) ([]byte, error) {
 	return body, err
 }
 
-var lastDate atomic.Pointer[written]
+var lastDate atomic.Pointer[cachedTime]
 
-// date returns a time as the header Date has it; it is kept for its second, as in logs.
-func date(now time.Time) string {
+// dateHeader formats a time for the Date header. The result is cached for one second.
+func dateHeader(now time.Time) string {
 	last := lastDate.Load()
 	if last == nil || last.unix != now.Unix() {
-		last = &written{now.Unix(), now.UTC().Format(http.TimeFormat)}
+		last = &cachedTime{now.Unix(), now.UTC().Format(http.TimeFormat)}
 		lastDate.Store(last)
 	}
 	return last.text
 }
 
-// extendWriting gives the peer the whole time to take what is sent, as extendReading does.
-func (c *connection) extendWriting() {
+// extendWriteDeadline resets the write timeout at most once a second.
+func (c *connection) extendWriteDeadline() {
 	if now := time.Now(); c.writeBy.Sub(now) < writeTimeout-time.Second {
 		c.writeBy = now.Add(writeTimeout)
 		_ = c.SetWriteDeadline(c.writeBy)
@@ -333,45 +333,45 @@ func statusLine(line []byte, status int) []byte {
 	return append(append(append(line, ' '), http.StatusText(status)...), "\r\n"...)
 }
 
-// write sends an answer.
-func (c *connection) write(answer *response, withBody bool) error {
-	if answer.isSent {
+// write sends a response.
+func (c *connection) write(resp *response, withBody bool) error {
+	if resp.isSent {
 		return nil
 	}
-	c.extendWriting()
-	header := append(append(answer.header, "Date: "...), date(time.Now())...)
-	header = strconv.AppendInt(append(header, "\r\nContent-Length: "...), int64(len(answer.body)), 10)
-	if answer.last {
+	c.extendWriteDeadline()
+	header := append(append(resp.header, "Date: "...), dateHeader(time.Now())...)
+	header = strconv.AppendInt(append(header, "\r\nContent-Length: "...), int64(len(resp.body)), 10)
+	if resp.last {
 		header = append(header, "\r\nConnection: close"...)
 	}
-	pieces := net.Buffers{statusLine(make([]byte, 0, 32), answer.status), append(header, "\r\n\r\n"...)}
+	chunks := net.Buffers{statusLine(make([]byte, 0, 32), resp.status), append(header, "\r\n\r\n"...)}
 	if withBody {
-		pieces = append(pieces, answer.body)
+		chunks = append(chunks, resp.body)
 	}
-	_, err := pieces.WriteTo(c.TCPConn)
+	_, err := chunks.WriteTo(c.TCPConn)
 	return err
 }
 
-// refuse answers a request that could not be read, unless the peer is gone.
-func (c *connection) refuse(err error) {
-	var why *badRequest
-	if !errors.As(err, &why) {
+// rejectUnreadable responds to a request that could not be read, unless the client disconnected.
+func (c *connection) rejectUnreadable(err error) {
+	var rejection *badRequest
+	if !errors.As(err, &rejection) {
 		return
 	}
-	logger("wrapper.server").Info("a request was rejected", "status", why.status, "error", why.message)
-	answer := &response{status: why.status, body: []byte(why.message + "\n")}
-	answer.set("Content-Type", "text/plain; charset=utf-8")
-	c.reject(answer, true)
+	logger("wrapper.server").Info("a request was rejected", "status", rejection.status, "error", rejection.message)
+	resp := &response{status: rejection.status, body: []byte(rejection.message + "\n")}
+	resp.set("Content-Type", "text/plain; charset=utf-8")
+	c.reject(resp, true)
 }
 
-// reject sends the last response, and discards what the peer still sends so that it gets to read it.
-func (c *connection) reject(answer *response, withBody bool) {
-	answer.last = true
-	if c.write(answer, withBody) != nil || c.CloseWrite() != nil {
+// reject sends the final response, then discards further input so that the client can read it.
+func (c *connection) reject(resp *response, withBody bool) {
+	resp.last = true
+	if c.write(resp, withBody) != nil || c.CloseWrite() != nil {
 		return
 	}
 	rest := make([]byte, 32<<10)
-	for began := time.Now(); time.Since(began) < lingerTimeout; {
+	for start := time.Now(); time.Since(start) < lingerTimeout; {
 		_ = c.SetReadDeadline(time.Now().Add(lingerIdle))
 		if _, err := c.TCPConn.Read(rest); err != nil {
 			return

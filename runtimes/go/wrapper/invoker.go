@@ -14,139 +14,138 @@ import (
 	"time"
 )
 
-// Running the handler within its time, on the goroutine of its connection. When the time is over its context ends and
-// its caller gets an answer, but nothing can end a goroutine from outside. A handler that has not ended shortly after is
-// stuck: the instance then takes no new calls, lets the others finish and is replaced, so that stuck goroutines never
-// pile up.
+// Runs the handler with a timeout, on the goroutine of its connection. On timeout, its context is cancelled and the
+// client gets a response, but a goroutine cannot be killed. A handler that does not return shortly afterwards is stuck.
+// The instance then rejects new invocations, drains the others and exits, so that stuck goroutines do not accumulate.
 
-// grace is how long after its time limit a handler may still end before it counts as stuck.
-const grace = 500 * time.Millisecond
+// stuckGracePeriod is how long a handler may run after its timeout before it counts as stuck.
+const stuckGracePeriod = 500 * time.Millisecond
 
-// shortWait is how long a call may wait without its caller being looked for.
+// shortWait is how long an invocation may be queued without a check that its client is still connected.
 const shortWait = time.Millisecond
 
 var errNoReturn = errors.New("the handler exited its goroutine without returning")
 
-// outcome is how a call ended: the result as JSON, or why there is none; never both.
+// outcome holds either the JSON result of an invocation or its failure.
 type outcome struct {
 	result   []byte
 	failure  *failure
 	duration time.Duration
 }
 
-// invoker calls one function, at most maxConcurrency times at once.
+// invoker runs a function with at most maxConcurrency concurrent invocations.
 type invoker struct {
 	timeout   time.Duration
 	deadlines *deadlines
-	// places has the numbers of those that no call has.
-	places   chan int
-	suspects *suspects
-	onStuck  func()
+	// freeSlots holds the numbers of the unused concurrency slots.
+	freeSlots chan int
+	suspects  *suspects
+	onStuck   func()
 }
 
 func newInvoker(settings *settings, onStuck func()) *invoker {
-	places := make(chan int, settings.maxConcurrency)
-	for place := range settings.maxConcurrency {
-		places <- place
+	slots := make(chan int, settings.maxConcurrency)
+	for slot := range settings.maxConcurrency {
+		slots <- slot
 	}
 	suspects := newSuspects(os.TempDir(), settings.maxConcurrency)
-	return &invoker{settings.timeout, newDeadlines(settings.timeout), places, suspects, onStuck}
+	return &invoker{settings.timeout, newDeadlines(settings.timeout), slots, suspects, onStuck}
 }
 
-// invoke runs the parser and returns how that ended. A call that had to wait does not begin if its peer has gone meanwhile.
-// An outcome that does not wait for the parser's end goes to `early` instead, from another goroutine, and invoke returns
-// false if it returns. onStuck is called when the parser does not end.
+// invoke runs the handler and returns the outcome. A queued invocation does not start if its client has disconnected.
+// If the outcome is decided before the handler returns, another goroutine passes it to respondEarly and inTime is
+// false. onStuck is called if the handler never returns.
 func (i *invoker) invoke(
-	c *call, parser func() (any, error), peer *connection, early func(outcome),
-) (made outcome, inTime bool) {
-	came, mark := time.Now(), markOf(c.event)
-	if i.suspects.ends(mark) > 0 { // the process that ended during the call before this one could not tell
+	c *invocation, callHandler func() (any, error), peer *connection, respondEarly func(outcome),
+) (out outcome, inTime bool) {
+	arrived, hash := time.Now(), eventHash(c.event)
+	if i.suspects.crashCount(hash) > 0 { // the process that crashed during the previous attempt could not log this
 		logger("wrapper").ErrorContext(c, "the event was not handled",
 			"error_code", "RUNTIME_ERROR", "error", "the function's process ended during this call")
 	}
-	defer i.suspects.await(mark)()
-	place, got := i.takePlace(c.event.deadlineAt)
-	if !got {
-		return outcome{failure: saturated(cap(i.places)), duration: time.Since(came)}, true
+	defer i.suspects.isolate(hash)()
+	slot, acquired := i.acquireSlot(c.event.deadlineAt)
+	if !acquired {
+		return outcome{failure: saturated(cap(i.freeSlots)), duration: time.Since(arrived)}, true
 	}
-	if waited := time.Since(came); waited > shortWait {
-		if refused := unwanted(c, peer); refused != nil {
-			i.places <- place
-			return outcome{failure: refused, duration: waited}, true
+	if waited := time.Since(arrived); waited > shortWait {
+		if failed := abandonedFailure(c, peer); failed != nil {
+			i.freeSlots <- slot
+			return outcome{failure: failed, duration: waited}, true
 		}
 	}
-	i.suspects.begin(place, mark)
-	var told, ended atomic.Bool
-	began := time.Now()
-	c.deadline = i.deadlines.add(began, c.event.deadlineAt, func(passed *deadline) {
-		if told.Swap(true) {
+	i.suspects.begin(slot, hash)
+	var reported, ended atomic.Bool
+	start := time.Now()
+	c.deadline = i.deadlines.add(start, c.event.deadlineAt, func(expired *deadline) {
+		if reported.Swap(true) {
 			return
 		}
-		passed.pass()
-		time.AfterFunc(grace, func() {
+		expired.cancel()
+		time.AfterFunc(stuckGracePeriod, func() {
 			if !ended.Load() {
 				i.onStuck()
 			}
 		})
-		early(outcome{failure: i.timedOut(passed, began), duration: time.Since(began)})
+		respondEarly(outcome{failure: i.timedOut(expired, start), duration: time.Since(start)})
 	})
 	defer func() {
 		ended.Store(true)
 		i.deadlines.remove(c.deadline)
-		i.suspects.end(place, mark)
-		i.places <- place
-		if !told.Swap(true) { // runtime.Goexit: nothing returns here
-			early(outcome{failure: fromError(errNoReturn), duration: time.Since(began)})
+		i.suspects.end(slot, hash)
+		i.freeSlots <- slot
+		if !reported.Swap(true) { // runtime.Goexit: invoke does not return
+			respondEarly(outcome{failure: fromError(errNoReturn), duration: time.Since(start)})
 		}
 	}()
-	// In the traces of a panic that ends the process they name the call: those of goroutines that the parser leaves behind
-	// cannot be caught.
+	// The labels identify the invocation in the stack trace of a fatal panic. Panics in goroutines that the handler
+	// starts cannot be recovered.
 	labels := pprof.Labels("invocation_id", c.invocationID, "event_id", c.event.attribute("id"))
 	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), labels))
-	made = settle(parser)
-	made.duration = time.Since(began)
-	return made, !told.Swap(true)
+	out = runHandler(callHandler)
+	out.duration = time.Since(start)
+	return out, !reported.Swap(true)
 }
 
-// unwanted returns why nobody waits for a call any more; nil: somebody may.
-func unwanted(c *call, peer *connection) *failure {
+// abandonedFailure returns a failure if the deadline has passed or the client has disconnected, or nil otherwise.
+func abandonedFailure(c *invocation, peer *connection) *failure {
 	switch at := c.event.deadlineAt; {
 	case !at.IsZero() && !at.After(time.Now()):
 		return pastDeadline()
-	case peer.gone():
-		return callerGone()
+	case peer.isDisconnected():
+		return clientDisconnected()
 	}
 	return nil
 }
 
-func (i *invoker) timedOut(passed *deadline, began time.Time) *failure {
-	if passed.timer == nil {
+func (i *invoker) timedOut(expired *deadline, start time.Time) *failure {
+	if expired.timer == nil {
 		return timedOut(i.timeout.Seconds(), "spec.timeoutSeconds")
 	}
-	return timedOut(max(0, passed.at.Sub(began).Seconds()), "the event's metadata.deadlineAt")
+	return timedOut(max(0, expired.at.Sub(start).Seconds()), "the event's metadata.deadlineAt")
 }
 
-// takePlace waits for one of the places, at most as long as a call may run, and to the event's own deadline if it has one.
-func (i *invoker) takePlace(latest time.Time) (place int, got bool) {
+// acquireSlot waits for a concurrency slot until the function's timeout or the event's deadline, whichever is first.
+func (i *invoker) acquireSlot(eventDeadline time.Time) (slot int, acquired bool) {
 	select {
-	case place = <-i.places:
-		return place, true
+	case slot = <-i.freeSlots:
+		return slot, true
 	default:
 	}
 	limit := i.timeout
-	if !latest.IsZero() {
-		limit = min(limit, time.Until(latest))
+	if !eventDeadline.IsZero() {
+		limit = min(limit, time.Until(eventDeadline))
 	}
 	select {
-	case place = <-i.places:
-		return place, true
+	case slot = <-i.freeSlots:
+		return slot, true
 	case <-time.After(limit):
 		return 0, false
 	}
 }
 
-// prepare decodes the event for the parser; a panic of a type that decodes itself ends the call only.
-func prepare(function function, c *call) (parser func() (any, error), err error) {
+// prepare decodes the event for the handler. A panic in a custom unmarshaler fails only this invocation.
+func prepare(function function, c *invocation) (callHandler func() (any, error), err error) {
 	defer func() {
 		if value := recover(); value != nil {
 			err = asError(value)
@@ -155,26 +154,26 @@ func prepare(function function, c *call) (parser func() (any, error), err error)
 	return function(c)
 }
 
-// settle runs the parser and returns its result as JSON, or the failure; a panic ends the call only.
-func settle(parser func() (any, error)) (made outcome) {
+// runHandler runs the handler and returns its JSON result or its failure. A panic fails only this invocation.
+func runHandler(callHandler func() (any, error)) (out outcome) {
 	defer func() {
 		if value := recover(); value != nil {
-			made = outcome{failure: fromError(asError(value))}
+			out = outcome{failure: fromError(asError(value))}
 		}
 	}()
-	value, err := parser()
+	value, err := callHandler()
 	if err != nil {
 		return outcome{failure: fromError(err)}
 	}
 	if value == nil {
-		return outcome{result: nothing}
+		return outcome{result: jsonNull}
 	}
 	if raw, isBytes := value.([]byte); isBytes && raw != nil {
-		value = encoded{200, raw, true}
+		value = binaryResult{200, raw, true}
 	}
 	result, err := toJSON(value)
 	if err != nil {
-		return outcome{failure: resultNotJSON(misfit(value), err)}
+		return outcome{failure: resultNotJSON(invalidValuePath(value), err)}
 	}
 	return outcome{result: result}
 }
@@ -183,49 +182,49 @@ func asError(value any) error {
 	return &panicked{value, string(debug.Stack())}
 }
 
-// deadlines ends the contexts of calls whose time is over. One goroutine for all: a timer for each call wakes the
-// runtime's poller, which costs as much as the rest of a small call. All calls have the same time, so they end in the
-// order in which they began, and a goroutine that finds none can sleep for a whole timeout.
+// deadlines cancels the contexts of invocations that time out. It uses one goroutine, because a timer per invocation
+// wakes the runtime's poller and doubles the cost of a small invocation. All invocations have the same timeout, so they
+// expire in start order, and the goroutine can sleep for a full timeout when none is pending.
 type deadlines struct {
 	timeout time.Duration
 	lock    sync.Mutex
-	calls   list.List
+	pending list.List
 }
 
-// deadline is the end of one call's time.
+// deadline is the deadline of one invocation.
 type deadline struct {
-	at     time.Time
-	place  *list.Element
-	passed context.Context
-	pass   func()
-	// onPassed is called from a goroutine of its own when the time is over, and calls pass, which ends passed.
-	onPassed func(*deadline)
-	// timer is there for a call whose event has a deadline of its own; those are few, and in no order.
+	at      time.Time
+	element *list.Element
+	ctx     context.Context
+	cancel  func()
+	// onExpired runs in a new goroutine at the deadline. It calls cancel, which cancels ctx.
+	onExpired func(*deadline)
+	// timer is set only if the event has an earlier deadline. Such deadlines are rare and unordered.
 	timer *time.Timer
 }
 
 func newDeadlines(timeout time.Duration) *deadlines {
-	made := &deadlines{timeout: timeout}
-	go made.watch()
-	return made
+	tracker := &deadlines{timeout: timeout}
+	go tracker.watch()
+	return tracker
 }
 
-// add begins a call's time, which ends at the latest at the time given unless that is zero.
-func (d *deadlines) add(began, latest time.Time, onPassed func(*deadline)) *deadline {
-	made := &deadline{at: began.Add(d.timeout), onPassed: onPassed}
-	made.passed, made.pass = context.WithCancel(context.Background())
-	if !latest.IsZero() && latest.Before(made.at) {
-		made.at = latest
-		made.timer = time.AfterFunc(time.Until(latest), func() { onPassed(made) })
-		return made
+// add starts an invocation's timeout. A nonzero eventDeadline applies if it is earlier.
+func (d *deadlines) add(start, eventDeadline time.Time, onExpired func(*deadline)) *deadline {
+	entry := &deadline{at: start.Add(d.timeout), onExpired: onExpired}
+	entry.ctx, entry.cancel = context.WithCancel(context.Background())
+	if !eventDeadline.IsZero() && eventDeadline.Before(entry.at) {
+		entry.at = eventDeadline
+		entry.timer = time.AfterFunc(time.Until(eventDeadline), func() { onExpired(entry) })
+		return entry
 	}
 	d.lock.Lock()
 	defer d.lock.Unlock()
-	made.place = d.calls.PushBack(made)
-	return made
+	entry.element = d.pending.PushBack(entry)
+	return entry
 }
 
-// remove takes a call away that has ended.
+// remove stops tracking the deadline of a finished invocation.
 func (d *deadlines) remove(ended *deadline) {
 	if ended.timer != nil {
 		ended.timer.Stop()
@@ -233,9 +232,9 @@ func (d *deadlines) remove(ended *deadline) {
 	}
 	d.lock.Lock()
 	defer d.lock.Unlock()
-	if ended.place != nil {
-		d.calls.Remove(ended.place)
-		ended.place = nil
+	if ended.element != nil {
+		d.pending.Remove(ended.element)
+		ended.element = nil
 	}
 }
 
@@ -245,47 +244,47 @@ func (d *deadlines) watch() {
 	}
 }
 
-// expire ends what is due and returns how long nothing will be.
+// expire fires the deadlines that are due and returns the time until the next one.
 func (d *deadlines) expire(now time.Time) time.Duration {
 	d.lock.Lock()
 	defer d.lock.Unlock()
-	for first := d.calls.Front(); first != nil; first = d.calls.Front() {
+	for first := d.pending.Front(); first != nil; first = d.pending.Front() {
 		due := first.Value.(*deadline)
 		if wait := due.at.Sub(now); wait > 0 {
 			return wait
 		}
-		d.calls.Remove(first)
-		due.place = nil
-		go due.onPassed(due)
+		d.pending.Remove(first)
+		due.element = nil
+		go due.onExpired(due)
 	}
 	return d.timeout
 }
 
-// Deadline returns when the handler's time is over.
-func (c *call) Deadline() (time.Time, bool) {
+// Deadline returns the time at which the handler times out.
+func (c *invocation) Deadline() (time.Time, bool) {
 	if c.deadline == nil {
 		return time.Time{}, false
 	}
 	return c.deadline.at, true
 }
 
-// Done returns a channel that is closed when the handler's time is over.
-func (c *call) Done() <-chan struct{} {
+// Done returns a channel that is closed when the handler times out.
+func (c *invocation) Done() <-chan struct{} {
 	if c.deadline == nil {
 		return nil
 	}
-	return c.deadline.passed.Done()
+	return c.deadline.ctx.Done()
 }
 
-// Err returns context.DeadlineExceeded when the handler's time is over.
-func (c *call) Err() error {
-	if c.deadline == nil || c.deadline.passed.Err() == nil {
+// Err returns context.DeadlineExceeded after the handler has timed out.
+func (c *invocation) Err() error {
+	if c.deadline == nil || c.deadline.ctx.Err() == nil {
 		return nil
 	}
 	return context.DeadlineExceeded
 }
 
-// AfterFunc is what the package context looks for: without it each context that is made of this one needs a goroutine.
-func (c *call) AfterFunc(action func()) (stop func() bool) {
-	return context.AfterFunc(c.deadline.passed, action)
+// AfterFunc lets package context derive contexts from this one without a goroutine for each.
+func (c *invocation) AfterFunc(action func()) (stop func() bool) {
+	return context.AfterFunc(c.deadline.ctx, action)
 }

@@ -16,210 +16,213 @@ import (
 	"unicode/utf8"
 )
 
-// A sample of the calls with event and answer: people look them up, and new code is tried on them. Limits and format are
-// the Python wrapper's (runtimes/python/wrapper/kept_calls.py), which gives the reasons. A nil *keptCalls keeps none.
+// Records a sample of invocations with their events and responses, for the invocation history and replay tests.
+// runtimes/python/wrapper/kept_calls.py explains the limits and the format. A nil *invocationRecorder records nothing.
 
 const (
-	// usualCalls and oddCalls may be kept at once, and one more of each sort after refillAfter.
-	usualCalls, oddCalls = 100, 20
-	refillAfter          = 10 * time.Second
-	// callBytes: a longer call counts as several.
-	callBytes = 4096
-	// maxKeptBytes is the longest event and the longest answer that are kept.
-	maxKeptBytes    = 32 << 10
-	packAfter       = time.Second
-	pieceCharacters = 12_000
-	maxForms        = 1000
-	// lookedAt: one call in so many is looked at for a new form.
-	lookedAt = 16
+	// regularBurst and outlierBurst are token bucket sizes. Each bucket gains one token per refillAfter.
+	regularBurst, outlierBurst = 100, 20
+	refillAfter                = 10 * time.Second
+	// bytesPerToken makes a larger invocation cost several tokens.
+	bytesPerToken = 4096
+	// maxRecordedBytes is the size limit for a recorded event or response.
+	maxRecordedBytes = 32 << 10
+	recordBatchDelay = time.Second
+	chunkCharacters  = 12_000
+	maxShapes        = 1000
+	// shapeSamplingInterval is the N for which every Nth invocation is checked for a new shape.
+	shapeSamplingInterval = 16
 )
 
-// keeping is what the platform wants kept.
-type keeping struct {
+// recordingSettings configure what is recorded.
+type recordingSettings struct {
 	Mask     []string
 	Requests bool
-	// Secrets are names of variables, and once those are read their values.
+	// Secrets holds variable names, which are replaced by their values at startup.
 	Secrets []string
 }
 
-// keptCall is a call as it is kept: its request can be sent again as it came.
-type keptCall struct {
-	At       int64             `json:"at"`
-	ID       string            `json:"id"`
-	Ms       float64           `json:"ms"`
-	Odd      bool              `json:"odd"`
-	Event    map[string]string `json:"event"`
-	Subject  string            `json:"subject"`
-	Headers  map[string]string `json:"headers"`
-	Body     any               `json:"body,omitempty"`
-	Answer   any               `json:"answer,omitempty"`
-	Error    map[string]string `json:"error,omitempty"`
-	Requests []*keptRequest    `json:"requests,omitempty"`
+// invocationRecord is a recorded invocation, with enough of its request to replay it.
+type invocationRecord struct {
+	At        int64             `json:"at"`
+	ID        string            `json:"id"`
+	Ms        float64           `json:"ms"`
+	IsOutlier bool              `json:"odd"`
+	Event     map[string]string `json:"event"`
+	Subject   string            `json:"subject"`
+	Headers   map[string]string `json:"headers"`
+	Body      any               `json:"body,omitempty"`
+	Response  any               `json:"answer,omitempty"`
+	Error     map[string]string `json:"error,omitempty"`
+	Requests  []*requestRecord  `json:"requests,omitempty"`
 }
 
-type waitingCall struct {
+type pendingRecord struct {
 	at      time.Time
-	odd     bool
+	outlier bool
 	request *request
-	call    *call
-	made    outcome
+	call    *invocation
+	outcome outcome
 }
 
-type keptCalls struct {
-	keeping keeping
-	// running is nil unless requests are kept.
-	running    *runningCalls
-	lock       sync.Mutex
-	usual, odd float64
-	filled     time.Time
-	slowest    time.Duration
-	turn       int
-	forms      map[string]bool
-	waiting    []waitingCall
-	packing    sync.Mutex
+type invocationRecorder struct {
+	settings recordingSettings
+	// running is nil unless outgoing requests are recorded.
+	running                      *requestRecorder
+	lock                         sync.Mutex
+	regularTokens, outlierTokens float64
+	refilledAt                   time.Time
+	slowest                      time.Duration
+	seen                         int
+	shapes                       map[string]bool
+	waiting                      []pendingRecord
+	flushLock                    sync.Mutex
 }
 
-// newKeptCalls reads KNATIVE_LAMBDA_CALLS: `false`, or an object. Without it revisions of Knative keep calls.
-func newKeptCalls(getenv func(string) string) *keptCalls {
-	made := &keptCalls{usual: usualCalls, odd: oddCalls, filled: time.Now(), forms: map[string]bool{}}
-	said := getenv("KNATIVE_LAMBDA_CALLS")
-	if said == "" && getenv("K_REVISION") == "" || json.Unmarshal([]byte(cmp.Or(said, "{}")), &made.keeping) != nil {
+// newInvocationRecorder reads KNATIVE_LAMBDA_CALLS, which is `false` or an object. If it is unset, recording is enabled
+// only in a Knative revision.
+func newInvocationRecorder(getenv func(string) string) *invocationRecorder {
+	recorder := &invocationRecorder{regularTokens: regularBurst, outlierTokens: outlierBurst, refilledAt: time.Now(), shapes: map[string]bool{}}
+	config := getenv("KNATIVE_LAMBDA_CALLS")
+	if config == "" && getenv("K_REVISION") == "" || json.Unmarshal([]byte(cmp.Or(config, "{}")), &recorder.settings) != nil {
 		return nil
 	}
-	for index, name := range made.keeping.Secrets {
-		made.keeping.Secrets[index] = getenv(name)
+	for index, name := range recorder.settings.Secrets {
+		recorder.settings.Secrets[index] = getenv(name)
 	}
-	if made.keeping.Requests {
-		made.running = keepRequests()
+	if recorder.settings.Requests {
+		recorder.running = startRecordingRequests()
 	}
-	return made
+	return recorder
 }
 
-// begin says that a call's handler begins.
-func (k *keptCalls) begin(c *call) {
+// begin starts recording an invocation's outgoing requests.
+func (k *invocationRecorder) begin(c *invocation) {
 	if k != nil && k.running != nil {
 		k.running.begin(c)
 	}
 }
 
-// end says that it has ended, and returns the bytes of the requests that it has sent.
-func (k *keptCalls) end(c *call) int {
+// end stops recording an invocation's outgoing requests and returns their size in bytes.
+func (k *invocationRecorder) end(c *invocation) int {
 	if k == nil || k.running == nil {
 		return 0
 	}
 	return k.running.end(c)
 }
 
-// add keeps a call if it is its turn.
-func (k *keptCalls) add(request *request, c *call, made outcome) {
+// add records an invocation if the rate limit allows it.
+func (k *invocationRecorder) add(request *request, c *invocation, out outcome) {
 	if k == nil {
 		return
 	}
-	size := min(len(request.body), maxKeptBytes) + min(len(made.result), maxKeptBytes) + k.end(c)
+	size := min(len(request.body), maxRecordedBytes) + min(len(out.result), maxRecordedBytes) + k.end(c)
 	k.lock.Lock()
 	defer k.lock.Unlock()
-	if since := time.Since(k.filled); since > refillAfter {
-		came := float64(since) / float64(refillAfter)
-		k.usual, k.odd, k.filled = min(usualCalls, k.usual+came), min(oddCalls, k.odd+came), time.Now()
+	if since := time.Since(k.refilledAt); since > refillAfter {
+		refill := float64(since) / float64(refillAfter)
+		k.regularTokens = min(regularBurst, k.regularTokens+refill)
+		k.outlierTokens = min(outlierBurst, k.outlierTokens+refill)
+		k.refilledAt = time.Now()
 		k.slowest -= k.slowest / 10
 	}
-	budget, odd := &k.usual, k.usual < 1
-	if odd {
-		if budget = &k.odd; k.odd < 1 || !k.standsOut(c, made) {
+	budget, outlier := &k.regularTokens, k.regularTokens < 1
+	if outlier {
+		if budget = &k.outlierTokens; k.outlierTokens < 1 || !k.isOutlier(c, out) {
 			return
 		}
 	}
-	*budget -= float64(1 + size/callBytes)
-	if k.waiting = append(k.waiting, waitingCall{time.Now(), odd, request, c, made}); len(k.waiting) == 1 {
-		time.AfterFunc(packAfter, k.flush)
+	*budget -= float64(1 + size/bytesPerToken)
+	if k.waiting = append(k.waiting, pendingRecord{time.Now(), outlier, request, c, out}); len(k.waiting) == 1 {
+		time.AfterFunc(recordBatchDelay, k.flush)
 	}
 }
 
-// standsOut says whether a call has failed, took twice as long as others, or has data or an answer of a new form.
-func (k *keptCalls) standsOut(c *call, made outcome) bool {
-	if made.failure != nil || made.duration > 2*k.slowest {
-		k.slowest = max(k.slowest, made.duration)
+// isOutlier reports whether an invocation failed, took twice as long as others, or has data or a result of a new shape.
+func (k *invocationRecorder) isOutlier(c *invocation, out outcome) bool {
+	if out.failure != nil || out.duration > 2*k.slowest {
+		k.slowest = max(k.slowest, out.duration)
 		return true
 	}
-	if k.turn++; k.turn%lookedAt != 0 || len(k.forms) >= maxForms || len(c.event.data) > callBytes {
+	if k.seen++; k.seen%shapeSamplingInterval != 0 || len(k.shapes) >= maxShapes || len(c.event.data) > bytesPerToken {
 		return false
 	}
 	var fields map[string]json.RawMessage
 	_ = json.Unmarshal(c.event.data, &fields) // other data has no fields
-	form := []string{strings.Repeat(".", bits.Len(uint(len(made.result))))}
+	shape := []string{strings.Repeat(".", bits.Len(uint(len(out.result))))}
 	for name, value := range fields {
-		form = append(form, name+string(rune('1'+strings.IndexByte(`"[{n`, value[0]))))
+		shape = append(shape, name+string(rune('1'+strings.IndexByte(`"[{n`, value[0]))))
 	}
-	slices.Sort(form)
-	known := len(k.forms)
-	k.forms[strings.Join(form, ",")] = true
-	return len(k.forms) > known
+	slices.Sort(shape)
+	known := len(k.shapes)
+	k.shapes[strings.Join(shape, ",")] = true
+	return len(k.shapes) > known
 }
 
-// flush writes the calls that wait, as compressed JSON.
-func (k *keptCalls) flush() {
+// flush logs the pending records as compressed JSON.
+func (k *invocationRecorder) flush() {
 	if k == nil {
 		return
 	}
-	k.packing.Lock()
-	defer k.packing.Unlock()
+	k.flushLock.Lock()
+	defer k.flushLock.Unlock()
 	k.lock.Lock()
 	waiting := k.waiting
 	k.waiting = nil
 	k.lock.Unlock()
-	var calls []*keptCall
-	for _, each := range waiting {
-		calls = append(calls, k.told(each))
+	var records []*invocationRecord
+	for _, entry := range waiting {
+		records = append(records, k.buildRecord(entry))
 	}
-	if calls == nil {
+	if records == nil {
 		return
 	}
-	var packed bytes.Buffer
-	packer := zlib.NewWriter(&packed)
-	_ = json.NewEncoder(packer).Encode(map[string]any{"mask": append([]string{}, k.keeping.Mask...), "calls": calls})
-	_ = packer.Close() // a buffer takes all, and these values have a JSON form
-	for rest := base64.StdEncoding.EncodeToString(packed.Bytes()); rest != ""; {
-		piece := rest[:min(len(rest), pieceCharacters)]
-		if rest = rest[len(piece):]; rest != "" {
-			piece += "…"
+	var compressed bytes.Buffer
+	compressor := zlib.NewWriter(&compressed)
+	_ = json.NewEncoder(compressor).Encode(map[string]any{"mask": append([]string{}, k.settings.Mask...), "calls": records})
+	_ = compressor.Close() // cannot fail: the target is a buffer and the values are serializable
+	for rest := base64.StdEncoding.EncodeToString(compressed.Bytes()); rest != ""; {
+		chunk := rest[:min(len(rest), chunkCharacters)]
+		if rest = rest[len(chunk):]; rest != "" {
+			chunk += "…"
 		}
-		_ = output.write([]byte(`{"calls":"`+piece+`","level":"info","logger":"wrapper","message":"calls"}`+"\n"), true)
+		_ = output.write([]byte(`{"calls":"`+chunk+`","level":"info","logger":"wrapper","message":"calls"}`+"\n"), true)
 	}
 }
 
-func (k *keptCalls) told(one waitingCall) *keptCall {
-	c, made := one.call, one.made
-	told := &keptCall{
-		At: one.at.UnixMilli(), ID: c.invocationID, Ms: milliseconds(made.duration), Odd: one.odd,
+func (k *invocationRecorder) buildRecord(entry pendingRecord) *invocationRecord {
+	c, out := entry.call, entry.outcome
+	record := &invocationRecord{
+		At: entry.at.UnixMilli(), ID: c.invocationID, Ms: milliseconds(out.duration), IsOutlier: entry.outlier,
 		Event: map[string]string{}, Subject: c.event.attribute("subject"), Headers: map[string]string{},
 	}
 	for _, name := range []string{"id", "source", "type"} {
-		told.Event[name] = c.event.attribute(name)
+		record.Event[name] = c.event.attribute(name)
 	}
-	for name, values := range one.request.header {
+	for name, values := range entry.request.header {
 		if name = strings.ToLower(name); strings.HasPrefix(name, "ce-") || name == "content-type" || name == "content-encoding" {
-			told.Headers[name] = latin1(strings.Join(values, ", "))
+			record.Headers[name] = latin1(strings.Join(values, ", "))
 		}
 	}
-	if len(one.request.body) <= maxKeptBytes {
-		told.Body = keptContent(one.request.body)
+	if len(entry.request.body) <= maxRecordedBytes {
+		record.Body = encodeBody(entry.request.body)
 	}
-	if made.failure != nil {
-		told.Error = map[string]string{"code": made.failure.code, "message": made.failure.message}
-	} else if len(made.result) <= maxKeptBytes {
-		told.Answer = string(made.result)
+	if out.failure != nil {
+		record.Error = map[string]string{"code": out.failure.code, "message": out.failure.message}
+	} else if len(out.result) <= maxRecordedBytes {
+		record.Response = string(out.result)
 	}
 	if k.running != nil {
-		told.Requests = k.running.told(c)
+		record.Requests = k.running.records(c)
 	}
-	if len(k.keeping.Mask)+len(k.keeping.Secrets) > 0 {
-		newMask(k.keeping).call(told)
+	if len(k.settings.Mask)+len(k.settings.Secrets) > 0 {
+		newMask(k.settings).maskInvocation(record)
 	}
-	return told
+	return record
 }
 
-// keptContent returns a body as JSON can hold it.
-func keptContent(body []byte) any {
+// encodeBody returns a body as a string, or as base64 if it is not UTF-8.
+func encodeBody(body []byte) any {
 	if utf8.Valid(body) {
 		return string(body)
 	}

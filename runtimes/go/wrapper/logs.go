@@ -15,38 +15,38 @@ import (
 	"unicode/utf8"
 )
 
-// Structured logs on standard output: one JSON object a line, with the ids of the call that it belongs to.
-// Everything that goes through log/slog (and log) is written so; a record that is logged with the handler's context,
-// as by slog.InfoContext, carries the ids of its call. What a parser prints stays as it is.
+// Writes structured logs to standard output, one JSON object per line. This covers everything logged through log/slog
+// and log. A record logged with the handler's context, as by slog.InfoContext, includes the invocation's IDs. Output
+// that the handler prints directly is unchanged.
 
 const levelCritical = slog.LevelError + 4
 
 const (
-	// lineBytes are enough for the line of a usual call.
+	// lineBytes is enough for the log line of a typical invocation.
 	lineBytes  = 1024
 	flushAfter = 20 * time.Millisecond
 	flushBytes = 32 << 10
 )
 
-// output is standard output. Lines that tell nothing unexpected wait there for others: a system call for each would cost a
-// call more than all else that the wrapper does. A process that is killed may lose them.
+// output is standard output. Routine lines are buffered, because a system call per line would cost more than the rest
+// of the wrapper. They may be lost if the process is killed.
 var output writer
 
 type writer struct {
-	lock    sync.Mutex
-	waiting []byte
-	armed   bool
+	lock           sync.Mutex
+	buffer         []byte
+	flushScheduled bool
 }
 
-func (w *writer) write(line []byte, mayWait bool) error {
+func (w *writer) write(line []byte, mayBuffer bool) error {
 	w.lock.Lock()
 	defer w.lock.Unlock()
-	w.waiting = append(w.waiting, line...)
-	if !mayWait || len(w.waiting) >= flushBytes {
+	w.buffer = append(w.buffer, line...)
+	if !mayBuffer || len(w.buffer) >= flushBytes {
 		return w.flushLocked()
 	}
-	if !w.armed {
-		w.armed = true
+	if !w.flushScheduled {
+		w.flushScheduled = true
 		time.AfterFunc(flushAfter, w.flush)
 	}
 	return nil
@@ -55,21 +55,21 @@ func (w *writer) write(line []byte, mayWait bool) error {
 func (w *writer) flush() {
 	w.lock.Lock()
 	defer w.lock.Unlock()
-	w.armed = false
-	_ = w.flushLocked() // a closed output is no reason to fail a call
+	w.flushScheduled = false
+	_ = w.flushLocked() // a closed output must not fail an invocation
 }
 
 func (w *writer) flushLocked() error {
-	if len(w.waiting) == 0 {
+	if len(w.buffer) == 0 {
 		return nil
 	}
-	_, err := os.Stdout.Write(w.waiting)
-	w.waiting = w.waiting[:0]
+	_, err := os.Stdout.Write(w.buffer)
+	w.buffer = w.buffer[:0]
 	return err
 }
 
-// lines is a slog.Handler.
-type lines struct {
+// logHandler is a slog.Handler.
+type logHandler struct {
 	level  slog.Level
 	fixed  []byte
 	name   string
@@ -79,40 +79,40 @@ type lines struct {
 
 func configureLogs(settings settings) {
 	fixed := []byte(`,"service":{"name":`)
-	fixed = appendText(fixed, settings.functionName)
-	fixed = appendText(append(fixed, `,"namespace":`...), settings.functionNamespace)
-	fixed = appendText(append(fixed, `},"third_party_id":`...), settings.thirdPartyID)
-	fixed = appendText(append(fixed, `,"parser_id":`...), settings.parserID)
-	own = slog.New(&lines{level: settings.level, fixed: fixed, name: "function"})
-	slog.SetDefault(own)
+	fixed = appendString(fixed, settings.functionName)
+	fixed = appendString(append(fixed, `,"namespace":`...), settings.functionNamespace)
+	fixed = appendString(append(fixed, `},"third_party_id":`...), settings.thirdPartyID)
+	fixed = appendString(append(fixed, `,"parser_id":`...), settings.parserID)
+	platformLogger = slog.New(&logHandler{level: settings.level, fixed: fixed, name: "function"})
+	slog.SetDefault(platformLogger)
 }
 
-// own is the platform's logger, whatever default the function's code sets.
-var own = slog.Default()
+// platformLogger is unaffected when the function's code replaces the default logger.
+var platformLogger = slog.Default()
 
 func logger(name string) *slog.Logger {
-	return own.With("logger", name)
+	return platformLogger.With("logger", name)
 }
 
-// Enabled says whether records of this level are written.
-func (l *lines) Enabled(_ context.Context, level slog.Level) bool { return level >= l.level }
+// Enabled reports whether records of this level are written.
+func (l *logHandler) Enabled(_ context.Context, level slog.Level) bool { return level >= l.level }
 
 // Handle writes the record in one system call, so that lines and prints never mix.
-func (l *lines) Handle(ctx context.Context, record slog.Record) error {
+func (l *logHandler) Handle(ctx context.Context, record slog.Record) error {
 	line := l.begin(make([]byte, 0, lineBytes), record.Time, record.Level, record.Message)
-	known, _ := ctx.Value(callKey{}).(*call)
-	took := ""
-	if known != nil {
+	current, _ := ctx.Value(invocationKey{}).(*invocation)
+	elapsed := ""
+	if current != nil {
 		if l.name == "wrapper" {
-			took = duration(record)
+			elapsed = recordDuration(record)
 		}
-		line = known.appendFields(line, took)
+		line = current.appendFields(line, elapsed)
 	}
 	for _, attr := range l.attrs {
 		line = appendAttr(line, "", attr)
 	}
 	record.Attrs(func(attr slog.Attr) bool {
-		if took == "" || attr.Key != "duration_ms" {
+		if elapsed == "" || attr.Key != "duration_ms" {
 			line = appendAttr(line, l.prefix, attr)
 		}
 		return true
@@ -120,82 +120,82 @@ func (l *lines) Handle(ctx context.Context, record slog.Record) error {
 	return output.write(append(line, '}', '\n'), false)
 }
 
-// logSuccess writes the line that every successful call ends with; a slog.Record for it costs as much again.
-func (l *lines) logSuccess(c *call, took time.Duration, web *requested) {
+// logSuccess logs a successful invocation. It bypasses slog.Record, which would double the cost.
+func (l *logHandler) logSuccess(c *invocation, elapsed time.Duration, web *httpLogFields) {
 	if l.level > slog.LevelInfo {
 		return
 	}
 	line := l.begin(make([]byte, 0, lineBytes), time.Now(), slog.LevelInfo, "the event was handled")
-	line = c.appendFields(line, strconv.FormatFloat(milliseconds(took), 'f', -1, 64))
+	line = c.appendFields(line, strconv.FormatFloat(milliseconds(elapsed), 'f', -1, 64))
 	if web != nil {
-		line = appendText(append(line, `,"http":{"method":`...), web.Method)
-		line = appendText(append(line, `,"path":`...), web.Path)
+		line = appendString(append(line, `,"http":{"method":`...), web.Method)
+		line = appendString(append(line, `,"path":`...), web.Path)
 		line = append(strconv.AppendInt(append(line, `,"status":`...), int64(web.Status), 10), '}')
 	}
-	_ = output.write(append(line, '}', '\n'), true) // a closed output is no reason to fail a call
+	_ = output.write(append(line, '}', '\n'), true) // a closed output must not fail an invocation
 }
 
-func (l *lines) begin(line []byte, now time.Time, level slog.Level, message string) []byte {
-	line = append(append(line, `{"timestamp":"`...), second(now)...)
+func (l *logHandler) begin(line []byte, now time.Time, level slog.Level, message string) []byte {
+	line = append(append(line, `{"timestamp":"`...), formatSeconds(now)...)
 	millisecond := now.Nanosecond() / int(time.Millisecond)
 	line = append(line, '.', byte('0'+millisecond/100), byte('0'+millisecond/10%10), byte('0'+millisecond%10))
 	line = append(append(line, `Z","level":"`...), levelName(level)...)
-	line = appendText(append(line, `","message":`...), message)
-	line = appendText(append(line, `,"logger":`...), l.name)
+	line = appendString(append(line, `","message":`...), message)
+	line = appendString(append(line, `,"logger":`...), l.name)
 	return append(line, l.fixed...)
 }
 
-// written is a second and its text.
-type written struct {
+// cachedTime is a Unix second and its formatted form.
+type cachedTime struct {
 	unix int64
 	text string
 }
 
-// lastSecond is kept because formatting a time costs as much as the rest of a line.
-var lastSecond atomic.Pointer[written]
+// lastSecond is cached because formatting a time costs as much as the rest of a line.
+var lastSecond atomic.Pointer[cachedTime]
 
-// second returns a time in UTC to the second, without the zone.
-func second(now time.Time) string {
+// formatSeconds returns a time in UTC to the second, without the zone.
+func formatSeconds(now time.Time) string {
 	last := lastSecond.Load()
 	if last == nil || last.unix != now.Unix() {
-		last = &written{now.Unix(), now.UTC().Format("2006-01-02T15:04:05")}
+		last = &cachedTime{now.Unix(), now.UTC().Format("2006-01-02T15:04:05")}
 		lastSecond.Store(last)
 	}
 	return last.text
 }
 
 // WithAttrs returns a handler whose records have these fields, too; `logger` names it.
-func (l *lines) WithAttrs(attrs []slog.Attr) slog.Handler {
-	made := *l
-	made.attrs = append([]slog.Attr(nil), l.attrs...)
+func (l *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	clone := *l
+	clone.attrs = append([]slog.Attr(nil), l.attrs...)
 	for _, attr := range attrs {
 		if attr.Key == "logger" {
-			made.name = attr.Value.String()
+			clone.name = attr.Value.String()
 			continue
 		}
 		attr.Key = l.prefix + attr.Key
-		made.attrs = append(made.attrs, attr)
+		clone.attrs = append(clone.attrs, attr)
 	}
-	return &made
+	return &clone
 }
 
 // WithGroup returns a handler whose further fields begin with the group's name.
-func (l *lines) WithGroup(name string) slog.Handler {
-	made := *l
-	made.prefix += name + "."
-	return &made
+func (l *logHandler) WithGroup(name string) slog.Handler {
+	clone := *l
+	clone.prefix += name + "."
+	return &clone
 }
 
-func (c *call) appendFields(line []byte, duration string) []byte {
-	line = appendText(append(line, `,"correlation_id":`...), c.correlationID)
-	line = appendText(append(line, `,"invocation":{"id":`...), c.invocationID)
+func (c *invocation) appendFields(line []byte, duration string) []byte {
+	line = appendString(append(line, `,"correlation_id":`...), c.correlationID)
+	line = appendString(append(line, `,"invocation":{"id":`...), c.invocationID)
 	line = strconv.AppendBool(append(line, `,"cold_start":`...), c.coldStart)
 	if duration != "" {
 		line = append(append(line, `,"duration_ms":`...), duration...)
 	}
-	line = appendText(append(line, `},"cloudevent":{"id":`...), c.event.attribute("id"))
-	line = appendText(append(line, `,"type":`...), c.event.attribute("type"))
-	line = appendText(append(line, `,"source":`...), c.event.attribute("source"))
+	line = appendString(append(line, `},"cloudevent":{"id":`...), c.event.attribute("id"))
+	line = appendString(append(line, `,"type":`...), c.event.attribute("type"))
+	line = appendString(append(line, `,"source":`...), c.event.attribute("source"))
 	line = append(line, '}')
 	if c.trace.traceID != "" {
 		line = append(line, `,"trace_id":"`+c.trace.traceID+`","span_id":"`+c.trace.spanID...)
@@ -204,18 +204,18 @@ func (c *call) appendFields(line []byte, duration string) []byte {
 	return line
 }
 
-// duration returns the record's duration_ms, empty if it has none.
-func duration(record slog.Record) (found string) {
+// recordDuration returns the record's duration_ms, empty if it has none.
+func recordDuration(record slog.Record) (millis string) {
 	record.Attrs(func(attr slog.Attr) bool {
 		if attr.Key == "duration_ms" {
-			found = attr.Value.String()
+			millis = attr.Value.String()
 		}
-		return found == ""
+		return millis == ""
 	})
-	return found
+	return millis
 }
 
-var ownFields = map[string]bool{
+var reservedFields = map[string]bool{
 	"timestamp": true, "level": true, "message": true, "logger": true, "service": true, "third_party_id": true,
 	"parser_id": true, "correlation_id": true, "invocation": true, "cloudevent": true, "trace_id": true,
 	"span_id": true, "trace_flags": true,
@@ -232,28 +232,28 @@ func appendAttr(line []byte, prefix string, attr slog.Attr) []byte {
 		}
 		return line
 	}
-	if ownFields[key] {
+	if reservedFields[key] {
 		key += "_"
 	}
-	line = append(appendText(append(line, ','), key), ':')
+	line = append(appendString(append(line, ','), key), ':')
 	return appendValue(line, value)
 }
 
 func appendValue(line []byte, value slog.Value) []byte {
 	switch value.Kind() {
 	case slog.KindString:
-		return appendText(line, value.String())
+		return appendString(line, value.String())
 	case slog.KindTime:
-		return appendText(line, value.Time().Format(time.RFC3339Nano))
+		return appendString(line, value.Time().Format(time.RFC3339Nano))
 	}
-	found := value.Any()
-	if err, isError := found.(error); isError {
-		return appendText(line, fmt.Sprint(err)) // which also takes a nil pointer
+	raw := value.Any()
+	if err, isError := raw.(error); isError {
+		return appendString(line, fmt.Sprint(err)) // fmt.Sprint also handles a nil pointer
 	}
-	if encoded, err := json.Marshal(found); err == nil {
+	if encoded, err := json.Marshal(raw); err == nil {
 		return append(line, encoded...)
 	}
-	return appendText(line, fmt.Sprint(found))
+	return appendString(line, fmt.Sprint(raw))
 }
 
 func levelName(level slog.Level) string {
@@ -270,8 +270,8 @@ func levelName(level slog.Level) string {
 	return "debug"
 }
 
-// appendText appends a JSON text.
-func appendText(line []byte, value string) []byte {
+// appendString appends a JSON string.
+func appendString(line []byte, value string) []byte {
 	plain := utf8.ValidString(value)
 	for index := 0; plain && index < len(value); index++ {
 		plain = value[index] >= 0x20 && value[index] != '"' && value[index] != '\\'
@@ -279,6 +279,6 @@ func appendText(line []byte, value string) []byte {
 	if plain {
 		return append(append(append(line, '"'), value...), '"')
 	}
-	encoded, _ := json.Marshal(value) // a text always has a JSON form
+	encoded, _ := json.Marshal(value) // cannot fail for a string
 	return append(line, encoded...)
 }

@@ -1,19 +1,19 @@
 //go:build go1.24
 
-// Package wrapper is the program around a Go parser: CloudEvents over HTTP in, response CloudEvents out.
+// Package wrapper is the runtime for Go functions. It receives CloudEvents over HTTP and returns response CloudEvents.
 //
-// A generated `func main` calls Main with the parser's function; both are compiled into one static binary. Only the
-// standard library is used. The package knows nothing of Kubernetes, brokers or builds; its settings come from
-// the environment (settings.go).
+// A generated `func main` calls Main with the user's handler, and both are compiled into one static binary. The package
+// uses only the standard library. It is independent of Kubernetes, brokers and builds, and reads its settings from the
+// environment (settings.go).
 //
-// Files, lowest first: settings, events (requests to events, pure), context (of one call), logs, call_failures (errors to
-// error classes, pure), handlers (fitting the parser's function), crashes (events that may end the process), results
-// (what handlers return, as JSON), invoker (running the function within its time), replies (outcomes to responses, pure),
-// dead_letters (events that are refused for good), metrics, memory (its limit), tracing (spans), kept_calls (a sample of
-// them) with masks, text_search and outgoing_requests, routes, http11 (requests and answers), request_origins (internal or
-// public, pure), public_requests (admission on the headers), server, shutdown.
-// The web adds exchanges (answers in pieces), function_urls (requests as AWS's events), applications (an http.Handler
-// as a handler), response_headers (cookies and preflights) and web_routes. Files of the same name do the same in all languages.
+// Files, from the lowest layer up: settings, events (request decoding), context (per invocation), logs, call_failures
+// (error classification), handlers (signature adapters), crashes (crash isolation), results (JSON encoding), invoker
+// (timeouts and concurrency), replies (response events), dead_letters (permanently rejected events), metrics, memory
+// (the memory limit), tracing (spans), kept_calls (invocation history) with masks, text_search and outgoing_requests,
+// routes, http11 (the HTTP protocol), request_origins (internal or public), public_requests (admission), server and
+// shutdown. Web functions add exchanges (streamed responses), function_urls (AWS function URL events), applications
+// (http.Handler support), response_headers (cookies and preflights) and web_routes. Files with the same name have the
+// same job in every runtime.
 package wrapper
 
 import (
@@ -28,14 +28,14 @@ import (
 	"time"
 )
 
-// neverStarts is EX_CONFIG of sysexits.h. The platform gives such a revision up without waiting for more restarts.
-const neverStarts = 78
+// exitPermanentFailure is EX_CONFIG from sysexits.h. The platform fails such a revision without waiting for restarts.
+const exitPermanentFailure = 78
 
-// Main serves the function until a signal stops it, and ends the process.
+// Main serves the function until it receives a signal, then exits the process.
 //
-// Exit status: 0 after SIGTERM when every request in flight was answered; 78 when the function cannot be started and
-// never will be, such as for its arguments; 1 when it may be the next time, a handler got stuck, or requests were still
-// in flight at the end of the drain time. The last log line says why it cannot be started.
+// The exit status is 0 after SIGTERM if all requests in flight completed. It is 78 for a permanent startup failure,
+// such as an unsupported signature. It is 1 for a temporary startup failure, a stuck handler, or requests still in
+// flight after the drain timeout. After a startup failure, the last log line gives the reason.
 func Main(handler any) {
 	status := run(handler)
 	output.flush()
@@ -43,48 +43,48 @@ func Main(handler any) {
 }
 
 func run(handler any) int {
-	// From here on a signal waits until it can be acted on in order.
+	// Buffer signals from here on, until the server can shut down cleanly.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	settings, err := settingsFrom(os.Getenv)
+	settings, err := readSettings(os.Getenv)
 	configureLogs(settings)
 	if err != nil {
-		return fail(neverStarts, err.Error())
+		return logStartupFailure(exitPermanentFailure, err.Error())
 	}
 	limitMemory()
-	var call function
+	var adapted function
 	var application http.Handler
 	if settings.web {
 		application = applicationOf(handler)
 	}
 	if application != nil {
-		call = fitApplication(application)
-	} else if call, err = fit(handler, settings.mixedEvent); err != nil {
-		return fail(neverStarts, settings.handler+" "+err.Error())
+		adapted = adaptApplication(application)
+	} else if adapted, err = adaptHandler(handler, settings.mixedEvent); err != nil {
+		return logStartupFailure(exitPermanentFailure, settings.handler+" "+err.Error())
 	}
 	stop := make(chan struct{}, 1)
-	app := newApp(settings, call, func() { stop <- struct{}{} })
+	app := newApp(settings, adapted, func() { stop <- struct{}{} })
 	app.tracer = newTracer(os.Getenv, &settings)
 	guard, err := newGuard(settings, os.Getenv, application != nil)
 	if err != nil {
-		return fail(neverStarts, err.Error())
+		return logStartupFailure(exitPermanentFailure, err.Error())
 	}
 	respond := app.respond
 	if settings.web {
 		respond = webApp{app, application != nil}.respond
-	} else { // requests of the web hold cookies and keys
-		app.kept = newKeptCalls(os.Getenv)
+	} else { // web requests contain cookies and keys, so they are not recorded
+		app.recorder = newInvocationRecorder(os.Getenv)
 	}
 	if path := os.Getenv("KNATIVE_LAMBDA_TRIAL"); path != "" {
-		trial, err := newReplayed(path)
+		replayer, err := newRequestReplayer(path)
 		if err != nil {
-			return fail(neverStarts, "cannot read the invocations for the replay test: "+err.Error())
+			return logStartupFailure(exitPermanentFailure, "cannot read the invocations for the replay test: "+err.Error())
 		}
-		respond = trial.around(respond)
+		respond = replayer.wrap(respond)
 	}
 	server, err := listen(settings, guard.admit, respond)
 	if err != nil {
-		return fail(1, "cannot listen on the port: "+err.Error())
+		return logStartupFailure(1, "cannot listen on the port: "+err.Error())
 	}
 	return serve(settings, app, server, signals, stop)
 }
@@ -93,17 +93,17 @@ func serve(settings settings, app *app, server *server, signals <-chan os.Signal
 	age := ageSeconds()
 	app.metrics.ready(age)
 	logger("wrapper").Info("ready", "handler", settings.handler, "port", server.port, "start_ms", math.Round(age*1000))
-	return finish(settings, app, server, awaitEnd(signals, stop))
+	return shutDown(settings, app, server, awaitShutdown(signals, stop))
 }
 
-func fail(status int, message string) int {
+func logStartupFailure(status int, message string) int {
 	logger("wrapper").Log(context.Background(), levelCritical, message)
 	return status
 }
 
-// ageSeconds returns the age of this process, to 10 ms; 0 where the system does not tell.
+// ageSeconds returns the age of this process with a resolution of 10 ms, or 0 if it is unavailable.
 func ageSeconds() float64 {
-	const ticksPerSecond = 100 // what Linux tells to processes, on every architecture
+	const ticksPerSecond = 100 // USER_HZ on every Linux architecture
 	stat, err := os.ReadFile("/proc/self/stat")
 	if err != nil {
 		return 0

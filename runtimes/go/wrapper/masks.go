@@ -20,8 +20,8 @@ import (
 
 const (
 	maskedText = "masked"
-	// shortestMasked: shorter strings are parts of too many others to be looked for.
-	shortestMasked = 4
+	// minSearchLength excludes shorter strings from the search, because they occur in too many others.
+	minSearchLength = 4
 	// maxNesting limits the levels of JSON inside strings. Each level doubles the escapes, so deeper strings are masked whole.
 	maxNesting = 4
 )
@@ -35,34 +35,34 @@ type mask struct {
 	replacer      *replacer
 }
 
-func newMask(wanted keeping) *mask {
-	made := &mask{names: map[string]bool{}, values: map[string]bool{}, shortest: math.MaxInt}
-	for _, name := range wanted.Mask {
-		made.names[name], made.names["data_base64"] = true, true
+func newMask(config recordingSettings) *mask {
+	m := &mask{names: map[string]bool{}, values: map[string]bool{}, shortest: math.MaxInt}
+	for _, name := range config.Mask {
+		m.names[name], m.names["data_base64"] = true, true
 	}
-	for _, secret := range wanted.Secrets {
-		made.add(secret)
+	for _, secret := range config.Secrets {
+		m.add(secret)
 	}
-	return made
+	return m
 }
 
-// call masks a call in its place. With names, only JSON bodies are kept.
-func (m *mask) call(told *keptCall) {
-	bodies := []*any{&told.Body, &told.Answer}
-	for _, request := range told.Requests {
-		bodies = append(bodies, &request.Answer)
+// maskInvocation masks a record in place. If field names are configured, non-JSON bodies are dropped.
+func (m *mask) maskInvocation(record *invocationRecord) {
+	bodies := []*any{&record.Body, &record.Response}
+	for _, request := range record.Requests {
+		bodies = append(bodies, &request.Response)
 	}
 	values, isJSON := make([]any, len(bodies)), make([]bool, len(bodies))
 	for index, body := range bodies {
 		text, _ := (*body).(string)
-		values[index], isJSON[index] = parsed(text)
+		values[index], isJSON[index] = parseJSON(text)
 		m.collect(values[index], false, 0)
 	}
-	rewriteTexts(told, func(text, name string) string {
-		m.collect(text, m.hides(name), 0)
+	rewriteStrings(record, func(text, name string) string {
+		m.collect(text, m.isMaskedField(name), 0)
 		return text
 	})
-	rewriteTexts(told, func(text, name string) string { return m.apply(text, m.hides(name), 0).(string) })
+	rewriteStrings(record, func(text, name string) string { return m.apply(text, m.isMaskedField(name), 0).(string) })
 	for index, body := range bodies {
 		switch text, isText := (*body).(string); {
 		case isJSON[index]:
@@ -75,78 +75,78 @@ func (m *mask) call(told *keptCall) {
 	}
 }
 
-// rewriteTexts replaces each string of a call that is no body; name is that of its field, if it has one.
-func rewriteTexts(told *keptCall, rewrite func(text, name string) string) {
-	if told.Subject != "" {
-		told.Subject = rewrite(told.Subject, "subject")
+// rewriteStrings rewrites each string of a record except its bodies. name is the string's field name, if any.
+func rewriteStrings(record *invocationRecord, rewrite func(text, name string) string) {
+	if record.Subject != "" {
+		record.Subject = rewrite(record.Subject, "subject")
 	}
-	for name, value := range told.Headers {
-		told.Headers[name] = rewrite(value, strings.TrimPrefix(name, "ce-"))
+	for name, value := range record.Headers {
+		record.Headers[name] = rewrite(value, strings.TrimPrefix(name, "ce-"))
 	}
-	if told.Error != nil {
-		told.Error["message"] = rewrite(told.Error["message"], "")
+	if record.Error != nil {
+		record.Error["message"] = rewrite(record.Error["message"], "")
 	}
-	for _, request := range told.Requests {
+	for _, request := range record.Requests {
 		request.URL, request.Body = rewrite(request.URL, ""), rewrite(request.Body, "")
 	}
 }
 
-// hides says whether the values of a field are masked.
-func (m *mask) hides(name string) bool { return m.names[strings.ToLower(name)] }
+// isMaskedField reports whether the values of a field are masked.
+func (m *mask) isMaskedField(name string) bool { return m.names[strings.ToLower(name)] }
 
 func (m *mask) add(value string) {
-	if len(value) >= shortestMasked && value != maskedText {
+	if len(value) >= minSearchLength && value != maskedText {
 		m.values[value], m.shortest = true, min(m.shortest, len(value))
 	}
 }
 
 // collect remembers the strings of masked fields.
-func (m *mask) collect(value any, hides bool, nesting int) {
+func (m *mask) collect(value any, isMasked bool, nesting int) {
 	switch value := value.(type) {
 	case map[string]any:
-		for key, each := range value {
-			m.collect(each, hides || m.hides(key), nesting)
+		for key, item := range value {
+			m.collect(item, isMasked || m.isMaskedField(key), nesting)
 		}
 	case []any:
-		for _, each := range value {
-			m.collect(each, hides, nesting)
+		for _, item := range value {
+			m.collect(item, isMasked, nesting)
 		}
 	case string:
-		if hides {
+		if isMasked {
 			m.add(value)
 		} else if nesting < maxNesting && mayBeJSON(value) {
-			inner, _ := parsed(value)
+			inner, _ := parseJSON(value)
 			m.collect(inner, false, nesting+1)
 		}
 	}
 }
 
-// apply returns a value masked.
-func (m *mask) apply(value any, hides bool, nesting int) any {
+// apply returns a masked copy of a value.
+func (m *mask) apply(value any, isMasked bool, nesting int) any {
 	switch value := value.(type) {
 	case map[string]any:
-		made := make(map[string]any, len(value))
-		for key, each := range value {
-			made[key] = m.apply(each, hides || m.hides(key), nesting)
+		masked := make(map[string]any, len(value))
+		for key, item := range value {
+			masked[key] = m.apply(item, isMasked || m.isMaskedField(key), nesting)
 		}
-		m.maskKeys(made)
-		return made
+		m.maskKeys(masked)
+		return masked
 	case []any:
-		made := make([]any, len(value))
-		for index, each := range value {
-			made[index] = m.apply(each, hides, nesting)
+		masked := make([]any, len(value))
+		for index, item := range value {
+			masked[index] = m.apply(item, isMasked, nesting)
 		}
-		return made
+		return masked
 	case string:
 		switch {
-		case hides:
+		case isMasked:
 			return maskedText
 		case mayBeJSON(value):
 			return m.applyToJSON(value, nesting)
 		}
 		return m.replace(value)
 	case json.Number:
-		if hides {
+		if isMasked {
 			return json.Number("0")
 		}
 	}
@@ -158,17 +158,17 @@ func (m *mask) applyToJSON(text string, nesting int) string {
 	if nesting == maxNesting || m.values[text] {
 		return maskedText
 	}
-	inner, isJSON := parsed(text)
+	inner, isJSON := parseJSON(text)
 	if !isJSON {
 		return m.replace(text)
 	}
-	if hidden := m.apply(inner, false, nesting+1); !reflect.DeepEqual(hidden, inner) {
-		return jsonText(hidden)
+	if masked := m.apply(inner, false, nesting+1); !reflect.DeepEqual(masked, inner) {
+		return jsonText(masked)
 	}
 	return text
 }
 
-// maskKeys masks an object's keys in their place. Keys that would collide are numbered: masked, masked-2.
+// maskKeys masks an object's keys in place. Keys that would collide are numbered: masked, masked-2.
 func (m *mask) maskKeys(members map[string]any) {
 	type member struct {
 		key, base string
@@ -176,20 +176,20 @@ func (m *mask) maskKeys(members map[string]any) {
 	}
 	var renamed []member
 	for key, value := range members {
-		if base := m.replace(key); base != key && !m.hides(key) {
+		if base := m.replace(key); base != key && !m.isMaskedField(key) {
 			renamed = append(renamed, member{key, base, value})
 			delete(members, key)
 		}
 	}
-	slices.SortFunc(renamed, func(one, other member) int { return strings.Compare(one.key, other.key) })
+	slices.SortFunc(renamed, func(a, b member) int { return strings.Compare(a.key, b.key) })
 	counts := map[string]int{}
-	for _, each := range renamed {
-		key := each.base
+	for _, item := range renamed {
+		key := item.base
 		for _, isTaken := members[key]; isTaken; _, isTaken = members[key] {
-			counts[each.base]++
-			key = each.base + "-" + strconv.Itoa(counts[each.base]+1)
+			counts[item.base]++
+			key = item.base + "-" + strconv.Itoa(counts[item.base]+1)
 		}
-		members[key] = each.value
+		members[key] = item.value
 	}
 }
 
@@ -209,25 +209,25 @@ func (m *mask) replace(text string) string {
 	if !strings.Contains(text, "=") {
 		return text
 	}
-	return parameter().ReplaceAllStringFunc(text, func(found string) string {
-		if name, _, _ := strings.Cut(found, "="); m.hides(strings.TrimLeft(name, "?&")) {
+	return parameter().ReplaceAllStringFunc(text, func(match string) string {
+		if name, _, _ := strings.Cut(match, "="); m.isMaskedField(strings.TrimLeft(name, "?&")) {
 			return name + "=" + maskedText
 		}
-		return found
+		return match
 	})
 }
 
 func mayBeJSON(text string) bool { return strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[") }
 
-// parsed returns the value of a JSON text, whose numbers stay as they are written.
-func parsed(said string) (value any, isJSON bool) {
-	decoder := json.NewDecoder(strings.NewReader(said))
+// parseJSON parses JSON and preserves the notation of numbers.
+func parseJSON(encoded string) (value any, isJSON bool) {
+	decoder := json.NewDecoder(strings.NewReader(encoded))
 	decoder.UseNumber()
-	isJSON = json.Valid([]byte(said)) && decoder.Decode(&value) == nil
+	isJSON = json.Valid([]byte(encoded)) && decoder.Decode(&value) == nil
 	return value, isJSON
 }
 
 func jsonText(value any) string {
-	said, _ := toJSON(value) // it came from JSON
-	return string(said)
+	encoded, _ := toJSON(value) // cannot fail for a value parsed from JSON
+	return string(encoded)
 }

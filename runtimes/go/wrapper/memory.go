@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// limitMemory has garbage collected in time: by itself Go lets it grow as large as what is in use, past the container's
-// limit. GOMEMLIMIT wins.
+// limitMemory sets the garbage collector's soft limit from the container's memory limit. By default the heap grows to
+// twice the live data, which can exceed that limit. GOMEMLIMIT takes precedence.
 func limitMemory() {
 	limit, err := os.ReadFile("/sys/fs/cgroup/memory.max")
 	if err != nil || os.Getenv("GOMEMLIMIT") != "" {

@@ -16,10 +16,10 @@ import (
 	"time"
 )
 
-// The function's metrics in Prometheus' text format and in OpenMetrics, by the names that all runtimes share.
+// Exposes the function's metrics in the Prometheus text format and in OpenMetrics. All runtimes use the same names.
 //
-// OpenMetrics (https://prometheus.io/docs/specs/om/open_metrics_spec/) is what Prometheus asks for first. In it a bucket
-// of durations shows the trace of its last call, if that had one that is sampled.
+// Prometheus prefers OpenMetrics (https://prometheus.io/docs/specs/om/open_metrics_spec/). In that format, each
+// duration bucket has its latest sampled trace as an exemplar.
 
 const (
 	metricsType  = "text/plain; version=0.0.4; charset=utf-8"
@@ -29,12 +29,12 @@ const (
 
 var (
 	buckets = []float64{0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30}
-	// startBuckets are for starts.
+	// startBuckets are the bounds for startup durations.
 	startBuckets = []float64{0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60}
 	escaper      = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 )
 
-// histogram counts by bounds, the last of them infinite, and keeps the trace that each bucket saw last.
+// histogram counts observations per bucket and stores the latest exemplar of each. The last bucket is +Inf.
 type histogram struct {
 	bounds    []float64
 	counts    []int
@@ -63,20 +63,20 @@ func (h *histogram) count() (total int) {
 	return total
 }
 
-// metrics counts calls; safe from any goroutine.
+// metrics counts invocations. It is safe for concurrent use.
 type metrics struct {
 	labels                string
 	lock                  sync.Mutex
 	succeeded, failed     *histogram
 	untilReady, firstCall *histogram
 	errors                map[string]int
-	// memory is the resident memory in bytes, looked up at memoryAt (nanoseconds).
+	// memory is the resident memory in bytes, read at memoryAt (nanoseconds).
 	memory, memoryAt  atomic.Int64
 	inFlight, started int
-	// asked is how many had started when isSlow was called.
-	asked     int
-	coldStart float64
-	readyAt   time.Time
+	// startedAtLastCheck is the value of started at the last call of hasSlowInvocation.
+	startedAtLastCheck int
+	coldStart          float64
+	readyAt            time.Time
 }
 
 func newMetrics(name, namespace string) *metrics {
@@ -91,7 +91,7 @@ func newMetrics(name, namespace string) *metrics {
 	}
 }
 
-// ready records how long the start took, from the process's birth until requests are served.
+// ready records the time from process start to readiness.
 func (m *metrics) ready(coldStartSeconds float64) {
 	m.lock.Lock()
 	defer m.lock.Unlock()
@@ -99,7 +99,7 @@ func (m *metrics) ready(coldStartSeconds float64) {
 	m.untilReady.add(coldStartSeconds, "")
 }
 
-// begin counts a call in; true for the first one of this instance.
+// begin counts the start of an invocation. It returns true for the instance's first one.
 func (m *metrics) begin() bool {
 	m.lock.Lock()
 	defer m.lock.Unlock()
@@ -112,16 +112,16 @@ func (m *metrics) begin() bool {
 	return true
 }
 
-// isSlow says whether a call that runs had begun when this was asked before.
-func (m *metrics) isSlow() bool {
+// hasSlowInvocation reports whether an invocation has been running since the previous check.
+func (m *metrics) hasSlowInvocation() bool {
 	m.lock.Lock()
 	defer m.lock.Unlock()
-	begun := m.started - m.asked
-	m.asked = m.started
-	return m.inFlight > begun
+	startedSince := m.started - m.startedAtLastCheck
+	m.startedAtLastCheck = m.started
+	return m.inFlight > startedSince
 }
 
-// end counts a call out; traceID is its trace if that is sampled.
+// end counts the end of an invocation. traceID is empty unless the trace is sampled.
 func (m *metrics) end(duration time.Duration, failed *failure, traceID string) {
 	m.lock.Lock()
 	defer m.lock.Unlock()
@@ -134,18 +134,18 @@ func (m *metrics) end(duration time.Duration, failed *failure, traceID string) {
 	m.errors[failed.kind]++
 }
 
-// refused counts an error of a request that never became a call.
-func (m *metrics) refused(failed *failure) {
+// countRejection counts a request that was rejected before the handler ran.
+func (m *metrics) countRejection(failed *failure) {
 	m.lock.Lock()
 	defer m.lock.Unlock()
 	m.errors[failed.kind]++
 }
 
-// text returns everything in Prometheus' text format or in OpenMetrics.
-func (m *metrics) text(open bool) []byte {
+// render returns all metrics in the Prometheus text format or in OpenMetrics.
+func (m *metrics) render(isOpenMetrics bool) []byte {
 	m.lock.Lock()
 	defer m.lock.Unlock()
-	page := &page{labels: m.labels, open: open}
+	page := &exposition{labels: m.labels, isOpenMetrics: isOpenMetrics}
 	page.head("invocations_total", "counter", "Handler invocations by outcome.")
 	page.line("invocations_total", `status="success"`, m.succeeded.count(), "")
 	page.line("invocations_total", `status="error"`, m.failed.count(), "")
@@ -166,7 +166,7 @@ func (m *metrics) text(open bool) []byte {
 	page.head("start_duration_seconds", "histogram", starts)
 	page.histogram("start_duration_seconds", `until="ready"`, m.untilReady)
 	page.histogram("start_duration_seconds", `until="first_call"`, m.firstCall)
-	if open {
+	if isOpenMetrics {
 		page.WriteString("# EOF\n")
 	}
 	return []byte(page.String())
@@ -174,53 +174,53 @@ func (m *metrics) text(open bool) []byte {
 
 func rounded(value, steps float64) float64 { return math.Round(value*steps) / steps }
 
-// page is a text that is being written.
-type page struct {
+// exposition builds the body of a metrics response.
+type exposition struct {
 	strings.Builder
-	labels string
-	open   bool
+	labels        string
+	isOpenMetrics bool
 }
 
-func (p *page) head(name, kind, help string) {
-	if p.open {
+func (p *exposition) head(name, kind, help string) {
+	if p.isOpenMetrics {
 		name = strings.TrimSuffix(name, "_total")
 	}
 	fmt.Fprintf(p, "# HELP %[1]s%[2]s %[4]s\n# TYPE %[1]s%[2]s %[3]s\n", metricPrefix, name, kind, help)
 }
 
-func (p *page) line(name, label string, value any, exemplar string) {
+func (p *exposition) line(name, label string, value any, exemplar string) {
 	if label != "" {
 		label = "," + label
 	}
-	if !p.open {
+	if !p.isOpenMetrics {
 		exemplar = ""
 	}
 	fmt.Fprintf(p, "%s%s{%s%s} %v%s\n", metricPrefix, name, p.labels, label, value, exemplar)
 }
 
-func (p *page) histogram(name, label string, found *histogram) {
+func (p *exposition) histogram(name, label string, hist *histogram) {
 	total := 0
-	for index, count := range found.counts {
+	for index, count := range hist.counts {
 		total += count
-		p.line(name+"_bucket", label+`,le="`+p.bound(found, index)+`"`, total, found.exemplars[index])
+		p.line(name+"_bucket", label+`,le="`+p.bound(hist, index)+`"`, total, hist.exemplars[index])
 	}
-	p.line(name+"_sum", label, rounded(found.seconds, 1e6), "")
+	p.line(name+"_sum", label, rounded(hist.seconds, 1e6), "")
 	p.line(name+"_count", label, total, "")
 }
 
-// bound returns a bucket's upper bound; OpenMetrics wants a decimal point in whole numbers.
-func (p *page) bound(found *histogram, index int) string {
-	if index == len(found.bounds) {
+// bound returns a bucket's upper bound. OpenMetrics requires a decimal point in integers.
+func (p *exposition) bound(hist *histogram, index int) string {
+	if index == len(hist.bounds) {
 		return "+Inf"
 	}
-	text := strconv.FormatFloat(found.bounds[index], 'g', -1, 64)
-	if p.open && !strings.Contains(text, ".") {
+	text := strconv.FormatFloat(hist.bounds[index], 'g', -1, 64)
+	if p.isOpenMetrics && !strings.Contains(text, ".") {
 		text += ".0"
 	}
 	return text
 }
 
-// memoryMB returns the resident memory in MB, looked up once a second at most, 0 where the system does not tell.
+// memoryMB returns the resident memory in MB, or 0 if it is unavailable. The value is cached for one second.
 func (m *metrics) memoryMB() float64 {
 	now := time.Now().UnixNano()
 	if before := m.memoryAt.Load(); now-before > int64(time.Second) && m.memoryAt.CompareAndSwap(before, now) {

@@ -21,213 +21,214 @@ import (
 	"time"
 )
 
-// The HTTP requests that calls send by http.DefaultTransport, as clients without a transport of their own do.
+// Records and replays the HTTP requests that handlers send through http.DefaultTransport.
 //
-// keepRequests notes them with their answers, but without their headers, which may hold a key. In a trial `replayed` sends
-// none: each gets the answer of its time, and the reply to the call says what was asked.
+// requestRecorder records requests and their responses. It omits request headers, which may contain credentials. In a
+// replay test, requestReplayer sends nothing. It returns the recorded responses and lists the requests in the reply.
 
-// maxRequests are kept of one call.
+// maxRequests limits the requests recorded per invocation.
 const maxRequests = 20
 
-// keptRequest is a request as it is kept; without an answer that is too long, or was not read.
-type keptRequest struct {
-	Method   string            `json:"method"`
-	URL      string            `json:"url"`
-	Body     string            `json:"body"`
-	Status   int               `json:"status,omitempty"`
-	Headers  map[string]string `json:"headers"`
-	Answer   any               `json:"answer,omitempty"`
-	Answered bool              `json:"answered,omitempty"`
+// requestRecord is a recorded request. It omits a response body that is too large or was not read.
+type requestRecord struct {
+	Method      string            `json:"method"`
+	URL         string            `json:"url"`
+	Body        string            `json:"body"`
+	Status      int               `json:"status,omitempty"`
+	Headers     map[string]string `json:"headers"`
+	Response    any               `json:"answer,omitempty"`
+	HasResponse bool              `json:"answered,omitempty"`
 }
 
-// outgoing reads the body of an answer, and notes what was read.
+// outgoing wraps a response body and records what is read from it.
 type outgoing struct {
 	io.ReadCloser
-	asked    keptRequest
+	record   requestRecord
 	lock     *sync.Mutex
 	received []byte
 	length   int64
-	whole    bool
+	complete bool
 }
 
-func (o *outgoing) Read(into []byte) (int, error) {
-	count, err := o.ReadCloser.Read(into)
+func (o *outgoing) Read(buffer []byte) (int, error) {
+	count, err := o.ReadCloser.Read(buffer)
 	o.lock.Lock()
 	defer o.lock.Unlock()
-	o.received = append(o.received, into[:min(count, maxKeptBytes+1-len(o.received))]...)
-	// A decoder stops at the end of its value, before that of the body.
-	o.whole = err == io.EOF || int64(len(o.received)) == o.length
+	o.received = append(o.received, buffer[:min(count, maxRecordedBytes+1-len(o.received))]...)
+	// A decoder stops at the end of its value without reading EOF.
+	o.complete = err == io.EOF || int64(len(o.received)) == o.length
 	return count, err
 }
 
-// runningCalls finds the call of a request: by its context, else the only one that runs.
-type runningCalls struct {
-	lock  sync.Mutex
-	calls map[*call]bool
-	next  http.RoundTripper
+// requestRecorder attributes a request to the invocation in its context, or else to the only one running.
+type requestRecorder struct {
+	lock        sync.Mutex
+	invocations map[*invocation]bool
+	next        http.RoundTripper
 }
 
-// keepRequests has each call note its requests from now on.
-func keepRequests() *runningCalls {
+// startRecordingRequests records the outgoing requests of all later invocations.
+func startRecordingRequests() *requestRecorder {
 	next := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: 90 * time.Second}
-	made := &runningCalls{calls: map[*call]bool{}, next: next}
-	intercept(made)
-	return made
+	recorder := &requestRecorder{invocations: map[*invocation]bool{}, next: next}
+	intercept(recorder)
+	return recorder
 }
 
-// intercept gives the default transport's requests to another. It stays what it is, as libraries assert its type.
-func intercept(other http.RoundTripper) {
-	defer func() { _ = recover() }() // the function's init has used it, and so HTTP/2 has taken https
-	if usual, isUsual := http.DefaultTransport.(*http.Transport); isUsual {
-		usual.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
-		usual.RegisterProtocol("http", other)
-		usual.RegisterProtocol("https", other)
+// intercept redirects the requests of http.DefaultTransport. It does not replace it, because libraries assert its type.
+func intercept(transport http.RoundTripper) {
+	defer func() { _ = recover() }() // panics if the function's init sent a request, so that HTTP/2 registered https
+	if defaultTransport, isTransport := http.DefaultTransport.(*http.Transport); isTransport {
+		defaultTransport.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
+		defaultTransport.RegisterProtocol("http", transport)
+		defaultTransport.RegisterProtocol("https", transport)
 	}
 }
 
-func (r *runningCalls) begin(c *call) {
+func (r *requestRecorder) begin(c *invocation) {
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	r.calls[c] = true
+	r.invocations[c] = true
 }
 
-// end returns the bytes of a call's requests.
-func (r *runningCalls) end(c *call) (size int) {
+// end stops recording for an invocation and returns the size of its requests in bytes.
+func (r *requestRecorder) end(c *invocation) (size int) {
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	delete(r.calls, c)
-	for _, each := range c.requests {
-		size += len(each.asked.Body) + len(each.received)
+	delete(r.invocations, c)
+	for _, sent := range c.requests {
+		size += len(sent.record.Body) + len(sent.received)
 	}
 	return size
 }
 
-func (r *runningCalls) told(c *call) (requests []*keptRequest) {
+func (r *requestRecorder) records(c *invocation) (requests []*requestRecord) {
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	for _, each := range c.requests {
-		told := each.asked
-		if len(each.received) <= maxKeptBytes && (each.whole || json.Valid(each.received)) {
-			told.Answer = keptContent(each.received)
+	for _, sent := range c.requests {
+		record := sent.record
+		if len(sent.received) <= maxRecordedBytes && (sent.complete || json.Valid(sent.received)) {
+			record.Response = encodeBody(sent.received)
 		}
-		requests = append(requests, &told)
+		requests = append(requests, &record)
 	}
 	return requests
 }
 
-// RoundTrip sends a request, and notes it.
-func (r *runningCalls) RoundTrip(request *http.Request) (*http.Response, error) {
-	noted := &outgoing{asked: askedBy(request), lock: &r.lock}
-	answer, err := r.next.RoundTrip(request)
+// RoundTrip sends a request and records it.
+func (r *requestRecorder) RoundTrip(request *http.Request) (*http.Response, error) {
+	recorded := &outgoing{record: newRequestRecord(request), lock: &r.lock}
+	resp, err := r.next.RoundTrip(request)
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	c, _ := request.Context().Value(callKey{}).(*call)
-	if c == nil && len(r.calls) == 1 {
-		for c = range r.calls {
+	c, _ := request.Context().Value(invocationKey{}).(*invocation)
+	if c == nil && len(r.invocations) == 1 {
+		for c = range r.invocations {
 		}
 	}
-	if err != nil || !r.calls[c] || len(c.requests) == maxRequests || answer.StatusCode == http.StatusSwitchingProtocols {
-		return answer, err
+	if err != nil || !r.invocations[c] || len(c.requests) == maxRequests || resp.StatusCode == http.StatusSwitchingProtocols {
+		return resp, err
 	}
 	for _, name := range []string{"content-type", "location"} {
-		if value := answer.Header.Get(name); value != "" {
-			noted.asked.Headers[name] = value
+		if value := resp.Header.Get(name); value != "" {
+			recorded.record.Headers[name] = value
 		}
 	}
-	noted.asked.Status, noted.length, noted.whole = answer.StatusCode, answer.ContentLength, answer.ContentLength == 0
-	noted.ReadCloser, answer.Body = answer.Body, noted
-	c.requests = append(c.requests, noted)
-	return answer, nil
+	recorded.record.Status, recorded.length, recorded.complete = resp.StatusCode, resp.ContentLength, resp.ContentLength == 0
+	recorded.ReadCloser, resp.Body = resp.Body, recorded
+	c.requests = append(c.requests, recorded)
+	return resp, nil
 }
 
-// askedBy returns a request as it is kept; without a body that can be read only once.
-func askedBy(request *http.Request) keptRequest {
+// newRequestRecord builds the record of a request. It omits a body that can be read only once.
+func newRequestRecord(request *http.Request) requestRecord {
 	address := *request.URL
 	address.User = nil
-	asked := keptRequest{Method: cmp.Or(request.Method, http.MethodGet), URL: address.String(), Headers: map[string]string{}}
+	record := requestRecord{Method: cmp.Or(request.Method, http.MethodGet), URL: address.String(), Headers: map[string]string{}}
 	if request.GetBody != nil {
 		if body, err := request.GetBody(); err == nil {
-			sent, _ := io.ReadAll(io.LimitReader(body, maxKeptBytes))
-			asked.Body = string(sent)
+			sent, _ := io.ReadAll(io.LimitReader(body, maxRecordedBytes))
+			record.Body = string(sent)
 		}
 	}
-	return asked
+	return record
 }
 
-// replayed answers the requests of a trial's calls, which come one at a time.
-type replayed struct {
-	calls       []keptCall
-	lock        sync.Mutex
-	kept, asked []*keptRequest
+// requestReplayer serves recorded responses in a replay test, whose invocations run one at a time.
+type requestReplayer struct {
+	invocations    []invocationRecord
+	lock           sync.Mutex
+	recorded, sent []*requestRecord
 }
 
-// newReplayed reads the calls that were kept.
-func newReplayed(path string) (*replayed, error) {
-	packed, err := os.ReadFile(path)
+// newRequestReplayer loads the recorded invocations.
+func newRequestReplayer(path string) (*requestReplayer, error) {
+	compressed, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	unpacked, err := gzip.NewReader(bytes.NewReader(packed))
+	decompressed, err := gzip.NewReader(bytes.NewReader(compressed))
 	if err != nil {
 		return nil, err
 	}
-	made := &replayed{}
-	intercept(made)
-	return made, json.NewDecoder(unpacked).Decode(&made.calls)
+	replayer := &requestReplayer{}
+	intercept(replayer)
+	return replayer, json.NewDecoder(decompressed).Decode(&replayer.invocations)
 }
 
-// around returns routes that know which call they answer, and add its `requests` to the reply.
-func (r *replayed) around(respond func(*request, func(*response)) *response) func(*request, func(*response)) *response {
-	return func(came *request, early func(*response)) *response {
-		number, err := strconv.Atoi(came.header.Get("X-Trial-Call"))
+// wrap returns a responder that selects the recorded invocation and adds its `requests` to the reply.
+func (r *requestReplayer) wrap(respond func(*request, func(*response)) *response) func(*request, func(*response)) *response {
+	return func(incoming *request, respondEarly func(*response)) *response {
+		number, err := strconv.Atoi(incoming.header.Get("X-Trial-Call"))
 		if err != nil {
-			return respond(came, early)
+			return respond(incoming, respondEarly)
 		}
 		r.lock.Lock()
-		r.kept, r.asked = slices.Clone(r.calls[number].Requests), []*keptRequest{}
+		r.recorded, r.sent = slices.Clone(r.invocations[number].Requests), []*requestRecord{}
 		r.lock.Unlock()
-		reply := respond(came, early)
+		reply := respond(incoming, respondEarly)
 		if reply != nil {
 			r.lock.Lock()
 			defer r.lock.Unlock()
-			reply.body = append(reply.body[:len(reply.body)-1], `,"requests":`+jsonText(r.asked)+"}"...)
+			reply.body = append(reply.body[:len(reply.body)-1], `,"requests":`+jsonText(r.sent)+"}"...)
 		}
 		return reply
 	}
 }
 
-// RoundTrip answers a request as it was answered in its time. What else it says is compared by the trial.
-func (r *replayed) RoundTrip(request *http.Request) (*http.Response, error) {
-	asked, best, found := askedBy(request), -1, -1
-	place, _, _ := strings.Cut(asked.URL, "?")
+// RoundTrip returns the recorded response that best matches the request. The replay test compares the remaining fields.
+func (r *requestReplayer) RoundTrip(request *http.Request) (*http.Response, error) {
+	record, best, matchIndex := newRequestRecord(request), -1, -1
+	baseURL, _, _ := strings.Cut(record.URL, "?")
 	r.lock.Lock()
 	defer r.lock.Unlock()
-	for index, one := range r.kept {
-		own, _, _ := strings.Cut(one.URL, "?")
-		likeness := 2*oneIf(one.URL == asked.URL) + oneIf(one.Body == asked.Body)
-		if one.Answer != nil && one.Method == asked.Method && own == place && likeness > best {
-			best, found = likeness, index
+	for index, candidate := range r.recorded {
+		candidateURL, _, _ := strings.Cut(candidate.URL, "?")
+		score := 2*oneIf(candidate.URL == record.URL) + oneIf(candidate.Body == record.Body)
+		if candidate.Response != nil && candidate.Method == record.Method && candidateURL == baseURL && score > best {
+			best, matchIndex = score, index
 		}
 	}
-	asked.Answered, r.asked = found >= 0, append(r.asked, &asked)
-	if found < 0 {
-		return nil, fmt.Errorf("the replay test has no recorded response for %s %s: %w", asked.Method, place, syscall.ECONNREFUSED)
+	record.HasResponse, r.sent = matchIndex >= 0, append(r.sent, &record)
+	if matchIndex < 0 {
+		return nil, fmt.Errorf("the replay test has no recorded response for %s %s: %w", record.Method, baseURL, syscall.ECONNREFUSED)
 	}
-	kept := r.kept[found]
-	r.kept = append(slices.Delete(r.kept, found, found+1), kept) // who asks again gets the next answer
-	said, _ := kept.Answer.(string)
-	body := []byte(said)
-	if fields, isBytes := kept.Answer.(map[string]any); isBytes {
+	match := r.recorded[matchIndex]
+	// A repeated request gets the next response.
+	r.recorded = append(slices.Delete(r.recorded, matchIndex, matchIndex+1), match)
+	bodyText, _ := match.Response.(string)
+	body := []byte(bodyText)
+	if fields, isBytes := match.Response.(map[string]any); isBytes {
 		body, _ = base64.StdEncoding.DecodeString(fmt.Sprint(fields["base64"]))
 	}
-	answer := &http.Response{
-		Status: fmt.Sprint(kept.Status, " ", http.StatusText(kept.Status)), StatusCode: kept.Status, Request: request,
+	resp := &http.Response{
+		Status: fmt.Sprint(match.Status, " ", http.StatusText(match.Status)), StatusCode: match.Status, Request: request,
 		Header: http.Header{}, Body: io.NopCloser(bytes.NewReader(body)), ContentLength: int64(len(body)),
 	}
-	for name, value := range kept.Headers {
-		answer.Header.Set(name, value)
+	for name, value := range match.Headers {
+		resp.Header.Set(name, value)
 	}
-	return answer, nil
+	return resp, nil
 }
 
 func oneIf(condition bool) int {

@@ -14,18 +14,18 @@ import (
 	"time"
 )
 
-// Connections that nobody answers: what a cluster's policies close stays silent.
+// Detects connection attempts that get no response, as happens when a network policy drops packets.
 //
-// They are looked for while a call takes long: an error that came for lack of an answer has closed its own. A look costs up
-// to 30 ms on a large node, as Linux goes through a table of all connections that there may be.
+// The scan runs while an invocation is slow, because the socket is already closed when a timeout error is returned. A
+// scan takes up to 30 ms on a large node, because Linux walks its entire connection table.
 
-// firstPause and longestPause are between looks: the longer a call has taken, the longer it will.
-const firstPause, longestPause = 250 * time.Millisecond, 4 * time.Second
+// minScanInterval and maxScanInterval bound the backoff between scans.
+const minScanInterval, maxScanInterval = 250 * time.Millisecond, 4 * time.Second
 
 // synSent is the state of such a connection in Linux's list of sockets.
 const synSent = "02"
 
-// pendingConnection is one, and until when it counts; zero while it still waits, however long the next look takes.
+// pendingConnection is a connection attempt. until is when the entry expires, or zero while it is still pending.
 type pendingConnection struct {
 	address string
 	until   time.Time
@@ -33,40 +33,40 @@ type pendingConnection struct {
 
 var lastPending atomic.Pointer[pendingConnection]
 
-// watchConnections looks for them; isSlow says whether a call has run since it was asked before.
+// watchConnections scans for pending connections. isSlow reports whether an invocation has run since the last check.
 func watchConnections(isSlow func() bool) {
-	for pause := firstPause; ; {
-		time.Sleep(pause)
+	for interval := minScanInterval; ; {
+		time.Sleep(interval)
 		address := ""
 		if isSlow() {
-			pause, address = min(2*pause, longestPause), pending()
+			interval, address = min(2*interval, maxScanInterval), scanPending()
 		} else {
-			pause = firstPause
+			interval = minScanInterval
 		}
 		if last := lastPending.Load(); address != "" {
 			lastPending.Store(&pendingConnection{address: address})
 		} else if last != nil && last.until.IsZero() {
-			lastPending.Store(&pendingConnection{last.address, time.Now().Add(firstPause)})
+			lastPending.Store(&pendingConnection{last.address, time.Now().Add(minScanInterval)})
 		}
 	}
 }
 
-// unanswered returns the address and port of a connection that waits for an answer, or did just now; else nothing.
-func unanswered() string {
+// pendingAddress returns the address and port of a connection that is or just was pending, or "" if there is none.
+func pendingAddress() string {
 	if last := lastPending.Load(); last != nil && (last.until.IsZero() || time.Now().Before(last.until)) {
 		return last.address
 	}
 	return ""
 }
 
-func pending() string {
+func scanPending() string {
 	for _, name := range []string{"tcp", "tcp6"} {
-		list, _ := os.ReadFile("/proc/self/net/" + name) // which only Linux has
+		list, _ := os.ReadFile("/proc/self/net/" + name) // Linux only
 		for row := range bytes.Lines(list) {
 			if !bytes.Contains(row, []byte(" "+synSent+" ")) {
 				continue
 			}
-			// The other side is the third of them, the state the fourth and the inode the tenth.
+			// Field 3 is the remote address, field 4 the state and field 10 the inode.
 			fields := strings.Fields(string(row))
 			if fields[3] != synSent || !isOwnSocket(fields[9]) {
 				continue
@@ -83,11 +83,11 @@ func pending() string {
 	return ""
 }
 
-// isOwnSocket says whether this process has a socket: others may share its network.
+// isOwnSocket reports whether this process owns a socket. Other processes may share its network namespace.
 func isOwnSocket(inode string) bool {
 	files, _ := os.ReadDir("/proc/self/fd")
-	for _, each := range files {
-		if target, _ := os.Readlink("/proc/self/fd/" + each.Name()); target == "socket:["+inode+"]" {
+	for _, file := range files {
+		if target, _ := os.Readlink("/proc/self/fd/" + file.Name()); target == "socket:["+inode+"]" {
 			return true
 		}
 	}

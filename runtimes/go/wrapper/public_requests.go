@@ -22,8 +22,8 @@ import (
 // https://www.standardwebhooks.com, as for the platform's events.
 
 const (
-	tokenForm        = `^[!-~]{16,}$`
-	keyForm          = `^whsec_(?:[A-Za-z0-9+/]{4}){6,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$`
+	tokenPattern     = `^[!-~]{16,}$`
+	keyPattern       = `^whsec_(?:[A-Za-z0-9+/]{4}){6,}(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$`
 	toleranceSeconds = 300
 	unknownHost      = "this function does not serve this host; list your own domains in FUNCTION_EXTRA_HOSTS"
 )
@@ -33,21 +33,21 @@ var methodOverrides = []string{"X-Http-Method", "X-Http-Method-Override", "X-Met
 type guard struct {
 	origins origins
 	isWeb   bool
-	// isApplication says that the handler is a web application, which answers CORS preflights itself.
+	// isApplication is true if the handler is a web application, which handles CORS preflights itself.
 	isApplication bool
 	tokens, keys  []string
 	addressHeader string
 }
 
 // newGuard fails for tokens or keys that are missing or easy to guess.
-func newGuard(settings settings, getenv func(string) string, isApplication bool) (made *guard, err error) {
-	made = &guard{origins: newOrigins(settings, getenv), isWeb: settings.web, isApplication: isApplication}
-	made.addressHeader = getenv("FUNCTION_CLIENT_ADDRESS_HEADER")
-	if made.tokens, err = secrets(getenv, "FUNCTION_TOKEN_FROM", tokenForm, "tokens of at least 16 characters"); err != nil {
+func newGuard(settings settings, getenv func(string) string, isApplication bool) (g *guard, err error) {
+	g = &guard{origins: newOrigins(settings, getenv), isWeb: settings.web, isApplication: isApplication}
+	g.addressHeader = getenv("FUNCTION_CLIENT_ADDRESS_HEADER")
+	if g.tokens, err = readSecrets(getenv, "FUNCTION_TOKEN_FROM", tokenPattern, "tokens of at least 16 characters"); err != nil {
 		return nil, err
 	}
-	made.keys, err = secrets(getenv, "FUNCTION_SIGNATURE_FROM", keyForm, "whsec_ followed by at least 18 bytes in base64")
-	return made, err
+	g.keys, err = readSecrets(getenv, "FUNCTION_SIGNATURE_FROM", keyPattern, "whsec_ followed by at least 18 bytes in base64")
+	return g, err
 }
 
 // admit sets the conditions on which a request is served and returns nil, or returns the response that ends it.
@@ -57,16 +57,16 @@ func (g *guard) admit(request *request) *response {
 	isDirect := from == internalOrigin && header["X-Forwarded-For"] == nil
 	switch path := request.path; {
 	case from == unknownOrigin:
-		return problem(http.StatusForbidden, unknownHost, "")
-	case g.isWeb && !isDirect && strings.HasPrefix(path, ownPaths+"/") && path != ownPaths+"/":
-		// Not 404, which the service would take for the gateway's own response.
-		return problem(http.StatusForbidden, "paths under "+ownPaths+"/ are reserved for the platform and not served through the gateway", "")
+		return errorResponse(http.StatusForbidden, unknownHost, "")
+	case g.isWeb && !isDirect && strings.HasPrefix(path, reservedPrefix+"/") && path != reservedPrefix+"/":
+		// Not 404, which the control plane would mistake for a response from the gateway.
+		return errorResponse(http.StatusForbidden, "paths under "+reservedPrefix+"/ are reserved for the platform and not served through the gateway", "")
 	case from == internalOrigin:
 		return nil
 	case !g.isWeb && isHealthOrMetrics(path):
-		return problem(http.StatusForbidden, "health and metrics endpoints are not available on a public URL", "")
+		return errorResponse(http.StatusForbidden, "health and metrics endpoints are not available on a public URL", "")
 	case hasEventHeaders(header):
-		return problem(http.StatusForbidden, "CloudEvents are not accepted on a public URL; send them to the platform", "")
+		return errorResponse(http.StatusForbidden, "CloudEvents are not accepted on a public URL; send them to the platform", "")
 	}
 	if original := header[originalHost]; original != nil { // the application must not see the cluster-local host either
 		request.head.Host = original[0]
@@ -80,7 +80,8 @@ func (g *guard) authenticate(request *request) *response {
 	case len(g.tokens)+len(g.keys) == 0 || g.hasToken(header):
 		return nil
 	case isPreflight(request.head) && g.isApplication:
-		// The response ends with its headers, but the application may go on: no request must wait for that.
+		// The response ends with its headers, but the application may keep running. Close the connection so that no
+		// request waits.
 		request.admitted.isPreflight, request.last = true, true
 		return nil
 	case isPreflight(request.head):
@@ -95,22 +96,23 @@ func (g *guard) authenticate(request *request) *response {
 
 func (g *guard) unauthorized() *response {
 	if len(g.tokens) == 0 {
-		return problem(http.StatusUnauthorized, "send a valid Standard Webhooks signature that is at most 5 minutes old", "")
+		return errorResponse(http.StatusUnauthorized, "send a valid Standard Webhooks signature that is at most 5 minutes old", "")
 	}
-	answer := problem(http.StatusUnauthorized, "send a valid token in the `Authorization: Bearer` header", "")
-	answer.set("WWW-Authenticate", "Bearer")
-	return answer
+	resp := errorResponse(http.StatusUnauthorized, "send a valid token in the `Authorization: Bearer` header", "")
+	resp.set("WWW-Authenticate", "Bearer")
+	return resp
 }
 
 func (g *guard) hasToken(header http.Header) bool {
-	scheme, shown, _ := strings.Cut(header.Get("Authorization"), " ")
-	return strings.EqualFold(scheme, "bearer") && hasEqual(g.tokens, shown)
+	scheme, token, _ := strings.Cut(header.Get("Authorization"), " ")
+	return strings.EqualFold(scheme, "bearer") && hasEqual(g.tokens, token)
 }
 
 // verify returns the rejection of a body that none of the signatures is valid for.
 func (g *guard) verify(header http.Header, signatures []string, body []byte) *response {
 	for _, text := range g.keys {
-		key, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, "whsec_")) // it has keyForm
+		// Already validated against keyPattern.
+		key, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(text, "whsec_"))
 		signer := hmac.New(sha256.New, key)
 		signer.Write([]byte(header.Get("Webhook-Id") + "." + header.Get("Webhook-Timestamp") + "."))
 		signer.Write(body)
@@ -150,30 +152,30 @@ func isPreflight(head *http.Request) bool {
 		!slices.ContainsFunc(methodOverrides, func(name string) bool { return header[name] != nil })
 }
 
-// allowPreflight answers a preflight for a handler, which may ignore the method and so must not run.
-// This grants nothing: the request that follows needs its token, and its response the handler's CORS headers.
+// allowPreflight responds to a preflight without running the handler, which may ignore the method. This grants nothing:
+// the next request still needs a token, and its response needs the handler's CORS headers.
 func allowPreflight(header http.Header) *response {
-	answer := &response{status: http.StatusOK}
-	answer.set("Access-Control-Allow-Origin", "*")
-	answer.set("Access-Control-Allow-Methods", header.Get("Access-Control-Request-Method"))
-	answer.set("Access-Control-Allow-Headers", header.Get("Access-Control-Request-Headers"))
-	return answer
+	resp := &response{status: http.StatusOK}
+	resp.set("Access-Control-Allow-Origin", "*")
+	resp.set("Access-Control-Allow-Methods", header.Get("Access-Control-Request-Method"))
+	resp.set("Access-Control-Allow-Headers", header.Get("Access-Control-Request-Headers"))
+	return resp
 }
 
-// hasEqual takes as long however much of a text is right.
-func hasEqual(texts []string, text string) bool {
-	return slices.ContainsFunc(texts, func(each string) bool { return hmac.Equal([]byte(each), []byte(text)) })
+// hasEqual reports whether text is among the candidates, using constant-time comparisons.
+func hasEqual(candidates []string, text string) bool {
+	return slices.ContainsFunc(candidates, func(candidate string) bool { return hmac.Equal([]byte(candidate), []byte(text)) })
 }
 
-// secrets returns the words of the variable that a setting names.
-func secrets(getenv func(string) string, setting, form, allowed string) ([]string, error) {
+// readSecrets returns the space-separated secrets in the variable that a setting names.
+func readSecrets(getenv func(string) string, setting, pattern, allowed string) ([]string, error) {
 	name := getenv(setting)
 	if name == "" {
 		return nil, nil
 	}
-	found, right := strings.Fields(getenv(name)), regexp.MustCompile(form)
-	if len(found) == 0 || slices.ContainsFunc(found, func(each string) bool { return !right.MatchString(each) }) {
+	values, matcher := strings.Fields(getenv(name)), regexp.MustCompile(pattern)
+	if len(values) == 0 || slices.ContainsFunc(values, func(candidate string) bool { return !matcher.MatchString(candidate) }) {
 		return nil, fmt.Errorf("%s is not a valid secret for the public URL; expected %s, separated by spaces", name, allowed)
 	}
-	return found, nil
+	return values, nil
 }

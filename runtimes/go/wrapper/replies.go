@@ -13,69 +13,69 @@ import (
 	"time"
 )
 
-// Outcomes to HTTP replies, each a response CloudEvent in binary mode.
+// Converts outcomes to HTTP replies. Each reply is a response CloudEvent in binary mode.
 
 const (
 	responsePrefix = "io.knative.lambda.response."
-	// schemas is the prefix of schemas, which the platform's service serves at its own address.
+	// schemas is the URI prefix of the schemas that the control plane serves.
 	schemas = "io.knative.lambda:/schemas/"
 )
 
-// reply returns the reply to a call; it has the stack of an error only if debug is set.
-func reply(c *call, made outcome, memoryUsedMB float64, debug bool) *response {
+// buildReply returns the reply for an invocation. It includes an error's stack trace only if debug is set.
+func buildReply(c *invocation, out outcome, memoryUsedMB float64, debug bool) *response {
 	kind, status := "success", http.StatusOK
-	if made.failure != nil {
-		kind, status = "error", made.failure.status
+	if out.failure != nil {
+		kind, status = "error", out.failure.status
 		if status == http.StatusGatewayTimeout {
 			kind = "timeout"
 		}
 	}
 	contextID := c.contextID()
-	if made.failure != nil && !made.failure.retryable && c.event.attribute("type") != directType {
+	if out.failure != nil && !out.failure.retryable && c.event.attribute("type") != directType {
 		switch {
 		case contextID != "":
-			status = http.StatusOK // a broker hands on the replies of successful deliveries only
+			status = http.StatusOK // a Broker forwards only the replies of successful deliveries
 		case status == http.StatusGatewayTimeout:
-			status = http.StatusUnprocessableEntity // of an event that came too late, and would come later still
+			status = http.StatusUnprocessableEntity // the event missed its deadline, and so would a retry
 		}
 	}
-	answer := &response{status: status, header: make([]byte, 0, 768)}
-	answer.setAttributes(c, kind)
-	body := make([]byte, 0, 384+len(made.result))
-	body = appendText(append(body, `{"functionName":`...), c.settings.functionName)
-	body = appendText(append(body, `,"namespace":`...), c.settings.functionNamespace)
-	body = appendText(append(body, `,"invocationId":`...), c.invocationID)
-	body = appendText(append(body, `,"correlationId":`...), c.correlationID)
+	resp := &response{status: status, header: make([]byte, 0, 768)}
+	resp.setAttributes(c, kind)
+	body := make([]byte, 0, 384+len(out.result))
+	body = appendString(append(body, `{"functionName":`...), c.settings.functionName)
+	body = appendString(append(body, `,"namespace":`...), c.settings.functionNamespace)
+	body = appendString(append(body, `,"invocationId":`...), c.invocationID)
+	body = appendString(append(body, `,"correlationId":`...), c.correlationID)
 	if contextID != "" {
-		body = appendText(append(body, `,"contextId":`...), contextID)
+		body = appendString(append(body, `,"contextId":`...), contextID)
 	}
-	if made.failure != nil {
-		body = appendError(body, made.failure, debug)
+	if out.failure != nil {
+		body = appendError(body, out.failure, debug)
 	} else {
-		body = appendResult(body, made.result)
-		if holdsEvents(made.result) {
-			answer.set("Ce-Holdsevents", "true")
+		body = appendResult(body, out.result)
+		if containsEvents(out.result) {
+			resp.set("Ce-Holdsevents", "true")
 		}
 	}
 	body = append(body, `,"metrics":{"durationMs":`...)
-	body = strconv.AppendFloat(body, milliseconds(made.duration), 'f', -1, 64)
+	body = strconv.AppendFloat(body, milliseconds(out.duration), 'f', -1, 64)
 	body = strconv.AppendBool(append(body, `,"coldStart":`...), c.coldStart)
 	body = append(body, `,"memoryUsedMb":`...)
 	body = append(strconv.AppendFloat(body, memoryUsedMB, 'f', -1, 64), '}')
-	if refused := c.came.deadLetter(status); refused != nil {
-		answer.set("Ce-Deadletter", "true") // what the sink's Trigger knows such answers by
-		body = append(body, refused...)
+	if deadLetter := c.original.deadLetter(status); deadLetter != nil {
+		resp.set("Ce-Deadletter", "true") // the dead-letter sink's Trigger filters on this
+		body = append(body, deadLetter...)
 	}
-	answer.body = append(body, '}')
-	return answer
+	resp.body = append(body, '}')
+	return resp
 }
 
 func appendError(body []byte, failure *failure, debug bool) []byte {
-	body = appendText(append(body, `,"error":{"code":`...), failure.code)
-	body = appendText(append(body, `,"message":`...), failure.message)
+	body = appendString(append(body, `,"error":{"code":`...), failure.code)
+	body = appendString(append(body, `,"message":`...), failure.message)
 	body = strconv.AppendBool(append(body, `,"retryable":`...), failure.retryable)
 	if debug && failure.stack != "" {
-		body = appendText(append(body, `,"stack":`...), failure.stack)
+		body = appendString(append(body, `,"stack":`...), failure.stack)
 	}
 	return append(body, '}')
 }
@@ -89,8 +89,8 @@ func appendResult(body, result []byte) []byte {
 	return append(body, '}')
 }
 
-// holdsEvents says whether a result is an event, or a list of them: the platform puts these into the Broker.
-func holdsEvents(result []byte) bool {
+// containsEvents reports whether a result is an event or a list of events, which the platform publishes to the Broker.
+func containsEvents(result []byte) bool {
 	if !bytes.Contains(result, []byte(`"specversion"`)) {
 		return false
 	}
@@ -101,46 +101,46 @@ func holdsEvents(result []byte) bool {
 	if json.Unmarshal(result, &events) != nil {
 		return false
 	}
-	for _, each := range events {
-		if text(each["specversion"]) != "1.0" || text(each["type"]) == "" {
+	for _, candidate := range events {
+		if jsonString(candidate["specversion"]) != "1.0" || jsonString(candidate["type"]) == "" {
 			return false
 		}
 	}
 	return true
 }
 
-// answerFields are the fields of a result that a handler returns as for an HTTP gateway, here and on the platforms that
-// Go programs come from; their types send those that are not set as null.
-var answerFields = map[string]bool{
+// gatewayResponseFields are the fields of a result in HTTP gateway format, here and on other platforms. The Go types of
+// those platforms encode unset fields as null.
+var gatewayResponseFields = map[string]bool{
 	"statusCode": true, "body": true, "headers": true, "multiValueHeaders": true, "cookies": true, "isBase64Encoded": true,
 }
 
-// asWrapped returns such an answer without what is not set in it, nil if the result is none.
+// asWrapped returns a gateway response without its null fields, or nil if the result has another format.
 func asWrapped(result []byte) []byte {
 	if result[0] != '{' || !bytes.Contains(result, []byte(`"statusCode"`)) {
 		return nil
 	}
 	var fields map[string]json.RawMessage
-	if json.Unmarshal(result, &fields) != nil || !isWhole(string(fields["statusCode"])) {
+	if json.Unmarshal(result, &fields) != nil || !isInteger(string(fields["statusCode"])) {
 		return nil
 	}
-	said := len(fields)
+	fieldCount := len(fields)
 	for name, value := range fields {
-		if !answerFields[name] {
+		if !gatewayResponseFields[name] {
 			return nil
 		}
 		if name != "body" && string(value) == "null" {
 			delete(fields, name)
 		}
 	}
-	if len(fields) < said {
-		result, _ = toJSON(fields) // it was JSON before
+	if len(fields) < fieldCount {
+		result, _ = toJSON(fields) // cannot fail for values parsed from JSON
 	}
 	return result
 }
 
 // setAttributes adds the attributes of the response event.
-func (r *response) setAttributes(c *call, kind string) {
+func (r *response) setAttributes(c *invocation, kind string) {
 	name := quote(c.settings.functionName)
 	r.set("Content-Type", "application/json")
 	r.set("Ce-Specversion", "1.0")
@@ -148,7 +148,7 @@ func (r *response) setAttributes(c *call, kind string) {
 	r.set("Ce-Type", responsePrefix+kind)
 	r.set("Ce-Source", "io.knative.lambda/"+name)
 	r.set("Ce-Subject", name)
-	r.set("Ce-Time", second(time.Now())+"Z")
+	r.set("Ce-Time", formatSeconds(time.Now())+"Z")
 	r.set("Ce-Dataschema", schemas+responsePrefix+kind+"/v1.0")
 	r.set("Ce-Correlationid", quote(c.correlationID))
 	r.set("Ce-Causationid", quote(c.event.attribute("id")))
@@ -161,7 +161,7 @@ func (r *response) setAttributes(c *call, kind string) {
 		r.set("Ce-Tracestate", quote(c.trace.tracestate))
 	}
 	if hops := c.event.attribute("hops"); hops != "" {
-		r.set("Ce-Hops", quote(hops)) // which ends circles of functions
+		r.set("Ce-Hops", quote(hops)) // the hop count stops loops between functions
 	}
 	if c.settings.thirdPartyID != "" {
 		r.set("Ce-Thirdpartyid", quote(c.settings.thirdPartyID))
@@ -171,7 +171,7 @@ func (r *response) setAttributes(c *call, kind string) {
 	}
 }
 
-// quote percent-encodes an attribute for a header, as the HTTP binding says.
+// quote percent-encodes an attribute for a header, as the HTTP binding requires.
 func quote(value string) string {
 	if strings.IndexFunc(value, needsQuote) < 0 {
 		return value

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// Decides from a request's headers whether it is internal or came by a public address. Pure.
+// Classifies a request as internal or public from its headers. No I/O.
 //
-// runtimes/python/wrapper/request_origins.py explains how Knative passes these headers on. There are no regular expressions
-// here: one would cost an event as much as all else that the wrapper does.
+// runtimes/python/wrapper/request_origins.py explains how Knative forwards these headers. This file avoids regular
+// expressions, because one match would cost as much as the rest of the wrapper.
 
 const (
 	originalHost      = "K-Original-Host"
@@ -40,7 +40,7 @@ type origins struct {
 }
 
 func newOrigins(settings settings, getenv func(string) string) origins {
-	made := origins{
+	hosts := origins{
 		publicHosts: map[string]bool{},
 		namePart:    strings.ToLower("-" + settings.functionName + "-"),
 		namespace:   strings.ToLower(settings.functionNamespace),
@@ -50,11 +50,11 @@ func newOrigins(settings settings, getenv func(string) string) origins {
 		authority = rest
 	}
 	authority, _, _ = strings.Cut(authority, "/")
-	_, made.sharedDomain, _ = strings.Cut(hostName(authority), ".")
+	_, hosts.sharedDomain, _ = strings.Cut(hostName(authority), ".")
 	for _, host := range strings.Fields(authority + " " + strings.ReplaceAll(getenv("FUNCTION_EXTRA_HOSTS"), ",", " ")) {
-		made.publicHosts[hostName(host)] = true
+		hosts.publicHosts[hostName(host)] = true
 	}
-	return made
+	return hosts
 }
 
 // classify returns the origin of a request.
@@ -107,7 +107,7 @@ func isDirectHost(host string) bool {
 	return !strings.Contains(host, ".") || strings.Trim(host, "0123456789.") == "" || host[0] == '[' && host[len(host)-1] == ']'
 }
 
-// isDomainName says whether a text has only the characters of a plain domain name in lower case.
+// isDomainName reports whether text contains only the characters of a plain lowercase domain name.
 func isDomainName(text string) bool {
 	return strings.Trim(text, "abcdefghijklmnopqrstuvwxyz0123456789_.-") == ""
 }

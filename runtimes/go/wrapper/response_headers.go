@@ -13,7 +13,7 @@ func filterHeaders(header http.Header, admitted admission) {
 	if !admitted.isPreflight && admitted.sharedDomain == "" {
 		return
 	}
-	for name, values := range header { // an application may have put names there in any case
+	for name, values := range header { // an application may have set names in any letter case
 		if admitted.isPreflight {
 			if lower := strings.ToLower(name); lower != "allow" && lower != "vary" && !strings.HasPrefix(lower, "access-control-") {
 				delete(header, name)
@@ -30,7 +30,7 @@ func filterHeaders(header http.Header, admitted admission) {
 	}
 }
 
-// isShared says whether a browser may send a cookie to other functions.
+// isShared reports whether a browser may send a cookie to other functions.
 func isShared(cookie, sharedDomain string) bool {
 	for _, attribute := range strings.Split(strings.ToLower(cookie), ";")[1:] {
 		if name, value, _ := strings.Cut(attribute, "="); strings.TrimSpace(name) == "domain" {

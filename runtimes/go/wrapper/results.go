@@ -12,25 +12,25 @@ import (
 	"strings"
 )
 
-// Results of handlers to JSON, or the place of what has no JSON form in them.
+// Encodes handler results as JSON, and locates values that cannot be serialized.
 
 const (
-	// maxResultBytes is the longest result of an event: the Broker takes 8 MiB, including the fields about the call.
+	// maxResultBytes limits the result of an event. The Broker accepts 8 MiB, including the invocation's metadata.
 	maxResultBytes = 8<<20 - 16<<10
-	// maxPlaceDepth bounds the search in values that hold themselves.
-	maxPlaceDepth = 20
+	// maxPathDepth bounds the search in cyclic values.
+	maxPathDepth = 20
 )
 
-// deliverable refuses a result that the Broker would refuse, and then ask for again; direct calls have none.
-func deliverable(c *call, made outcome) outcome {
-	if len(made.result) <= maxResultBytes || c.event.attribute("source") == directSource {
-		return made
+// enforceSizeLimit fails a result that the Broker would reject and retry. Direct invocations have no limit.
+func enforceSizeLimit(c *invocation, out outcome) outcome {
+	if len(out.result) <= maxResultBytes || c.event.attribute("source") == directSource {
+		return out
 	}
-	return outcome{failure: tooLong(len(made.result)), duration: made.duration}
+	return outcome{failure: resultTooLarge(len(out.result)), duration: out.duration}
 }
 
-// encoded is the result of a handler that returns bytes.
-type encoded struct {
+// binaryResult is the result of a handler that returns bytes.
+type binaryResult struct {
 	StatusCode int    `json:"statusCode"`
 	Body       []byte `json:"body"`
 	IsEncoded  bool   `json:"isBase64Encoded"`
@@ -44,22 +44,22 @@ func toJSON(value any) ([]byte, error) {
 	return bytes.TrimSuffix(buffer.Bytes(), []byte("\n")), err
 }
 
-// misfit returns the place of what has no JSON form in a value that has none, such as `prices[2].sum`; empty if it is
-// the value itself.
-func misfit(value any) string {
-	place, found := "", reflect.ValueOf(value)
-	for range maxPlaceDepth {
-		name, part := misfitIn(found)
+// invalidValuePath returns the path of the part that cannot be serialized, such as `prices[2].sum`. It returns "" if
+// that is the value itself.
+func invalidValuePath(value any) string {
+	path, current := "", reflect.ValueOf(value)
+	for range maxPathDepth {
+		name, child := firstInvalidChild(current)
 		if name == "" {
 			break
 		}
-		place, found = place+name, part
+		path, current = path+name, child
 	}
-	return strings.TrimPrefix(place, ".")
+	return strings.TrimPrefix(path, ".")
 }
 
-// misfitIn returns the first part of a value that has no JSON form, and how it is reached; an empty name if none has.
-func misfitIn(value reflect.Value) (name string, part reflect.Value) {
+// firstInvalidChild returns the first child that cannot be serialized and its path segment, or "" if there is none.
+func firstInvalidChild(value reflect.Value) (name string, child reflect.Value) {
 	for value.Kind() == reflect.Interface || value.Kind() == reflect.Pointer {
 		value = value.Elem()
 	}
@@ -68,29 +68,29 @@ func misfitIn(value reflect.Value) (name string, part reflect.Value) {
 		keys := value.MapKeys()
 		slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(fmt.Sprint(a), fmt.Sprint(b)) })
 		for _, key := range keys {
-			if part := value.MapIndex(key); !fits(part) {
-				return fmt.Sprintf(".%v", key), part
+			if child := value.MapIndex(key); !isSerializable(child) {
+				return fmt.Sprintf(".%v", key), child
 			}
 		}
 	case reflect.Slice, reflect.Array:
 		for index := range value.Len() {
-			if part := value.Index(index); !fits(part) {
-				return fmt.Sprintf("[%d]", index), part
+			if child := value.Index(index); !isSerializable(child) {
+				return fmt.Sprintf("[%d]", index), child
 			}
 		}
 	case reflect.Struct:
 		for index := range value.NumField() {
 			field := value.Type().Field(index)
 			tag, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-			if part := value.Field(index); field.IsExported() && tag != "-" && !fits(part) {
-				return "." + cmp.Or(tag, field.Name), part
+			if child := value.Field(index); field.IsExported() && tag != "-" && !isSerializable(child) {
+				return "." + cmp.Or(tag, field.Name), child
 			}
 		}
 	}
 	return "", value
 }
 
-func fits(value reflect.Value) bool {
+func isSerializable(value reflect.Value) bool {
 	_, err := json.Marshal(value.Interface())
 	return err == nil
 }

@@ -12,32 +12,32 @@ import (
 	"time"
 )
 
-// app is one function: the routes, and what happens between a request and its reply.
+// app holds one function's routes and request handling.
 type app struct {
-	settings settings
-	function function
-	invoker  *invoker
-	metrics  *metrics
-	tracer   *tracer
-	kept     *keptCalls
-	log      *slog.Logger
-	refusing atomic.Bool
-	// stuck says that a handler did not end; the instance has to be replaced.
+	settings  settings
+	function  function
+	invoker   *invoker
+	metrics   *metrics
+	tracer    *tracer
+	recorder  *invocationRecorder
+	log       *slog.Logger
+	rejecting atomic.Bool
+	// stuck is true if a handler did not return, so that the instance must be replaced.
 	stuck atomic.Bool
 }
 
 func newApp(settings settings, function function, onStuck func()) *app {
-	made := &app{settings: settings, function: function, log: logger("wrapper")}
-	made.metrics = newMetrics(settings.functionName, settings.functionNamespace)
-	made.invoker = newInvoker(&made.settings, func() { made.fail(onStuck) })
-	go watchConnections(made.metrics.isSlow)
-	return made
+	a := &app{settings: settings, function: function, log: logger("wrapper")}
+	a.metrics = newMetrics(settings.functionName, settings.functionNamespace)
+	a.invoker = newInvoker(&a.settings, func() { a.handleStuckHandler(onStuck) })
+	go watchConnections(a.metrics.hasSlowInvocation)
+	return a
 }
 
-// stopAccepting makes further events be answered with 503; calls that run go on.
-func (a *app) stopAccepting() { a.refusing.Store(true) }
+// stopAccepting rejects further events with 503. Running invocations continue.
+func (a *app) stopAccepting() { a.rejecting.Store(true) }
 
-func (a *app) fail(onStuck func()) {
+func (a *app) handleStuckHandler(onStuck func()) {
 	if a.stuck.Swap(true) {
 		return
 	}
@@ -46,27 +46,27 @@ func (a *app) fail(onStuck func()) {
 	onStuck()
 }
 
-// respond answers a request: events on POST /, health, metrics; the rest is the web.
-func (a *app) respond(request *request, early func(*response)) *response {
+// respond routes a request: events on POST /, health and metrics. Anything else is a web request.
+func (a *app) respond(request *request, respondEarly func(*response)) *response {
 	method, path := request.method, request.path
-	reading := method == http.MethodGet || method == http.MethodHead
+	isRead := method == http.MethodGet || method == http.MethodHead
 	switch {
 	case path == "/" && method == http.MethodPost && !isForm(request.header, request.body):
-		return a.event(request, early)
+		return a.handleEvent(request, respondEarly)
 	case isHealthOrMetrics(path):
 		switch {
-		case !reading:
-			return problem(http.StatusMethodNotAllowed, method+" "+path+" is not allowed", "GET, HEAD")
+		case !isRead:
+			return errorResponse(http.StatusMethodNotAllowed, method+" "+path+" is not allowed", "GET, HEAD")
 		case path == "/metrics":
 			return a.metricsPage(request)
 		}
 		return a.health()
 	}
-	// Browsers ask for an icon unbidden, and the platform for ownPaths while a function changes its kind.
-	if a.settings.web || path == "/favicon.ico" || strings.HasPrefix(path, ownPaths+"/") {
-		return problem(http.StatusNotFound, "path not found", "")
+	// Browsers request the icon automatically. The platform requests reservedPrefix while a function changes its kind.
+	if a.settings.web || path == "/favicon.ico" || strings.HasPrefix(path, reservedPrefix+"/") {
+		return errorResponse(http.StatusNotFound, "path not found", "")
 	}
-	return webApp{app: a}.request(request, early)
+	return webApp{app: a}.handleWebRequest(request, respondEarly)
 }
 
 func isHealthOrMetrics(path string) bool {
@@ -76,112 +76,112 @@ func isHealthOrMetrics(path string) bool {
 func (a *app) health() *response {
 	switch {
 	case a.stuck.Load():
-		return problem(http.StatusServiceUnavailable, "a handler is stuck", "")
-	case a.refusing.Load():
-		return problem(http.StatusServiceUnavailable, "shutting down", "")
+		return errorResponse(http.StatusServiceUnavailable, "a handler is stuck", "")
+	case a.rejecting.Load():
+		return errorResponse(http.StatusServiceUnavailable, "shutting down", "")
 	}
-	return inJSON(http.StatusOK, map[string]string{"status": "healthy"})
+	return jsonResponse(http.StatusOK, map[string]string{"status": "healthy"})
 }
 
 func (a *app) metricsPage(request *request) *response {
-	open, kind := strings.Contains(request.header.Get("Accept"), openMetrics), metricsType
-	if open {
-		kind = openMetrics + "; version=1.0.0; charset=utf-8"
+	isOpenMetrics, contentType := strings.Contains(request.header.Get("Accept"), openMetrics), metricsType
+	if isOpenMetrics {
+		contentType = openMetrics + "; version=1.0.0; charset=utf-8"
 	}
-	page := &response{status: http.StatusOK, body: a.metrics.text(open)}
-	page.set("Content-Type", kind)
+	page := &response{status: http.StatusOK, body: a.metrics.render(isOpenMetrics)}
+	page.set("Content-Type", contentType)
 	page.set("Vary", "Accept")
 	return page
 }
 
-func (a *app) event(request *request, early func(*response)) *response {
-	var came *arrival
-	if a.settings.reportRefused {
-		came = &arrival{request.header, request.body}
+func (a *app) handleEvent(request *request, respondEarly func(*response)) *response {
+	var original *originalRequest
+	if a.settings.reportRejected {
+		original = &originalRequest{request.header, request.body}
 	}
 	received := a.tracer.receive()
-	found, err := decode(request.header, request.body)
+	decoded, err := decode(request.header, request.body)
 	if err != nil {
-		found = found.described()
+		decoded = decoded.forLogging()
 	}
-	c := a.tracer.begin(newCall(&a.settings, request.header, found, false), received)
-	c.came = came
+	c := a.tracer.begin(newInvocation(&a.settings, request.header, decoded, false), received)
+	c.original = original
 	var invalid *invalidEvent
 	if errors.As(err, &invalid) {
-		return a.refuse(c, invalidRequest(invalid))
+		return a.reject(c, invalidRequest(invalid))
 	}
-	if a.refusing.Load() {
-		return a.refuse(c, shuttingDown())
+	if a.rejecting.Load() {
+		return a.reject(c, shuttingDown())
 	}
-	if at := found.deadlineAt; !at.IsZero() && !at.After(time.Now()) {
-		return a.refuse(c, pastDeadline())
+	if at := decoded.deadlineAt; !at.IsZero() && !at.After(time.Now()) {
+		return a.reject(c, pastDeadline())
 	}
-	parser, err := prepare(a.function, c)
+	callHandler, err := prepare(a.function, c)
 	if errors.As(err, &invalid) {
-		return a.refuse(c, invalidRequest(invalid))
+		return a.reject(c, invalidRequest(invalid))
 	}
 	c.coldStart = a.metrics.begin()
-	a.kept.begin(c)
+	a.recorder.begin(c)
 	if err != nil {
-		return a.finish(request, c, outcome{failure: fromError(err)})
+		return a.complete(request, c, outcome{failure: fromError(err)})
 	}
-	made, inTime := a.invoker.invoke(c, parser, request.peer, func(made outcome) { early(a.finish(request, c, made)) })
+	out, inTime := a.invoker.invoke(c, callHandler, request.peer, func(out outcome) { respondEarly(a.complete(request, c, out)) })
 	if !inTime {
 		return nil
 	}
-	return a.finish(request, c, made)
+	return a.complete(request, c, out)
 }
 
-func (a *app) finish(request *request, c *call, made outcome) *response {
-	made = deliverable(c, made)
-	a.kept.add(request, c, made)
-	a.metrics.end(made.duration, made.failure, c.trace.sampledID())
-	return a.answer(c, made)
+func (a *app) complete(request *request, c *invocation, out outcome) *response {
+	out = enforceSizeLimit(c, out)
+	a.recorder.add(request, c, out)
+	a.metrics.end(out.duration, out.failure, c.trace.sampledID())
+	return a.logAndReply(c, out)
 }
 
-func (a *app) refuse(c *call, failed *failure) *response {
-	a.metrics.refused(failed)
-	return a.answer(c, outcome{failure: failed})
+func (a *app) reject(c *invocation, failed *failure) *response {
+	a.metrics.countRejection(failed)
+	return a.logAndReply(c, outcome{failure: failed})
 }
 
-func (a *app) answer(c *call, made outcome) *response {
-	c.recording.record(made)
-	a.logOutcome(c, made, nil)
-	answer := reply(c, made, a.metrics.memoryMB(), a.settings.level <= slog.LevelDebug)
+func (a *app) logAndReply(c *invocation, out outcome) *response {
+	c.recording.record(out)
+	a.logOutcome(c, out, nil)
+	resp := buildReply(c, out, a.metrics.memoryMB(), a.settings.level <= slog.LevelDebug)
 	c.recording.finish(c)
-	return answer
+	return resp
 }
 
-// logOutcome writes the last line of a call; web is nil for an event.
-func (a *app) logOutcome(c *call, made outcome, web *requested) {
-	if made.failure == nil {
-		a.log.Handler().(*lines).logSuccess(c, made.duration, web)
+// logOutcome writes the last log line of an invocation. web is nil for an event.
+func (a *app) logOutcome(c *invocation, out outcome, web *httpLogFields) {
+	if out.failure == nil {
+		a.log.Handler().(*logHandler).logSuccess(c, out.duration, web)
 		return
 	}
 	attrs := []slog.Attr{
-		slog.Float64("duration_ms", milliseconds(made.duration)),
-		slog.String("error_code", made.failure.code), slog.String("error", made.failure.message),
+		slog.Float64("duration_ms", milliseconds(out.duration)),
+		slog.String("error_code", out.failure.code), slog.String("error", out.failure.message),
 	}
 	if web != nil {
 		attrs = append(attrs, slog.Any("http", web))
 	}
-	if made.failure.stack != "" {
-		attrs = append(attrs, slog.String("stack", made.failure.stack))
+	if out.failure.stack != "" {
+		attrs = append(attrs, slog.String("stack", out.failure.stack))
 	}
 	a.log.LogAttrs(c, slog.LevelError, "the event was not handled", attrs...)
 }
 
-func problem(status int, message, allow string) *response {
-	answer := inJSON(status, map[string]string{"error": message})
+func errorResponse(status int, message, allow string) *response {
+	resp := jsonResponse(status, map[string]string{"error": message})
 	if allow != "" {
-		answer.set("Allow", allow)
+		resp.set("Allow", allow)
 	}
-	return answer
+	return resp
 }
 
-func inJSON(status int, members map[string]string) *response {
-	body, _ := json.Marshal(members) // texts always can be
-	answer := &response{status: status, body: body}
-	answer.set("Content-Type", "application/json")
-	return answer
+func jsonResponse(status int, members map[string]string) *response {
+	body, _ := json.Marshal(members) // cannot fail for strings
+	resp := &response{status: status, body: body}
+	resp.set("Content-Type", "application/json")
+	return resp
 }

@@ -17,12 +17,13 @@ import (
 
 const (
 	maxConnections = 512
-	// readTimeout is for a whole request, and for the time between two: a proxy lets go of idle connections first.
+	// readTimeout limits a whole request and the idle time between two. It is long enough that proxies close idle
+	// connections first.
 	readTimeout  = 120 * time.Second
 	headTimeout  = 10 * time.Second
 	writeTimeout = 30 * time.Second
-	// lingerTimeout and lingerIdle are how long the rest of a refused request is read away, so that its peer gets to read
-	// the answer: in all, and while nothing comes.
+	// lingerTimeout and lingerIdle limit the total and idle time spent discarding the rest of a rejected request, so
+	// that the client can read the response.
 	lingerTimeout = 30 * time.Second
 	lingerIdle    = time.Second
 	// unverifiedBodyTimeout is for a body whose signature can be checked only at its end.
@@ -33,17 +34,17 @@ const (
 	smallBodyBytes = 64 << 10
 )
 
-// fullHouse is the answer to peers beyond the limit of connections.
-const fullHouse = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+// overloadedResponse is sent to clients that exceed the connection limit.
+const overloadedResponse = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 
-// application answers a request. An answer that does not wait for the handler's end goes to `early`, from any goroutine;
-// the application then returns nil, and the connection ends.
-type application func(request *request, early func(*response)) *response
+// application handles a request. To respond before the handler returns, it calls respondEarly from any goroutine. It
+// then returns nil, and the connection is closed.
+type application func(request *request, respondEarly func(*response)) *response
 
-// server answers requests over HTTP/1.1: a goroutine a connection, requests of one connection in order.
+// server is an HTTP/1.1 server with one goroutine per connection, which handles its requests in order.
 //
-// Requests are read by net/http, whose own server would cost a call more than all else here: for each one it watches the
-// connection from another goroutine, sets three timers and sorts the headers.
+// net/http parses the requests, but its server would cost more than the rest of the wrapper. For each request, it
+// watches the connection from another goroutine, sets three timers and sorts the headers.
 type server struct {
 	// admit sees each request before its body is read, and returns the response that ends it, or nil.
 	admit func(*request) *response
@@ -66,7 +67,7 @@ func listen(settings settings, admit func(*request) *response, application appli
 	if err != nil {
 		return nil, err
 	}
-	made := &server{
+	srv := &server{
 		admit:       admit,
 		application: application,
 		maxBody:     settings.maxBodyBytes,
@@ -74,14 +75,14 @@ func listen(settings settings, admit func(*request) *response, application appli
 		port:        listener.Addr().(*net.TCPAddr).Port,
 		connections: map[*connection]struct{}{},
 	}
-	made.running.Add(1)
-	go made.accept()
-	return made, nil
+	srv.running.Add(1)
+	go srv.accept()
+	return srv, nil
 }
 
-// drain accepts nothing new, lets idle peers go and waits until every request is answered; false when the context
-// ended first.
-func (s *server) drain(limit context.Context) bool {
+// drain stops accepting connections, closes idle ones and waits for requests in flight. It returns false if the context
+// ends first.
+func (s *server) drain(ctx context.Context) bool {
 	s.draining.Store(true)
 	_ = s.listener.Close()
 	s.lock.Lock()
@@ -99,7 +100,7 @@ func (s *server) drain(limit context.Context) bool {
 	select {
 	case <-ended:
 		return true
-	case <-limit.Done():
+	case <-ctx.Done():
 		return false
 	}
 }
@@ -113,7 +114,7 @@ func (s *server) accept() {
 			s.open(accepted.(*net.TCPConn))
 		case errors.Is(err, net.ErrClosed):
 			return
-		default: // no descriptors are left, as a rule
+		default: // usually out of file descriptors
 			logger("wrapper.server").Warn("a connection could not be accepted", "error", err)
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -121,22 +122,22 @@ func (s *server) accept() {
 }
 
 func (s *server) open(accepted *net.TCPConn) {
-	made := &connection{TCPConn: accepted, address: fmt.Sprint(accepted.RemoteAddr())}
-	made.reader = bufio.NewReader(made)
+	peer := &connection{TCPConn: accepted, address: fmt.Sprint(accepted.RemoteAddr())}
+	peer.reader = bufio.NewReader(peer)
 	s.lock.Lock()
 	full := len(s.connections) >= maxConnections
 	if !full {
-		s.connections[made] = struct{}{}
+		s.connections[peer] = struct{}{}
 		s.running.Add(1)
 	}
 	s.lock.Unlock()
 	if full {
 		_ = accepted.SetDeadline(time.Now().Add(100 * time.Millisecond))
-		_, _ = accepted.Write([]byte(fullHouse))
+		_, _ = accepted.Write([]byte(overloadedResponse))
 		_ = accepted.Close()
 		return
 	}
-	go s.serve(made)
+	go s.serve(peer)
 }
 
 func (s *server) serve(peer *connection) {
@@ -146,37 +147,37 @@ func (s *server) serve(peer *connection) {
 			s.end(peer)
 		}
 	}()
-	early := func(answer *response) {
-		answer.last = true
-		_ = peer.write(answer, true)
+	respondEarly := func(resp *response) {
+		resp.last = true
+		_ = peer.write(resp, true)
 		s.end(peer)
 	}
 	for peer.awaitRequest(&s.draining) {
 		request, err := peer.readHead(s.maxBody)
 		if err != nil {
-			peer.refuse(err)
+			peer.rejectUnreadable(err)
 			break
 		}
-		answer := s.admit(request)
-		if answer != nil && request.head.ContentLength != 0 {
-			peer.reject(answer, request.method != "HEAD")
+		resp := s.admit(request)
+		if resp != nil && request.head.ContentLength != 0 {
+			peer.reject(resp, request.method != "HEAD")
 			break
 		}
 		if err := peer.readBody(request, s.maxBody, &s.unverifiedBytes); err != nil {
-			peer.refuse(err)
+			peer.rejectUnreadable(err)
 			break
 		}
 		if verify := request.admitted.verify; verify != nil {
-			answer = verify(request.body)
+			resp = verify(request.body)
 		}
-		if answer == nil {
-			answer = s.application(request, early)
+		if resp == nil {
+			resp = s.application(request, respondEarly)
 		}
-		if answer == nil {
+		if resp == nil {
 			return
 		}
-		answer.last = answer.last || request.last || s.draining.Load()
-		if peer.write(answer, request.method != "HEAD") != nil || answer.last {
+		resp.last = resp.last || request.last || s.draining.Load()
+		if peer.write(resp, request.method != "HEAD") != nil || resp.last {
 			break
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// settings are how this instance runs: names, units and limits are the Python wrapper's (settings.py).
+// settings configure this instance. Names, units and limits match the Python wrapper (settings.py).
 type settings struct {
 	functionName, functionNamespace string
 	thirdPartyID, parserID          string
@@ -24,14 +24,14 @@ type settings struct {
 	maxConcurrency                  int
 	maxBodyBytes                    int64
 	level                           slog.Level
-	// web: HANDLER begins with `web:`, and the function answers requests (web_routes.go).
+	// web is true if HANDLER begins with `web:`, so that the function serves HTTP requests (web_routes.go).
 	web bool
-	// mixedEvent: types that look like an event get the whole one, and not its data (handlers.go).
+	// mixedEvent passes the full event, not its data, to types that look like an event (handlers.go).
 	mixedEvent bool
-	// reportContext: replies contain the event's contextId, and reach the scheduler whether the call failed or not.
+	// reportContext adds the event's contextId to replies, and delivers them to the scheduler even after a failure.
 	reportContext bool
-	// reportRefused: replies that refuse an event for good contain it, for the dead letter sink.
-	reportRefused bool
+	// reportRejected attaches a permanently rejected event to the reply, for the dead-letter sink.
+	reportRejected bool
 }
 
 var levels = map[string]slog.Level{
@@ -40,36 +40,36 @@ var levels = map[string]slog.Level{
 
 const (
 	minDrainSeconds = 30
-	// replySeconds is the time after a call's time limit in which its timeout response is sent.
+	// replySeconds is the time allowed for sending the response after an invocation times out.
 	replySeconds = 5
 )
 
 // settingsFrom reads the environment; the error lists every problem found.
-func settingsFrom(getenv func(string) string) (settings, error) {
+func readSettings(getenv func(string) string) (settings, error) {
 	read := reader{getenv: getenv}
 	timeout := read.seconds("TIMEOUT_SECONDS", 60, 0.01, 604800)
-	made := settings{
+	config := settings{
 		functionName:      read.required("FUNCTION_NAME", "K_SERVICE"),
 		functionNamespace: read.required("FUNCTION_NAMESPACE"),
 		thirdPartyID:      getenv("THIRD_PARTY_ID"),
 		parserID:          getenv("PARSER_ID"),
 		handler:           cmp.Or(getenv("HANDLER"), "parser.Handler"),
 		host:              getenv("HOST"), // empty: all IPv4 and IPv6 addresses
-		port:              int(read.whole("PORT", 8080, 0, 65535)),
+		port:              int(read.integer("PORT", 8080, 0, 65535)),
 		timeout:           timeout,
 		drain:             read.seconds("DRAIN_SECONDS", max(minDrainSeconds, timeout.Seconds()+replySeconds), 0, 3600),
-		maxConcurrency:    int(read.whole("MAX_CONCURRENCY", 100, 1, 10_000)),
-		maxBodyBytes:      int64(read.whole("MAX_BODY_BYTES", 10<<20, 1, 1<<30)),
+		maxConcurrency:    int(read.integer("MAX_CONCURRENCY", 100, 1, 10_000)),
+		maxBodyBytes:      int64(read.integer("MAX_BODY_BYTES", 10<<20, 1, 1<<30)),
 		level:             read.level("LOG_LEVEL", "info"),
 		mixedEvent:        read.choice("HANDLER_EVENT", "mixed", "data") == "mixed",
 		reportContext:     read.flag("REPORT_CONTEXT"),
-		reportRefused:     read.flag("REPORT_REFUSED"),
+		reportRejected:    read.flag("REPORT_REFUSED"),
 	}
-	made.handler, made.web = strings.CutPrefix(made.handler, "web:")
+	config.handler, config.web = strings.CutPrefix(config.handler, "web:")
 	if len(read.problems) > 0 {
-		return made, errors.New(strings.Join(read.problems, "; "))
+		return config, errors.New(strings.Join(read.problems, "; "))
 	}
-	return made, nil
+	return config, nil
 }
 
 type reader struct {
@@ -87,10 +87,10 @@ func (r *reader) required(names ...string) string {
 	return ""
 }
 
-func (r *reader) whole(name string, fallback, low, high float64) float64 {
+func (r *reader) integer(name string, fallback, low, high float64) float64 {
 	value := r.number(name, fallback, low, high)
 	if value != math.Trunc(value) {
-		r.refuse(name, low, high)
+		r.addRangeProblem(name, low, high)
 	}
 	return value
 }
@@ -106,13 +106,13 @@ func (r *reader) number(name string, fallback, low, high float64) float64 {
 	}
 	value, err := strconv.ParseFloat(text, 64)
 	if err != nil || !(value >= low && value <= high) || strings.Contains(text, "_") {
-		r.refuse(name, low, high)
+		r.addRangeProblem(name, low, high)
 		return fallback
 	}
 	return value
 }
 
-func (r *reader) refuse(name string, low, high float64) {
+func (r *reader) addRangeProblem(name string, low, high float64) {
 	problem := fmt.Sprintf("%s is '%s'; expected a number from %v to %v", name, r.getenv(name), low, high)
 	r.problems = append(r.problems, problem)
 }

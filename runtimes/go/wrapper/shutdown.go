@@ -11,56 +11,58 @@ import (
 	"time"
 )
 
-// A parser may clean up by itself: a goroutine of it waits for SIGTERM with os/signal, and gets it when the wrapper does.
-// Go does not report such goroutines, but stacks show that one has gone on from where it waited, and when it has ended.
+// A function can clean up in a goroutine that waits for SIGTERM with os/signal. Go does not report such goroutines, so
+// the wrapper compares stack traces to see when one wakes up and when it ends.
 
 const (
-	// spansTimeout is how long a collector may hold up the end for the last spans.
+	// spansTimeout limits how long exporting the last spans can delay shutdown.
 	spansTimeout = 2 * time.Second
-	// firstLook and longestLook are the times between two looks at where goroutines are: most begin early.
-	firstLook, longestLook = 100 * time.Millisecond, 10 * time.Second
-	// endLook is how late the end of a clean-up is noticed.
-	endLook = 20 * time.Millisecond
-	// mostGoroutines limits the looks to what costs less than a millisecond.
-	mostGoroutines = 1000
+	// minSnapshotInterval and maxSnapshotInterval bound the backoff between stack snapshots. Most goroutines start
+	// early.
+	minSnapshotInterval, maxSnapshotInterval = 100 * time.Millisecond, 10 * time.Second
+	// cleanupPollInterval is how often shutdown checks whether cleanup has finished.
+	cleanupPollInterval = 20 * time.Millisecond
+	// maxGoroutines keeps the cost of a snapshot below a millisecond.
+	maxGoroutines = 1000
 )
 
-// awaitEnd returns at the signal to end, with where the parser's goroutines were before; nil if it ends by itself.
-func awaitEnd(signals <-chan os.Signal, stop <-chan struct{}) map[string]string {
-	before, pause := map[string]string{}, firstLook
-	look := time.NewTimer(0)
-	defer look.Stop()
+// awaitShutdown waits for a signal and returns the last snapshot of the function's goroutines. It returns nil if the
+// wrapper stops by itself.
+func awaitShutdown(signals <-chan os.Signal, stop <-chan struct{}) map[string]string {
+	before, interval := map[string]string{}, minSnapshotInterval
+	timer := time.NewTimer(0)
+	defer timer.Stop()
 	for {
 		select {
 		case <-signals:
 			return before
 		case <-stop:
 			return nil
-		case <-look.C:
-			if found := whereabouts(); found != nil && len(signals) == 0 {
-				before = found
+		case <-timer.C:
+			if positions := goroutinePositions(); positions != nil && len(signals) == 0 {
+				before = positions
 			}
-			look.Reset(pause)
-			pause = min(2*pause, longestLook)
+			timer.Reset(interval)
+			interval = min(2*interval, maxSnapshotInterval)
 		}
 	}
 }
 
-// finish lets calls finish, and accepts no more; then it waits for the parser's own clean-up, and returns the exit status.
-// before is what awaitEnd returned.
-func finish(settings settings, app *app, server *server, before map[string]string) int {
+// shutDown drains invocations, waits for the function's cleanup and returns the exit status. before is the result of
+// awaitShutdown.
+func shutDown(settings settings, app *app, server *server, before map[string]string) int {
 	log := logger("wrapper")
 	app.stopAccepting()
-	limit, cancel := context.WithTimeout(context.Background(), settings.drain)
+	ctx, cancel := context.WithTimeout(context.Background(), settings.drain)
 	defer cancel()
-	drained := server.drain(limit)
+	drained := server.drain(ctx)
 	if !drained {
 		log.Error("requests were still in flight when the drain timeout expired")
 	}
-	app.kept.flush()
+	app.recorder.flush()
 	app.tracer.close(spansTimeout)
-	forget(app.invoker.suspects.running) // they have not ended the process
-	awaitCleanUp(before, limit)
+	clearHashes(app.invoker.suspects.running) // these events did not crash the process
+	awaitCleanup(before, ctx)
 	log.Info("stopped")
 	if !drained || app.stuck.Load() {
 		return 1
@@ -68,20 +70,20 @@ func finish(settings settings, app *app, server *server, before map[string]strin
 	return 0
 }
 
-// awaitCleanUp returns when the parser's goroutines have ended, or are where they were before the signal.
-func awaitCleanUp(before map[string]string, limit context.Context) {
-	for busy := before != nil; busy && limit.Err() == nil; {
-		time.Sleep(endLook)
+// awaitCleanup waits until each of the function's goroutines has ended or is back where it was before the signal.
+func awaitCleanup(before map[string]string, ctx context.Context) {
+	for busy := before != nil; busy && ctx.Err() == nil; {
+		time.Sleep(cleanupPollInterval)
 		busy = false
-		for number, place := range whereabouts() {
-			busy = busy || before[number] != place
+		for number, position := range goroutinePositions() {
+			busy = busy || before[number] != position
 		}
 	}
 }
 
-// whereabouts returns the places in the code at which the parser's own goroutines are, by their numbers; nil if there are too many.
-func whereabouts() map[string]string {
-	if runtime.NumGoroutine() > mostGoroutines {
+// goroutinePositions returns the stack positions of the function's goroutines by ID, or nil if there are too many.
+func goroutinePositions() map[string]string {
+	if runtime.NumGoroutine() > maxGoroutines {
 		return nil
 	}
 	stacks := make([]byte, 64<<10)
@@ -93,22 +95,22 @@ func whereabouts() map[string]string {
 	_, file, _, _ := runtime.Caller(0)
 	wrapper := path.Dir(file) + "/"
 	project := path.Dir(path.Dir(file)) + "/"
-	found := map[string]string{}
+	positions := map[string]string{}
 	for _, stack := range strings.Split(string(stacks[:size]), "\n\n")[1:] { // the first is the caller's
 		head, rest, _ := strings.Cut(stack, "\n")
 		number, state, _ := strings.Cut(strings.TrimPrefix(head, "goroutine "), " ")
 		state, _, _ = strings.Cut(state, "]") // as in `[chan receive, 2 minutes]:`
 		state, _, _ = strings.Cut(state, ",")
-		places, isParsers := []string{state}, false
+		frames, isUserCode := []string{state}, false
 		for _, line := range strings.Split(rest, "\n") {
-			if place, ok := strings.CutPrefix(line, "\t"); ok {
-				places = append(places, place)
-				isParsers = isParsers || strings.HasPrefix(place, project) && !strings.HasPrefix(place, wrapper)
+			if position, ok := strings.CutPrefix(line, "\t"); ok {
+				frames = append(frames, position)
+				isUserCode = isUserCode || strings.HasPrefix(position, project) && !strings.HasPrefix(position, wrapper)
 			}
 		}
-		if isParsers {
-			found[number] = strings.Join(places, "\n")
+		if isUserCode {
+			positions[number] = strings.Join(frames, "\n")
 		}
 	}
-	return found
+	return positions
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Replaces many strings in a text in linear time, by the Aho-Corasick algorithm. Pure.
+// Replaces many strings in linear time with the Aho-Corasick algorithm. No I/O.
 //
-// strings.Replacer starts anew at every position, which takes quadratic time for strings with long common prefixes.
+// strings.Replacer restarts at every position, which takes quadratic time for strings with long common prefixes.
 
 // prefixNode is a prefix of some of the strings. Its children are made when the search first reaches it.
 type prefixNode struct {
@@ -27,16 +27,16 @@ type prefixNode struct {
 
 // expand makes the children.
 func (n *prefixNode) expand() {
-	for _, each := range n.pending {
-		child := n.child(each[n.depth])
+	for _, pattern := range n.pending {
+		child := n.child(pattern[n.depth])
 		if child == nil {
-			child = &prefixNode{depth: n.depth + 1, last: each[n.depth]}
+			child = &prefixNode{depth: n.depth + 1, last: pattern[n.depth]}
 			n.children = append(n.children, child)
 		}
-		if len(each) == child.depth {
+		if len(pattern) == child.depth {
 			child.match = child.depth
 		} else {
-			child.pending = append(child.pending, each)
+			child.pending = append(child.pending, pattern)
 		}
 	}
 	n.pending = nil
@@ -76,11 +76,11 @@ func (r *replacer) replace(text string) string {
 		}
 		spans = append(spans, span{start, end})
 	}
-	pieces, position := make([]string, 0, len(spans)+1), 0
-	for _, each := range spans {
-		pieces, position = append(pieces, text[position:each.start]), each.end
+	chunks, position := make([]string, 0, len(spans)+1), 0
+	for _, matched := range spans {
+		chunks, position = append(chunks, text[position:matched.start]), matched.end
 	}
-	return strings.Join(append(pieces, text[position:]), r.replacement)
+	return strings.Join(append(chunks, text[position:]), r.replacement)
 }
 
 // advance returns the node after one more byte, and links the nodes that are reached for the first time.

@@ -18,114 +18,114 @@ import (
 	"time"
 )
 
-// Spans of calls, sent over OTLP where an endpoint is set; a nil tracer, and a nil recording, do nothing.
+// Exports invocation spans over OTLP if an endpoint is set. The methods of a nil tracer or recording do nothing.
 //
-// A sampled call is `receive_cloudevent`, and below it `parse_event`, `handler_execution` and `build_response`. What a
-// collector does not take is dropped: no call waits for it or fails. Variables, limits and names are the Python
-// wrapper's (runtimes/python/wrapper/tracing.py), which says where they are from.
+// A sampled invocation has the span `receive_cloudevent` with the children `parse_event`, `handler_execution` and
+// `build_response`. Spans that the collector does not accept are dropped, so exporting never delays or fails an
+// invocation. runtimes/python/wrapper/tracing.py explains the variables, limits and names.
 
 const (
-	// batchAfter is how long the first call of a batch waits for others.
+	// batchAfter is the longest wait for a batch to fill.
 	batchAfter = time.Second
-	batchCalls = 128
-	// maxCalls wait to be sent; further ones are dropped.
-	maxCalls = 2048
-	// sendTimeout is how long a collector may be silent.
+	batchSize  = 128
+	// maxQueueSize limits the invocations queued for export. Further ones are dropped.
+	maxQueueSize = 2048
+	// sendTimeout limits a request to the collector.
 	sendTimeout = 5 * time.Second
-	// maxCharacters are kept of each attribute of an event, and of an error's text twice as many.
+	// maxCharacters limits each event attribute. An error message may be twice as long.
 	maxCharacters = 128
 
 	internalKind, serverKind, errorStatus = 1, 2, 2
 )
 
-// recording has the spans of one sampled call.
+// recording holds the spans of one sampled invocation.
 type recording struct {
 	tracer *tracer
 	// trace has the handler's span.
 	trace            trace
 	spanID, parentID string
-	// attributes are there once the reply is made.
-	attributes                          []attribute
-	received, parsed, handled, answered time.Time
+	// attributes are set after the reply is built.
+	attributes                           []attribute
+	received, parsed, handled, responded time.Time
 	// handler is how long the handler ran; 0: it was not called.
 	handler time.Duration
 	failure *failure
 }
 
-// record keeps the outcome of the call, as soon as that is known.
-func (r *recording) record(made outcome) {
+// record stores the invocation's outcome as soon as it is known.
+func (r *recording) record(out outcome) {
 	if r == nil {
 		return
 	}
-	r.handled, r.failure = time.Now(), made.failure
-	if made.failure == nil || made.failure.status != http.StatusServiceUnavailable { // for want of a place, after a wait
-		r.handler = made.duration
+	r.handled, r.failure = time.Now(), out.failure
+	if out.failure == nil || out.failure.status != http.StatusServiceUnavailable { // a 503 only waited for a slot
+		r.handler = out.duration
 	}
 }
 
-// finish queues the spans to be sent, once the reply is made.
-func (r *recording) finish(c *call) {
+// finish queues the spans for export after the reply is built.
+func (r *recording) finish(c *invocation) {
 	if r == nil {
 		return
 	}
-	r.answered, r.attributes = time.Now(), described(c)
+	r.responded, r.attributes = time.Now(), spanAttributes(c)
 	select {
-	case r.tracer.calls <- r:
-	default: // too many wait
+	case r.tracer.queue <- r:
+	default: // the queue is full
 	}
-	if len(r.tracer.calls) >= batchCalls {
+	if len(r.tracer.queue) >= batchSize {
 		select {
-		case r.tracer.enough <- struct{}{}:
+		case r.tracer.batchFull <- struct{}{}:
 		default:
 		}
 	}
 }
 
-// tracer takes calls from any goroutine, and sends them from one of its own.
+// tracer accepts recordings from any goroutine and exports them in the background.
 type tracer struct {
-	url      string
-	headers  map[string]string
-	resource []attribute
-	sampler  sampler
-	client   http.Client
-	calls    chan *recording
-	enough   chan struct{}
-	closing  chan struct{}
-	closed   chan struct{}
-	failing  bool
+	url       string
+	headers   map[string]string
+	resource  []attribute
+	sampler   sampler
+	client    http.Client
+	queue     chan *recording
+	batchFull chan struct{}
+	closing   chan struct{}
+	closed    chan struct{}
+	failing   bool
 }
 
 // newTracer returns the tracer that the environment describes; nil if there is none.
 func newTracer(getenv func(string) string, settings *settings) *tracer {
-	ofTraces := func(name string) string {
+	exporterVariable := func(name string) string {
 		return cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), getenv("OTEL_EXPORTER_OTLP_"+name))
 	}
-	if strings.EqualFold(getenv("OTEL_SDK_DISABLED"), "true") || ofTraces("ENDPOINT") == "" {
+	if strings.EqualFold(getenv("OTEL_SDK_DISABLED"), "true") || exporterVariable("ENDPOINT") == "" {
 		return nil
 	}
 	base := strings.TrimRight(getenv("OTEL_EXPORTER_OTLP_ENDPOINT"), "/")
 	endpoint := cmp.Or(getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), base+"/v1/traces")
 	parsed, err := url.Parse(endpoint)
-	if ofTraces("PROTOCOL") == "grpc" || err != nil || (parsed.Scheme != "http" && parsed.Scheme != "https") {
+	if exporterVariable("PROTOCOL") == "grpc" || err != nil || (parsed.Scheme != "http" && parsed.Scheme != "https") {
 		logger("wrapper").Warn("span export is disabled: it requires OTLP over HTTP and an http(s) URL", "endpoint", endpoint)
 		return nil
 	}
-	made := &tracer{
-		url:      endpoint,
-		headers:  pairs(ofTraces("HEADERS")),
-		resource: resource(getenv, settings),
-		sampler:  newSampler(getenv),
-		client:   http.Client{Timeout: sendTimeout, Transport: &http.Transport{}},
-		calls:    make(chan *recording, maxCalls),
-		enough:   make(chan struct{}, 1),
-		closing:  make(chan struct{}),
-		closed:   make(chan struct{}),
+	t := &tracer{
+		url:       endpoint,
+		headers:   parsePairs(exporterVariable("HEADERS")),
+		resource:  resource(getenv, settings),
+		sampler:   newSampler(getenv),
+		client:    http.Client{Timeout: sendTimeout, Transport: &http.Transport{}},
+		queue:     make(chan *recording, maxQueueSize),
+		batchFull: make(chan struct{}, 1),
+		closing:   make(chan struct{}),
+		closed:    make(chan struct{}),
 	}
-	go made.run()
-	return made
+	go t.run()
+	return t
 }
 
-// receive returns when a request came.
+// receive returns the arrival time of a request.
 func (t *tracer) receive() (now time.Time) {
 	if t != nil {
 		now = time.Now()
@@ -133,27 +133,27 @@ func (t *tracer) receive() (now time.Time) {
 	return now
 }
 
-// begin gives a call its place in its trace: what the handler hands on is its own span.
-func (t *tracer) begin(c *call, received time.Time) *call {
+// begin assigns the invocation its trace context. The handler propagates its own span.
+func (t *tracer) begin(c *invocation, received time.Time) *invocation {
 	if t == nil {
 		return c
 	}
-	before := c.trace
-	traceID, spanID, flags := cmp.Or(before.traceID, randomHex(16)), randomHex(8), "00"
-	sampled := t.sampler.wants(before, traceID)
+	parent := c.trace
+	traceID, spanID, flags := cmp.Or(parent.traceID, randomHex(16)), randomHex(8), "00"
+	sampled := t.sampler.shouldSample(parent, traceID)
 	if sampled {
 		flags = "01"
 	}
-	c.trace = trace{"00-" + traceID + "-" + spanID + "-" + flags, traceID, spanID, flags, before.tracestate}
+	c.trace = trace{"00-" + traceID + "-" + spanID + "-" + flags, traceID, spanID, flags, parent.tracestate}
 	if sampled {
 		c.recording = &recording{
-			tracer: t, trace: c.trace, spanID: randomHex(8), parentID: before.spanID, received: received, parsed: time.Now(),
+			tracer: t, trace: c.trace, spanID: randomHex(8), parentID: parent.spanID, received: received, parsed: time.Now(),
 		}
 	}
 	return c
 }
 
-// close sends what waits, for at most this long.
+// close exports the queued spans and waits at most for limit.
 func (t *tracer) close(limit time.Duration) {
 	if t == nil {
 		return
@@ -169,38 +169,39 @@ func (t *tracer) run() {
 	defer close(t.closed)
 	for {
 		select {
-		case first := <-t.calls:
+		case first := <-t.queue:
 			select {
 			case <-time.After(batchAfter):
-			case <-t.enough:
+			case <-t.batchFull:
 			case <-t.closing:
 			}
-			t.sendWaiting(first)
+			t.flush(first)
 		case <-t.closing:
-			t.sendWaiting()
+			t.flush()
 			return
 		}
 	}
 }
 
-// sendWaiting sends these calls and those that wait now; those that come meanwhile wait for others again.
-func (t *tracer) sendWaiting(batch ...*recording) {
-	for waiting := len(t.calls); waiting > 0 || len(batch) > 0; batch = nil {
-		for ; waiting > 0 && len(batch) < batchCalls; waiting-- {
-			batch = append(batch, <-t.calls)
+// flush exports the batch and everything queued now. Later recordings go into the next batch.
+func (t *tracer) flush(batch ...*recording) {
+	for waiting := len(t.queue); waiting > 0 || len(batch) > 0; batch = nil {
+		for ; waiting > 0 && len(batch) < batchSize; waiting-- {
+			batch = append(batch, <-t.queue)
 		}
 		t.send(batch)
 	}
 }
 
-func (t *tracer) send(calls []*recording) {
+func (t *tracer) send(batch []*recording) {
 	var spans []span
-	for _, call := range calls {
+	for _, call := range batch {
 		spans = append(spans, call.spans()...)
 	}
 	scope := map[string]any{"scope": map[string]string{"name": "knative-lambda"}, "spans": spans}
 	resource := map[string]any{"resource": map[string]any{"attributes": t.resource}, "scopeSpans": []any{scope}}
-	body, _ := json.Marshal(map[string]any{"resourceSpans": []any{resource}}) // texts, numbers and booleans
+	// Cannot fail for strings, numbers and booleans.
+	body, _ := json.Marshal(map[string]any{"resourceSpans": []any{resource}})
 	err := t.post(body)
 	if err != nil && !t.failing {
 		logger("wrapper").Warn("spans were dropped", "endpoint", t.url, "error", err.Error())
@@ -229,67 +230,67 @@ func (t *tracer) post(body []byte) error {
 	return nil
 }
 
-// sampler decides which calls are sampled: OpenTelemetry's samplers that need no server.
+// sampler implements the OpenTelemetry samplers that need no server.
 type sampler struct {
-	// follows says that the sampled flag of an incoming traceparent is followed.
-	follows bool
-	// share is the part of all other traces that is sampled, chosen by their ids.
-	share float64
+	// parentBased is true if the sampled flag of an incoming traceparent is honoured.
+	parentBased bool
+	// ratio is the fraction of all other traces that is sampled, selected by trace ID.
+	ratio float64
 }
 
 // newSampler reads the sampler; values that are not understood count as unset, as the specification says.
 func newSampler(getenv func(string) string) sampler {
-	base, follows := strings.CutPrefix(cmp.Or(getenv("OTEL_TRACES_SAMPLER"), "parentbased_always_on"), "parentbased_")
-	share, err := strconv.ParseFloat(getenv("OTEL_TRACES_SAMPLER_ARG"), 64)
+	base, parentBased := strings.CutPrefix(cmp.Or(getenv("OTEL_TRACES_SAMPLER"), "parentbased_always_on"), "parentbased_")
+	ratio, err := strconv.ParseFloat(getenv("OTEL_TRACES_SAMPLER_ARG"), 64)
 	switch {
 	case base == "always_off":
-		share = 0
+		ratio = 0
 	case base != "traceidratio" || err != nil:
-		share = 1
+		ratio = 1
 	}
-	return sampler{follows, share}
+	return sampler{parentBased, ratio}
 }
 
-// wants returns whether to sample a call with this incoming trace, in the trace of this id.
-func (s sampler) wants(before trace, traceID string) bool {
-	if before.traceID != "" && s.follows {
-		return before.sampledID() != ""
+// shouldSample reports whether to sample an invocation with the given parent and trace ID.
+func (s sampler) shouldSample(parent trace, traceID string) bool {
+	if parent.traceID != "" && s.parentBased {
+		return parent.sampledID() != ""
 	}
-	place, _ := strconv.ParseUint(traceID[16:], 16, 64)
-	return float64(place) < s.share*math.Pow(2, 64)
+	idValue, _ := strconv.ParseUint(traceID[16:], 16, 64)
+	return float64(idValue) < s.ratio*math.Pow(2, 64)
 }
 
-// attribute is a name with its value, a text or a bool, in OTLP's JSON.
+// attribute is a string or boolean attribute in OTLP JSON.
 type attribute struct {
 	Key   string         `json:"key"`
 	Value map[string]any `json:"value"`
 }
 
-func textAttribute(name, value string) attribute {
+func stringAttribute(name, value string) attribute {
 	return attribute{name, map[string]any{"stringValue": value}}
 }
 
-func resource(getenv func(string) string, settings *settings) (found []attribute) {
-	known := map[string]string{
+func resource(getenv func(string) string, settings *settings) (attributes []attribute) {
+	values := map[string]string{
 		"service.name":       settings.functionName,
 		"service.version":    getenv("K_REVISION"),
 		"k8s.namespace.name": settings.functionNamespace,
 		"host.name":          getenv("HOSTNAME"),
 		"lambda.function":    settings.thirdPartyID + "/" + settings.parserID,
 	}
-	maps.Copy(known, pairs(getenv("OTEL_RESOURCE_ATTRIBUTES")))
-	known["service.name"] = cmp.Or(getenv("OTEL_SERVICE_NAME"), known["service.name"])
-	for name, value := range known {
+	maps.Copy(values, parsePairs(getenv("OTEL_RESOURCE_ATTRIBUTES")))
+	values["service.name"] = cmp.Or(getenv("OTEL_SERVICE_NAME"), values["service.name"])
+	for name, value := range values {
 		if value != "" {
-			found = append(found, textAttribute(name, value))
+			attributes = append(attributes, stringAttribute(name, value))
 		}
 	}
-	return found
+	return attributes
 }
 
-// pairs returns `a=1,b=2` as a map; values are percent-encoded.
-func pairs(text string) map[string]string {
-	found := map[string]string{}
+// parsePairs returns `a=1,b=2` as a map; values are percent-encoded.
+func parsePairs(text string) map[string]string {
+	pairs := map[string]string{}
 	for _, part := range strings.Split(text, ",") {
 		name, value, _ := strings.Cut(part, "=")
 		value = strings.TrimSpace(value)
@@ -297,29 +298,29 @@ func pairs(text string) map[string]string {
 			value = decoded
 		}
 		if name = strings.TrimSpace(name); name != "" {
-			found[name] = value
+			pairs[name] = value
 		}
 	}
-	return found
+	return pairs
 }
 
-func described(c *call) []attribute {
+func spanAttributes(c *invocation) []attribute {
 	trigger, source := "pubsub", c.event.attribute("source")
 	if source == directSource {
 		trigger = "http"
 	}
 	return []attribute{
-		textAttribute("ce.type", beginning(c.event.attribute("type"), maxCharacters)),
-		textAttribute("ce.source", beginning(source, maxCharacters)),
-		textAttribute("ce.id", beginning(c.event.attribute("id"), maxCharacters)),
-		textAttribute("correlation.id", beginning(c.correlationID, maxCharacters)),
-		textAttribute("faas.trigger", trigger),
-		textAttribute("faas.invocation_id", beginning(c.invocationID, maxCharacters)),
+		stringAttribute("ce.type", truncateBytes(c.event.attribute("type"), maxCharacters)),
+		stringAttribute("ce.source", truncateBytes(source, maxCharacters)),
+		stringAttribute("ce.id", truncateBytes(c.event.attribute("id"), maxCharacters)),
+		stringAttribute("correlation.id", truncateBytes(c.correlationID, maxCharacters)),
+		stringAttribute("faas.trigger", trigger),
+		stringAttribute("faas.invocation_id", truncateBytes(c.invocationID, maxCharacters)),
 		{"faas.coldstart", map[string]any{"boolValue": c.coldStart}},
 	}
 }
 
-// span is one in OTLP's JSON: ids in hex, whole numbers of 64 bits as text.
+// span is a span in OTLP JSON, with IDs in hex and 64-bit integers as strings.
 type span struct {
 	TraceID    string         `json:"traceId"`
 	SpanID     string         `json:"spanId"`
@@ -333,32 +334,32 @@ type span struct {
 	Status     map[string]any `json:"status,omitempty"`
 }
 
-// spans returns the spans of a call.
+// spans returns the spans of an invocation.
 func (r *recording) spans() []span {
-	part := func(name, spanID string, began, ended time.Time) span {
+	newSpan := func(name, spanID string, start, ended time.Time) span {
 		return span{
 			TraceID: r.trace.traceID, SpanID: spanID, ParentID: r.spanID, TraceState: r.trace.tracestate, Name: name,
-			Kind: internalKind, Began: began.UnixNano(), Ended: ended.UnixNano(),
+			Kind: internalKind, Began: start.UnixNano(), Ended: ended.UnixNano(),
 		}
 	}
-	server := part("receive_cloudevent", r.spanID, r.received, r.answered)
+	server := newSpan("receive_cloudevent", r.spanID, r.received, r.responded)
 	server.Kind, server.ParentID, server.Attributes = serverKind, r.parentID, r.attributes
 	if r.failure != nil {
-		server.Attributes = append(server.Attributes, textAttribute("error.type", r.failure.kind))
-		server.Status = map[string]any{"code": errorStatus, "message": beginning(r.failure.message, 2*maxCharacters)}
+		server.Attributes = append(server.Attributes, stringAttribute("error.type", r.failure.kind))
+		server.Status = map[string]any{"code": errorStatus, "message": truncateBytes(r.failure.message, 2*maxCharacters)}
 	}
-	found := []span{server, part("parse_event", randomHex(8), r.received, r.parsed)}
+	spans := []span{server, newSpan("parse_event", randomHex(8), r.received, r.parsed)}
 	if r.handler == 0 {
-		// The reply names the handler's span as its parent: without a handler it is this one.
-		return append(found, part("build_response", r.trace.spanID, r.handled, r.answered))
+		// The reply's parent is the handler's span ID. If the handler did not run, this span uses that ID.
+		return append(spans, newSpan("build_response", r.trace.spanID, r.handled, r.responded))
 	}
-	handler := part("handler_execution", r.trace.spanID, r.handled.Add(-r.handler), r.handled)
+	handler := newSpan("handler_execution", r.trace.spanID, r.handled.Add(-r.handler), r.handled)
 	handler.Status = server.Status
-	return append(found, handler, part("build_response", randomHex(8), r.handled, r.answered))
+	return append(spans, handler, newSpan("build_response", randomHex(8), r.handled, r.responded))
 }
 
-// beginning returns at most so many bytes of a text, and no half character; the rest is not kept in memory.
-func beginning(text string, length int) string {
+// truncateBytes truncates text at a character boundary. It copies the result, so that the original can be freed.
+func truncateBytes(text string, length int) string {
 	if len(text) <= length {
 		return text
 	}

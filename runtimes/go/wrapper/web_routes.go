@@ -8,104 +8,104 @@ import (
 	"strings"
 )
 
-// The routes of a web function: all are its own, but for events and the platform's paths below ownPaths.
+// Routes for web functions. The function serves everything except events and the paths under reservedPrefix.
 //
-// A request is a call like any other: it waits for a place, has its time, and is counted and logged. It is not kept, as it
-// holds cookies and keys.
+// A web request is an ordinary invocation: it waits for a slot, has a timeout, and is counted and logged. It is not
+// recorded, because it contains cookies and keys.
 
 const (
-	ownPaths = "/_knative-lambda"
-	// statusGone is in the log of a request whose caller did not wait for one, as nginx has it.
-	statusGone = 499
+	reservedPrefix = "/_knative-lambda"
+	// statusClientClosedRequest is logged when the client disconnects before the response, as in nginx.
+	statusClientClosedRequest = 499
 )
 
 // webApp is one web function.
 type webApp struct {
 	*app
-	// isApplication says that its handler answers by itself; else it is one as for AWS's function URLs.
+	// isApplication is true if the handler writes its own response, and false for an AWS function URL handler.
 	isApplication bool
 }
 
-// respond answers a request.
-func (w webApp) respond(request *request, early func(*response)) *response {
-	if path, isOwn := strings.CutPrefix(request.path, ownPaths+"/"); isOwn && path != "" {
+// respond routes a request.
+func (w webApp) respond(request *request, respondEarly func(*response)) *response {
+	if path, isReserved := strings.CutPrefix(request.path, reservedPrefix+"/"); isReserved && path != "" {
 		request.path = "/" + path
-		return w.app.respond(request, early)
+		return w.app.respond(request, respondEarly)
 	}
 	isEvent := request.header["Ce-Specversion"] != nil ||
-		strings.HasPrefix(strings.ToLower(request.header.Get("Content-Type")), structuredAs)
+		strings.HasPrefix(strings.ToLower(request.header.Get("Content-Type")), structuredContentType)
 	if request.path == "/" && request.method == http.MethodPost && isEvent {
-		return w.app.respond(request, early)
+		return w.app.respond(request, respondEarly)
 	}
-	return w.request(request, early)
+	return w.handleWebRequest(request, respondEarly)
 }
 
-func (w webApp) request(request *request, early func(*response)) *response {
-	found := &event{attributes: map[string]string{"specversion": "1.0", "id": newID(), "source": directSource, "type": directType}}
-	c := w.tracer.begin(newCall(&w.settings, request.header, found, w.metrics.begin()), w.tracer.receive())
+func (w webApp) handleWebRequest(request *request, respondEarly func(*response)) *response {
+	directEvent := &event{attributes: map[string]string{"specversion": "1.0", "id": newID(), "source": directSource, "type": directType}}
+	c := w.tracer.begin(newInvocation(&w.settings, request.header, directEvent, w.metrics.begin()), w.tracer.receive())
 	c.exchange = newExchange(request, c)
-	w.kept.begin(c)           // or what it sends would be kept with an event that runs beside it
+	w.recorder.begin(c)       // otherwise its outgoing requests would be attributed to a concurrent event
 	path := request.rawPath() // before an application changes it
-	conclude := func(made outcome) *response { return w.conclude(c, path, made) }
-	if w.refusing.Load() {
-		return conclude(outcome{failure: shuttingDown()})
+	complete := func(out outcome) *response { return w.completeRequest(c, path, out) }
+	if w.rejecting.Load() {
+		return complete(outcome{failure: shuttingDown()})
 	}
 	if !w.isApplication {
-		found.data = urlEvent(request, c)
+		directEvent.data = urlEvent(request, c)
 	}
-	parser, err := prepare(w.function, c)
+	callHandler, err := prepare(w.function, c)
 	if err != nil {
-		return conclude(outcome{failure: fromError(err)})
+		return complete(outcome{failure: fromError(err)})
 	}
-	made, inTime := w.invoker.invoke(c, parser, request.peer, func(made outcome) { early(conclude(made)) })
+	out, inTime := w.invoker.invoke(c, callHandler, request.peer, func(out outcome) { respondEarly(complete(out)) })
 	if !inTime {
 		return nil
 	}
-	if !w.isApplication && made.failure == nil {
-		if err := c.exchange.answerWith(made.result); err != nil {
-			made.failure = badAnswer(err.Error())
+	if !w.isApplication && out.failure == nil {
+		if err := c.exchange.writeResult(out.result); err != nil {
+			out.failure = badResponse(err.Error())
 		}
 	}
-	return conclude(made)
+	return complete(out)
 }
 
-// conclude counts and logs a request, and returns what is left to send.
-func (w webApp) conclude(c *call, path string, made outcome) *response {
-	w.kept.end(c)
-	status, begun, whole := c.exchange.takeAway()
-	rest := &response{isSent: true, last: !whole}
+// completeRequest counts and logs a request, and returns what remains to be sent.
+func (w webApp) completeRequest(c *invocation, path string, out outcome) *response {
+	w.recorder.end(c)
+	status, begun, isComplete := c.exchange.abort()
+	rest := &response{isSent: true, last: !isComplete}
 	switch {
-	case made.failure != nil && !begun:
-		rest = refusal(made.failure, c)
+	case out.failure != nil && !begun:
+		rest = failureResponse(out.failure, c)
 		status = rest.status
 	case !begun:
-		status = statusGone
-	case made.failure == nil && status >= 500:
-		made.failure = badAnswer(fmt.Sprintf("the response has status %d", status))
+		status = statusClientClosedRequest
+	case out.failure == nil && status >= 500:
+		out.failure = badResponse(fmt.Sprintf("the response has status %d", status))
 	}
-	w.metrics.end(made.duration, made.failure, c.trace.sampledID())
-	w.logOutcome(c, made, &requested{c.exchange.request.method, path, status})
-	c.recording.record(made)
+	w.metrics.end(out.duration, out.failure, c.trace.sampledID())
+	w.logOutcome(c, out, &httpLogFields{c.exchange.request.method, path, status})
+	c.recording.record(out)
 	c.recording.finish(c)
 	return rest
 }
 
-// requested is what the log has of a request.
-type requested struct {
+// httpLogFields are the logged fields of a web request.
+type httpLogFields struct {
 	Method string `json:"method"`
 	Path   string `json:"path"`
 	Status int    `json:"status"`
 }
 
-// refusal returns the answer to a failed request. Its error may tell what callers must not know.
-func refusal(failed *failure, c *call) *response {
+// failureResponse returns the response for a failed request. It omits the error message, which may be sensitive.
+func failureResponse(failed *failure, c *invocation) *response {
 	status := failed.status
 	if status != http.StatusServiceUnavailable && status != http.StatusGatewayTimeout {
 		status = http.StatusInternalServerError
 	}
-	answer := problem(status, failed.code+"; for details, search the function's log for "+c.correlationID, "")
+	resp := errorResponse(status, failed.code+"; for details, search the function's log for "+c.correlationID, "")
 	if status == http.StatusServiceUnavailable {
-		answer.set("Retry-After", "1")
+		resp.set("Retry-After", "1")
 	}
-	return answer
+	return resp
 }
