@@ -1,42 +1,42 @@
 'use strict';
-// Bodies that are no plain UTF-8: packed by gzip, or texts in another charset. Pure. Loaded when one comes, as they are rare.
+// Decodes bodies that are compressed with gzip or use a charset other than UTF-8. No I/O. Loaded on first use.
 
 const { gunzipSync } = require('node:zlib');
 
-/** Length of an unpacked body: a short one may hold gigabytes. */
-const MOST_BYTES = 10 * 1024 * 1024;
+/** Limit for a decompressed body, because a small body can expand to gigabytes. */
+const MAX_BYTES = 10 * 1024 * 1024;
 /** Characters from 0x80 to 0x9f: some versions of Node.js leave them as in latin-1 (nodejs/node#56542). */
 const WINDOWS_1252 = '€\u0081‚ƒ„…†‡ˆ‰Š‹Œ\u008dŽ\u008f\u0090‘’“”•–—˜™š›œ\u009džŸ';
 const CHARSET = /charset\s*=\s*["']?([\w.:-]+)/i;
 
-/** Return a body without its content encoding. Throws an Error that says why not; `status`: the encoding is not known. */
-function unpacked(body, encoding) {
+/** Remove the content encoding from a body. Throws on failure, with `status` set if the encoding is unsupported. */
+function decompress(body, encoding) {
   if (/^(?:identity)?$/i.test(encoding)) return body;
   if (!/^(?:x-)?gzip$/i.test(encoding)) {
     const message = `content-encoding '${encoding.slice(0, 40)}' is not supported; send the body uncompressed or use gzip`;
     throw Object.assign(new Error(message), { status: 415 });
   }
   try {
-    return gunzipSync(body, { maxOutputLength: MOST_BYTES });
+    return gunzipSync(body, { maxOutputLength: MAX_BYTES });
   } catch ({ code }) {
-    if (code === 'ERR_BUFFER_TOO_LARGE') throw new Error(`the body exceeds ${MOST_BYTES} bytes after decompression`);
+    if (code === 'ERR_BUFFER_TOO_LARGE') throw new Error(`the body exceeds ${MAX_BYTES} bytes after decompression`);
     if (code === 'Z_BUF_ERROR') throw new Error('content-encoding is gzip, but the body is truncated');
     throw new Error('content-encoding is gzip, but the body is not valid gzip data');
   }
 }
 
-/** Return a text in the charset that its content type names. Throws an Error that says why not. */
-function textOf(body, contentType) {
+/** Decode a body with the charset of its content type. Throws on failure. */
+function decodeCharset(body, contentType) {
   const charset = CHARSET.exec(contentType)?.[1];
   if (!charset) throw new Error('the body is not UTF-8; specify a charset, as in text/csv; charset=windows-1252');
   try {
     const decoder = new TextDecoder(charset, { fatal: true });
     const text = decoder.decode(body);
     if (decoder.encoding !== 'windows-1252') return text;
-    return text.replace(/[\x80-\x9f]/g, (each) => WINDOWS_1252[each.charCodeAt(0) - 0x80]);
+    return text.replace(/[\x80-\x9f]/g, (character) => WINDOWS_1252[character.charCodeAt(0) - 0x80]);
   } catch {
     throw new Error(`the body is not UTF-8 and cannot be decoded as ${charset}`);
   }
 }
 
-module.exports = { textOf, unpacked };
+module.exports = { decodeCharset, decompress };

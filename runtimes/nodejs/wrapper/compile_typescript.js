@@ -1,11 +1,10 @@
 'use strict';
-// `node wrapper/compile_typescript.js ENTRY` in the project's folder, during the image's build: makes JavaScript of TypeScript that
-// Node.js does not run by itself.
+// Compiles TypeScript that Node.js cannot run directly. The image build runs `node wrapper/compile_typescript.js ENTRY`
+// in the project folder.
 //
-// Each file gets its JavaScript beside it, so that data files, workers and modules that are found by their place are
-// where they are at home. Imports get the path of the file that TypeScript means: `./prices`, `./prices.js`, and
-// what `paths` and `baseUrl` of tsconfig.json name, and other packages of its monorepo by their names. esbuild does
-// the work; published packages are left to Node.js.
+// Each output file is written next to its source, so that relative paths to data files, workers and modules still work.
+// Imports are rewritten to the file that TypeScript resolves: `./prices`, `./prices.js`, `paths` and `baseUrl` in
+// tsconfig.json, and other packages of the monorepo. esbuild compiles the files. Node.js resolves published packages.
 
 const fs = require('node:fs');
 const { isBuiltin } = require('node:module');
@@ -15,29 +14,29 @@ const PACKAGES = path.join(__dirname, '..', 'compiler', 'node_modules');
 const esbuild = require(path.join(PACKAGES, 'esbuild'));
 const typescript = fs.existsSync(path.join(PACKAGES, 'typescript')) && require(path.join(PACKAGES, 'typescript'));
 const SOURCE = /(?<!\.d)\.([cm]?)tsx?$/;
-const PATH = /^(?:\.{0,2}|[@~])\//; // a path, or an alias that is no package's name
-const DYNAMIC = /\b(import|require)\((?=\s*(?:`\.[^`]*\$\{|(['"])\.[^'"\n]*\2\s*\+))/g; // a path that is made when the code runs
+const PATH = /^(?:\.{0,2}|[@~])\//; // a path, or an alias that cannot be a package name
+const DYNAMIC = /\b(import|require)\((?=\s*(?:`\.[^`]*\$\{|(['"])\.[^'"\n]*\2\s*\+))/g; // a path computed at run time
 const DECORATOR = /(?:^|[{;(,])\s*@\w/m;
-const NOT_COMMONJS = /with the "cjs" output format/; // what esbuild says of `import.meta` and of `await` at the top
+const NOT_COMMONJS = /with the "cjs" output format/; // esbuild's message for `import.meta` and top-level `await`
 
 /**
- * Compile files. `module` is how those are loaded that neither their name nor package.json makes a module. Returns the
- * output, which is empty after an error, what each file imports, and what is wrong with it.
+ * Compile files. `module` is the format for files whose extension and package.json do not set one. Returns the output
+ * (empty after an error), and the imports and problems of each file.
  */
 async function compile(files, module) {
   const [output, imports, problems] = [[], new Map(), new Map()];
-  const run = async (end, format) => {
-    const entryPoints = files.filter((file) => SOURCE.exec(file)[1] === end && formatOf(file, module) === format);
+  const run = async (prefix, format) => {
+    const entryPoints = files.filter((file) => SOURCE.exec(file)[1] === prefix && formatOf(file, module) === format);
     if (!entryPoints.length) return;
     const setup = (build) => {
-      build.onResolve({ filter: /./ }, (each) => resolve(build, each, imports));
-      build.onLoad({ filter: /\.[cm]?tsx?$/ }, (each) => ({ contents: textOf(each.path, format), loader: loaderOf(each.path) }));
+      build.onResolve({ filter: /./ }, (args) => resolve(build, args, imports));
+      build.onLoad({ filter: /\.[cm]?tsx?$/ }, (args) => ({ contents: readSource(args.path, format), loader: loaderOf(args.path) }));
     };
     const options = {
       entryPoints,
       outdir: process.cwd(),
       outbase: process.cwd(),
-      outExtension: { '.js': `.${end}js` },
+      outExtension: { '.js': `.${prefix}js` },
       bundle: true,
       platform: 'node',
       target: `node${process.versions.node}`,
@@ -50,24 +49,24 @@ async function compile(files, module) {
       logLimit: 0,
       plugins: [{ name: 'imports', setup }],
     };
-    const made = await esbuild.build(options).catch((error) => {
+    const result = await esbuild.build(options).catch((error) => {
       if (error.errors) return error;
       throw error;
     });
-    output.push(...(made.outputFiles ?? []));
-    for (const each of [...made.errors, ...made.warnings.filter(({ text }) => NOT_COMMONJS.test(text))]) {
-      const file = each.location ? path.resolve(each.location.file) : entryPoints[0];
-      problems.set(file, [...(problems.get(file) ?? []), each]);
+    output.push(...(result.outputFiles ?? []));
+    for (const problem of [...result.errors, ...result.warnings.filter(({ text }) => NOT_COMMONJS.test(text))]) {
+      const file = problem.location ? path.resolve(problem.location.file) : entryPoints[0];
+      problems.set(file, [...(problems.get(file) ?? []), problem]);
     }
   };
   await Promise.all([run('', 'esm'), run('', 'cjs'), run('m', 'esm'), run('c', 'cjs')]);
   return { output, imports, problems };
 }
 
-/** Return what is wrong with a file and all that it imports. */
+/** Return the problems of a file and its transitive imports. */
 function problemsOf(entry, { imports, problems }) {
   const reached = new Set([entry]);
-  for (const file of reached) for (const each of imports.get(file) ?? []) reached.add(each);
+  for (const file of reached) for (const imported of imports.get(file) ?? []) reached.add(imported);
   return [...reached].flatMap((file) => problems.get(file) ?? []);
 }
 
@@ -89,33 +88,33 @@ function manifestOf(file) {
   return JSON.parse(fs.readFileSync(file, 'utf8').replace(/^\ufeff/, ''));
 }
 
-/** Return what an import stands for: a file of the project by its path, anything else by its name. */
+/** Resolve an import: a project file to its path, anything else to its name. */
 async function resolve(build, { path: name, kind, importer, resolveDir, pluginData, with: attributes }, imports) {
   if (kind === 'entry-point' || pluginData === resolve) return undefined;
   if (isBuiltin(name)) return { path: name, external: true };
-  let found = await build.resolve(name, { kind, importer, resolveDir, with: attributes, pluginData: resolve });
-  const unbuilt = found.errors.length && sourceOfPackage(path.join('node_modules', name));
-  if (unbuilt) found = { path: unbuilt, errors: [] };
-  const inner = path.relative(process.cwd(), found.path);
-  const isOwn = !/^\.\.|(?:^|[\\/])node_modules[\\/]/.test(inner) && !path.isAbsolute(inner);
-  if (found.errors.length && PATH.test(name)) return { errors: found.errors };
-  if (found.errors.length || found.external || !isOwn) return { path: name, external: true };
-  if (found.path.endsWith('.json')) return found; // becomes a part: modules would have to say that it is JSON
-  const source = sourceOf(found.path);
+  let resolved = await build.resolve(name, { kind, importer, resolveDir, with: attributes, pluginData: resolve });
+  const unbuilt = resolved.errors.length && sourceOfPackage(path.join('node_modules', name));
+  if (unbuilt) resolved = { path: unbuilt, errors: [] };
+  const inner = path.relative(process.cwd(), resolved.path);
+  const isProjectFile = !/^\.\.|(?:^|[\\/])node_modules[\\/]/.test(inner) && !path.isAbsolute(inner);
+  if (resolved.errors.length && PATH.test(name)) return { errors: resolved.errors };
+  if (resolved.errors.length || resolved.external || !isProjectFile) return { path: name, external: true };
+  if (resolved.path.endsWith('.json')) return resolved; // inlined, to avoid an import attribute
+  const source = sourceOf(resolved.path);
   if (SOURCE.test(source)) imports.set(importer, [...(imports.get(importer) ?? []), source]);
-  const relative = path.relative(resolveDir, compiled(source)).replaceAll(path.sep, '/');
+  const relative = path.relative(resolveDir, outputPath(source)).replaceAll(path.sep, '/');
   return { path: relative.startsWith('../') ? relative : `./${relative}`, external: true };
 }
 
-/** Return a source whose computed imports are left to Node.js: esbuild would replace them by the files that it finds now. */
-function textOf(source, format) {
+/** Read a source and hide its computed imports from esbuild, which would resolve them at build time. */
+function readSource(source, format) {
   const name = format === 'cjs' ? '__import(' : 'import(String() + ';
   let text = fs.readFileSync(source, 'utf8').replace(DYNAMIC, (_, call) => (call === 'import' ? name : 'require(String() + '));
   if (text.includes('__import(')) text += '\nasync function __import(name) { return require(name); }';
   return typescript && DECORATOR.test(text) ? withMetadata(source, text) : text;
 }
 
-/** Write the types that decorators read when the code runs, which esbuild does not. */
+/** Emit decorator metadata, which esbuild does not support. */
 function withMetadata(fileName, text) {
   const host = { ...typescript.sys, onUnRecoverableConfigFileDiagnostic() {} };
   const file = typescript.findConfigFile(path.dirname(fileName), host.fileExists);
@@ -132,47 +131,47 @@ function withMetadata(fileName, text) {
   return typescript.transpileModule(text, { fileName, compilerOptions }).outputText;
 }
 
-/** Return the TypeScript of a file, which may be there with what was made of it earlier. */
+/** Return the TypeScript source of a file, which may exist next to earlier compiler output. */
 function sourceOf(file) {
   const stem = /^(.*\.[cm]?)js$/.exec(file)?.[1];
-  return ['ts', 'tsx'].map((end) => stem + end).find((each) => stem && fs.existsSync(each)) ?? file;
+  return ['ts', 'tsx'].map((extension) => stem + extension).find((candidate) => stem && fs.existsSync(candidate)) ?? file;
 }
 
-function compiled(source) {
+function outputPath(source) {
   return source.replace(SOURCE, '.$1js');
 }
 
-/** List the project's sources, without those of packages; of two that make the same file the last one. */
-function sources(folder) {
-  const found = fs.readdirSync(folder, { withFileTypes: true }).flatMap((each) => {
-    const file = path.join(folder, each.name);
-    if (each.isDirectory()) return each.name === 'node_modules' ? [] : sources(file);
-    return SOURCE.test(each.name) ? [file] : [];
+/** List the project's sources outside node_modules. If two have the same output path, the last one wins. */
+function listSources(folder) {
+  const files = fs.readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+    const file = path.join(folder, entry.name);
+    if (entry.isDirectory()) return entry.name === 'node_modules' ? [] : listSources(file);
+    return SOURCE.test(entry.name) ? [file] : [];
   });
-  return [...new Map(found.map((file) => [compiled(file), file])).values()];
+  return [...new Map(files.map((file) => [outputPath(file), file])).values()];
 }
 
-/** Link the packages of a monorepo to where their package manager puts them later; return what to remove afterwards. */
-function linked() {
-  const top = fs.existsSync('package.json') ? manifestOf('package.json') : {};
-  if (!top.workspaces && !fs.existsSync('pnpm-workspace.yaml') && !fs.existsSync('.funcfolder')) return [];
+/** Link a monorepo's packages where the package manager later installs them. Return the paths to remove afterwards. */
+function linkWorkspaces() {
+  const rootManifest = fs.existsSync('package.json') ? manifestOf('package.json') : {};
+  if (!rootManifest.workspaces && !fs.existsSync('pnpm-workspace.yaml') && !fs.existsSync('.funcfolder')) return [];
   const isNew = !fs.existsSync('node_modules');
   fs.mkdirSync('node_modules', { recursive: true });
   const files = fs.readdirSync('.', { recursive: true }).sort();
   const manifests = files.filter((file) => /^(?!.*node_modules).+\/package\.json$/.test(file));
-  const made = [];
+  const created = [];
   for (const file of manifests) {
-    const link = path.join('node_modules', nameIn(file));
-    if (fs.existsSync(link)) continue; // has no name, or that of another
+    const link = path.join('node_modules', packageName(file));
+    if (fs.existsSync(link)) continue; // the name is missing or a duplicate
     fs.mkdirSync(path.dirname(link), { recursive: true });
     fs.symlinkSync(path.resolve(path.dirname(file)), link);
-    made.push(link);
+    created.push(link);
   }
-  return isNew ? ['node_modules'] : made;
+  return isNew ? ['node_modules'] : created;
 }
 
-/** Return the name of a package; empty if its manifest, which may be for a test, has none. */
-function nameIn(manifest) {
+/** Return a package's name, or '' if its manifest has none or is invalid, as in a test fixture. */
+function packageName(manifest) {
   try {
     return String(manifestOf(manifest).name ?? '');
   } catch {
@@ -182,28 +181,28 @@ function nameIn(manifest) {
 
 /** Return the main source of a linked package whose own build did not run. */
 function sourceOfPackage(link) {
-  const found = ['src/index.ts', 'src/index.tsx', 'index.ts'].map((name) => path.join(link, name)).find((each) => fs.existsSync(each));
-  return found && fs.realpathSync(found);
+  const source = ['src/index.ts', 'src/index.tsx', 'index.ts'].map((name) => path.join(link, name)).find((candidate) => fs.existsSync(candidate));
+  return source && fs.realpathSync(source);
 }
 
 async function main(entry) {
-  const files = sources(process.cwd());
+  const files = listSources(process.cwd());
   let module = 'cjs';
-  let made = await compile(files, module);
-  if (problemsOf(entry, made).some(({ text }) => NOT_COMMONJS.test(text))) made = await compile(files, (module = 'esm'));
-  const problems = problemsOf(entry, made);
+  let result = await compile(files, module);
+  if (problemsOf(entry, result).some(({ text }) => NOT_COMMONJS.test(text))) result = await compile(files, (module = 'esm'));
+  const problems = problemsOf(entry, result);
   for (const { text, location } of problems) {
-    const place = location ? `${location.file}:${location.line}:${location.column + 1}: ` : '';
-    process.stderr.write(`${place}error: ${text}\n`);
+    const position = location ? `${location.file}:${location.line}:${location.column + 1}: ` : '';
+    process.stderr.write(`${position}error: ${text}\n`);
   }
   if (problems.length) return 1;
-  // No import leads to the others with problems: they may be tests.
-  if (made.problems.size) made = await compile(files.filter((file) => !made.problems.has(file)), module);
-  for (const { path: file, contents } of made.output) fs.writeFileSync(file, contents);
+  // The entry does not import the remaining files with problems. They may be tests.
+  if (result.problems.size) result = await compile(files.filter((file) => !result.problems.has(file)), module);
+  for (const { path: file, contents } of result.output) fs.writeFileSync(file, contents);
   return 0;
 }
 
-const links = linked();
+const links = linkWorkspaces();
 main(path.resolve(process.argv[2]))
   .then((status) => {
     process.exitCode = status;

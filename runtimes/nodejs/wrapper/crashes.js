@@ -1,16 +1,16 @@
 'use strict';
-// Keeps events that may end the process apart from others.
+// Isolates events that may crash the process.
 //
-// An event can end the process that handles it: it needs too much memory, or aborts. All other calls end with it. The
-// Broker delivers them again at the same moments, so that they would meet that event at every try, and become dead
-// letters with it.
+// An event can crash the process, for example by running out of memory, and all invocations in flight fail with it. The
+// Broker redelivers them at the same times. They would crash with that event on every retry, until all are dead
+// letters.
 //
-// So a file holds a digest of each event whose handler runs. It is in the temporary folder, which outlives the container.
-// The digests that a new process finds there are those of suspects: they run alone, after all others. Each further death
-// puts an event further behind, so that those that only came along are answered first.
+// To prevent this, a file holds a digest of each event in flight. It is in the temporary folder, which outlives the
+// container. A new process treats these events as suspects: they run alone, after all others. Each further crash delays
+// an event more, so that innocent events complete first.
 //
-// The two writes cost five percent of a small call. So calls that run one after the other go without them after the first
-// thousand: what ends the process then comes again soon after the next one has started.
+// The two writes cost 5% of a small invocation, so serial invocations are not tracked after the first thousand. An
+// event that crashes the process is redelivered soon after the restart, when tracking is active again.
 
 const fs = require('node:fs');
 const os = require('node:os');
@@ -19,23 +19,23 @@ const { now } = require('./context');
 const logs = require('./logs');
 
 const FILE = '.knative-lambda-calls';
-const SLOTS = 512; // of two numbers: the event's digest, and when the call began in seconds; further calls have none
-const KEPT_SECONDS = 600;
-const PAUSE_MS = 300; // how long a suspect waits, for each death, so that others that arrive with it go first
-const OTHERS_MS = 5000; // how long a suspect waits for calls that run, and others for it
-const QUEUE_MS = 15_000; // how long a suspect waits for its turn; with the rest less than Knative adds to a call's time
-const STEP_MS = 10;
-const LONE_CALLS = 1000; // that are noted
+const SLOTS = 512; // each holds an event digest and a start time in seconds; further invocations are not tracked
+const SUSPECT_TTL_SECONDS = 600;
+const DELAY_PER_CRASH_MS = 300; // a suspect's delay per crash, so that other events go first
+const DRAIN_MS = 5000; // how long a suspect waits for running invocations, and others for it
+const QUEUE_MS = 15_000; // a suspect's longest queue time; all waits fit into Knative's timeout margin
+const POLL_MS = 10;
+const MAX_TRACKED_SERIAL_INVOCATIONS = 1000;
 
-/** The events that may end the process, and the notes of the calls that run. */
+/** Tracks the events in flight, and those that may have crashed an earlier process. */
 class Suspects {
-  found = new Map(); // the slots that suspects were found in, one for each death, by digest
+  slotsByDigest = new Map(); // each suspect's slots by digest, one per crash
   #file = null;
   #slots = new Uint32Array(2 * SLOTS);
   #free = [];
-  #loneCalls = 0;
-  #queue = []; // the deaths of those that wait
-  #alone = null; // the last suspect that got its turn
+  #serialInvocations = 0;
+  #queue = []; // the crash counts of the queued invocations
+  #isolated = null; // the suspect that was admitted last
 
   constructor() {
     const name = path.join(os.tmpdir(), FILE);
@@ -44,50 +44,50 @@ class Suspects {
       this.#file = fs.openSync(name, O_RDWR | O_CREAT | O_NOFOLLOW, 0o600);
       fs.readSync(this.#file, this.#slots);
     } catch {
-      return; // no such folder, or not ours to write to: no call is noted
+      return; // the folder is missing or read-only, so nothing is tracked
     }
     process.on('exit', () => fs.rmSync(name, { force: true }));
-    const oldest = now() / 1000 - KEPT_SECONDS;
+    const oldest = now() / 1000 - SUSPECT_TTL_SECONDS;
     for (let slot = 0; slot < SLOTS; slot += 1) {
       const digest = this.#slots[2 * slot];
-      if (digest && this.#slots[2 * slot + 1] > oldest) this.found.set(digest, [...(this.found.get(digest) ?? []), slot]);
+      if (digest && this.#slots[2 * slot + 1] > oldest) this.slotsByDigest.set(digest, [...(this.slotsByDigest.get(digest) ?? []), slot]);
       else this.#free.push(slot);
     }
-    if (this.found.size) setTimeout(() => this.#forgetAll(), KEPT_SECONDS * 1000).unref();
+    if (this.slotsByDigest.size) setTimeout(() => this.#clearAllSuspects(), SUSPECT_TTL_SECONDS * 1000).unref();
   }
 
-  /** Wait until a call may begin: a suspect's until no other runs, any other until no suspect does. */
-  async turn(call, running) {
-    const deaths = this.found.get(digestOf(call))?.length ?? 0;
-    if (deaths) {
-      // The process that ended during the call before this one could not tell.
+  /** Wait until an invocation may start. A suspect waits for all others, and the others wait for a running suspect. */
+  async isolate(call, running) {
+    const crashCount = this.slotsByDigest.get(digestOf(call))?.length ?? 0;
+    if (crashCount) {
+      // The process that crashed during the previous attempt could not log this.
       const fields = { error_code: 'RUNTIME_ERROR', error: "the function's process ended during this call" };
       logs.write('error', 'wrapper', 'the event was not handled', fields, call.context);
-      await sleep(deaths * PAUSE_MS);
+      await sleep(crashCount * DELAY_PER_CRASH_MS);
     }
-    this.#queue.push(deaths);
-    const latest = now() + (deaths ? QUEUE_MS : OTHERS_MS);
-    while (now() < latest && (this.#alone?.done || deaths > Math.min(...this.#queue))) await sleep(STEP_MS);
-    this.#queue.splice(this.#queue.indexOf(deaths), 1);
-    if (!deaths) return;
-    this.#alone = call;
-    const last = now() + OTHERS_MS;
-    while (now() < last && running.size) await sleep(STEP_MS);
+    this.#queue.push(crashCount);
+    const queueDeadline = now() + (crashCount ? QUEUE_MS : DRAIN_MS);
+    while (now() < queueDeadline && (this.#isolated?.done || crashCount > Math.min(...this.#queue))) await sleep(POLL_MS);
+    this.#queue.splice(this.#queue.indexOf(crashCount), 1);
+    if (!crashCount) return;
+    this.#isolated = call;
+    const drainDeadline = now() + DRAIN_MS;
+    while (now() < drainDeadline && running.size) await sleep(POLL_MS);
   }
 
-  /** Note the calls that run; the last of them has just begun. */
-  note(running) {
-    if (running.size === 1 && (this.#loneCalls += 1) > LONE_CALLS) return;
-    for (const call of running) if (call.slot === null) this.#note(call);
+  /** Track the running invocations. The last one has just started. */
+  track(running) {
+    if (running.size === 1 && (this.#serialInvocations += 1) > MAX_TRACKED_SERIAL_INVOCATIONS) return;
+    for (const call of running) if (call.slot === null) this.#trackOne(call);
   }
 
-  /** A call has ended, and nothing with it: it is no suspect, or none any more. */
+  /** Stop tracking or suspecting an invocation that ended without a crash. */
   release(call) {
     if (call.slot !== null) this.#clear(call.slot);
-    if (this.found.size) this.#forget(digestOf(call));
+    if (this.slotsByDigest.size) this.#clearSuspect(digestOf(call));
   }
 
-  #note(call) {
+  #trackOne(call) {
     if (this.#file === null || !this.#free.length) return;
     call.slot = this.#free.pop();
     this.#write(call.slot, digestOf(call), now() / 1000);
@@ -98,9 +98,9 @@ class Suspects {
     this.#free.push(slot);
   }
 
-  #write(slot, digest, began) {
+  #write(slot, digest, startSeconds) {
     this.#slots[2 * slot] = digest;
-    this.#slots[2 * slot + 1] = began;
+    this.#slots[2 * slot + 1] = startSeconds;
     try {
       fs.writeSync(this.#file, this.#slots, 8 * slot, 8, 8 * slot);
     } catch {
@@ -108,17 +108,17 @@ class Suspects {
     }
   }
 
-  #forget(digest) {
-    for (const slot of this.found.get(digest) ?? []) this.#clear(slot);
-    this.found.delete(digest);
+  #clearSuspect(digest) {
+    for (const slot of this.slotsByDigest.get(digest) ?? []) this.#clear(slot);
+    this.slotsByDigest.delete(digest);
   }
 
-  #forgetAll() {
-    for (const digest of [...this.found.keys()]) this.#forget(digest);
+  #clearAllSuspects() {
+    for (const digest of [...this.slotsByDigest.keys()]) this.#clearSuspect(digest);
   }
 }
 
-/** Return a number that differs for nearly all events (FNV-1a), never 0. */
+/** Return a nonzero FNV-1a hash of the event's source and ID. */
 function digestOf({ context: { event } }) {
   let digest = 0x811c9dc5;
   for (const text of [event.source, event.id]) {

@@ -1,30 +1,30 @@
 'use strict';
-// Events that a function refuses for good, in its answers, where the Broker would lose them. Pure.
+// Attaches a permanently rejected event to the response, because the Broker would otherwise lose it. No I/O.
 //
-// eventing-rabbitmq's dispatcher takes such an answer for a delivery that went well, and hands it to the Broker. From
-// there it comes to the sink of dead letters, which keeps the event.
+// The eventing-rabbitmq dispatcher treats such a response as a successful delivery and publishes it to the Broker. The
+// Broker routes it to the dead-letter sink, which stores the event.
 
 const { DIRECT_TYPE, unquote } = require('./events');
 
-const HEADER = ['ce-deadletter', 'true']; // what the sink's Trigger knows such answers by
-const MAX_EVENT_BYTES = 3 * 512 * 1024; // 2 MiB as base64, which is what the automation service takes
+const HEADER = ['ce-deadletter', 'true']; // the dead-letter sink's Trigger filters on this
+const MAX_EVENT_BYTES = 3 * 512 * 1024; // 2 MiB in base64, the most that the control plane accepts
 
 /**
- * Return an answer that holds the event if it refuses it for good, any other as it is. What is answered with 500 or more
- * is delivered again, and in the end dead-lettered. Who calls directly sees the answer.
+ * Attach the event to a permanent rejection, and return any other response unchanged. A 5xx is retried and eventually
+ * dead-lettered, and a direct caller sees the response.
  */
-function withEvent(answer, { headers, body }) {
-  const { status } = answer;
+function attachRejectedEvent(response, { headers, body }) {
+  const { status } = response;
   const isDelivered = (headers['ce-type'] ?? DIRECT_TYPE) !== DIRECT_TYPE;
-  if (!isDelivered || status < 400 || status >= 500 || body.length > MAX_EVENT_BYTES) return answer;
+  if (!isDelivered || status < 400 || status >= 500 || body.length > MAX_EVENT_BYTES) return response;
   const attributes = Object.entries(headers).filter(([name]) => name.startsWith('ce-'));
   const event = {
     ...Object.fromEntries(attributes.map(([name, value]) => [name.slice(3), unquote(value)])),
     datacontenttype: headers['content-type'],
     data_base64: body.toString('base64'),
   };
-  const letter = JSON.stringify({ status, event });
-  return { status, headers: [...answer.headers, ...HEADER], body: `${answer.body.slice(0, -1)},"deadLetter":${letter}}` };
+  const deadLetter = JSON.stringify({ status, event });
+  return { status, headers: [...response.headers, ...HEADER], body: `${response.body.slice(0, -1)},"deadLetter":${deadLetter}}` };
 }
 
-module.exports = { withEvent };
+module.exports = { attachRejectedEvent };

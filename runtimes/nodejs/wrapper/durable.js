@@ -1,19 +1,19 @@
 'use strict';
-// Durable functions: events for them go back to the platform, which begins a run of each. Pure.
+// Forwards events for durable functions to the control plane, which starts a run for each. No I/O.
 //
-// The platform calls the handler itself, again and again, with what its run has done so far.
+// The control plane then invokes the handler repeatedly with the run's history.
 
 const { DIRECT_TYPE } = require('./events');
 const { quote } = require('./replies');
 
-const REFUSAL = 'a durable function cannot be called directly; use `kn-lambda invoke` or send an event';
+const DIRECT_INVOCATION_ERROR = 'a durable function cannot be called directly; use `kn-lambda invoke` or send an event';
 
-/** Return the answer by which the Broker hands an event to the platform; undefined for a direct call. */
-function passedOn(context, data) {
+/** Return the reply that makes the Broker forward an event to the control plane. Undefined for a direct invocation. */
+function forwardToControlPlane(context, data) {
   const { event, trace } = context;
   if (event.type === DIRECT_TYPE) return undefined;
   const isBytes = data instanceof Uint8Array;
-  const call = {
+  const invocation = {
     functionName: context.parserId,
     namespace: context.thirdPartyId,
     correlationId: context.correlationId,
@@ -33,7 +33,7 @@ function passedOn(context, data) {
   };
   const headers = ['Content-Type', 'application/json'];
   for (const [name, value] of Object.entries(attributes)) if (value) headers.push(`ce-${name}`, quote(value));
-  return { status: 200, headers, body: JSON.stringify(call) };
+  return { status: 200, headers, body: JSON.stringify(invocation) };
 }
 
-module.exports = { REFUSAL, passedOn };
+module.exports = { DIRECT_INVOCATION_ERROR, forwardToControlPlane };

@@ -1,24 +1,24 @@
 'use strict';
-// Tells the platform's calls from events whose data only looks like one, and the platform how long ones go.
+// Verifies durable invocations with the control plane, and reports long ones to it.
 //
-// An event's data belongs to whoever sent it, and may hold the history of a run that never was. What the platform says
-// names a run's token, which nobody else can make. Only the service can tell whether it is one, so it is asked each time.
+// The sender controls an event's data and could forge a run's history. A real invocation carries a run token that
+// nobody else can create. Only the control plane can validate the token, so every invocation is checked with it.
 //
-// The replica of the service that makes a call may end before it. So of a call that takes long any replica is told that it goes
-// on, and later its answer: else another replica would make the call again beside this one.
+// The replica that sends an invocation may stop before it completes. A long invocation therefore reports to any replica
+// that it is running, and later reports its output. Otherwise another replica would start it again concurrently.
 
 const { now } = require('./context');
 
 const TIMEOUT_MS = 5000;
-const LONG_MS = 5000; // from when on a call takes long; others make it again 15 seconds after the last sign of its replica
-const ANSWER_MS = 60_000; // how long the service may be away at the end of a long call
-const PAUSE_MS = 500;
-const NOT_ITS_OWN = [400, 404]; // statuses for a token that is none, and for a run that there is not
-const LONGEST_PATH = 4096; // what the platform says is shorter
-const BEHIND_ALL = 1e9; // a position behind all operations of a run, so that the answer has none of them
+const LONG_INVOCATION_MS = 5000; // other replicas retry 15 seconds after the sending replica's last heartbeat
+const OUTPUT_RETRY_MS = 60_000; // how long to retry reporting the output
+const RETRY_DELAY_MS = 500;
+const INVALID_TOKEN_STATUSES = [400, 404]; // an invalid token, or an unknown run
+const MAX_PATH_LENGTH = 4096; // real invocations have shorter paths
+const END_MARKER = 1e9; // past all operations of a run, so that the response lists none
 
-/** The service at an address, which keeps the runs of one function. */
-class Platform {
+/** Verifies one function's invocations with the control plane. */
+class InvocationVerifier {
   #url;
   #function;
 
@@ -27,76 +27,76 @@ class Platform {
     this.#function = `:function:${functionName}:`;
   }
 
-  /** Return whether the platform calls the handler with this; rejects if it does not say. */
-  async calls(data) {
+  /** Return whether the control plane sent this data. Rejects if that cannot be verified. */
+  async isGenuine(data) {
     const { DurableExecutionArn: run, CheckpointToken: token } = data ?? {};
     if (!this.#url || typeof run !== 'string' || typeof token !== 'string' || !run.includes(this.#function)) return false;
-    const [arn, checked] = [run, token].map((each) => encodeURIComponent(each.toWellFormed()));
-    const path = `/2025-12-01/durable-executions/${arn}/state?CheckpointToken=${checked}&Marker=${BEHIND_ALL}`;
-    if (path.length > LONGEST_PATH) return false;
-    const status = await statusOf(this.#url + path);
-    if (status !== 200 && !NOT_ITS_OWN.includes(status)) throw new Error(`the control plane returned ${status}`);
+    const [arn, encodedToken] = [run, token].map((value) => encodeURIComponent(value.toWellFormed()));
+    const path = `/2025-12-01/durable-executions/${arn}/state?CheckpointToken=${encodedToken}&Marker=${END_MARKER}`;
+    if (path.length > MAX_PATH_LENGTH) return false;
+    const status = await fetchStatus(this.#url + path);
+    if (status !== 200 && !INVALID_TOKEN_STATUSES.includes(status)) throw new Error(`the control plane returned ${status}`);
     return status === 200;
   }
 }
 
-/** In the service's place on a developer's machine, where a function starts for replays alone, which have no effects. */
-class Replays {
-  async calls(data) {
+/** Replaces the verifier in local development, where a function starts only for replays without side effects. */
+class LocalReplayVerifier {
+  async isGenuine(data) {
     return Array.isArray(data?.DurableExecutionChecks);
   }
 }
 
-const followed = new Set();
+const pendingReports = new Set();
 
-/** Have the service hear of a call for a run if it takes long; `ending` resolves to the handler's output. */
-function follow(data, ending) {
-  const following = tellIfLong(data, ending)
-    .catch(() => {}) // an output that is no JSON, of which the caller hears
-    .then(() => followed.delete(following));
-  followed.add(following);
+/** Report a durable invocation to the control plane if it takes long. `outputPromise` is the handler's output. */
+function trackInvocation(data, outputPromise) {
+  const reporting = reportIfLong(data, outputPromise)
+    .catch(() => {}) // the output is not JSON; the caller gets that error
+    .then(() => pendingReports.delete(reporting));
+  pendingReports.add(reporting);
 }
 
-/** Wait for calls of durable functions that go on without a caller, and until the service has heard of them. */
-async function unfollowed(milliseconds) {
+/** Wait until durable invocations that outlive their client have finished and been reported. */
+async function waitForReports(milliseconds) {
   let timer;
-  await Promise.race([Promise.all(followed), new Promise((resolve) => (timer = setTimeout(resolve, milliseconds)))]);
-  clearTimeout(timer); // what is left would keep the process from its own end
+  await Promise.race([Promise.all(pendingReports), new Promise((resolve) => (timer = setTimeout(resolve, milliseconds)))]);
+  clearTimeout(timer); // the timer would keep the process alive
 }
 
-async function tellIfLong({ DurableExecutionArn: run, CheckpointToken }, ending) {
+async function reportIfLong({ DurableExecutionArn: run, CheckpointToken }, outputPromise) {
   const service = process.env.AWS_ENDPOINT_URL_LAMBDA.replace(/\/+$/, '');
   const url = `${service}/2025-12-01/durable-executions/${encodeURIComponent(run)}/call`;
-  let isOver = false;
-  const ended = ending.then(
-    (output) => ((isOver = true), output),
-    () => ((isOver = true), undefined),
+  let isFinished = false;
+  const ended = outputPromise.then(
+    (output) => ((isFinished = true), output),
+    () => ((isFinished = true), undefined),
   );
-  const tell = async (what, isLate) => {
-    const body = JSON.stringify({ CheckpointToken, ...what });
-    while (!isLate()) {
-      const status = await statusOf(url, body).catch(() => 503);
-      if (status < 500 && status !== 429) return status === 200; // else the call counts no more, or nobody wants to know
-      await pause(PAUSE_MS);
+  const report = async (fields, shouldStop) => {
+    const body = JSON.stringify({ CheckpointToken, ...fields });
+    while (!shouldStop()) {
+      const status = await fetchStatus(url, body).catch(() => 503);
+      if (status < 500 && status !== 429) return status === 200; // otherwise it is stale or unwanted
+      await sleep(RETRY_DELAY_MS);
     }
     return false;
   };
   const isLong = new Promise((resolve) => {
-    const timer = setTimeout(resolve, LONG_MS, true);
+    const timer = setTimeout(resolve, LONG_INVOCATION_MS, true);
     ended.then(() => resolve(clearTimeout(timer)));
   });
-  if (!(await isLong) || !(await tell({}, () => isOver))) return;
+  if (!(await isLong) || !(await report({}, () => isFinished))) return;
   const Output = await ended;
-  const latest = now() + ANSWER_MS;
-  if (Output && typeof Output === 'object') await tell({ Output }, () => now() > latest);
+  const deadline = now() + OUTPUT_RETRY_MS;
+  if (Output && typeof Output === 'object') await report({ Output }, () => now() > deadline);
 }
 
-function pause(milliseconds) {
+function sleep(milliseconds) {
   return new Promise((resolve) => setTimeout(resolve, milliseconds));
 }
 
-/** Return the status of the answer to a GET, or with a body to a POST. */
-function statusOf(url, body) {
+/** Send a GET, or a POST if there is a body, and return the response status. */
+function fetchStatus(url, body) {
   const { request: send } = require(url.startsWith('https:') ? 'node:https' : 'node:http');
   return new Promise((resolve, reject) => {
     const request = send(url, { method: body ? 'POST' : 'GET', timeout: TIMEOUT_MS }, (response) => {
@@ -109,10 +109,10 @@ function statusOf(url, body) {
   });
 }
 
-/** Return who calls a durable function; null: it is none. */
-function platformOf({ durable, durableUrl, functionName }) {
+/** Return the verifier for a durable function, or null for any other. */
+function createVerifier({ durable, durableUrl, functionName }) {
   if (durable === 'false') return null;
-  return durable === 'replays' ? new Replays() : new Platform(durableUrl, functionName);
+  return durable === 'replays' ? new LocalReplayVerifier() : new InvocationVerifier(durableUrl, functionName);
 }
 
-module.exports = { follow, platformOf, unfollowed };
+module.exports = { trackInvocation, createVerifier, waitForReports };

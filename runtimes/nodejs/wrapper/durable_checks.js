@@ -1,78 +1,78 @@
 'use strict';
-// Replays of durable runs without effects: they tell what this code makes of runs that other code began.
+// Replays durable runs without side effects, to check that this code is compatible with runs that other code started.
 //
-// A thread loads the function once more, with a plugin of AWS's SDK that lets nothing new begin (`durable_plugin.js`). What the SDK
-// records meanwhile goes to a server in the thread, which forgets it. Code outside of steps runs, as in every call. The
-// function that serves is left alone: with a plugin that a later SDK does not take, no run could go on.
+// A worker thread loads the function again, with an AWS SDK plugin that blocks new steps (`durable_plugin.js`). The
+// SDK's checkpoints go to a server in the thread, which discards them. Code outside of steps runs as usual. The serving
+// instance does not load the plugin, because an SDK version that rejects it would stop all runs.
 
 const { once } = require('node:events');
 const { createServer } = require('node:http');
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
-const { follow } = require('./durable_calls');
+const { trackInvocation } = require('./durable_calls');
 
-const CHECKS = 'DurableExecutionChecks'; // key of a call's data by which the platform asks what the handler would make of runs
-const PATIENCE_MS = 5000; // how long the SDK may take to load its plugins
-const OTHER_SDK = 'this SDK version cannot replay without running steps; use @aws/durable-execution-sdk-js 2.3.1 or later';
+const CHECKS = 'DurableExecutionChecks'; // the data key with which the control plane requests replays
+const PLUGIN_LOAD_TIMEOUT_MS = 5000; // how long the SDK may take to load its plugins
+const UNSUPPORTED_SDK_ERROR = 'this SDK version cannot replay without running steps; use @aws/durable-execution-sdk-js 2.3.1 or later';
 
 /**
- * Return a handler that can also be asked what it would do, and whose long calls outlast their callers; `wanted` and `code` are
- * what it was loaded by.
+ * Wrap a handler so that it supports replay checks and reports long invocations. `wanted` and `code` are the arguments
+ * that loaded it.
  */
-function checkable(handler, wanted, code) {
+function withReplayChecks(handler, wanted, code) {
   const call = (event, context) => {
     if (event?.[CHECKS]) return check({ calls: event[CHECKS], wanted, code }, context.signal);
-    const ending = handler.call(event, context);
-    if (typeof ending?.then === 'function') follow(event, ending);
-    return ending;
+    const outputPromise = handler.call(event, context);
+    if (typeof outputPromise?.then === 'function') trackInvocation(event, outputPromise);
+    return outputPromise;
   };
   return { ...handler, call };
 }
 
-/** Return how each call would end; `unfit` says why that cannot be told. */
-async function check(asked, signal) {
+/** Return how each invocation would end. `unfit` gives the reason if that cannot be determined. */
+async function check(request, signal) {
   const env = { ...process.env, DURABLE_EXECUTION_PLUGINS: require.resolve('./durable_plugin') };
-  const worker = new Worker(__filename, { workerData: asked, env, stdout: true, stderr: true });
+  const worker = new Worker(__filename, { workerData: request, env, stdout: true, stderr: true });
   signal.addEventListener('abort', () => worker.terminate());
   const ended = once(worker, 'exit').then(() => [{ unfit: 'the function code terminated the replay thread' }]);
-  const [answer] = await Promise.race([once(worker, 'message'), ended]);
+  const [result] = await Promise.race([once(worker, 'message'), ended]);
   await worker.terminate();
-  return answer;
+  return result;
 }
 
 async function replayAll({ calls, wanted, code }) {
-  process.env.AWS_ENDPOINT_URL_LAMBDA = await forgetful();
+  process.env.AWS_ENDPOINT_URL_LAMBDA = await startNullServer();
   const handler = await require('./handlers').load(wanted, code);
   const { Replay, isLoaded } = require('./durable_plugin');
-  const late = new Promise((resolve) => setTimeout(resolve, PATIENCE_MS, false));
-  if (!(await Promise.race([isLoaded, late]))) return { unfit: OTHER_SDK };
-  const replayed = async (call) => {
+  const timeout = new Promise((resolve) => setTimeout(resolve, PLUGIN_LOAD_TIMEOUT_MS, false));
+  if (!(await Promise.race([isLoaded, timeout]))) return { unfit: UNSUPPORTED_SDK_ERROR };
+  const runReplay = async (call) => {
     const replay = new Replay();
-    const ended = replay.run(async () => handler.call(call, CONTEXT)).catch(failed);
+    const ended = replay.run(async () => handler.call(call, CONTEXT)).catch(failedOutput);
     const { Status: status, Error: error = null } = await Promise.race([ended, replay.over]);
     return { status, error, next: replay.next };
   };
-  const begun = calls.find((call) => call.InitialExecutionState.Operations.length > 1);
-  // Version 2.3.0 calls it a wait when steps are others than before.
-  if (begun && (await replayed(renamed(begun))).status === 'PENDING') return { unfit: OTHER_SDK };
+  const started = calls.find((call) => call.InitialExecutionState.Operations.length > 1);
+  // Version 2.3.0 reports PENDING when the steps have changed.
+  if (started && (await runReplay(withRenamedSteps(started))).status === 'PENDING') return { unfit: UNSUPPORTED_SDK_ERROR };
   const replays = [];
-  for (const call of calls) replays.push(await replayed(call));
+  for (const call of calls) replays.push(await runReplay(call));
   return { replays };
 }
 
-/** Return a call for which no step is as it was. */
-function renamed(call) {
-  const Operations = call.InitialExecutionState.Operations.map((one) => ({ ...one, Name: 'something else' }));
+/** Return a copy of an invocation with every step renamed. */
+function withRenamedSteps(call) {
+  const Operations = call.InitialExecutionState.Operations.map((operation) => ({ ...operation, Name: 'something else' }));
   return { ...call, InitialExecutionState: { Operations } };
 }
 
 const CONTEXT = { awsRequestId: 'replay', getRemainingTimeInMillis: () => 60_000 };
 
-function failed({ name, message }) {
+function failedOutput({ name, message }) {
   return { Status: 'FAILED', Error: { ErrorType: name, ErrorMessage: message } };
 }
 
-/** Start a server that takes what the SDK records, and keeps nothing; return its address. */
-async function forgetful() {
+/** Start a server that accepts and discards the SDK's checkpoints. Return its URL. */
+async function startNullServer() {
   const server = createServer(async (request, response) => {
     const { CheckpointToken } = JSON.parse(Buffer.concat(await request.toArray()).toString());
     response.setHeader('Content-Type', 'application/json');
@@ -83,11 +83,11 @@ async function forgetful() {
 }
 
 if (!isMainThread && workerData?.calls) {
-  process.on('unhandledRejection', () => {}); // as in the function that serves, the others go on
+  process.on('unhandledRejection', () => {}); // as when serving, other replays continue
   replayAll(workerData).then(
-    (answer) => parentPort.postMessage(answer),
+    (result) => parentPort.postMessage(result),
     ({ message }) => parentPort.postMessage({ unfit: message }),
   );
 }
 
-module.exports = { checkable };
+module.exports = { withReplayChecks };

@@ -1,21 +1,21 @@
 'use strict';
-// A plugin of AWS's SDK for replays: it notes what would begin, and holds it up.
+// An AWS SDK plugin for replays. It records each operation that would start, and blocks it.
 //
-// The SDK awaits its plugins before it calls a step, and goes on whatever they throw. So they never answer.
+// The SDK awaits its plugins before it runs a step, but ignores their errors. The plugin therefore never resolves.
 
 const { AsyncLocalStorage } = require('node:async_hooks');
 
-const QUIET_MS = 50; // how long other branches may go on after one was held up
+const QUIET_MS = 50; // how long other branches may continue after one is blocked
 const NEVER = new Promise(() => {});
 const replay = new AsyncLocalStorage();
 
 class Guard {
   async onOperationStart(info) {
-    if (!info.isReplay) await replay.getStore()?.hold(info);
+    if (!info.isReplay) await replay.getStore()?.block(info);
   }
 
   async onOperationAttemptStart(info) {
-    await replay.getStore()?.hold(info);
+    await replay.getStore()?.block(info);
   }
 
   wrapOperationAttemptFn() {
@@ -23,34 +23,35 @@ class Guard {
   }
 }
 
-/** One replay: `next` has what it held up. */
+/** One replay. `next` lists the blocked operations. */
 class Replay {
   next = [];
   #timer = null;
-  #over;
-  over = new Promise((resolve) => (this.#over = resolve)); // with PENDING, soon after something was held up
+  #resolveOver;
+  // Resolves to PENDING soon after an operation is blocked.
+  over = new Promise((resolve) => (this.#resolveOver = resolve));
 
-  /** Call a function whose operations are noted here. */
+  /** Run a function and record its operations in this replay. */
   run(call) {
     return replay.run(this, call);
   }
 
-  hold({ type, name = '' }) {
+  block({ type, name = '' }) {
     this.next.push({ type, name });
-    this.#timer ??= setTimeout(() => this.#over({ Status: 'PENDING' }), QUIET_MS);
+    this.#timer ??= setTimeout(() => this.#resolveOver({ Status: 'PENDING' }), QUIET_MS);
     this.#timer.refresh();
     return NEVER;
   }
 }
 
-let loaded;
-const isLoaded = new Promise((resolve) => (loaded = resolve)); // by an SDK that knows plugins of this kind
+let resolveLoaded;
+const isLoaded = new Promise((resolve) => (resolveLoaded = resolve)); // resolves if the SDK supports these plugins
 
 const durableExecutionPluginProvider = {
   pluginApiVersion: 1,
   pluginType: Guard,
   createPlugin() {
-    loaded(true);
+    resolveLoaded(true);
     return new Guard();
   },
 };

@@ -1,13 +1,13 @@
 'use strict';
-// Errors as texts, with all that led to them. Pure.
+// Formats errors and their causes. No I/O.
 
 const { isNativeError } = require('node:util/types');
 
-// Each cause is looked for in the text so far, and an AggregateError may have one for each row of an event.
-const NAMED_CAUSES = 20;
+// The message is searched for each cause, and an AggregateError may have one cause per row of an event.
+const MAX_CAUSES = 20;
 const MAX_STACK_CHARACTERS = 16_000;
 
-/** Say whether a value is an error, also one of another realm, as of a VM. */
+/** Return whether a value is an error, including one from another realm such as a VM. */
 function isError(value) {
   return value instanceof Error || isNativeError(value);
 }
@@ -16,30 +16,30 @@ function isObject(value) {
   return value !== null && (typeof value === 'object' || typeof value === 'function');
 }
 
-/** Return an error and all that led to it: fetch wraps the reason in a TypeError, several attempts are an AggregateError. */
+/** Return an error and all its causes. fetch wraps the cause in a TypeError, and retries in an AggregateError. */
 function causesOf(error) {
-  const found = new Set();
-  const visit = (each) => {
-    if (!isObject(each) || found.has(each)) return;
-    found.add(each);
-    for (const cause of [each.cause, ...(Array.isArray(each.errors) ? each.errors : [])]) visit(cause);
+  const causes = new Set();
+  const visit = (value) => {
+    if (!isObject(value) || causes.has(value)) return;
+    causes.add(value);
+    for (const cause of [value.cause, ...(Array.isArray(value.errors) ? value.errors : [])]) visit(cause);
   };
   visit(error);
-  return [...found];
+  return [...causes];
 }
 
 function nameOf(error) {
-  const own = error.name;
-  return typeof own === 'string' && own !== 'Error' ? own : (error.constructor?.name ?? 'Error');
+  const name = error.name;
+  return typeof name === 'string' && name !== 'Error' ? name : (error.constructor?.name ?? 'Error');
 }
 
-/** Return an error's text, and those of its causes that it does not have already. */
-function textOf(error) {
+/** Return an error's message, followed by the messages of causes that it does not already contain. */
+function formatError(error) {
   try {
     if (!isObject(error) || !('message' in error)) return `thrown: ${String(error)}`;
     let text = `${nameOf(error)}: ${error.message}`;
-    for (const each of causesOf(error).slice(1, 1 + NAMED_CAUSES)) {
-      if (each.message && !text.includes(each.message)) text += `; cause: ${nameOf(each)}: ${each.message}`;
+    for (const cause of causesOf(error).slice(1, 1 + MAX_CAUSES)) {
+      if (cause.message && !text.includes(cause.message)) text += `; cause: ${nameOf(cause)}: ${cause.message}`;
     }
     return text;
   } catch {
@@ -59,4 +59,4 @@ function stackOf(error) {
   }
 }
 
-module.exports = { causesOf, isError, isObject, nameOf, stackOf, textOf };
+module.exports = { causesOf, isError, isObject, nameOf, stackOf, formatError };

@@ -1,5 +1,5 @@
 'use strict';
-// Requests as the events of AWS Lambda's function URLs, version 2.0, and results as their answers. Pure.
+// Converts requests to AWS Lambda function URL events (version 2.0), and handler results to responses.
 //
 // https://docs.aws.amazon.com/lambda/latest/dg/urls-invocation.html
 
@@ -9,17 +9,17 @@ const { unescape } = require('node:querystring');
 const TEXT = /^(?:text\/|[^;]*[/+](?:json|xml|javascript|yaml)\s*(?:;|$))/i;
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 const DEFAULT = '$default';
-const OF_SERVER = /^(?:connection|content-length|keep-alive|transfer-encoding)$/i;
-const ALLOWED = 'statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string';
+const FRAMING_HEADERS = /^(?:connection|content-length|keep-alive|transfer-encoding)$/i;
+const RESPONSE_FORMAT_HINT = 'statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string';
 
-/** Say whether a body is a text; others are base64 in JSON, and so are forms, as at AWS. */
+/** Return whether a body is text. As on AWS, other bodies, including forms, are base64-encoded. */
 function isText(contentType, body) {
   return TEXT.test(contentType ?? '') && isUtf8(body);
 }
 
 /** Return the event for a request. */
-function eventOf({ method, path, headers: { cookie = '', ...headers }, body, caller }, context) {
-  const cookies = cookie.split(';').map((each) => each.trim()).filter(Boolean);
+function buildEvent({ method, path, headers: { cookie = '', ...headers }, body, caller }, context) {
+  const cookies = cookie.split(';').map((pair) => pair.trim()).filter(Boolean);
   const rawQueryString = /\?(.*)/.exec(caller.url)?.[1] ?? '';
   const query = new Map();
   for (const [name, value] of new URLSearchParams(rawQueryString)) {
@@ -54,26 +54,26 @@ function eventOf({ method, path, headers: { cookie = '', ...headers }, body, cal
   };
 }
 
-/** Answer with a handler's result, which is JSON. Throws if it describes no answer. */
-function answer(response, result) {
+/** Send a handler's JSON result as the response. Throws if the result is not a valid response. */
+function writeResponse(response, result) {
   const value = JSON.parse(result);
-  const said = value?.statusCode === undefined ? { statusCode: 200, body: textOf(value) } : value;
-  const [status, headers, cookies, text] = [said.statusCode, said.headers ?? {}, said.cookies ?? [], textOf(said.body ?? '')];
-  const isEncoded = said.isBase64Encoded === true;
+  const fields = value?.statusCode === undefined ? { statusCode: 200, body: stringify(value) } : value;
+  const [status, headers, cookies, text] = [fields.statusCode, fields.headers ?? {}, fields.cookies ?? [], stringify(fields.body ?? '')];
+  const isEncoded = fields.isBase64Encoded === true;
   const isStatus = Number.isInteger(status) && status >= 200 && status <= 599;
   if (!isStatus || typeof headers !== 'object' || Array.isArray(headers) || !Array.isArray(cookies)) {
-    throw new Error(`the handler returned an invalid HTTP response: ${ALLOWED}`);
+    throw new Error(`the handler returned an invalid HTTP response: ${RESPONSE_FORMAT_HINT}`);
   }
   if (isEncoded && !BASE64.test(text)) throw new Error("isBase64Encoded is true, but the response body is not valid base64");
   response.statusCode = status;
   response.setHeader('content-type', 'application/json');
-  for (const [name, each] of Object.entries(headers)) if (!OF_SERVER.test(name)) response.setHeader(name, textOf(each));
-  for (const each of cookies) response.appendHeader('set-cookie', textOf(each));
+  for (const [name, headerValue] of Object.entries(headers)) if (!FRAMING_HEADERS.test(name)) response.setHeader(name, stringify(headerValue));
+  for (const cookie of cookies) response.appendHeader('set-cookie', stringify(cookie));
   response.end(Buffer.from(text, isEncoded ? 'base64' : 'utf8'));
 }
 
-function textOf(value) {
+function stringify(value) {
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-module.exports = { answer, eventOf, isText };
+module.exports = { writeResponse, buildEvent, isText };

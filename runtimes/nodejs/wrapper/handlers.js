@@ -1,103 +1,100 @@
 'use strict';
-// Finding the parser's function.
+// Finds the user's handler. The rules are:
 //
-// The rule, in full:
-//
-// 1. HANDLER is `module.function`; the module may be a path such as `lib/jobs`. Without a dot it names the
-//    function alone.
+// 1. HANDLER is `module.function`. The module may be a path such as `lib/jobs`. Without a dot, it names only the
+//    function.
 // 2. The module is looked up in the code folder as .js, .mjs, .cjs, .ts, .mts or .cts, as a folder with an index, and
-//    with its ending as it is; dots may stand for slashes. When HANDLER names none, or one of the conventional names
-//    (parser, main, handler, index) that is not there, the first of those that exists is taken. Any other has to exist.
-// 3. The function is the one named, else the first of handler, main, parse, default, lambdaHandler that the module
-//    exports, else the module itself (with a warning). ECMAScript and CommonJS modules are both fine, and so is
-//    TypeScript where Node.js runs that by itself.
-// 4. It is called with the event's data and the context; JavaScript lets it take fewer. It may be async; it is no class,
-//    no generator, and takes no callback.
-// 5. In a web function the module may have an application instead, see applications.js.
+//    as a literal file name. Dots may stand for slashes. If HANDLER names no module, or a missing conventional one
+//    (parser, main, handler, index), the first conventional module that exists is used. Any other module must exist.
+// 3. The function is the named export. The fallbacks, with a warning, are handler, main, parse, default, lambdaHandler
+//    and the module itself. ES modules and CommonJS are supported, and so is TypeScript if Node.js can run it.
+// 4. It is called with the event's data and the context, and may declare fewer parameters. It may be async. It must
+//    not be a class or a generator, or take a callback.
+// 5. In a web function, the module may provide an application instead. See applications.js.
 
 const fs = require('node:fs');
 const path = require('node:path');
 const { createRequire } = require('node:module');
 const { pathToFileURL } = require('node:url');
-const { placeToWrite } = require('./call_failures');
+const { hintForError } = require('./call_failures');
 const logs = require('./logs');
 
 const CONVENTIONAL = ['parser', 'main', 'handler', 'index'];
 const FALLBACKS = ['handler', 'main', 'parse', 'default', 'lambdaHandler'];
-const ENDINGS = ['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'];
+const EXTENSIONS = ['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'];
 const SOURCE = /(?<!\.d)\.[mc]?[jt]s$/;
-const OWN_FILE = /Cannot find (?:module|package) '(?:\.{0,2}|[@~])\//; // by its path, or an alias of TypeScript's `paths`
-const SHAPES = 'export `function handler(event)` or `function handler(event, context)` (async is supported)';
+const MISSING_PROJECT_FILE = /Cannot find (?:module|package) '(?:\.{0,2}|[@~])\//; // by its path, or an alias of TypeScript's `paths`
+const SIGNATURE_HINT = 'export `function handler(event)` or `function handler(event, context)` (async is supported)';
 
-/** There is no function to call; the message says what was looked for, what is there and what to do. */
+/** No handler was found. The message says what was expected, what exists and how to fix it. */
 class HandlerError extends Error {}
 
 /** Load the module from the code folder and find its function: { name, call }. Rejects with HandlerError. */
 async function load(wanted, code) {
-  return handlerOf(wanted, await imported(wanted, code));
+  return handlerOf(wanted, await importModule(wanted, code));
 }
 
-/** The same for a web function: its handler, or its application as one. */
+/** Load a web function's handler, or its application adapted to a handler. */
 async function loadForWeb(wanted, code) {
-  const { LISTEN_SECONDS, Servers, exportedBy, fitted, listenerOf } = require('./applications');
-  const servers = new Servers();
+  const { LISTEN_SECONDS, ListenInterceptor, findExportedListener, adaptApplication, listenerOf } = require('./applications');
+  const interceptor = new ListenInterceptor();
   require('./light_messages').prepare();
   try {
-    const module = await imported(wanted, code);
-    const listener = exportedBy(module.exported, module.functionName);
-    if (listener) return fitted(wanted, listener);
+    const module = await importModule(wanted, code);
+    const listener = findExportedListener(module.exported, module.functionName);
+    if (listener) return adaptApplication(wanted, listener);
     try {
       return handlerOf(wanted, module);
     } catch (error) {
-      const server = await servers.awaited();
-      if (server) return fitted(wanted, listenerOf(server));
-      const why = `${module.found} exports no application and did not start a server within ${LISTEN_SECONDS} s`;
-      throw new HandlerError(`${why}; ${error.message}`, { cause: error }); // the next start may be quicker
+      const server = await interceptor.waitForServer();
+      if (server) return adaptApplication(wanted, listenerOf(server));
+      const reason = `${module.moduleName} exports no application and did not start a server within ${LISTEN_SECONDS} s`;
+      throw new HandlerError(`${reason}; ${error.message}`, { cause: error }); // the next start may be quicker
     }
   } finally {
-    servers.release();
+    interceptor.release();
   }
 }
 
-async function imported(wanted, code) {
+async function importModule(wanted, code) {
   const dot = wanted.lastIndexOf('.');
-  const [moduleName, functionName] = [wanted.slice(0, Math.max(dot, 0)), wanted.slice(dot + 1)];
-  const { name: found, file } = findModule(moduleName, code);
-  return { found, exported: await importFile(found, file), functionName };
+  const [wantedModule, functionName] = [wanted.slice(0, Math.max(dot, 0)), wanted.slice(dot + 1)];
+  const { name: moduleName, file } = findModule(wantedModule, code);
+  return { moduleName, exported: await importFile(moduleName, file), functionName };
 }
 
-function handlerOf(wanted, { found, exported, functionName }) {
-  const { name, call } = findFunction(found, exported, functionName);
-  const full = `${found}.${name}`;
-  if (full !== wanted) {
-    logs.write('warning', 'wrapper.handlers', 'the configured handler was not found; using a fallback', { wanted, found: full });
+function handlerOf(wanted, { moduleName, exported, functionName }) {
+  const { name, call } = findFunction(moduleName, exported, functionName);
+  const fullName = `${moduleName}.${name}`;
+  if (fullName !== wanted) {
+    logs.write('warning', 'wrapper.handlers', 'the configured handler was not found; using a fallback', { wanted, found: fullName });
   }
-  return { name: full, call: checked(full, call) };
+  return { name: fullName, call: validateSignature(fullName, call) };
 }
 
 function findModule(wanted, code) {
   const candidates = wanted ? [wanted] : [];
   if (!wanted || CONVENTIONAL.includes(wanted)) candidates.push(...CONVENTIONAL);
   for (const name of candidates) {
-    const file = fileOf(name, code) ?? fileOf(name.replaceAll('.', '/'), code);
+    const file = findModuleFile(name, code) ?? findModuleFile(name.replaceAll('.', '/'), code);
     if (file) return { name, file };
   }
-  const present = list(code).filter((name) => SOURCE.test(name));
+  const present = listFolder(code).filter((name) => SOURCE.test(name));
   throw new HandlerError(
     `no module ${[...new Set(candidates)].join(' or ')} in the code folder; found ` +
-      `${present.join(', ') || 'no JavaScript file'}; name the file parser.js, or ${named('module.function')}`,
+      `${present.join(', ') || 'no JavaScript file'}; name the file parser.js, or ${handlerFlagHint('module.function')}`,
   );
 }
 
-function fileOf(name, code) {
+function findModuleFile(name, code) {
   const stem = path.resolve(code, name);
   if (!stem.startsWith(code + path.sep)) return undefined;
-  const files = [...ENDINGS, ...ENDINGS.map((ending) => `/index${ending}`)].map((ending) => stem + ending);
+  const files = [...EXTENSIONS, ...EXTENSIONS.map((extension) => `/index${extension}`)].map((extension) => stem + extension);
   if (SOURCE.test(stem)) files.unshift(stem);
   return files.find((file) => fs.statSync(file, { throwIfNoEntry: false })?.isFile());
 }
 
-function list(folder) {
+function listFolder(folder) {
   try {
     return fs.readdirSync(folder).sort();
   } catch {
@@ -116,7 +113,7 @@ async function importFile(name, file) {
   process.exit = (status) => {
     throw new HandlerError(
       `${name} called process.exit(${status ?? ''}) during import; ` +
-        `it appears to be a script: ${SHAPES}`,
+        `it appears to be a script: ${SIGNATURE_HINT}`,
     );
   };
   try {
@@ -129,7 +126,7 @@ async function importFile(name, file) {
   }
 }
 
-/** Node.js finds out by itself that a file without a type is an ECMAScript module; one that awaits it only imports. */
+/** Node.js detects an untyped ES module by itself, but one with top-level await needs import(). */
 async function requireFile(file) {
   try {
     return createRequire(file)(file);
@@ -156,61 +153,61 @@ function typeOf(manifest) {
 
 function importProblem(error, file) {
   const text = error instanceof Error ? `${error.name}: ${error.message.split('\n')[0]}` : `thrown: ${String(error)}`;
-  const place = placeOf(error, file);
+  const location = errorLocation(error, file);
   if (/MODULE_NOT_FOUND$/.test(error?.code)) {
-    const hint = OWN_FILE.test(text) ? 'does the file exist, and does the import include its extension?' : 'is it in package.json?';
-    return `${text}${place}; ${hint}`;
+    const hint = MISSING_PROJECT_FILE.test(text) ? 'does the file exist, and does the import include its extension?' : 'is it in package.json?';
+    return `${text}${location}; ${hint}`;
   }
   if (/(import statement|Unexpected token 'export')/.test(text)) {
-    return `${text}${place}; name the file .mjs or set "type": "module" in package.json`;
+    return `${text}${location}; name the file .mjs or set "type": "module" in package.json`;
   }
-  if (/does not provide an export named/.test(text)) return `${text}${place}; if that is a type, write \`import type\` or \`export type\``;
-  return text + place + placeToWrite(error);
+  if (/does not provide an export named/.test(text)) return `${text}${location}; if that is a type, write \`import type\` or \`export type\``;
+  return text + location + hintForError(error);
 }
 
-/** Tell the line of the file that the error came by, in the TypeScript that the file was made of if there is some. */
-function placeOf(error, file) {
+/** Return the file and line of an error, in the TypeScript source if there is one. */
+function errorLocation(error, file) {
   const stack = String(error?.stack ?? '');
-  for (const each of [file, file.replace(/js$/, 'ts')]) {
-    const line = stack.includes(`${each}:`) && /^[0-9]+/.exec(stack.split(`${each}:`)[1]);
-    if (line) return ` (${path.basename(each)}, line ${line})`;
+  for (const candidate of [file, file.replace(/js$/, 'ts')]) {
+    const line = stack.includes(`${candidate}:`) && /^[0-9]+/.exec(stack.split(`${candidate}:`)[1]);
+    if (line) return ` (${path.basename(candidate)}, line ${line})`;
   }
   return '';
 }
 
 function findFunction(module, exported, wanted) {
-  const holders = [exported, exported?.default].filter((each) => each !== null && each !== undefined);
+  const holders = [exported, exported?.default].filter((candidate) => candidate !== null && candidate !== undefined);
   const names = [...new Set([wanted, ...FALLBACKS])];
   for (const name of names) {
-    const holder = holders.find((each) => isPlain(each[name]));
+    const holder = holders.find((candidate) => isPlainFunction(candidate[name]));
     if (holder) return { name, call: holder[name] };
   }
-  if (isPlain(exported)) return { name: 'default', call: exported };
-  const own = holders.flatMap((each) => Object.keys(each).filter((name) => isPlain(each[name])));
+  if (isPlainFunction(exported)) return { name: 'default', call: exported };
+  const exportedNames = holders.flatMap((candidate) => Object.keys(candidate).filter((name) => isPlainFunction(candidate[name])));
   throw new HandlerError(
-    own.length
+    exportedNames.length
       ? `${module} exports none of the functions ${names.join(', ')}; found ` +
-          `${[...new Set(own)].sort().join(', ')}; rename one of them, or ${named(`${module}.${own[0]}`)}`
-      : `${module} exports no function; it appears to be a script: ${SHAPES}`,
+          `${[...new Set(exportedNames)].sort().join(', ')}; rename one of them, or ${handlerFlagHint(`${module}.${exportedNames[0]}`)}`
+      : `${module} exports no function; it appears to be a script: ${SIGNATURE_HINT}`,
   );
 }
 
-function named(handler) {
+function handlerFlagHint(handler) {
   return `deploy with --handler ${handler} (spec.runtime.handler)`;
 }
 
-function isPlain(value) {
+function isPlainFunction(value) {
   return typeof value === 'function' && !/^class\b/.test(Function.prototype.toString.call(value));
 }
 
-function checked(name, call) {
+function validateSignature(name, call) {
   if (/GeneratorFunction$/.test(call.constructor?.name)) {
-    throw new HandlerError(`${name} is a generator; return the whole result instead of yielding it: ${SHAPES}`);
+    throw new HandlerError(`${name} is a generator; return the whole result instead of yielding it: ${SIGNATURE_HINT}`);
   }
   if (call.length > 2) {
     throw new HandlerError(
       `${name} takes ${call.length} arguments; it must accept (event) or (event, context) ` +
-        `and return its result instead of using a callback: ${SHAPES}`,
+        `and return its result instead of using a callback: ${SIGNATURE_HINT}`,
     );
   }
   return call;

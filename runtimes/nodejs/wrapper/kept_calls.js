@@ -1,107 +1,107 @@
 'use strict';
-// A sample of the calls with event and answer: people look them up, and new code is tried on them. Limits and
-// format are the Python wrapper's (runtimes/python/wrapper/kept_calls.py), which gives the reasons.
+// Records a sample of invocations with their events and responses, for the invocation history and replay tests.
+// runtimes/python/wrapper/kept_calls.py explains the limits and the format.
 
 const { isUtf8 } = require('node:buffer');
 const logs = require('./logs');
 const { milliseconds } = require('./replies');
 
-const USUAL = 100; // calls that may be kept at once
-const ODD = 20;
-const REFILL_MS = 10_000; // after which one more of each sort may be kept
-const CALL_BYTES = 4096; // a longer call counts as several
-const MAX_BYTES = 32 * 1024; // of an event or an answer
-const WAIT_MS = 1000;
-const PIECE_CHARACTERS = 12_000;
-const MAX_FORMS = 1000;
-const LOOKED_AT = 16; // one call in so many is looked at for a new form
+const REGULAR_BURST = 100; // token bucket size
+const OUTLIER_BURST = 20;
+const REFILL_MS = 10_000; // each bucket gains one token per interval
+const BYTES_PER_TOKEN = 4096; // a larger invocation costs several tokens
+const MAX_BYTES = 32 * 1024; // per event or response
+const BATCH_MS = 1000;
+const CHUNK_CHARACTERS = 12_000;
+const MAX_SHAPES = 1000;
+const SHAPE_SAMPLING_INTERVAL = 16; // every Nth invocation is checked for a new shape
 const HEADERS = /^(ce-|content-type|content-encoding)/;
 
-/** Read KNATIVE_LAMBDA_CALLS: { mask, requests, secrets }; null if no calls are kept. */
-function keepingFrom(env) {
-  const said = JSON.parse(env.KNATIVE_LAMBDA_CALLS || (env.K_REVISION ? '{}' : 'false'));
-  if (!said) return null;
-  const { mask = [], requests = false, secrets = [] } = said;
+/** Read KNATIVE_LAMBDA_CALLS into { mask, requests, secrets }. Return null if recording is disabled. */
+function readRecordingSettings(env) {
+  const config = JSON.parse(env.KNATIVE_LAMBDA_CALLS || (env.K_REVISION ? '{}' : 'false'));
+  if (!config) return null;
+  const { mask = [], requests = false, secrets = [] } = config;
   return { mask, requests, secrets: secrets.map((name) => env[name]).filter(Boolean) };
 }
 
-/** Those of one instance. */
-class KeptCalls {
-  #keeping;
-  #budgets = [USUAL, ODD];
-  #filled = performance.now();
+/** Records the invocations of one instance. */
+class InvocationRecorder {
+  #settings;
+  #budgets = [REGULAR_BURST, OUTLIER_BURST];
+  #refilledAt = performance.now();
   #slowest = 0;
-  #turn = 0;
-  #forms = new Set();
+  #seen = 0;
+  #shapes = new Set();
   #waiting = [];
   #timer = null;
 
-  constructor(keeping) {
-    this.#keeping = keeping;
+  constructor(settings) {
+    this.#settings = settings;
   }
 
-  /** Keep a call if it is its turn. */
+  /** Record an invocation if the rate limit allows it. */
   add(request, data, context, outcome) {
-    if (performance.now() - this.#filled > REFILL_MS) this.#refill();
+    if (performance.now() - this.#refilledAt > REFILL_MS) this.#refill();
     const odd = this.#budgets[0] < 1;
-    if (odd && (this.#budgets[1] < 1 || !this.#standsOut(data, outcome))) return;
+    if (odd && (this.#budgets[1] < 1 || !this.#isOutlier(data, outcome))) return;
     let size = Math.min(request.body.length, MAX_BYTES) + Math.min(outcome.result?.length ?? 0, MAX_BYTES);
     for (const { sent, received } of context.requests ?? []) size += sent.length + received.length;
-    this.#budgets[Number(odd)] -= 1 + Math.floor(size / CALL_BYTES);
+    this.#budgets[Number(odd)] -= 1 + Math.floor(size / BYTES_PER_TOKEN);
     this.#waiting.push({ at: Date.now(), odd, request, context, outcome });
-    this.#timer ??= setTimeout(() => this.flush(), WAIT_MS).unref();
+    this.#timer ??= setTimeout(() => this.flush(), BATCH_MS).unref();
   }
 
-  /** Write the calls that wait, as compressed JSON. */
+  /** Log the pending records as compressed JSON. */
   flush() {
     clearTimeout(this.#timer);
     this.#timer = null;
     if (!this.#waiting.length) return;
-    const calls = this.#waiting.splice(0).map((one) => this.#told(one));
-    const text = require('node:zlib').deflateSync(JSON.stringify({ mask: this.#keeping.mask, calls })).toString('base64');
-    for (let at = 0; at < text.length; at += PIECE_CHARACTERS) {
-      const piece = text.slice(at, at + PIECE_CHARACTERS) + (at + PIECE_CHARACTERS < text.length ? '…' : '');
-      logs.writeLine(`{"calls":"${piece}","level":"info","logger":"wrapper","message":"calls"}\n`);
+    const calls = this.#waiting.splice(0).map((entry) => this.#buildRecord(entry));
+    const text = require('node:zlib').deflateSync(JSON.stringify({ mask: this.#settings.mask, calls })).toString('base64');
+    for (let at = 0; at < text.length; at += CHUNK_CHARACTERS) {
+      const chunk = text.slice(at, at + CHUNK_CHARACTERS) + (at + CHUNK_CHARACTERS < text.length ? '…' : '');
+      logs.writeLine(`{"calls":"${chunk}","level":"info","logger":"wrapper","message":"calls"}\n`);
     }
   }
 
-  /** Say whether a call has failed, took twice as long as others, or has data or an answer of a new form. */
-  #standsOut(data, { failure, seconds, result }) {
+  /** Return whether an invocation failed, took twice as long as others, or has data or a result of a new shape. */
+  #isOutlier(data, { failure, seconds, result }) {
     if (failure || seconds > 2 * this.#slowest) {
       this.#slowest = Math.max(this.#slowest, seconds);
       return true;
     }
-    if (++this.#turn % LOOKED_AT || this.#forms.size >= MAX_FORMS) return false;
+    if (++this.#seen % SHAPE_SAMPLING_INTERVAL || this.#shapes.size >= MAX_SHAPES) return false;
     const fields = data?.constructor === Object ? Object.entries(data).slice(0, 50) : [['', data]];
-    const known = this.#forms.size;
-    this.#forms.add(`${Math.clz32(result?.length ?? 0)}${fields.map(([key, each]) => key.slice(0, 30) + typeof each)}`);
-    return this.#forms.size > known;
+    const known = this.#shapes.size;
+    this.#shapes.add(`${Math.clz32(result?.length ?? 0)}${fields.map(([key, value]) => key.slice(0, 30) + typeof value)}`);
+    return this.#shapes.size > known;
   }
 
   #refill() {
-    const came = (performance.now() - this.#filled) / REFILL_MS;
-    this.#filled = performance.now();
-    this.#budgets = [Math.min(USUAL, this.#budgets[0] + came), Math.min(ODD, this.#budgets[1] + came)];
+    const tokens = (performance.now() - this.#refilledAt) / REFILL_MS;
+    this.#refilledAt = performance.now();
+    this.#budgets = [Math.min(REGULAR_BURST, this.#budgets[0] + tokens), Math.min(OUTLIER_BURST, this.#budgets[1] + tokens)];
     this.#slowest *= 0.9;
   }
 
-  /** Return a call as it is kept: its request can be sent again as it came. */
-  #told({ at, odd, request, context, outcome: { failure, result, seconds } }) {
+  /** Build an invocation's record, with enough of its request to replay it. */
+  #buildRecord({ at, odd, request, context, outcome: { failure, result, seconds } }) {
     const { id, source, type, subject } = context.event;
     const headers = Object.fromEntries(Object.entries(request.headers).filter(([name]) => HEADERS.test(name)));
-    const call = { at, id: context.invocationId, ms: milliseconds(seconds), odd, event: { id, source, type }, subject: subject ?? '', headers };
-    if (request.body.length <= MAX_BYTES) call.body = contentOf(request.body);
-    if (failure) call.error = { code: failure.code, message: failure.message };
-    else if (result.length <= MAX_BYTES) call.answer = result;
-    if (context.requests) call.requests = context.requests.map((one) => one.told());
-    const { mask, secrets } = this.#keeping;
-    return mask.length || secrets.length ? require('./masks').masked(call, mask, secrets) : call;
+    const record = { at, id: context.invocationId, ms: milliseconds(seconds), odd, event: { id, source, type }, subject: subject ?? '', headers };
+    if (request.body.length <= MAX_BYTES) record.body = encodeBody(request.body);
+    if (failure) record.error = { code: failure.code, message: failure.message };
+    else if (result.length <= MAX_BYTES) record.answer = result;
+    if (context.requests) record.requests = context.requests.map((entry) => entry.toRecord());
+    const { mask, secrets } = this.#settings;
+    return mask.length || secrets.length ? require('./masks').maskInvocation(record, mask, secrets) : record;
   }
 }
 
-/** Return a body as JSON can hold it. */
-function contentOf(body) {
+/** Return a body as a string, or as base64 if it is not UTF-8. */
+function encodeBody(body) {
   return isUtf8(body) ? body.toString() : { base64: body.toString('base64') };
 }
 
-module.exports = { KeptCalls, MAX_BYTES, contentOf, keepingFrom };
+module.exports = { InvocationRecorder, MAX_BYTES, encodeBody, readRecordingSettings };

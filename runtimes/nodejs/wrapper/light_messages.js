@@ -1,8 +1,8 @@
 'use strict';
-// Light stand-ins for the web's Request and Response, which cost more than all else of a small request.
+// Lightweight substitutes for the Fetch API's Request and Response, which cost more than the rest of a small request.
 //
-// A stand-in is an instance of the real class. It answers what most handlers ask by itself, and makes the real object for
-// anything else. The real classes hide their state, so `fetch` and `new Request` are given the real object.
+// A substitute is an instance of the native class. It implements the most common members, and creates the native object
+// for any other. The native classes have private state, so `fetch` and `new Request` receive the native object.
 
 const REAL = Symbol('real');
 // Not a private field, which a Proxy around the object would not have.
@@ -44,15 +44,15 @@ class LightRequest {
     return state.headers;
   }
 
-  /** Fires when the caller goes before the answer is whole. */
+  /** Fires when the client disconnects before the response is complete. */
   get signal() {
     const state = this[STATE];
     if (!state.signal) {
-      const gone = new AbortController();
-      const closed = () => state.outgoing.writableEnded || gone.abort();
-      if (state.outgoing.closed) closed();
-      else state.outgoing.once('close', closed);
-      state.signal = gone.signal;
+      const controller = new AbortController();
+      const onClose = () => state.outgoing.writableEnded || controller.abort();
+      if (state.outgoing.closed) onClose();
+      else state.outgoing.once('close', onClose);
+      state.signal = controller.signal;
     }
     return state.signal;
   }
@@ -73,15 +73,15 @@ class LightRequest {
     if (state.real) return withHeaders(state.real, state.headers);
     const { url, method, headers, signal } = this;
     state.real = new NativeRequest(url, { method, headers, signal, body: state.body.length ? state.body : null });
-    if (state.isRead) state.real.arrayBuffer(); // so that it is used up, too
+    if (state.isRead) state.real.arrayBuffer(); // mark its body as used too
     return state.real;
   }
 }
 
-/** An answer whose body is a text, or null. */
+/** A response whose body is a string or null. */
 class LightResponse {
   constructor(text, { status = 200, headers } = {}, type) {
-    this[STATE] = { text, status, type, headers: headers === undefined ? null : typed(headers, type), real: null };
+    this[STATE] = { text, status, type, headers: headers === undefined ? null : headersWithType(headers, type), real: null };
   }
 
   get status() {
@@ -89,7 +89,7 @@ class LightResponse {
   }
 
   get headers() {
-    return (this[STATE].headers ??= typed(undefined, this[STATE].type));
+    return (this[STATE].headers ??= headersWithType(undefined, this[STATE].type));
   }
 
   [REAL]() {
@@ -99,13 +99,13 @@ class LightResponse {
   }
 }
 
-function typed(given, type) {
-  const headers = new Headers(given);
+function headersWithType(init, type) {
+  const headers = new Headers(init);
   if (type && !headers.has('content-type')) headers.set('content-type', type);
   return headers;
 }
 
-/** Return a real object with the headers of its stand-in, which code may change at any time. */
+/** Copy a substitute's headers, which code may change at any time, to its native object. */
 function withHeaders(real, headers) {
   for (const name of [...real.headers.keys()]) real.headers.delete(name);
   for (const [name, value] of headers) real.headers.append(name, value);
@@ -116,14 +116,14 @@ function realOf(value) {
   return value?.[REAL]?.() ?? value;
 }
 
-/** Make a class stand in for another, whose own methods then take stand-ins: code may borrow or replace them. */
-function standIn({ prototype }, Native) {
+/** Make a class a substitute for a native one. The native methods accept substitutes, because code may borrow them. */
+function delegateToNative({ prototype }, Native) {
   delete prototype.constructor;
   for (const [name, { get, value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(Native.prototype))) {
     const member = get ?? value;
     if (name === 'constructor' || typeof member !== 'function') continue;
-    function passed(...given) {
-      return member.apply(realOf(this), given);
+    function passed(...args) {
+      return member.apply(realOf(this), args);
     }
     Object.defineProperty(Native.prototype, name, get ? { get: passed } : { value: passed });
     if (Object.hasOwn(prototype, name)) Object.defineProperty(prototype, name, { enumerable });
@@ -131,58 +131,58 @@ function standIn({ prototype }, Native) {
   Object.setPrototypeOf(prototype, Native.prototype);
 }
 
-/** Put a constructor in the place of a global class, with its prototype and its static methods. */
-function replace(Native, constructor) {
+/** Replace a global class with a constructor that has the same prototype and static methods. */
+function replaceGlobal(Native, constructor) {
   constructor.prototype = Native.prototype;
   Native.prototype.constructor = Object.setPrototypeOf(constructor, Native);
   Object.defineProperty(globalThis, Native.name, { value: constructor, writable: true, configurable: true });
   return constructor;
 }
 
-/** Have `fetch` and `Request` take stand-ins; before the function's code is loaded, which may keep them. */
+/** Make `fetch` and `Request` accept substitutes. Call this before the function's code can capture them. */
 function prepare() {
   const { fetch: send } = globalThis;
-  globalThis.fetch = function fetch(target, ...others) {
-    return send(realOf(target), ...others);
+  globalThis.fetch = function fetch(target, ...rest) {
+    return send(realOf(target), ...rest);
   };
-  // Only when they are named: that loads all of fetch, which other applications do without.
+  // Patch lazily: accessing these classes loads all of fetch, which other applications do not need.
   for (const name of Object.keys(BUILT_IN)) {
     const get = () => (load(), globalThis[name]);
     Object.defineProperty(globalThis, name, { get, set: (value) => (load(), (globalThis[name] = value)) });
   }
 }
 
-/** Load the real classes, and have `new Response` and `Response.json` make stand-ins where they can. */
+/** Load the native classes, and make `new Response` and `Response.json` return substitutes where possible. */
 function load() {
   if (NativeRequest) return;
   ({ Request: NativeRequest, Response: NativeResponse } = Object.defineProperties(globalThis, BUILT_IN));
-  standIn(LightRequest, NativeRequest);
-  replace(NativeRequest, function Request(target, ...others) {
-    return Reflect.construct(NativeRequest, [realOf(target), ...others], new.target);
+  delegateToNative(LightRequest, NativeRequest);
+  replaceGlobal(NativeRequest, function Request(target, ...rest) {
+    return Reflect.construct(NativeRequest, [realOf(target), ...rest], new.target);
   });
-  standIn(LightResponse, NativeResponse);
-  const Light = replace(NativeResponse, function Response(body = null, init) {
-    const isLight = new.target === Light && (body === null || typeof body === 'string') && isUsual(init, body);
+  delegateToNative(LightResponse, NativeResponse);
+  const Light = replaceGlobal(NativeResponse, function Response(body = null, init) {
+    const isLight = new.target === Light && (body === null || typeof body === 'string') && isSimpleInit(init, body);
     return isLight ? new LightResponse(body, init, body === null ? '' : TEXT) : Reflect.construct(NativeResponse, [body, init], new.target);
   });
   Light.json = (data, init) => {
     const text = JSON.stringify(data);
-    return text && isUsual(init, text) ? new LightResponse(text, init, 'application/json') : NativeResponse.json(data, init);
+    return text && isSimpleInit(init, text) ? new LightResponse(text, init, 'application/json') : NativeResponse.json(data, init);
   };
 }
 
-/** Say whether the real class would take these options as they are. */
-function isUsual(init, body) {
+/** Return whether the native class would accept these options unchanged. */
+function isSimpleInit(init, body) {
   if (init === undefined) return true;
   if (init?.constructor !== Object || init.statusText !== undefined) return false;
   const { status = 200 } = init;
   return Number.isInteger(status) && status >= 200 && status <= 599 && (body === null || !WITHOUT_BODY.has(status));
 }
 
-/** Return { status, text, type, headers } of a stand-in whose body nobody has touched; `type` counts without headers. */
-function untouched(response) {
+/** Return { status, text, type, headers } of a substitute whose body is unread. `type` applies without headers. */
+function unreadState(response) {
   const state = response?.[STATE];
   return state?.status && !state.real && !Object.hasOwn(response, 'headers') ? state : undefined;
 }
 
-module.exports = { LightRequest, load, prepare, untouched };
+module.exports = { LightRequest, load, prepare, unreadState };

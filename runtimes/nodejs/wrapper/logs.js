@@ -1,129 +1,130 @@
 'use strict';
-// Structured logs on standard output: one JSON object a line, with the ids of the call that it belongs to.
-// What a parser prints with console.log stays as it is, on lines of its own.
+// Writes structured logs to standard output, one JSON object per line, with the invocation's IDs. Output from
+// console.log is unchanged and stays on separate lines.
 
 const fs = require('node:fs');
 const { format } = require('node:util');
-const { isError, stackOf, textOf } = require('./error_texts');
+const { isError, stackOf, formatError } = require('./error_texts');
 const { LEVELS } = require('./settings');
 
-const OWN = new Set(['timestamp', 'level', 'message', 'logger', 'service', 'third_party_id', 'parser_id']);
-const OF_CALLS = ['correlation_id', 'invocation', 'cloudevent', 'trace_id', 'span_id', 'trace_flags'];
-const OWN_OF_CALLS = new Set([...OWN, ...OF_CALLS]);
+const RESERVED_FIELDS = new Set(['timestamp', 'level', 'message', 'logger', 'service', 'third_party_id', 'parser_id']);
+const INVOCATION_FIELDS = ['correlation_id', 'invocation', 'cloudevent', 'trace_id', 'span_id', 'trace_flags'];
+const RESERVED_INVOCATION_FIELDS = new Set([...RESERVED_FIELDS, ...INVOCATION_FIELDS]);
 const PLAIN = /^[\x20\x21\x23-\x5b\x5d-\x7e]*$/;
 const RANK = { debug: 0, info: 1, warning: 2, error: 3, critical: 4 };
 
 const FLUSH_MS = 20;
 const FLUSH_CHARACTERS = 32 * 1024;
 
-let waiting = '';
+let buffered = '';
 let timer = null;
 let prefix = '"service":{"name":"","namespace":""},"third_party_id":"","parser_id":""';
 let threshold = RANK.info;
 
-/** Fix the level from which on lines are written, and the fields that all of them have. */
+/** Set the log level and the fields that every line has. */
 function configure(settings) {
   threshold = RANK[settings.logLevel];
   const service = { name: settings.functionName, namespace: settings.functionNamespace };
   prefix = JSON.stringify({ service, third_party_id: settings.thirdPartyId, parser_id: settings.parserId });
   prefix = prefix.slice(1, -1);
-  for (const name of ['stdout', 'stderr']) printAtOnce(name);
+  for (const name of ['stdout', 'stderr']) makeBlocking(name);
 }
 
 /**
- * Have the function's prints written whole, and before what follows. Node.js writes the rest of a line later if the log's
- * reader is late, and never if the process ends. The stream is only made once it is used, which takes milliseconds.
+ * Make a standard stream blocking, so that the function's output is complete and in order. Otherwise Node.js defers the
+ * rest of a line when the reader is slow, and loses it on exit. This is lazy, because creating the stream takes
+ * milliseconds.
  */
-function printAtOnce(name) {
-  const made = Object.getOwnPropertyDescriptor(process, name);
+function makeBlocking(name) {
+  const descriptor = Object.getOwnPropertyDescriptor(process, name);
   const get = () => {
-    Object.defineProperty(process, name, made);
+    Object.defineProperty(process, name, descriptor);
     process[name]._handle?.setBlocking?.(true);
     return process[name];
   };
-  Object.defineProperty(process, name, { ...made, get });
+  Object.defineProperty(process, name, { ...descriptor, get });
 }
 
 /**
- * Write the line that a successful call ends with. It waits for others, for FLUSH_MS at most, since a system call for each
- * would cost a call more than all else that the wrapper does. A process that is killed may lose it.
+ * Log a successful invocation. The line is buffered for at most FLUSH_MS, because a system call per line would cost
+ * more than the rest of the wrapper. It may be lost if the process is killed.
  */
 function writeSuccess(context, durationMs, http) {
   if (RANK.info < threshold) return;
   const head = `{"timestamp":"${timestamp()}","level":"info","message":"the event was handled","logger":"wrapper",${prefix}`;
   const request = http ? `,"http":{"method":"${http.method}","path":${quoted(http.path)},"status":${http.status}}` : '';
-  waiting += `${head}${callFields(context, durationMs)}${request}}\n`;
-  if (waiting.length >= FLUSH_CHARACTERS) flush();
+  buffered += `${head}${invocationFields(context, durationMs)}${request}}\n`;
+  if (buffered.length >= FLUSH_CHARACTERS) flush();
   else timer ??= setTimeout(flush, FLUSH_MS).unref();
 }
 
-/** Write a whole line as it is, whatever the level. */
+/** Write a preformatted line, regardless of the log level. */
 function writeLine(line) {
   flush();
   emit(line);
 }
 
-/** Write what waits. */
+/** Write the buffered lines. */
 function flush() {
   clearTimeout(timer);
   timer = null;
-  if (!waiting) return;
-  const text = waiting;
-  waiting = '';
+  if (!buffered) return;
+  const text = buffered;
+  buffered = '';
   emit(text);
 }
 
-/** Write one line at once; `context` is the call that it belongs to, `fields` get `_` behind names that are taken. */
+/** Write one line immediately. `context` identifies the invocation. Reserved names in `fields` get the suffix `_`. */
 function write(level, name, message, fields, context) {
   if (RANK[level] < threshold) return;
   flush();
-  emit(lineOf(level, name, message, fields, context));
+  emit(formatLine(level, name, message, fields, context));
 }
 
-/** Write an error that came after its call, or beside it: other calls have nothing to do with it, so the function goes on. */
-function writeLate(message, error, context) {
-  write('error', 'wrapper', message, { error: textOf(error), stack: stackOf(error) }, context);
+/** Log an error from background work. It does not affect other invocations, so the function keeps running. */
+function writeBackgroundError(message, error, context) {
+  write('error', 'wrapper', message, { error: formatError(error), stack: stackOf(error) }, context);
 }
 
-/** Return a text's JSON form; JSON.stringify has a price that most texts need not pay. */
+/** Return a string as JSON. Most strings need no escaping, so they skip the cost of JSON.stringify. */
 function quoted(text) {
   return PLAIN.test(text) ? `"${text}"` : JSON.stringify(text);
 }
 
-function lineOf(level, name, message, fields, context) {
+function formatLine(level, name, message, fields, context) {
   const head = `{"timestamp":"${timestamp()}","level":"${level}","message":${quoted(String(message))}`;
-  if (!context) return `${head},"logger":"${name}",${prefix}${others(fields, OWN)}}\n`;
+  if (!context) return `${head},"logger":"${name}",${prefix}${extraFields(fields, RESERVED_FIELDS)}}\n`;
   const duration = name === 'wrapper' ? fields?.duration_ms : undefined;
-  const call = callFields(context, duration);
-  return `${head},"logger":"${name}",${prefix}${call}${others(fields, OWN_OF_CALLS, duration !== undefined)}}\n`;
+  const call = invocationFields(context, duration);
+  return `${head},"logger":"${name}",${prefix}${call}${extraFields(fields, RESERVED_INVOCATION_FIELDS, duration !== undefined)}}\n`;
 }
 
 /** Return an object with a method for each level. */
 function logger(name, context) {
   const bound = {};
   for (const level of LEVELS) {
-    bound[level] = (...said) => write(level, name, ...partsOf(said), context);
+    bound[level] = (...args) => write(level, name, ...parseLogArguments(args), context);
   }
   bound.warn = bound.warning;
   return bound;
 }
 
 /**
- * Return the message and the fields of what code logs. Usual are a text and an object; as with other loggers the object may
- * come first, or alone, and an error in its place. All else belongs to the text, as with console.log.
+ * Split a logger's arguments into a message and fields. The usual form is a string and an object. As in other loggers,
+ * the object may come first or alone, or be an error. Other arguments are formatted as by console.log.
  */
-function partsOf(said) {
-  const error = said.find(isError);
-  const fields = said.find((each) => !isError(each) && Object.prototype.toString.call(each) === '[object Object]');
-  const texts = said.filter((each) => each !== error && each !== fields);
-  while (texts.length > 1 && texts.at(-1) === undefined) texts.pop();
-  if (texts.length) return [format(...texts), error ? { error, ...fields } : fields];
-  if (error) return [textOf(error), { stack: stackOf(error), ...fields }];
+function parseLogArguments(args) {
+  const error = args.find(isError);
+  const fields = args.find((arg) => !isError(arg) && Object.prototype.toString.call(arg) === '[object Object]');
+  const messageArgs = args.filter((arg) => arg !== error && arg !== fields);
+  while (messageArgs.length > 1 && messageArgs.at(-1) === undefined) messageArgs.pop();
+  if (messageArgs.length) return [format(...messageArgs), error ? { error, ...fields } : fields];
+  if (error) return [formatError(error), { stack: stackOf(error), ...fields }];
   const { message = '', ...others } = fields ?? {};
   return [format(message), others];
 }
 
-function callFields(context, durationMs) {
+function invocationFields(context, durationMs) {
   const { event, trace } = context;
   const duration = durationMs === undefined ? '' : `,"duration_ms":${durationMs}`;
   const ids =
@@ -134,8 +135,8 @@ function callFields(context, durationMs) {
   return `${ids},"trace_id":"${trace.traceId}","span_id":"${trace.spanId}","trace_flags":"${trace.flags}"`;
 }
 
-/** Return the fields that the platform has not; the first error among them is a text, with its stack beside it. */
-function others(fields, taken, withoutDuration) {
+/** Format the caller's fields. The first error among them becomes a string, and its stack a separate field. */
+function extraFields(fields, reserved, withoutDuration) {
   let text = '';
   let stack = '';
   for (const key in fields) {
@@ -143,9 +144,9 @@ function others(fields, taken, withoutDuration) {
     let value = fields[key];
     if (!stack && isError(value) && !('stack' in fields)) {
       stack = stackOf(value);
-      value = textOf(value);
+      value = formatError(value);
     }
-    text += `,${quoted(taken.has(key) ? `${key}_` : key)}:${encode(value)}`;
+    text += `,${quoted(reserved.has(key) ? `${key}_` : key)}:${encode(value)}`;
   }
   return stack ? `${text},"stack":${quoted(stack)}` : text;
 }
@@ -153,21 +154,23 @@ function others(fields, taken, withoutDuration) {
 function encode(value) {
   if (typeof value === 'string') return quoted(value);
   try {
-    return JSON.stringify(value, plain) ?? quoted(String(value));
+    return JSON.stringify(value, jsonReplacer) ?? quoted(String(value));
   } catch {
-    return quoted(format(value)); // it has circles
+    return quoted(format(value)); // it has circular references
   }
 }
 
-/** Return what JSON can hold of a value. */
-function plain(key, value) {
-  if (isError(this[key])) return stackOf(this[key]) || textOf(this[key]);
+/** Convert values that JSON cannot represent. */
+function jsonReplacer(key, value) {
+  if (isError(this[key])) return stackOf(this[key]) || formatError(this[key]);
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
   if (value instanceof Map) return Object.fromEntries(value);
   return value instanceof Set ? [...value] : value;
 }
 
-/** One system call a line, so that lines and prints never mix; a closed output is no reason to fail a call. */
+/**
+ * Write a line in one system call, so that it never interleaves with prints. Errors from a closed output are ignored.
+ */
 function emit(line) {
   let rest = Buffer.from(line);
   while (rest.length) {
@@ -184,12 +187,12 @@ let secondText = '';
 
 function timestamp() {
   const time = Date.now();
-  const whole = Math.floor(time / 1000);
-  if (whole !== second) {
-    second = whole;
-    secondText = new Date(whole * 1000).toISOString().slice(0, 20);
+  const epochSecond = Math.floor(time / 1000);
+  if (epochSecond !== second) {
+    second = epochSecond;
+    secondText = new Date(epochSecond * 1000).toISOString().slice(0, 20);
   }
-  return `${secondText}${String(time - whole * 1000).padStart(3, '0')}Z`;
+  return `${secondText}${String(time - epochSecond * 1000).padStart(3, '0')}Z`;
 }
 
-module.exports = { configure, flush, logger, quoted, write, writeLate, writeLine, writeSuccess };
+module.exports = { configure, flush, logger, quoted, write, writeBackgroundError, writeLine, writeSuccess };

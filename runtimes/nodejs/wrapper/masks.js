@@ -5,27 +5,27 @@
 const { Replacer } = require('./text_search');
 
 const MASKED = 'masked';
-const SHORTEST = 4; // shorter strings are parts of too many others to be looked for
+const MIN_SEARCH_LENGTH = 4; // shorter strings occur in too many others
 const MAX_NESTING = 4; // levels of JSON inside strings; each level doubles the escapes, so deeper strings are masked whole
 const PARAMETER = /(^|[?&])([\w.-]+)=([^&]*)/g;
 
-/** Return a call without these fields' values and these strings. With names, only JSON bodies are kept. */
-function masked(call, names, secrets) {
-  const requests = call.requests ?? [];
-  const texts = [
-    ...(call.subject ? [[call, 'subject', 'subject']] : []),
-    ...Object.keys(call.headers).map((name) => [call.headers, name, name.replace(/^ce-/, '')]),
-    ...(call.error ? [[call.error, 'message', '']] : []),
+/** Mask the named fields and the secrets in a record. If there are names, non-JSON bodies are dropped. */
+function maskInvocation(record, names, secrets) {
+  const requests = record.requests ?? [];
+  const strings = [
+    ...(record.subject ? [[record, 'subject', 'subject']] : []),
+    ...Object.keys(record.headers).map((name) => [record.headers, name, name.replace(/^ce-/, '')]),
+    ...(record.error ? [[record.error, 'message', '']] : []),
     ...requests.flatMap((request) => [[request, 'url', ''], [request, 'body', '']]),
   ];
-  const bodies = [[call, 'body'], [call, 'answer'], ...requests.map((request) => [request, 'answer'])].filter(([holder, key]) => holder[key]);
+  const bodies = [[record, 'body'], [record, 'answer'], ...requests.map((request) => [request, 'answer'])].filter(([holder, key]) => holder[key]);
 
   const mask = new Mask(names, secrets);
-  for (const [holder, key, name] of texts) mask.collect(holder[key], mask.hides(name), 0);
+  for (const [holder, key, name] of strings) mask.collect(holder[key], mask.isMaskedField(name), 0);
   for (const [holder, key] of bodies) mask.collectFromJson(holder[key], 0);
-  for (const [holder, key, name] of texts) holder[key] = mask.apply(holder[key], mask.hides(name), 0);
+  for (const [holder, key, name] of strings) holder[key] = mask.apply(holder[key], mask.isMaskedField(name), 0);
   for (const [holder, key] of bodies) mask.applyToBody(holder, key);
-  return call;
+  return record;
 }
 
 /** Collect from every part of an invocation first, then apply. */
@@ -41,20 +41,20 @@ class Mask {
     for (const secret of secrets) this.#add(secret);
   }
 
-  /** Say whether the values of a field are masked. */
-  hides(name) {
+  /** Return whether the values of a field are masked. */
+  isMaskedField(name) {
     return this.#names.has(name.toLowerCase());
   }
 
   /** Remember the strings of masked fields. */
-  collect(value, hides, nesting) {
+  collect(value, isMasked, nesting) {
     if (typeof value === 'string') {
-      if (hides) this.#add(value);
+      if (isMasked) this.#add(value);
       else if (nesting < MAX_NESTING && mayBeJson(value)) this.collectFromJson(value, nesting + 1);
     } else if (Array.isArray(value)) {
-      for (const each of value) this.collect(each, hides, nesting);
+      for (const item of value) this.collect(item, isMasked, nesting);
     } else if (typeof value === 'object' && value) {
-      for (const key of Object.keys(value)) this.collect(value[key], hides || this.hides(key), nesting);
+      for (const key of Object.keys(value)) this.collect(value[key], isMasked || this.isMaskedField(key), nesting);
     }
   }
 
@@ -67,7 +67,7 @@ class Mask {
     }
   }
 
-  /** Mask a body in its place; remove one in which fields cannot be found. */
+  /** Mask a body in place. Remove it if it is not JSON and field names are configured. */
   applyToBody(holder, key) {
     try {
       holder[key] = JSON.stringify(this.apply(JSON.parse(holder[key]), false, 0));
@@ -77,26 +77,26 @@ class Mask {
     }
   }
 
-  /** Return a value masked. Objects are changed in their place. */
-  apply(value, hides, nesting) {
+  /** Return a masked value. Objects are changed in place. */
+  apply(value, isMasked, nesting) {
     if (typeof value === 'string') {
-      if (hides) return MASKED;
+      if (isMasked) return MASKED;
       return mayBeJson(value) ? this.#applyToJson(value, nesting) : this.#replace(value);
     }
-    if (Array.isArray(value)) return value.map((each) => this.apply(each, hides, nesting));
-    if (typeof value !== 'object' || !value) return hides && typeof value === 'number' ? 0 : value;
+    if (Array.isArray(value)) return value.map((item) => this.apply(item, isMasked, nesting));
+    if (typeof value !== 'object' || !value) return isMasked && typeof value === 'number' ? 0 : value;
     const keys = Object.keys(value);
     let hasMaskedKey = false;
     for (let index = 0; index < keys.length; index++) {
       const key = keys[index];
-      value[key] = this.apply(value[key], hides || this.hides(key), nesting);
+      value[key] = this.apply(value[key], isMasked || this.isMaskedField(key), nesting);
       hasMaskedKey ||= this.#replace(key) !== key;
     }
     return hasMaskedKey ? Object.fromEntries(this.#maskKeys(keys).map((key, index) => [key, value[keys[index]]])) : value;
   }
 
   #add(value) {
-    if (value.length < SHORTEST || value === MASKED) return;
+    if (value.length < MIN_SEARCH_LENGTH || value === MASKED) return;
     this.#values.add(value);
     this.#shortest = Math.min(this.#shortest, value.length);
   }
@@ -107,8 +107,8 @@ class Mask {
     try {
       const inner = JSON.parse(text);
       const before = JSON.stringify(inner);
-      const hidden = JSON.stringify(this.apply(inner, false, nesting + 1));
-      return hidden === before ? text : hidden;
+      const maskedJson = JSON.stringify(this.apply(inner, false, nesting + 1));
+      return maskedJson === before ? text : maskedJson;
     } catch (error) {
       return error instanceof SyntaxError ? this.#replace(text) : MASKED; // else it is too deep for the stack
     }
@@ -116,17 +116,17 @@ class Mask {
 
   /** Return an object's keys masked. Keys that would collide are numbered: masked, masked-2. */
   #maskKeys(keys) {
-    const renamed = keys.map((key) => (this.hides(key) ? key : this.#replace(key)));
-    const taken = new Set(keys.filter((key, index) => key === renamed[index]));
+    const renamed = keys.map((key) => (this.isMaskedField(key) ? key : this.#replace(key)));
+    const usedKeys = new Set(keys.filter((key, index) => key === renamed[index]));
     const counts = new Map();
     return renamed.map((base, index) => {
       if (base === keys[index]) return base;
       let key = base;
-      while (taken.has(key)) {
+      while (usedKeys.has(key)) {
         counts.set(base, (counts.get(base) ?? 1) + 1);
         key = `${base}-${counts.get(base)}`;
       }
-      taken.add(key);
+      usedKeys.add(key);
       return key;
     });
   }
@@ -135,12 +135,12 @@ class Mask {
   #replace(text) {
     const result = text.length < this.#shortest ? text : (this.#replacer ??= this.#makeReplacer()).replace(text);
     if (!result.includes('=')) return result;
-    return result.replace(PARAMETER, (found, before, name) => (this.hides(name) ? `${before}${name}=${MASKED}` : found));
+    return result.replace(PARAMETER, (match, before, name) => (this.isMaskedField(name) ? `${before}${name}=${MASKED}` : match));
   }
 
   #makeReplacer() {
-    const inUrls = [...this.#values].map((each) => encodeURIComponent(each.toWellFormed()));
-    const inForms = inUrls.map((each) => each.replaceAll('%20', '+'));
+    const inUrls = [...this.#values].map((item) => encodeURIComponent(item.toWellFormed()));
+    const inForms = inUrls.map((item) => item.replaceAll('%20', '+'));
     return new Replacer(new Set([...this.#values, ...inUrls, ...inForms]), MASKED);
   }
 }
@@ -149,4 +149,4 @@ function mayBeJson(text) {
   return text[0] === '{' || text[0] === '[';
 }
 
-module.exports = { masked };
+module.exports = { maskInvocation };

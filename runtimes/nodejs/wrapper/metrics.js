@@ -1,16 +1,16 @@
 'use strict';
-// The function's metrics in Prometheus' text format and in OpenMetrics, by the names that all runtimes share.
+// Exposes the function's metrics in the Prometheus text format and in OpenMetrics. All runtimes use the same names.
 //
-// OpenMetrics (https://prometheus.io/docs/specs/om/open_metrics_spec/) is what Prometheus asks for first. In it a
-// bucket of durations shows the trace of its last call, if that had one that is sampled.
+// Prometheus prefers OpenMetrics (https://prometheus.io/docs/specs/om/open_metrics_spec/). In that format, each
+// duration bucket has its latest sampled trace as an exemplar.
 
 const BUCKETS = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30];
 const START_BUCKETS = [0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60];
 const CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
-const OPEN_CONTENT_TYPE = 'application/openmetrics-text; version=1.0.0; charset=utf-8';
+const OPENMETRICS_CONTENT_TYPE = 'application/openmetrics-text; version=1.0.0; charset=utf-8';
 const PREFIX = 'knative_lambda_function';
 
-/** Counts by bounds, the last of them infinite, and the trace that each bucket saw last. */
+/** Counts observations per bucket and stores the latest exemplar of each. The last bucket is +Inf. */
 class Histogram {
   seconds = 0;
   exemplars = [];
@@ -21,19 +21,19 @@ class Histogram {
   }
 
   add(seconds, traceId) {
-    const found = this.bounds.findIndex((bound) => seconds <= bound);
-    const at = found < 0 ? this.bounds.length : found;
+    const index = this.bounds.findIndex((bound) => seconds <= bound);
+    const at = index < 0 ? this.bounds.length : index;
     this.counts[at] += 1;
     this.seconds += seconds;
     if (traceId) this.exemplars[at] = { traceId, seconds, time: Date.now() };
   }
 
   get count() {
-    return this.counts.reduce((sum, each) => sum + each, 0);
+    return this.counts.reduce((sum, count) => sum + count, 0);
   }
 }
 
-/** Counts calls. */
+/** Counts invocations. */
 class Metrics {
   #labels;
   #errors = new Map();
@@ -41,20 +41,20 @@ class Metrics {
   #starts = { ready: new Histogram(START_BUCKETS), first_call: new Histogram(START_BUCKETS) };
   #inFlight = 0;
   #started = 0;
-  #asked = 0;
+  #startedAtLastCheck = 0;
   #coldStartSeconds = 0;
 
   constructor(name, namespace) {
     this.#labels = `function="${escape(name)}",namespace="${escape(namespace)}"`;
   }
 
-  /** Record how long the start took, from the process's birth until requests are served. */
+  /** Record the time from process start to readiness. */
   ready(seconds) {
     this.#coldStartSeconds = seconds;
     this.#starts.ready.add(seconds);
   }
 
-  /** Count a call in; true for the first one of this instance. */
+  /** Count the start of an invocation. Return true for the instance's first one. */
   begin() {
     this.#inFlight += 1;
     this.#started += 1;
@@ -63,28 +63,28 @@ class Metrics {
     return true;
   }
 
-  /** Say whether a call that runs had begun when this was asked before. */
-  isSlow() {
-    const begun = this.#started - this.#asked;
-    this.#asked = this.#started;
-    return this.#inFlight > begun;
+  /** Return whether an invocation has been running since the previous check. */
+  hasSlowInvocation() {
+    const startedSince = this.#started - this.#startedAtLastCheck;
+    this.#startedAtLastCheck = this.#started;
+    return this.#inFlight > startedSince;
   }
 
-  /** Count a call out, with its error type or undefined for a success, and its trace if that is sampled. */
+  /** Count the end of an invocation. `errorType` is undefined on success. `traceId` is set if the trace is sampled. */
   end(seconds, errorType, traceId) {
     this.#inFlight -= 1;
     this.#durations[errorType === undefined ? 'success' : 'error'].add(seconds, traceId);
     if (errorType !== undefined) this.error(errorType);
   }
 
-  /** Count an error of a request that never became a call, too. */
+  /** Count an error, including that of a request that was rejected before the handler ran. */
   error(errorType) {
     this.#errors.set(errorType, (this.#errors.get(errorType) ?? 0) + 1);
   }
 
   /** Return everything in Prometheus' text format or in OpenMetrics. */
   text(openMetrics) {
-    const page = new Page(this.#labels, openMetrics);
+    const page = new Exposition(this.#labels, openMetrics);
     page.head('invocations_total', 'counter', 'Handler invocations by outcome.');
     for (const [status, { count }] of Object.entries(this.#durations)) {
       page.line('invocations_total', `status="${status}"`, count);
@@ -104,19 +104,19 @@ class Metrics {
   }
 }
 
-/** A text that is being written. */
-class Page {
+/** Builds the body of a metrics response. */
+class Exposition {
   #labels;
-  #open;
+  #isOpenMetrics;
   #lines = [];
 
   constructor(labels, openMetrics) {
     this.#labels = labels;
-    this.#open = openMetrics;
+    this.#isOpenMetrics = openMetrics;
   }
 
   head(name, kind, text) {
-    const family = `${PREFIX}_${this.#open ? name.replace(/_total$/, '') : name}`;
+    const family = `${PREFIX}_${this.#isOpenMetrics ? name.replace(/_total$/, '') : name}`;
     this.#lines.push(`# HELP ${family} ${text}`, `# TYPE ${family} ${kind}`);
   }
 
@@ -124,30 +124,30 @@ class Page {
     this.#lines.push(`${PREFIX}_${name}{${this.#labels}${label ? `,${label}` : ''}} ${value}${exemplar}`);
   }
 
-  histograms(name, label, found, text) {
+  histograms(name, label, byLabel, text) {
     this.head(name, 'histogram', text);
-    for (const [value, histogram] of Object.entries(found)) this.#histogram(name, `${label}="${value}"`, histogram);
+    for (const [value, histogram] of Object.entries(byLabel)) this.#histogram(name, `${label}="${value}"`, histogram);
   }
 
   #histogram(name, label, { bounds, counts, exemplars, seconds }) {
     let count = 0;
     [...bounds, Infinity].forEach((bound, at) => {
       count += counts[at];
-      const exemplar = this.#open && exemplars[at] ? exemplarOf(exemplars[at]) : '';
+      const exemplar = this.#isOpenMetrics && exemplars[at] ? exemplarOf(exemplars[at]) : '';
       this.line(`${name}_bucket`, `${label},le="${this.#bound(bound)}"`, count, exemplar);
     });
     this.line(`${name}_sum`, label, Number(seconds.toFixed(6)));
     this.line(`${name}_count`, label, count);
   }
 
-  /** OpenMetrics wants a decimal point in whole numbers. */
+  /** OpenMetrics requires a decimal point in integers. */
   #bound(bound) {
     if (bound === Infinity) return '+Inf';
-    return this.#open && Number.isInteger(bound) ? bound.toFixed(1) : String(bound);
+    return this.#isOpenMetrics && Number.isInteger(bound) ? bound.toFixed(1) : String(bound);
   }
 
   text() {
-    return [...this.#lines, ...(this.#open ? ['# EOF'] : []), ''].join('\n');
+    return [...this.#lines, ...(this.#isOpenMetrics ? ['# EOF'] : []), ''].join('\n');
   }
 }
 
@@ -162,7 +162,7 @@ function escape(value) {
 let memory = 0;
 let memoryAt = -Infinity;
 
-/** Resident memory in MB, looked up once a second at most: it costs as much as the rest of a reply. */
+/** Return the resident memory in MB. It is cached for one second, because reading it costs as much as a reply. */
 function memoryMb() {
   const time = Date.now();
   if (time - memoryAt >= 1000) {
@@ -172,4 +172,4 @@ function memoryMb() {
   return memory;
 }
 
-module.exports = { CONTENT_TYPE, OPEN_CONTENT_TYPE, Metrics, memoryMb };
+module.exports = { CONTENT_TYPE, OPENMETRICS_CONTENT_TYPE, Metrics, memoryMb };

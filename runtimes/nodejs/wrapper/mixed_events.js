@@ -1,22 +1,22 @@
 'use strict';
-// Events with their attributes behind their data: what handlers get without HANDLER_EVENT, or with `mixed`.
+// Event data that also exposes the CloudEvent's attributes. Handlers receive it if HANDLER_EVENT is unset or `mixed`.
 //
-// Functions from before that variable rely on it. Names that the data does not have itself and that are CloudEvents
-// attributes (`event.source`, `event.type`, `event.data`, ...) are answered from the envelope, which sits on the data's
-// prototype: Object.keys, spread and JSON see the data alone. Lists and bytes have the same names behind them. Texts,
-// numbers, booleans and null cannot: a handler whose own text reads such names is given them, any other the value itself.
+// Functions older than that variable rely on this. Attribute names that the data lacks (`event.source`, `event.type`,
+// `event.data`, ...) resolve through its prototype to the envelope. Object.keys, spread and JSON see only the data.
+// Arrays and buffers work the same way. Primitives cannot, so a handler whose source reads attribute names receives an
+// object with them, and any other handler receives the value.
 
 const { ATTRIBUTES } = require('./events');
 
-// Not a WeakMap: its entries cost the garbage collector more than all else of a call.
-const BEHIND = Symbol('behind');
+// Not a WeakMap, whose garbage collection would cost more than the rest of an invocation.
+const HIDDEN_STATE = Symbol('behind');
 
-/** The attributes behind an event's data; a name that is written to becomes the data's own. */
+/** Exposes the attributes on an event's data. Assigning to a name creates an own property. */
 class Event {}
 for (const name of [...ATTRIBUTES, 'data', 'envelope']) {
   Object.defineProperty(Event.prototype, name, {
     get() {
-      const { envelope, data } = this[BEHIND] ?? { envelope: {} };
+      const { envelope, data } = this[HIDDEN_STATE] ?? { envelope: {} };
       return name === 'data' ? data : name === 'envelope' ? envelope : envelope[name];
     },
     set(value) {
@@ -26,30 +26,30 @@ for (const name of [...ATTRIBUTES, 'data', 'envelope']) {
   });
 }
 
-const BEHIND_LISTS = Object.create(Array.prototype, Object.getOwnPropertyDescriptors(Event.prototype));
-const BEHIND_BYTES = Object.create(Buffer.prototype, Object.getOwnPropertyDescriptors(Event.prototype));
-for (const each of [BEHIND_LISTS, BEHIND_BYTES]) delete each.constructor;
+const ARRAY_EVENT_PROTOTYPE = Object.create(Array.prototype, Object.getOwnPropertyDescriptors(Event.prototype));
+const BUFFER_EVENT_PROTOTYPE = Object.create(Buffer.prototype, Object.getOwnPropertyDescriptors(Event.prototype));
+for (const prototype of [ARRAY_EVENT_PROTOTYPE, BUFFER_EVENT_PROTOTYPE]) delete prototype.constructor;
 
-/** Return what makes a call's event for a handler. */
-function mixedFor(handler) {
-  const attributes = readsAttributes(handler);
-  return ({ envelope, data }) => eventOf(envelope, data, attributes);
+/** Return a function that builds the event argument for a handler. */
+function createEventFactory(handler) {
+  const needsAttributes = readsAttributes(handler);
+  return ({ envelope, data }) => createEvent(envelope, data, needsAttributes);
 }
 
 /**
- * Return the event as a handler gets it; one without data is an object without keys. `attributes` says that the handler
- * reads the envelope's names, which data that is no object could not have.
+ * Return the event argument. An event without data is an object without keys. `needsAttributes` is true if the handler
+ * reads attribute names, which a primitive cannot provide.
  */
-function eventOf(envelope, data, attributes) {
-  if (data !== undefined && !attributes && (data === null || typeof data !== 'object')) return data;
+function createEvent(envelope, data, needsAttributes) {
+  if (data !== undefined && !needsAttributes && (data === null || typeof data !== 'object')) return data;
   const event = typeof data === 'object' && data !== null ? data : {};
   // Costs three times as much after the next line.
-  Object.defineProperty(event, BEHIND, { value: { envelope, data: data ?? null } });
-  const behind = Array.isArray(event) ? BEHIND_LISTS : Buffer.isBuffer(event) ? BEHIND_BYTES : Event.prototype;
-  return Object.setPrototypeOf(event, behind);
+  Object.defineProperty(event, HIDDEN_STATE, { value: { envelope, data: data ?? null } });
+  const prototype = Array.isArray(event) ? ARRAY_EVENT_PROTOTYPE : Buffer.isBuffer(event) ? BUFFER_EVENT_PROTOTYPE : Event.prototype;
+  return Object.setPrototypeOf(event, prototype);
 }
 
-/** Say whether a function's own text reads the envelope's names of its first argument, or takes that apart. */
+/** Return whether a function's source reads attribute names from its first argument, or destructures it. */
 function readsAttributes(handler) {
   const text = Function.prototype.toString.call(handler);
   const [, first = ''] = /^(?:async\b\s*)?(?:function\b\s*)?[\w$]*\s*\(?\s*([\w$]+|\{)/.exec(text) ?? [];
@@ -59,4 +59,4 @@ function readsAttributes(handler) {
   return new RegExp(`${argument}\\s*\\??\\.\\s*${names}\\b|\\b${names}\\b[^{}]*\\}\\s*=\\s*${argument}\\b`).test(text);
 }
 
-module.exports = { mixedFor };
+module.exports = { createEventFactory };

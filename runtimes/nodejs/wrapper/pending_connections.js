@@ -1,62 +1,62 @@
 'use strict';
-// Connections that nobody answers: what a cluster's policies close stays silent.
+// Detects connection attempts that get no response, as happens when a network policy drops packets.
 //
-// They are looked for while a call takes long: an error that came for lack of an answer has closed its own. A look costs up
-// to 30 ms on a large node, in another thread, as Linux goes through a table of all connections that there may be.
+// The scan runs while an invocation is slow, because the socket is already closed when a timeout error is thrown. A
+// scan takes up to 30 ms in another thread on a large node, because Linux walks its entire connection table.
 
 const fs = require('node:fs');
 const { endianness } = require('node:os');
 
-// Pauses between looks: the longer a call has taken, the longer it will.
-const FIRST_MS = 250;
-const LONGEST_MS = 4000;
+// Bounds of the backoff between scans.
+const MIN_SCAN_INTERVAL_MS = 250;
+const MAX_SCAN_INTERVAL_MS = 4000;
 // A row of Linux's list of sockets in the state SYN_SENT: remote address and port, and the inode.
 const SYN_SENT = / (\w+):(\w{4}) 02 (?:\S+ +){5}(\d+) /g;
 
-let last = { address: '', until: 0 }; // the one that was seen last, and until when it counts: at least until the next look has ended
+let last = { address: '', until: 0 }; // the latest pending connection; valid at least until the next scan ends
 
-/** Look for them from now on; `isSlow` says whether a call has run since it was asked before. */
-function watchConnections(isSlow, pause = FIRST_MS) {
+/** Start scanning. `isSlow` returns whether an invocation has been running since the previous check. */
+function watchConnections(isSlow, interval = MIN_SCAN_INTERVAL_MS) {
   setTimeout(async () => {
     const slow = isSlow();
-    const address = slow ? await pending() : '';
+    const address = slow ? await scanPending() : '';
     if (address) last = { address, until: Infinity };
-    else last.until = Math.min(last.until, performance.now() + FIRST_MS);
-    watchConnections(isSlow, slow ? Math.min(2 * pause, LONGEST_MS) : FIRST_MS);
-  }, pause).unref();
+    else last.until = Math.min(last.until, performance.now() + MIN_SCAN_INTERVAL_MS);
+    watchConnections(isSlow, slow ? Math.min(2 * interval, MAX_SCAN_INTERVAL_MS) : MIN_SCAN_INTERVAL_MS);
+  }, interval).unref();
 }
 
-/** Return the address and port of a connection that waits for an answer, or did just now; else nothing. */
-function unanswered() {
+/** Return the address and port of a connection that is or just was pending, or '' if there is none. */
+function pendingAddress() {
   return performance.now() < last.until ? last.address : '';
 }
 
-async function pending() {
+async function scanPending() {
   for (const name of ['tcp', 'tcp6']) {
     let list = '';
     try {
       list = await fs.promises.readFile(`/proc/self/net/${name}`, 'latin1');
     } catch {} // not on Linux
     for (const [, address, port, inode] of list.includes(' 02 ') ? list.matchAll(SYN_SENT) : []) {
-      if (ownFiles().has(`socket:[${inode}]`)) return `${hostOf(address)}:${parseInt(port, 16)}`;
+      if (openFiles().has(`socket:[${inode}]`)) return `${formatAddress(address)}:${parseInt(port, 16)}`;
     }
   }
   return '';
 }
 
-/** Return what this process has open: others may share its network. */
-function ownFiles() {
-  const found = new Set();
+/** Return this process's open files. Other processes may share its network namespace. */
+function openFiles() {
+  const targets = new Set();
   for (const number of fs.readdirSync('/proc/self/fd')) {
     try {
-      found.add(fs.readlinkSync(`/proc/self/fd/${number}`));
+      targets.add(fs.readlinkSync(`/proc/self/fd/${number}`));
     } catch {} // closed meanwhile
   }
-  return found;
+  return targets;
 }
 
-/** Return an address as people write it; Linux has it as numbers of 32 bits. */
-function hostOf(address) {
+/** Format an IP address, which Linux lists as 32-bit words. */
+function formatAddress(address) {
   const bytes = Buffer.from(address, 'hex');
   if (endianness() === 'LE') bytes.swap32();
   const digits = bytes.toString('hex');
@@ -64,4 +64,4 @@ function hostOf(address) {
   return new URL(`http://[${digits.match(/.{4}/g).join(':')}]`).hostname;
 }
 
-module.exports = { unanswered, watchConnections };
+module.exports = { pendingAddress, watchConnections };

@@ -6,7 +6,7 @@
 
 const { createHmac, timingSafeEqual } = require('node:crypto');
 const { ORIGINAL_HOST, Origin, Origins, clientAddress } = require('./request_origins');
-const { HEALTH, OWN, problem } = require('./routes');
+const { HEALTH, RESERVED_PREFIX, errorResponse } = require('./routes');
 const { hasBody } = require('./server');
 const { InvalidSettings } = require('./settings');
 
@@ -35,9 +35,9 @@ class Guard {
     this.#isWeb = settings.web;
     this.#addressHeader = (env.FUNCTION_CLIENT_ADDRESS_HEADER ?? '').toLowerCase();
     this.#isApplication = isApplication;
-    this.#tokens = secrets(env, 'FUNCTION_TOKEN_FROM', TOKEN, 'tokens of at least 16 characters');
-    const keys = secrets(env, 'FUNCTION_SIGNATURE_FROM', KEY, 'whsec_ followed by at least 18 bytes in base64');
-    this.#keys = keys.map((each) => Buffer.from(each.slice('whsec_'.length), 'base64'));
+    this.#tokens = readSecrets(env, 'FUNCTION_TOKEN_FROM', TOKEN, 'tokens of at least 16 characters');
+    const keys = readSecrets(env, 'FUNCTION_SIGNATURE_FROM', KEY, 'whsec_ followed by at least 18 bytes in base64');
+    this.#keys = keys.map((key) => Buffer.from(key.slice('whsec_'.length), 'base64'));
     this.#admitted = { sharedDomain: this.#origins.sharedDomain };
   }
 
@@ -45,17 +45,17 @@ class Guard {
   admit(request, path) {
     const { headers } = request;
     const origin = this.#origins.classify(headers);
-    if (origin === Origin.UNKNOWN) return problem(403, UNKNOWN_HOST);
+    if (origin === Origin.UNKNOWN) return errorResponse(403, UNKNOWN_HOST);
     setClientAddress(request, this.#addressHeader);
     const isDirect = origin === Origin.INTERNAL && !('x-forwarded-for' in headers);
-    if (this.#isWeb && !isDirect && path.startsWith(`${OWN}/`) && path !== `${OWN}/`) {
-      // Not 404, which the service would take for the gateway's own response.
-      return problem(403, `paths under ${OWN}/ are reserved for the platform and not served through the gateway`);
+    if (this.#isWeb && !isDirect && path.startsWith(`${RESERVED_PREFIX}/`) && path !== `${RESERVED_PREFIX}/`) {
+      // Not 404, which the control plane would mistake for a response from the gateway.
+      return errorResponse(403, `paths under ${RESERVED_PREFIX}/ are reserved for the platform and not served through the gateway`);
     }
     if (origin === Origin.INTERNAL) return this.#admitted;
-    if (!this.#isWeb && (HEALTH.has(path) || path === '/metrics')) return problem(403, 'health and metrics endpoints are not available on a public URL');
+    if (!this.#isWeb && (HEALTH.has(path) || path === '/metrics')) return errorResponse(403, 'health and metrics endpoints are not available on a public URL');
     if (/^application\/cloudevents/i.test(headers['content-type']) || Object.keys(headers).some((name) => /^ce[-_]/.test(name))) {
-      return problem(403, 'CloudEvents are not accepted on a public URL; send them to the platform');
+      return errorResponse(403, 'CloudEvents are not accepted on a public URL; send them to the platform');
     }
     if (ORIGINAL_HOST in headers) restoreHost(request);
     return this.#authenticate(request);
@@ -71,8 +71,8 @@ class Guard {
   }
 
   #unauthorized() {
-    if (this.#tokens.length) return problem(401, 'send a valid token in the `Authorization: Bearer` header', 'WWW-Authenticate', 'Bearer');
-    return problem(401, 'send a valid Standard Webhooks signature that is at most 5 minutes old');
+    if (this.#tokens.length) return errorResponse(401, 'send a valid token in the `Authorization: Bearer` header', 'WWW-Authenticate', 'Bearer');
+    return errorResponse(401, 'send a valid Standard Webhooks signature that is at most 5 minutes old');
   }
 
   #hasToken({ authorization = '' }) {
@@ -88,7 +88,9 @@ class Guard {
 
 /** Compare in constant time. */
 function contains(candidates, text) {
-  return candidates.some((each) => each.length === text.length && timingSafeEqual(Buffer.from(each, 'latin1'), Buffer.from(text, 'latin1')));
+  return candidates.some(
+    (candidate) => candidate.length === text.length && timingSafeEqual(Buffer.from(candidate, 'latin1'), Buffer.from(text, 'latin1')),
+  );
 }
 
 /** Do what queue-proxy has left out: the application must not see the cluster-local host either. */
@@ -102,29 +104,29 @@ function restoreHost({ headers, rawHeaders }) {
 /** Return the signatures that may be valid, as far as the headers show. */
 function offeredSignatures({ 'webhook-id': id, 'webhook-timestamp': timestamp = '', 'webhook-signature': signatures = '' }) {
   const isRecent = /^\d+$/.test(timestamp) && Math.abs(timestamp - Date.now() / 1000) <= TOLERANCE_SECONDS;
-  return id && isRecent ? signatures.split(/\s/).filter((each) => SIGNATURE.test(each)) : [];
+  return id && isRecent ? signatures.split(/\s/).filter((signature) => SIGNATURE.test(signature)) : [];
 }
 
 function isPreflight({ method, headers }) {
-  const isAsking = method === 'OPTIONS' && headers.origin && headers['access-control-request-method'];
-  return isAsking && !hasBody(headers) && !METHOD_OVERRIDES.some((name) => name in headers);
+  const hasPreflightHeaders = method === 'OPTIONS' && headers.origin && headers['access-control-request-method'];
+  return hasPreflightHeaders && !hasBody(headers) && !METHOD_OVERRIDES.some((name) => name in headers);
 }
 
 /**
- * Answer a preflight for a handler, which may ignore the method and so must not run.
- * This grants nothing: the request that follows needs its token, and its response the handler's CORS headers.
+ * Respond to a preflight without running the handler, which may ignore the method. This grants nothing: the next
+ * request still needs a token, and its response needs the handler's CORS headers.
  */
 function allowPreflight({ 'access-control-request-method': method, 'access-control-request-headers': names = '' }) {
   const headers = ['Access-Control-Allow-Origin', '*', 'Access-Control-Allow-Methods', method, 'Access-Control-Allow-Headers', names];
   return { status: 200, headers, body: '' };
 }
 
-/** Return the words of the variable that a setting names. */
-function secrets(env, setting, form, allowed) {
+/** Return the space-separated secrets in the variable that a setting names. */
+function readSecrets(env, setting, pattern, allowed) {
   const name = env[setting];
   if (!name) return [];
-  const found = (env[name] ?? '').trim().split(/\s+/);
-  if (found.every((each) => form.test(each))) return found;
+  const values = (env[name] ?? '').trim().split(/\s+/);
+  if (values.every((value) => pattern.test(value))) return values;
   throw new InvalidSettings(`${name} is not a valid secret for the public URL; expected ${allowed}, separated by spaces`);
 }
 

@@ -1,34 +1,34 @@
 'use strict';
-// Outcomes to HTTP replies, each a response CloudEvent in binary mode. Pure but for the ids and the time.
+// Converts outcomes to HTTP replies. Each reply is a response CloudEvent in binary mode. No I/O.
 
 const { randomUUID } = require('node:crypto');
 const { DIRECT_TYPE } = require('./events');
 const { quoted } = require('./logs');
 
 const PREFIX = 'io.knative.lambda.response.';
-const SCHEMAS = `io.knative.lambda:/schemas/${PREFIX}`; // where the service serves them, without its address
+const SCHEMAS = `io.knative.lambda:/schemas/${PREFIX}`; // served by the control plane
 const RESULT_FIELDS = new Set(['statusCode', 'body', 'headers', 'multiValueHeaders', 'cookies', 'isBase64Encoded']);
 
-/** Make the reply to a call: { status, headers, body }; it has the stack of an error only if `debug` is set. */
-function reply(context, outcome, memoryUsedMb, debug) {
+/** Build an invocation's reply: { status, headers, body }. It includes an error's stack only if `debug` is set. */
+function buildReply(context, outcome, memoryUsedMb, debug) {
   const { failure } = outcome;
   const kind = failure ? (failure.status === 504 ? 'timeout' : 'error') : 'success';
   const status = failure ? statusOf(failure, context) : 200;
-  const middle = failure ? `"error":${errorOf(failure, debug)}` : `"result":${resultOf(outcome.result)}`;
+  const middle = failure ? `"error":${errorOf(failure, debug)}` : `"result":${wrapResult(outcome.result)}`;
   const body =
     `{"functionName":${quoted(context.functionName)},"namespace":${quoted(context.functionNamespace)}` +
     `,"invocationId":${quoted(context.invocationId)},"correlationId":${quoted(context.correlationId)}` +
     `${context.contextId ? `,"contextId":${quoted(context.contextId)}` : ''},${middle},"metrics":{"durationMs":${milliseconds(outcome.seconds)},"coldStart":${context.coldStart}` +
     `,"memoryUsedMb":${memoryUsedMb}}}`;
   const headers = headersOf(context, kind, status);
-  if (!failure && holdsEvents(outcome.result)) headers.push('ce-holdsevents', 'true');
+  if (!failure && containsEvents(outcome.result)) headers.push('ce-holdsevents', 'true');
   return { status, headers, body };
 }
 
 function statusOf({ retryable, status }, { contextId, event }) {
   if (retryable || event.type === DIRECT_TYPE) return status;
-  if (contextId) return 200; // a broker hands on the replies of successful deliveries only
-  return status === 504 ? 422 : status; // an event that came too late would come later still
+  if (contextId) return 200; // a Broker forwards only the replies of successful deliveries
+  return status === 504 ? 422 : status; // the event missed its deadline, and so would a retry
 }
 
 function milliseconds(seconds) {
@@ -39,24 +39,24 @@ function errorOf({ code, message, retryable, stack }, debug) {
   return JSON.stringify({ code, message, retryable, stack: debug && stack ? stack : undefined });
 }
 
-/** Wrap a result as statusCode and body, unless the handler did; null is then what it does not say. */
-function resultOf(text) {
+/** Wrap a result as statusCode and body. If the handler already did, drop its null fields instead. */
+function wrapResult(text) {
   if (text[0] === '{' && text.includes('"statusCode"')) {
     const value = JSON.parse(text);
     if (Number.isInteger(value.statusCode) && Object.keys(value).every((key) => RESULT_FIELDS.has(key))) {
-      const told = Object.entries(value).filter(([name, each]) => each !== null || name === 'body');
-      return told.length === Object.keys(value).length ? text : JSON.stringify(Object.fromEntries(told));
+      const entries = Object.entries(value).filter(([name, field]) => field !== null || name === 'body');
+      return entries.length === Object.keys(value).length ? text : JSON.stringify(Object.fromEntries(entries));
     }
   }
   return `{"statusCode":200,"body":${text}}`;
 }
 
-/** Say whether a result is an event, or a list of them: the platform puts these into the Broker. */
-function holdsEvents(text) {
+/** Return whether a result is an event or a list of events, which the platform publishes to the Broker. */
+function containsEvents(text) {
   if (!text.includes('"specversion"')) return false;
   const value = JSON.parse(text);
   const events = Array.isArray(value) ? value : [value];
-  return events.every((each) => each?.specversion === '1.0' && typeof each.type === 'string' && each.type);
+  return events.every((event) => event?.specversion === '1.0' && typeof event.type === 'string' && event.type);
 }
 
 function headersOf(context, kind, status) {
@@ -79,19 +79,19 @@ function headersOf(context, kind, status) {
   }
   if (context.trace.tracestate) headers.push('ce-tracestate', quote(context.trace.tracestate));
   const { hops } = context.event.extensions;
-  if (hops) headers.push('ce-hops', quote(hops)); // which ends circles of functions
+  if (hops) headers.push('ce-hops', quote(hops)); // the hop count stops loops between functions
   if (context.thirdPartyId) headers.push('ce-thirdpartyid', quote(context.thirdPartyId));
   if (status === 503) headers.push('Retry-After', '1');
   return headers;
 }
 
-/** Percent-encode an attribute for a header, as the HTTP binding says. */
+/** Percent-encode an attribute for a header, as the HTTP binding requires. */
 function quote(value) {
   if (/^[\x21\x23\x24\x26-\x7e]*$/.test(value)) return value;
   let text = '';
   for (const byte of Buffer.from(value, 'utf8')) {
-    const kept = byte > 0x20 && byte < 0x7f && byte !== 0x22 && byte !== 0x25;
-    text += kept ? String.fromCharCode(byte) : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
+    const isSafe = byte > 0x20 && byte < 0x7f && byte !== 0x22 && byte !== 0x25;
+    text += isSafe ? String.fromCharCode(byte) : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
   }
   return text;
 }
@@ -100,12 +100,12 @@ let second = 0;
 let secondText = '';
 
 function time() {
-  const whole = Math.floor(Date.now() / 1000);
-  if (whole !== second) {
-    second = whole;
-    secondText = `${new Date(whole * 1000).toISOString().slice(0, 19)}Z`;
+  const epochSecond = Math.floor(Date.now() / 1000);
+  if (epochSecond !== second) {
+    second = epochSecond;
+    secondText = `${new Date(epochSecond * 1000).toISOString().slice(0, 19)}Z`;
   }
   return secondText;
 }
 
-module.exports = { milliseconds, quote, reply };
+module.exports = { milliseconds, quote, buildReply };

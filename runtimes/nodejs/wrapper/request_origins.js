@@ -1,7 +1,7 @@
 'use strict';
-// Decides from a request's headers whether it is internal or came by a public address. Pure.
+// Classifies a request as internal or public from its headers. No I/O.
 //
-// runtimes/python/wrapper/request_origins.py explains how Knative passes these headers on.
+// runtimes/python/wrapper/request_origins.py explains how Knative forwards these headers.
 
 const { isIP } = require('node:net');
 
@@ -24,11 +24,11 @@ class Origins {
     const extraHosts = (env.FUNCTION_EXTRA_HOSTS ?? '').split(/[\s,]+/).map(hostName);
     this.sharedDomain = publicHost.split('.').slice(1).join('.');
     this.#publicHosts = new Set([publicHost, ...extraHosts].filter(Boolean));
-    const [name, namespace] = [functionName, functionNamespace].map((each) => each.replace(/[^\w-]/g, '\\$&'));
+    const [name, namespace] = [functionName, functionNamespace].map((value) => value.replace(/[^\w-]/g, '\\$&'));
     // Any Service's name, or in other cluster domains and locally the function's own, with a tag or not.
     const anyService = String.raw`[\w.-]+\.svc(?:\.cluster\.local)?`;
-    const own = String.raw`(?:[\w-]+-)?${name}(?:-[\w-]+)?\.${namespace}(?:\.svc\.[\w.-]+|\.localhost)?`;
-    this.#clusterHost = new RegExp(`^(?:${anyService}|${own})$`, 'i');
+    const thisFunction = String.raw`(?:[\w-]+-)?${name}(?:-[\w-]+)?\.${namespace}(?:\.svc\.[\w.-]+|\.localhost)?`;
+    this.#clusterHost = new RegExp(`^(?:${anyService}|${thisFunction})$`, 'i');
   }
 
   /** Return the origin of a request. */

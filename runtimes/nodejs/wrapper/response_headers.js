@@ -6,7 +6,7 @@ const logs = require('./logs');
 
 const ADMISSION = Symbol('admission');
 const DOMAIN_NAME = /^[a-z0-9_.-]*$/;
-const OF_PREFLIGHT = /^(?:allow$|date$|vary$|access-control-)/;
+const PREFLIGHT_HEADERS = /^(?:allow$|date$|vary$|access-control-)/;
 
 /**
  * Have a response filtered when its head is written, which node:http always does by `writeHead`.
@@ -40,21 +40,22 @@ function store(response, headers) {
 }
 
 function restrictToCors(response) {
-  for (const name of response.getHeaderNames()) if (!OF_PREFLIGHT.test(name)) response.removeHeader(name);
-  // The response ends with its headers, but the application may go on: no request must wait for that.
+  for (const name of response.getHeaderNames()) if (!PREFLIGHT_HEADERS.test(name)) response.removeHeader(name);
+  // The response ends with its headers, but the application may keep running. Close the connection so that no request
+  // waits.
   response.setHeader('content-length', 0).setHeader('connection', 'close');
   response._hasBody = false; // as node:http marks responses to HEAD; it then discards what is written
 }
 
 function dropSharedCookies(response, sharedDomain) {
   const cookies = [response.getHeader('set-cookie')].flat().map(String);
-  const kept = cookies.filter((cookie) => !isShared(cookie, sharedDomain));
-  if (kept.length === cookies.length) return;
-  response.setHeader('set-cookie', kept);
+  const allowed = cookies.filter((cookie) => !isShared(cookie, sharedDomain));
+  if (allowed.length === cookies.length) return;
+  response.setHeader('set-cookie', allowed);
   logs.write('warning', 'wrapper', 'dropped a cookie for the domain that all functions share; remove its Domain attribute');
 }
 
-/** Say whether a browser may send a cookie to other functions. */
+/** Return whether a browser may send a cookie to other functions. */
 function isShared(cookie, sharedDomain) {
   return cookie.toLowerCase().split(';').slice(1).some((attribute) => {
     const [name, ...value] = attribute.split('=');

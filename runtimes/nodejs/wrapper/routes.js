@@ -1,69 +1,70 @@
 'use strict';
-// The routes: events on POST /, health, metrics; the rest is the web. What happens between a request and its reply.
+// Routes requests: events on POST /, health and metrics. Anything else is a web request.
 
 const { randomUUID } = require('node:crypto');
 const { Context, correlationId, parseTrace } = require('./context');
 const durable = require('./durable');
-const { platformOf } = require('./durable_calls');
-const { InvalidEvent, decode, described, isForm } = require('./events');
+const { createVerifier } = require('./durable_calls');
+const { InvalidEvent, decode, envelopeForLogging, isForm } = require('./events');
 const failures = require('./call_failures');
 const { Invoker } = require('./invoker');
 const logs = require('./logs');
-const { CONTENT_TYPE, OPEN_CONTENT_TYPE, Metrics, memoryMb } = require('./metrics');
-const { withEvent } = require('./dead_letters');
+const { CONTENT_TYPE, OPENMETRICS_CONTENT_TYPE, Metrics, memoryMb } = require('./metrics');
+const { attachRejectedEvent } = require('./dead_letters');
 const { watchConnections } = require('./pending_connections');
-const { milliseconds, reply } = require('./replies');
-const { deliverable } = require('./results');
+const { milliseconds, buildReply } = require('./replies');
+const { enforceSizeLimit } = require('./results');
 const { INTERRUPTION } = require('./watchdog');
 
-const OWN = '/_knative-lambda'; // before the paths of health and metrics in a web function
+const RESERVED_PREFIX = '/_knative-lambda'; // prefixes the health and metrics paths in a web function
 const HEALTH = new Set(['/health', '/healthz', '/ready', '/readyz']);
 const NO_METADATA = Object.freeze({});
 
-/** One function. `handle` takes a request and a callback for its reply; it does not throw. */
+/** One function's routes. `handle` accepts a request and a callback for its reply, and does not throw. */
 class App {
   #settings;
   invoker;
   tracer;
-  kept = null; // what keeps a sample of the calls
-  web = null; // answers requests of the web; null: they are refused
+  recorder = null; // records the invocation history
+  web = null; // handles web requests; null rejects them
   accepting = true;
   #onStuck;
-  #eventOf;
-  #platform; // who calls a durable function
-  stuck = false; // a handler did not end; the instance has to be replaced
+  #createEvent;
+  #verifier; // verifies the invocations of a durable function
+  stuck = false; // a handler did not return, so the instance must be replaced
 
   constructor(settings, handler, onStuck, tracer = null) {
     this.#settings = settings;
     this.handler = handler;
     this.tracer = tracer;
-    this.#platform = platformOf(settings);
+    this.#verifier = createVerifier(settings);
     this.#onStuck = onStuck;
     this.metrics = new Metrics(settings.functionName, settings.functionNamespace);
     const message = 'a handler timed out and cannot be stopped; exiting so that the instance is replaced';
     this.invoker = new Invoker(handler, settings, () => this.#fail(message));
     const isMixed = settings.handlerEvent === 'mixed' && !handler.isApplication;
-    this.#eventOf = isMixed ? require('./mixed_events').mixedFor(handler.call) : dataOf;
+    this.#createEvent = isMixed ? require('./mixed_events').createEventFactory(handler.call) : dataOf;
   }
 
-  /** Guard the calls from now on. */
+  /** Start the watchdog and the scan for pending connections. */
   watch() {
     this.invoker.watch();
-    watchConnections(() => this.metrics.isSlow());
+    watchConnections(() => this.metrics.hasSlowInvocation());
   }
 
-  /** Answer a request. */
+  /** Handle a request. */
   handle(request, send) {
     const { method, path } = request;
     if (path === '/' && method === 'POST' && !(this.web && isForm(request))) {
-      this.#event(request, this.#settings.reportRefused ? (answer) => send(withEvent(answer, request)) : send);
+      this.#handleEvent(request, this.#settings.reportRejected ? (response) => send(attachRejectedEvent(response, request)) : send);
     } else if (!HEALTH.has(path) && path !== '/metrics') {
-      // Browsers ask for an icon unbidden, and the platform for OWN while a function changes its kind.
-      if (this.web && path !== '/favicon.ico' && !path.startsWith(`${OWN}/`)) this.web(request, send);
-      else if (path === '/') send(problem(405, `${method} / is not allowed; POST an event`, 'Allow', 'POST'));
-      else send(problem(404, 'path not found'));
+      // Browsers request the icon automatically. The platform requests RESERVED_PREFIX while a function changes its
+      // kind.
+      if (this.web && path !== '/favicon.ico' && !path.startsWith(`${RESERVED_PREFIX}/`)) this.web(request, send);
+      else if (path === '/') send(errorResponse(405, `${method} / is not allowed; POST an event`, 'Allow', 'POST'));
+      else send(errorResponse(404, 'path not found'));
     } else if (method !== 'GET' && method !== 'HEAD') {
-      send(problem(405, `${method} ${path} is not allowed`, 'Allow', 'GET, HEAD'));
+      send(errorResponse(405, `${method} ${path} is not allowed`, 'Allow', 'GET, HEAD'));
     } else if (path === '/metrics') {
       send(this.#metrics(request.headers.accept ?? ''));
     } else {
@@ -71,30 +72,30 @@ class App {
     }
   }
 
-  /** Answer further events with 503 and be unready; calls that run go on. */
+  /** Reject further events with 503 and report unready. Running invocations continue. */
   stopAccepting() {
     this.accepting = false;
   }
 
-  /** Say whether what runs now was begun by a call. */
+  /** Return whether an invocation started the current code. */
   isCalling() {
     return this.invoker.current() !== undefined;
   }
 
-  /** Handle an error that no code could catch: its call may wait for ever. */
+  /** Handle an uncaught error. Its invocation might otherwise never end. */
   uncaught(error) {
     if (error === INTERRUPTION) return;
-    const call = this.invoker.current();
-    logs.writeLate('uncaught exception', error, call?.context);
-    if (call) this.invoker.expectEnd(call, error);
+    const invocation = this.invoker.current();
+    logs.writeBackgroundError('uncaught exception', error, invocation?.context);
+    if (invocation) this.invoker.expectEnd(invocation, error);
   }
 
-  /** Log the rejection of a promise that no code awaits; its call goes on, or is over. */
+  /** Log an unhandled rejection. Its invocation is not affected. */
   rejected(error) {
-    logs.writeLate('unhandled promise rejection', error, this.invoker.current()?.context);
+    logs.writeBackgroundError('unhandled promise rejection', error, this.invoker.current()?.context);
   }
 
-  /** Give up the instance: take no new calls, and have the server ended. */
+  /** Mark the instance as stuck, reject new invocations and stop the server. */
   #fail(message) {
     if (this.stuck) return;
     this.stuck = true;
@@ -104,110 +105,110 @@ class App {
   }
 
   #metrics(accept) {
-    const open = accept.includes('application/openmetrics-text');
-    const headers = ['Content-Type', open ? OPEN_CONTENT_TYPE : CONTENT_TYPE, 'Vary', 'Accept'];
-    return { status: 200, headers, body: this.metrics.text(open) };
+    const isOpenMetrics = accept.includes('application/openmetrics-text');
+    const headers = ['Content-Type', isOpenMetrics ? OPENMETRICS_CONTENT_TYPE : CONTENT_TYPE, 'Vary', 'Accept'];
+    return { status: 200, headers, body: this.metrics.text(isOpenMetrics) };
   }
 
   #health() {
     if (this.accepting) return { status: 200, headers: ['Content-Type', 'application/json'], body: '{"status":"healthy"}' };
-    return problem(503, this.stuck ? 'a handler is stuck' : 'shutting down');
+    return errorResponse(503, this.stuck ? 'a handler is stuck' : 'shutting down');
   }
 
-  #event(request, send) {
+  #handleEvent(request, send) {
     const { headers, body } = request;
     this.tracer?.receive();
-    let call;
+    let invocation;
     try {
-      call = decode(headers, body, randomUUID);
+      invocation = decode(headers, body, randomUUID);
     } catch (error) {
       if (!(error instanceof InvalidEvent)) throw error;
-      const refused = { envelope: described(headers, body, randomUUID) };
-      this.#refuse(this.contextOf(headers, refused, false), failures.invalidRequest(error.message, error.status), send);
+      const rejected = { envelope: envelopeForLogging(headers, body, randomUUID) };
+      this.#reject(this.createContext(headers, rejected, false), failures.invalidRequest(error.message, error.status), send);
       return;
     }
     if (!this.accepting) {
-      this.#refuse(this.contextOf(headers, call, false), failures.shuttingDown(), send);
+      this.#reject(this.createContext(headers, invocation, false), failures.shuttingDown(), send);
       return;
     }
-    const leftMs = call.deadlineAt === undefined ? Infinity : call.deadlineAt - Date.now();
-    if (leftMs <= 0) {
-      this.#refuse(this.contextOf(headers, call, false), failures.pastDeadline(), send);
+    const remainingMs = invocation.deadlineAt === undefined ? Infinity : invocation.deadlineAt - Date.now();
+    if (remainingMs <= 0) {
+      this.#reject(this.createContext(headers, invocation, false), failures.pastDeadline(), send);
       return;
     }
-    if (!this.#platform) {
-      this.#invoke(request, call, leftMs, send);
+    if (!this.#verifier) {
+      this.#invoke(request, invocation, remainingMs, send);
       return;
     }
-    this.#platform.calls(call.data).then(
-      (isItsOwn) => {
-        if (isItsOwn) this.#invoke(request, call, leftMs, send);
-        else this.#passOn(this.contextOf(headers, call, false), call.data, send);
+    this.#verifier.isGenuine(invocation.data).then(
+      (isGenuine) => {
+        if (isGenuine) this.#invoke(request, invocation, remainingMs, send);
+        else this.#forwardToControlPlane(this.createContext(headers, invocation, false), invocation.data, send);
       },
-      ({ message }) => this.#refuse(this.contextOf(headers, call, false), failures.platformAway(message), send),
+      ({ message }) => this.#reject(this.createContext(headers, invocation, false), failures.controlPlaneUnavailable(message), send),
     );
   }
 
-  #invoke(request, call, leftMs, send) {
-    const context = this.contextOf(request.headers, call, this.metrics.begin());
-    this.invoker.call(this.#eventOf(call), context, leftMs, request.caller, (ended) => {
-      const outcome = deliverable(context, ended);
-      this.kept?.add(request, call.data, context, outcome);
+  #invoke(request, invocation, remainingMs, send) {
+    const context = this.createContext(request.headers, invocation, this.metrics.begin());
+    this.invoker.call(this.#createEvent(invocation), context, remainingMs, request.caller, (rawOutcome) => {
+      const outcome = enforceSizeLimit(context, rawOutcome);
+      this.recorder?.add(request, invocation.data, context, outcome);
       this.count(context, outcome);
-      this.#answer(context, outcome, send);
+      this.#respond(context, outcome, send);
     });
   }
 
-  /** Count a call out. */
+  /** Count the end of an invocation. */
   count({ trace: { traceId, flags } }, outcome) {
     const sampled = traceId && parseInt(flags, 16) & 1 ? traceId : '';
     this.metrics.end(outcome.seconds, outcome.failure?.kind, sampled);
   }
 
-  /** Hand an event for a durable function to the platform. */
-  #passOn(context, data, send) {
-    const answer = durable.passedOn(context, data);
-    if (!answer) {
-      this.#refuse(context, failures.invalidRequest(durable.REFUSAL), send);
+  /** Forward an event for a durable function to the control plane. */
+  #forwardToControlPlane(context, data, send) {
+    const response = durable.forwardToControlPlane(context, data);
+    if (!response) {
+      this.#reject(context, failures.invalidRequest(durable.DIRECT_INVOCATION_ERROR), send);
       return;
     }
     context.recording?.record({ seconds: 0 });
     context.recording?.finish();
-    send(answer);
+    send(response);
   }
 
-  /** Return the context of a call, and begin its spans. */
-  contextOf(headers, call, coldStart) {
-    const { envelope } = call;
+  /** Create an invocation's context and start its spans. */
+  createContext(headers, invocation, coldStart) {
+    const { envelope } = invocation;
     const { correlationid } = envelope.extensions;
     const context = new Context(this.#settings, envelope, {
-      invocationId: call.invocationId ?? randomUUID(),
+      invocationId: invocation.invocationId ?? randomUUID(),
       correlationId:
-        correlationId(headers['x-correlation-id'], correlationid, call.correlationId, envelope.id) ?? randomUUID(),
-      trace: parseTrace(headers, envelope.extensions, call),
-      metadata: call.metadata ?? NO_METADATA,
+        correlationId(headers['x-correlation-id'], correlationid, invocation.correlationId, envelope.id) ?? randomUUID(),
+      trace: parseTrace(headers, envelope.extensions, invocation),
+      metadata: invocation.metadata ?? NO_METADATA,
       coldStart,
-      contextId: this.#settings.reportContext ? contextIdOf(call.data) : '',
+      contextId: this.#settings.reportContext ? contextIdOf(invocation.data) : '',
     });
     this.tracer?.begin(context);
     return context;
   }
 
-  #refuse(context, failure, send) {
+  #reject(context, failure, send) {
     this.metrics.error(failure.kind);
-    this.#answer(context, { failure, seconds: 0 }, send);
+    this.#respond(context, { failure, seconds: 0 }, send);
   }
 
-  #answer(context, outcome, send) {
+  #respond(context, outcome, send) {
     context.recording?.record(outcome);
     logOutcome(context, outcome);
-    const answer = reply(context, outcome, memoryMb(), this.#settings.logLevel === 'debug');
+    const response = buildReply(context, outcome, memoryMb(), this.#settings.logLevel === 'debug');
     context.recording?.finish();
-    send(answer);
+    send(response);
   }
 }
 
-/** Return the first argument of the handler: no data and null are an object, so that `event.name` never fails. */
+/** Return the handler's first argument. Missing or null data becomes {}, so that `event.name` never throws. */
 function dataOf({ data }) {
   return data ?? {};
 }
@@ -216,7 +217,7 @@ function contextIdOf(data) {
   return typeof data?.contextId === 'string' ? data.contextId : '';
 }
 
-/** Write the last line of a call; `http` has method, path and status of a request of the web. */
+/** Write an invocation's last log line. `http` holds the method, path and status of a web request. */
 function logOutcome(context, { failure, seconds }, http) {
   const duration_ms = milliseconds(seconds);
   if (!failure) {
@@ -229,8 +230,8 @@ function logOutcome(context, { failure, seconds }, http) {
   logs.write('error', 'wrapper', 'the event was not handled', fields, context);
 }
 
-function problem(status, message, ...headers) {
+function errorResponse(status, message, ...headers) {
   return { status, headers: ['Content-Type', 'application/json', ...headers], body: JSON.stringify({ error: message }) };
 }
 
-module.exports = { App, HEALTH, OWN, logOutcome, problem };
+module.exports = { App, HEALTH, RESERVED_PREFIX, logOutcome, errorResponse };

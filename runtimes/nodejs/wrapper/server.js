@@ -1,18 +1,18 @@
 'use strict';
-// The HTTP server around the application: node:http with limits, one request after the other on a connection.
+// The HTTP server: node:http with limits, handling one request at a time per connection.
 
 const http = require('node:http');
 const logs = require('./logs');
 const { filterHeaders } = require('./response_headers');
 
 const MAX_CONNECTIONS = 512;
-// Pieces of a body that are joined before its end: a million small ones would take a hundred times its memory.
-const JOINED_PIECES = 1024;
+// Chunks are merged while a body arrives, because a million small ones would take a hundred times its size in memory.
+const CHUNKS_PER_MERGE = 1024;
 const UNVERIFIED_BODY_MS = 10_000; // for a body whose signature can be checked only at its end
 const UNVERIFIED_BODIES = 4; // all such bodies together may take as much memory as this many of the largest size
 const SMALL_BODY_BYTES = 64 * 1024; // read even when that memory is used up, so that large bodies cannot block small ones
-const LINGER_IDLE_MS = 1000; // how long the rest of a rejected body is awaited while nothing comes
-const SINGLE = new Set([
+const LINGER_IDLE_MS = 1000; // idle timeout while discarding a rejected body
+const UNIQUE_HEADERS = new Set([
   'authorization', 'content-encoding', 'content-length', 'content-type', 'expect', 'host',
   'transfer-encoding', 'x-correlation-id',
 ]);
@@ -25,26 +25,26 @@ const OPTIONS = {
   connectionsCheckingInterval: 1000,
   noDelay: true,
 };
-const REFUSALS = {
+const CLIENT_ERRORS = {
   ERR_HTTP_REQUEST_TIMEOUT: [408, 'Request Timeout', 'the request did not arrive in time'],
   HPE_HEADER_OVERFLOW: [431, 'Request Header Fields Too Large', 'the request headers exceed 32768 bytes'],
 };
 
 /**
- * A request that takes its body from the parser as it comes and goes through its headers once. As the stream that it is
- * otherwise, with a buffer, ticks and events, it costs a small call more than all else that the wrapper does.
- * `push` is documented; that the parser calls it is not. So run tests/runtimes on each new line of Node.js.
+ * A request that receives its body directly from the HTTP parser and processes its headers once. As a regular stream,
+ * it would cost a small invocation more than the rest of the wrapper. `push` is documented, but the parser's use of it
+ * is not. Run tests/runtimes on each new major version of Node.js.
  */
 class Incoming extends http.IncomingMessage {
   #headers;
-  problem = ''; // why the headers cannot be taken
-  // Takes each piece of the body, and null at its end: { received(request, piece) }. Not a closure for each request: V8
-  // would keep its garbage until the next full collection, which doubles the memory.
+  problem = ''; // why the headers are invalid
+  // Receives each chunk of the body, and null at the end: { received(request, chunk) }. A closure per request would
+  // double the memory use, because V8 retains it until the next full collection.
   receiver = null;
   response = null;
   admission = null;
-  pieces = [];
-  joined = 0; // how many of them are joined ones
+  chunks = [];
+  joined = 0; // how many chunks are already merged
   size = 0;
 
   /** The headers by lower-case name, repeated ones joined. */
@@ -52,13 +52,13 @@ class Incoming extends http.IncomingMessage {
     return (this.#headers ??= this.#join(this.rawHeaders));
   }
 
-  /** Called by the parser with each piece of the body; true asks for more. */
-  push(piece) {
-    this.receiver?.received(this, piece);
+  /** Called by the parser with each chunk of the body. Returning true requests more. */
+  push(chunk) {
+    this.receiver?.received(this, chunk);
     return true;
   }
 
-  /** Nothing was kept that could flow. */
+  /** Nothing is buffered, so there is nothing to resume. */
   resume() {
     return this;
   }
@@ -68,7 +68,7 @@ class Incoming extends http.IncomingMessage {
     for (let index = 0; index < raw.length; index += 2) {
       const name = raw[index].toLowerCase();
       if (!Object.hasOwn(headers, name)) headers[name] = raw[index + 1];
-      else if (SINGLE.has(name) || name.startsWith('ce-')) this.problem ||= `the header ${name} is duplicated`;
+      else if (UNIQUE_HEADERS.has(name) || name.startsWith('ce-')) this.problem ||= `the header ${name} is duplicated`;
       else headers[name] += (name === 'cookie' ? '; ' : ', ') + raw[index + 1];
     }
     if (headers.host?.includes(' ')) this.problem ||= 'the Host header is invalid';
@@ -77,12 +77,13 @@ class Incoming extends http.IncomingMessage {
 }
 
 /**
- * Serves one application: a function of { method, path, headers, body, caller } and a callback that takes
- * { status, headers, body } with headers as a flat array of names and values. `caller.destroyed` says whether it has gone.
+ * Serves one application: a function of { method, path, headers, body, caller } and a callback. The callback accepts {
+ * status, headers, body }, with headers as a flat array of names and values. `caller.destroyed` is true once the client
+ * has disconnected.
  *
  * `guard.admit(request, path)` sees each request before its body is read. It returns a response, or these conditions:
  * - sharedDomain: the domain that the response must not set cookies for; empty: none.
- * - isPreflight: it is an unauthenticated CORS preflight; only the status and CORS headers of the response are sent.
+ * - isPreflight: an unauthenticated CORS preflight; only the status and CORS headers of the response are sent.
  * - verify: checks the body, and returns the rejection if it is not authentic.
  */
 class Server {
@@ -101,13 +102,13 @@ class Server {
     this.#server = http.createServer({ ...OPTIONS, IncomingMessage: Incoming }, (request, response) => {
       this.#read(request, response);
     });
-    this.#server.maxHeadersCount = 0; // their length is limited; beyond this number they would be dropped
+    this.#server.maxHeadersCount = 0; // no limit: extra headers would be dropped, and their size is limited
     this.#server.on('checkContinue', (request, response) => {
       this.#read(request, response);
       if (request.receiver === this) response.writeContinue();
     });
     this.#server.on('connection', (socket) => this.#connected(socket));
-    this.#server.on('clientError', refuse);
+    this.#server.on('clientError', rejectMalformed);
   }
 
   /** Listen and return the port. Rejects with the system's error. */
@@ -118,10 +119,7 @@ class Server {
     });
   }
 
-  /**
-   * Accept nothing new, let idle peers go, and wait until every request is answered; false when that took longer
-   * than the time given.
-   */
+  /** Stop accepting connections, close idle ones and wait for requests in flight. Resolve to false on timeout. */
   drain(seconds) {
     this.#draining = true;
     return new Promise((resolve) => {
@@ -145,13 +143,13 @@ class Server {
   }
 
   #read(request, response) {
-    if (!this.#sockets.has(request.socket)) return; // it was told to come again
+    if (!this.#sockets.has(request.socket)) return; // it was already rejected with 503
     const { headers, problem } = request;
     request.response = response;
     const coding = headers['transfer-encoding'] ?? 'chunked';
-    if (problem) this.#send(response, refusal(400, problem));
-    else if (!/^chunked$/i.test(coding)) this.#send(response, refusal(501, 'only chunked transfer encoding is supported'));
-    else if (Number(headers['content-length'] ?? 0) > this.#maxBodyBytes) this.#refuseBody(request);
+    if (problem) this.#send(response, logRejection(400, problem));
+    else if (!/^chunked$/i.test(coding)) this.#send(response, logRejection(501, 'only chunked transfer encoding is supported'));
+    else if (Number(headers['content-length'] ?? 0) > this.#maxBodyBytes) this.#rejectOversizedBody(request);
     else this.#admit(request);
   }
 
@@ -165,7 +163,7 @@ class Server {
     request.admission = admission;
     request.receiver = this;
     if (!admission.verify) return;
-    const expire = () => this.#rejectUnread(request, refusal(408, "the request's body did not arrive in time"));
+    const expire = () => this.#rejectUnread(request, logRejection(408, "the request's body did not arrive in time"));
     this.#unverified.set(request, setTimeout(expire, UNVERIFIED_BODY_MS));
     request.response.once('close', () => this.#release(request));
   }
@@ -182,27 +180,27 @@ class Server {
     return total > UNVERIFIED_BODIES * this.#maxBodyBytes;
   }
 
-  /** Take a piece of a request's body, null at its end. */
-  received(request, piece) {
-    if (piece === null) {
-      // Not from within the parser: what ends a handler that never returns would end that, too.
+  /** Receive a chunk of a request's body, or null at the end. */
+  received(request, chunk) {
+    if (chunk === null) {
+      // Leave the parser first, because interrupting a stuck handler would also interrupt the parser.
       process.nextTick(() => this.#serve(request));
       return;
     }
-    const { pieces } = request;
-    request.size += piece.length;
+    const { chunks } = request;
+    request.size += chunk.length;
     if (request.size > this.#maxBodyBytes) {
-      this.#refuseBody(request);
+      this.#rejectOversizedBody(request);
     } else if (request.admission.verify && request.size > SMALL_BODY_BYTES && this.#hasTooManyUnverifiedBytes()) {
-      this.#rejectUnread(request, refusal(503, 'too many large signed requests are arriving; retry later'));
-    } else if (pieces.push(piece) === request.joined + JOINED_PIECES) {
-      pieces.push(Buffer.concat(pieces.splice(request.joined++)));
+      this.#rejectUnread(request, logRejection(503, 'too many large signed requests are arriving; retry later'));
+    } else if (chunks.push(chunk) === request.joined + CHUNKS_PER_MERGE) {
+      chunks.push(Buffer.concat(chunks.splice(request.joined++)));
     }
   }
 
   #serve(request) {
-    const { method, url, headers, pieces, response, admission } = request;
-    const body = pieces.length === 1 ? pieces[0] : Buffer.concat(pieces);
+    const { method, url, headers, chunks, response, admission } = request;
+    const body = chunks.length === 1 ? chunks[0] : Buffer.concat(chunks);
     if (admission.verify) {
       this.#release(request);
       const rejection = admission.verify(body);
@@ -223,26 +221,26 @@ class Server {
     else response.write(body);
   }
 
-  #refuseBody(request) {
-    this.#rejectUnread(request, refusal(413, `the body is larger than ${this.#maxBodyBytes} bytes`));
+  #rejectOversizedBody(request) {
+    this.#rejectUnread(request, logRejection(413, `the body is larger than ${this.#maxBodyBytes} bytes`));
   }
 
   /**
-   * Send a response at once and discard the body. The connection ends with the request, or when the peer falls silent: most
-   * peers write all before they read, and would not get the response otherwise.
+   * Respond immediately and discard the body. The connection stays open until the request ends or goes idle, because
+   * most clients write everything before they read and would otherwise miss the response.
    */
   #rejectUnread(request, rejection) {
     const { response } = request;
     this.#release(request);
-    request.receiver = LAST;
-    request.pieces = [];
+    request.receiver = DISCARD_BODY;
+    request.chunks = [];
     this.#send(response, rejection, false);
     response.flushHeaders(); // nothing was written if the method is HEAD
     response.setTimeout(LINGER_IDLE_MS);
   }
 }
 
-/** Say whether the headers of a request announce a body. */
+/** Return whether the headers of a request announce a body. */
 function hasBody(headers) {
   return 'transfer-encoding' in headers || Number(headers['content-length'] ?? 0) > 0;
 }
@@ -251,22 +249,22 @@ function pathOf(url) {
   return (url[0] === '/' ? url : url.replace(AUTHORITY, '/')).split('?', 1)[0];
 }
 
-/** Log why a request cannot be read, and return the response that says so. */
-function refusal(status, message) {
+/** Log why a request is rejected, and return the response. */
+function logRejection(status, message) {
   logs.write('info', 'wrapper.server', 'a request was rejected', { status, error: message });
   return { status, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: `${message}\n` };
 }
 
-/** Reads the rest of a request's body away and ends its answer. */
-const LAST = { received: ({ response }, piece) => piece === null && response.end() };
+/** Discards the rest of a request's body and then ends its response. */
+const DISCARD_BODY = { received: ({ response }, chunk) => chunk === null && response.end() };
 
-/** Answer what is no HTTP; the connection cannot be used further. */
-function refuse(error, socket) {
+/** Respond to a malformed request and close the connection. */
+function rejectMalformed(error, socket) {
   if (error.code === 'ECONNRESET' || !socket.writable) {
     socket.destroy();
     return;
   }
-  const [status, reason, text] = REFUSALS[error.code] ?? [400, 'Bad Request', `malformed HTTP request: ${error.message}`];
+  const [status, reason, text] = CLIENT_ERRORS[error.code] ?? [400, 'Bad Request', `malformed HTTP request: ${error.message}`];
   logs.write('info', 'wrapper.server', 'a request was rejected', { status, error: text });
   const head = `HTTP/1.1 ${status} ${reason}\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n`;
   socket.end(`${head}Content-Length: ${Buffer.byteLength(text) + 1}\r\n\r\n${text}\n`);

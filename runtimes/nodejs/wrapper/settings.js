@@ -1,11 +1,11 @@
 'use strict';
-// The wrapper's settings, read once from the environment. They are those of every runtime: names, units and
-// limits are the Python wrapper's (runtimes/python/wrapper/settings.py).
+// The wrapper's settings, read once from the environment. Names, units and limits match the Python wrapper
+// (runtimes/python/wrapper/settings.py).
 
 const LEVELS = ['debug', 'info', 'warning', 'error'];
 const MIN_DRAIN_SECONDS = 30;
-const REPLY_SECONDS = 5; // after a call's time limit, for its timeout response
-const WEB = /^web:/; // before the handler of a function that answers requests
+const REPLY_SECONDS = 5; // for sending the response after an invocation times out
+const WEB = /^web:/; // prefixes the handler of a web function
 
 class InvalidSettings extends Error {}
 
@@ -13,12 +13,12 @@ class InvalidSettings extends Error {}
  * Return the settings. Durations are in seconds, sizes in bytes.
  * Throws InvalidSettings with every problem found.
  */
-function settingsFrom(env) {
+function readSettings(env) {
   const problems = [];
-  const number = (name, fallback, low, high, whole = true) => {
+  const number = (name, fallback, low, high, isInteger = true) => {
     if (!env[name]) return fallback;
     const value = /^[+-]?[0-9.]+(e[+-]?[0-9]+)?$/i.test(env[name]) ? Number(env[name]) : NaN;
-    if (!(value >= low && value <= high) || (whole && !Number.isInteger(value))) {
+    if (!(value >= low && value <= high) || (isInteger && !Number.isInteger(value))) {
       problems.push(`${name} is '${env[name]}'; expected a number from ${low} to ${high}`);
     }
     return value;
@@ -29,10 +29,10 @@ function settingsFrom(env) {
     return text;
   };
   const flag = (name) => choice(name, 'false', 'true') === 'true';
-  const required = (name, ...others) => {
-    const found = [name, ...others].find((each) => env[each]);
-    if (!found) problems.push(`${name} is not set; the platform sets it when it deploys the function`);
-    return found ? env[found] : '';
+  const required = (name, ...aliases) => {
+    const setName = [name, ...aliases].find((candidate) => env[candidate]);
+    if (!setName) problems.push(`${name} is not set; the platform sets it when it deploys the function`);
+    return setName ? env[setName] : '';
   };
   const timeoutSeconds = number('TIMEOUT_SECONDS', 60, 0.01, 604_800, false);
   const settings = {
@@ -53,7 +53,7 @@ function settingsFrom(env) {
     durable: choice('DURABLE', 'false', 'true', 'replays'),
     durableUrl: env.AWS_ENDPOINT_URL_LAMBDA || '',
     reportContext: flag('REPORT_CONTEXT'),
-    reportRefused: flag('REPORT_REFUSED'),
+    reportRejected: flag('REPORT_REFUSED'),
   };
   if (settings.web && settings.durable !== 'false') {
     problems.push('a durable function cannot serve HTTP requests; remove spec.durable or spec.http');
@@ -69,4 +69,4 @@ function level(text, problems) {
   return value;
 }
 
-module.exports = { InvalidSettings, LEVELS, settingsFrom };
+module.exports = { InvalidSettings, LEVELS, readSettings };

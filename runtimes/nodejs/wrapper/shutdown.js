@@ -1,23 +1,23 @@
 'use strict';
-// The end of an instance: calls finish, then what the function's own code has left to do, each for its time.
+// Graceful shutdown: drain invocations, then wait for the function's own cleanup. Both have time limits.
 
-const { unfollowed } = require('./durable_calls');
+const { waitForReports } = require('./durable_calls');
 const logs = require('./logs');
 
-const SPANS_SECONDS = 2; // how long a collector may hold up the end for the last spans
+const SPANS_SECONDS = 2; // how long exporting the last spans can delay shutdown
 
 /**
- * Call `stop` with the first signal that asks for the end. Returns what waits for the function's own listeners of it: as at
- * home they have ended when they exit, or nothing is left to do.
+ * Call `stop` on the first shutdown signal. Return a function that waits for the function's own signal listeners. As in
+ * a plain process, they are done when they call exit or the event loop is empty.
  */
 function onSignals(stop, isCalling) {
   let exited;
   const exits = new Promise((resolve) => (exited = resolve));
   const signalled = (signal) => {
-    process.exit = (status) => (isCalling() ? refuseExit(status) : exited());
+    process.exit = (status) => (isCalling() ? rejectExit(status) : exited());
     stop(signal);
   };
-  // Before the function's own: one that exits at once throws until the signal is recorded.
+  // Run before the function's listeners, because process.exit throws until the signal is recorded.
   process.prependListener('SIGTERM', signalled).prependListener('SIGINT', signalled);
   return (milliseconds) => {
     process.once('beforeExit', exited);
@@ -27,24 +27,24 @@ function onSignals(stop, isCalling) {
 }
 
 /**
- * Let calls finish, and accept no more; return the exit status. `ownEnd` waits for the function's own listeners of the
- * signal, for the milliseconds that are left of the drain time.
+ * Drain invocations and return the exit status. `waitForCleanup` waits for the function's signal listeners, for the
+ * remaining milliseconds of the drain timeout.
  */
-async function finish(app, server, tracer, drainSeconds, ownEnd) {
-  const latest = performance.now() + drainSeconds * 1000;
+async function drain(app, server, tracer, drainSeconds, waitForCleanup) {
+  const deadline = performance.now() + drainSeconds * 1000;
   app.stopAccepting();
   const drained = await server.drain(drainSeconds);
-  await unfollowed(latest - performance.now());
+  await waitForReports(deadline - performance.now());
   if (!drained) logs.write('error', 'wrapper', 'requests were still in flight when the drain timeout expired');
-  app.kept?.flush();
+  app.recorder?.flush();
   await tracer?.close(SPANS_SECONDS);
-  await ownEnd(latest - performance.now());
+  await waitForCleanup(deadline - performance.now());
   logs.write('info', 'wrapper', 'stopped');
   return drained && !app.stuck ? 0 : 1;
 }
 
-function refuseExit(status) {
+function rejectExit(status) {
   throw new Error(`the handler called process.exit(${status ?? ''}); return a result or throw an error instead`);
 }
 
-module.exports = { finish, onSignals, refuseExit };
+module.exports = { drain, onSignals, rejectExit };

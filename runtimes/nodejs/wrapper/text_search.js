@@ -1,7 +1,7 @@
 'use strict';
-// Replaces many strings in a text in linear time, by the Aho-Corasick algorithm. Pure.
+// Replaces many strings in linear time with the Aho-Corasick algorithm. No I/O.
 //
-// A regular expression with one alternative for each string would try all of them at every position.
+// A regular expression with one alternative per string would try all of them at every position.
 
 /** A prefix of some of the strings. Its children are made when the search first reaches it. */
 class Node {

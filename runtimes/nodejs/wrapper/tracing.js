@@ -1,23 +1,23 @@
 'use strict';
-// Spans of calls, sent over OTLP. Loaded only where an endpoint is set.
+// Exports invocation spans over OTLP. Loaded only if an endpoint is set.
 //
-// A sampled call is `receive_cloudevent`, and below it `parse_event`, `handler_execution` and `build_response`. What
-// a collector does not take is dropped: no call waits for it or fails. Variables, limits and names are the Python
-// wrapper's (runtimes/python/wrapper/tracing.py), which says where they are from.
+// A sampled invocation has the span `receive_cloudevent` with the children `parse_event`, `handler_execution` and
+// `build_response`. Spans that the collector does not accept are dropped, so exporting never delays or fails an
+// invocation. runtimes/python/wrapper/tracing.py explains the variables, limits and names.
 
 const { randomBytes } = require('node:crypto');
 const { DIRECT_SOURCE } = require('./events');
 const logs = require('./logs');
 
-const BATCH_MS = 1000; // how long the first call of a batch waits for others
-const BATCH_CALLS = 128; // making the JSON of one holds up other calls for about a millisecond
-const MAX_CALLS = 2048; // calls that wait to be sent; further ones are dropped
-const SEND_MS = 5000; // how long a collector may be silent
-const MAX_CHARACTERS = 128; // of each attribute of an event; of an error's text twice as many
+const BATCH_MS = 1000; // the longest wait for a batch to fill
+const BATCH_SIZE = 128; // serializing a batch blocks the event loop for about a millisecond
+const MAX_QUEUE_SIZE = 2048; // further invocations are dropped
+const SEND_MS = 5000; // timeout for a request to the collector
+const MAX_CHARACTERS = 128; // per event attribute; an error message may be twice as long
 
 const [INTERNAL, SERVER, ERROR] = [',"kind":1', 2, 2];
 
-/** The spans of one sampled call; times are milliseconds on the clock of performance.now(). */
+/** The spans of one sampled invocation. Times are milliseconds on the clock of performance.now(). */
 class Recording {
   handlerMs = 0; // how long the handler ran; 0: it was not called
   error = null;
@@ -25,31 +25,31 @@ class Recording {
   constructor(tracer, context, spanId, parentId, received) {
     this.tracer = tracer;
     this.trace = context.trace;
-    this.attributes = described(context);
+    this.attributes = spanAttributes(context);
     this.spanId = spanId;
     this.parentId = parentId;
     this.received = received;
     this.parsed = performance.now();
   }
 
-  /** Note how the call went, as soon as that is known. */
+  /** Store the invocation's outcome as soon as it is known. */
   record({ failure, seconds }) {
     this.handled = performance.now();
-    if (failure?.status !== 503) this.handlerMs = seconds * 1000; // for want of a place, after a wait
-    if (failure) this.error = { type: failure.kind, message: beginning(failure.message, 2 * MAX_CHARACTERS) };
+    if (failure?.status !== 503) this.handlerMs = seconds * 1000; // a 503 only waited for a slot
+    if (failure) this.error = { type: failure.kind, message: truncate(failure.message, 2 * MAX_CHARACTERS) };
   }
 
-  /** Hand over what is recorded: the reply is made. */
+  /** Queue the spans for export after the reply is built. */
   finish() {
-    this.answered = performance.now();
-    this.tracer.take(this);
+    this.responded = performance.now();
+    this.tracer.enqueue(this);
   }
 }
 
-/** Takes calls and sends them in batches. */
+/** Queues recordings and exports them in batches. */
 class Tracer {
   #received = 0;
-  #waiting = [];
+  #queue = [];
   #timer = null;
   #sending = null;
   #closing = false;
@@ -59,30 +59,30 @@ class Tracer {
     Object.assign(this, { url, headers, resource: attributesOf(resource), sampler });
   }
 
-  /** Note that a request has come; what is made of it begins before anything else runs. */
+  /** Store a request's arrival time. `begin` reads it before any other request can run. */
   receive() {
     this.#received = performance.now();
   }
 
-  /** Give a call its place in its trace: what the handler hands on is its own span. */
+  /** Assign an invocation its trace context. The handler propagates its own span. */
   begin(context) {
-    const before = context.trace;
-    const traceId = before.traceId || newId(32);
-    const sampled = wants(this.sampler, before, traceId);
+    const parent = context.trace;
+    const traceId = parent.traceId || newId(32);
+    const sampled = shouldSample(this.sampler, parent, traceId);
     const [spanId, flags] = [newId(16), sampled ? '01' : '00'];
     const traceparent = `00-${traceId}-${spanId}-${flags}`;
-    context.trace = { traceparent, traceId, spanId, flags, tracestate: before.tracestate };
-    if (sampled) context.recording = new Recording(this, context, newId(16), before.spanId, this.#received);
+    context.trace = { traceparent, traceId, spanId, flags, tracestate: parent.tracestate };
+    if (sampled) context.recording = new Recording(this, context, newId(16), parent.spanId, this.#received);
   }
 
-  /** Let a call wait for others, unless too many do. */
-  take(recording) {
-    if (this.#waiting.length < MAX_CALLS) this.#waiting.push(recording);
-    if (this.#waiting.length >= BATCH_CALLS) this.#flush();
+  /** Queue a recording, unless the queue is full. */
+  enqueue(recording) {
+    if (this.#queue.length < MAX_QUEUE_SIZE) this.#queue.push(recording);
+    if (this.#queue.length >= BATCH_SIZE) this.#flush();
     else this.#flushLater();
   }
 
-  /** Send what waits, for at most this long. */
+  /** Export the queued spans, waiting at most this long. */
   close(seconds) {
     this.#closing = true;
     return Promise.race([this.#flush(), new Promise((resolve) => setTimeout(resolve, seconds * 1000))]);
@@ -95,21 +95,21 @@ class Tracer {
   #flush() {
     clearTimeout(this.#timer);
     this.#timer = null;
-    this.#sending ??= this.#sendWaiting();
+    this.#sending ??= this.#sendQueued();
     return this.#sending;
   }
 
-  async #sendWaiting() {
-    do await this.#send(this.#waiting.splice(0, BATCH_CALLS));
-    while (this.#waiting.length >= (this.#closing ? 1 : BATCH_CALLS));
+  async #sendQueued() {
+    do await this.#send(this.#queue.splice(0, BATCH_SIZE));
+    while (this.#queue.length >= (this.#closing ? 1 : BATCH_SIZE));
     this.#sending = null;
-    if (this.#waiting.length) this.#flushLater();
+    if (this.#queue.length) this.#flushLater();
   }
 
-  async #send(calls) {
-    if (!calls.length) return;
-    const began = Date.now() - performance.now();
-    const scope = `{"scope":{"name":"knative-lambda"},"spans":[${calls.map((call) => spansOf(call, began))}]}`;
+  async #send(recordings) {
+    if (!recordings.length) return;
+    const clockOrigin = Date.now() - performance.now();
+    const scope = `{"scope":{"name":"knative-lambda"},"spans":[${recordings.map((recording) => spansOf(recording, clockOrigin))}]}`;
     const resource = `{"attributes":${this.resource}}`;
     try {
       await post(this.url, this.headers, `{"resourceSpans":[{"resource":${resource},"scopeSpans":[${scope}]}]}`);
@@ -134,21 +134,21 @@ function post(url, headers, body) {
   });
 }
 
-/** Return the tracer that the environment describes; null, and a line in the log, if there can be none. */
+/** Return the tracer that the environment configures. If the configuration is unsupported, log it and return null. */
 function create(env, settings) {
-  const ofTraces = (name) => env[`OTEL_EXPORTER_OTLP_TRACES_${name}`] || env[`OTEL_EXPORTER_OTLP_${name}`] || '';
+  const exporterVariable = (name) => env[`OTEL_EXPORTER_OTLP_TRACES_${name}`] || env[`OTEL_EXPORTER_OTLP_${name}`] || '';
   const base = env.OTEL_EXPORTER_OTLP_ENDPOINT || '';
   const endpoint = env.OTEL_EXPORTER_OTLP_TRACES_ENDPOINT || `${base.replace(/\/+$/, '')}/v1/traces`;
-  if (ofTraces('PROTOCOL') === 'grpc' || !/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint)) {
+  if (exporterVariable('PROTOCOL') === 'grpc' || !/^https?:\/\//.test(endpoint) || !URL.canParse(endpoint)) {
     const message = 'span export is disabled: it requires OTLP over HTTP and an http(s) URL';
     logs.write('warning', 'wrapper', message, { endpoint });
     return null;
   }
-  const headers = { ...pairs(ofTraces('HEADERS')), 'Content-Type': 'application/json' };
+  const headers = { ...parsePairs(exporterVariable('HEADERS')), 'Content-Type': 'application/json' };
   return new Tracer(new URL(endpoint), headers, resourceOf(env, settings), samplerOf(env));
 }
 
-/** Return the sampler; what is not understood counts as not said, as the specification has it. */
+/** Return the sampler. Unrecognised values count as unset, as the specification requires. */
 function samplerOf(env) {
   const name = env.OTEL_TRACES_SAMPLER || 'parentbased_always_on';
   const base = name.replace(/^parentbased_/, '');
@@ -157,29 +157,29 @@ function samplerOf(env) {
   return { follows: base !== name, share: shares[base] ?? 1 };
 }
 
-/** Say whether a call is sampled that came with this trace and is in the trace of that id. */
-function wants({ follows, share }, trace, traceId) {
+/** Return whether to sample an invocation with this incoming trace and trace ID. */
+function shouldSample({ follows, share }, trace, traceId) {
   if (trace.traceId && follows) return (parseInt(trace.flags, 16) & 1) === 1;
   return parseInt(traceId.slice(16), 16) < share * 2 ** 64;
 }
 
 function resourceOf(env, { functionName, functionNamespace, thirdPartyId, parserId }) {
-  const known = {
+  const attributes = {
     'service.name': functionName,
     'service.version': env.K_REVISION,
     'k8s.namespace.name': functionNamespace,
     'host.name': env.HOSTNAME,
     'lambda.function': `${thirdPartyId}/${parserId}`,
-    ...pairs(env.OTEL_RESOURCE_ATTRIBUTES || ''),
+    ...parsePairs(env.OTEL_RESOURCE_ATTRIBUTES || ''),
   };
-  if (env.OTEL_SERVICE_NAME) known['service.name'] = env.OTEL_SERVICE_NAME;
-  return Object.fromEntries(Object.entries(known).filter(([, value]) => value));
+  if (env.OTEL_SERVICE_NAME) attributes['service.name'] = env.OTEL_SERVICE_NAME;
+  return Object.fromEntries(Object.entries(attributes).filter(([, value]) => value));
 }
 
 /** Return `a=1,b=2` as an object; values are percent-encoded. */
-function pairs(text) {
-  const found = text.split(',').map((part) => /^\s*([^=]+?)\s*=\s*(.*?)\s*$/.exec(part));
-  return Object.fromEntries(found.filter(Boolean).map(([, name, value]) => [name, unquote(value)]));
+function parsePairs(text) {
+  const matches = text.split(',').map((part) => /^\s*([^=]+?)\s*=\s*(.*?)\s*$/.exec(part));
+  return Object.fromEntries(matches.filter(Boolean).map(([, name, value]) => [name, unquote(value)]));
 }
 
 function unquote(value) {
@@ -190,63 +190,63 @@ function unquote(value) {
   }
 }
 
-function described({ event, correlationId, invocationId, coldStart }) {
+function spanAttributes({ event, correlationId, invocationId, coldStart }) {
   return {
-    'ce.type': beginning(event.type),
-    'ce.source': beginning(event.source),
-    'ce.id': beginning(event.id),
-    'correlation.id': beginning(correlationId),
+    'ce.type': truncate(event.type),
+    'ce.source': truncate(event.source),
+    'ce.id': truncate(event.id),
+    'correlation.id': truncate(correlationId),
     'faas.trigger': event.source === DIRECT_SOURCE ? 'http' : 'pubsub',
-    'faas.invocation_id': beginning(invocationId),
+    'faas.invocation_id': truncate(invocationId),
     'faas.coldstart': coldStart,
   };
 }
 
-/** Return so much of a text, without half characters, which a collector would refuse the whole batch for. */
-function beginning(text, length = MAX_CHARACTERS) {
-  // By way of a buffer, because a slice would keep the whole text in memory.
+/** Truncate a string without leaving a lone surrogate, for which a collector would reject the whole batch. */
+function truncate(text, length = MAX_CHARACTERS) {
+  // Copy through a buffer, because a slice would keep the whole string in memory.
   return text.length <= length ? text.toWellFormed() : Buffer.from(text.slice(0, length)).toString();
 }
 
 /**
- * Return the spans of a call in OTLP's JSON, parted by commas: ids in hex, whole numbers of 64 bits as text. `began` is
- * when the process's clock began, in milliseconds since 1970. Written as text, since other calls wait meanwhile.
+ * Return an invocation's spans as comma-separated OTLP JSON, with IDs in hex and 64-bit integers as strings.
+ * `clockOrigin` is the start of the process's clock in epoch milliseconds. The JSON is concatenated for speed.
  */
-function spansOf(call, began) {
-  const { trace, spanId: own, received, parsed, handled, answered, handlerMs, error } = call;
-  const at = (time) => `${Math.round((began + time) * 1000)}000`;
-  const span = (name, spanId, from, to, more = '', parentId = own) =>
+function spansOf(recording, clockOrigin) {
+  const { trace, spanId: rootSpanId, received, parsed, handled, responded, handlerMs, error } = recording;
+  const at = (time) => `${Math.round((clockOrigin + time) * 1000)}000`;
+  const span = (name, spanId, from, to, more = '', parentId = rootSpanId) =>
     `{"traceId":"${trace.traceId}","spanId":"${spanId}","parentSpanId":"${parentId}"` +
     `,"traceState":${logs.quoted(trace.tracestate)},"name":"${name}"` +
     `,"startTimeUnixNano":"${at(from)}","endTimeUnixNano":"${at(to)}"${more}}`;
   const status = error ? `,"status":{"code":${ERROR},"message":${logs.quoted(error.message)}}` : '';
-  const told = attributesOf(error ? { ...call.attributes, 'error.type': error.type } : call.attributes);
-  const server = `,"kind":${SERVER},"attributes":${told}${status}`;
+  const attributes = attributesOf(error ? { ...recording.attributes, 'error.type': error.type } : recording.attributes);
+  const server = `,"kind":${SERVER},"attributes":${attributes}${status}`;
   const spans = [
-    span('receive_cloudevent', own, received, answered, server, call.parentId),
+    span('receive_cloudevent', rootSpanId, received, responded, server, recording.parentId),
     span('parse_event', newId(16), received, parsed, INTERNAL),
   ];
   if (handlerMs) {
     const from = Math.max(parsed, handled - handlerMs);
     spans.push(span('handler_execution', trace.spanId, from, handled, INTERNAL + status));
   }
-  // The reply names the handler's span as its parent: without a handler it is this one.
-  spans.push(span('build_response', handlerMs ? newId(16) : trace.spanId, handled, answered, INTERNAL));
+  // The reply's parent is the handler's span ID. If the handler did not run, this span uses that ID.
+  spans.push(span('build_response', handlerMs ? newId(16) : trace.spanId, handled, responded, INTERNAL));
   return spans.join();
 }
 
 function attributesOf(values) {
-  const written = Object.entries(values).map(([key, value]) => {
+  const encoded = Object.entries(values).map(([key, value]) => {
     const typed = typeof value === 'boolean' ? `"boolValue":${value}` : `"stringValue":${logs.quoted(value)}`;
     return `{"key":${logs.quoted(key)},"value":{${typed}}}`;
   });
-  return `[${written}]`;
+  return `[${encoded}]`;
 }
 
 let digits = '';
 let used = 0;
 
-/** Return random hex digits; asking the system for each id would cost more than all else of a span. */
+/** Return random hex digits from a pool. A system call per ID would cost more than the rest of a span. */
 function newId(length) {
   if (used + length > digits.length) [digits, used] = [randomBytes(4096).toString('hex'), 0];
   used += length;

@@ -1,15 +1,16 @@
 'use strict';
-// Ends JavaScript that never lets the event loop run again.
+// Interrupts JavaScript that blocks the event loop indefinitely.
 //
-// A second thread sleeps until the deadline of the call that has to end first. If that passes and the main thread
-// has not answered for it, the main thread is in a loop: the inspector's Runtime.terminateExecution, which works
-// from a thread of the same process, throws away what it is doing, and the event loop goes on. Code that blocks
-// in a system call (execSync) is out of reach: Knative answers for it, and sends the instance no calls meanwhile.
+// A second thread sleeps until the earliest deadline. If the main thread has not responded by then, it is in a loop.
+// The thread calls the inspector's Runtime.terminateExecution, which aborts the current code and lets the event loop
+// continue. Code that blocks in a system call (execSync) cannot be interrupted. Knative then sends the timeout
+// response, and routes no requests to the instance meanwhile.
 //
-// A handler in a worker thread could be ended as well, but each call would pay two messages and two copies of its data.
+// A handler in a worker thread could also be terminated, but each invocation would cost two messages and two data
+// copies.
 //
-// Up to Node.js 22 a process that follows its callbacks (AsyncLocalStorage) aborts when one of them is gone without a
-// word. So Node.js is told of an error first, as if it had been thrown there: an `uncaughtException` INTERRUPTION.
+// Up to Node.js 22, a process that uses AsyncLocalStorage aborts when a callback is terminated silently. The watchdog
+// therefore first raises INTERRUPTION there as an `uncaughtException`.
 
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 
@@ -29,12 +30,12 @@ class Watchdog {
     this.#onInterruption = onInterruption;
   }
 
-  /** When the main thread has to have done something, on the clock of process.hrtime, in milliseconds. */
+  /** The time by which the main thread must respond, in milliseconds on the clock of process.hrtime. */
   set deadline(milliseconds) {
     this.#shared[0] = milliseconds;
   }
 
-  /** Start the thread; it holds up no exit. */
+  /** Start the thread. It does not keep the process alive. */
   start() {
     const worker = new Worker(__filename, {
       workerData: { shared: this.#shared, timeoutMs: this.#timeoutMs, graceMs: this.#graceMs },
@@ -46,8 +47,8 @@ class Watchdog {
     this.#worker = worker;
   }
 
-  /** Have the thread look at the deadline now, which is before what it expects. */
-  look() {
+  /** Make the thread check the deadline now, because it is earlier than expected. */
+  checkNow() {
     this.#worker?.postMessage('look');
   }
 }
@@ -59,7 +60,7 @@ function watch({ shared, timeoutMs, graceMs }) {
   const now = seconds * 1000 + nanoseconds / 1e6;
   const due = shared[0] + graceMs;
   if (now >= due) interrupt(() => now >= shared[0] + graceMs);
-  // A call that begins from now on has its deadline a whole timeout ahead.
+  // An invocation that starts from now on has its deadline a full timeout ahead.
   const next = now >= due ? graceMs : Math.min(due - now, timeoutMs + graceMs);
   clearTimeout(timer);
   timer = setTimeout(watch, Math.max(1, next), { shared, timeoutMs, graceMs });
@@ -67,12 +68,12 @@ function watch({ shared, timeoutMs, graceMs }) {
 
 function interrupt(isStillDue) {
   const { Session } = require('node:inspector');
-  if (!isStillDue()) return; // loading takes time, in which the main thread may have gone on to its answer
+  if (!isStillDue()) return; // the main thread may have responded while the module loaded
   const session = new Session();
   session.connectToMainThread();
   session.post('Runtime.evaluate', { expression: `process._fatalException?.('${INTERRUPTION}')` });
   session.post('Runtime.terminateExecution');
-  // Before the main thread hears of it: a process that ends with a session prints that it waits for a debugger.
+  // Disconnect first: a process that exits with an open session prints that it is waiting for a debugger.
   session.disconnect();
   parentPort.postMessage('interrupted');
 }
