@@ -1,61 +1,61 @@
-/** A build's log as it is written. Lines are text nodes: nothing in them becomes an element. */
+/** Streams a build log. Lines are added as text nodes, so they are never parsed as HTML. */
 class BuildLog extends HTMLElement {
   #source;
-  #last = 0;
-  #look = () => (document.hidden ? this.#source?.close() : this.#open());
+  #lastEventId = 0;
+  #onVisibilityChange = () => (document.hidden ? this.#source?.close() : this.#open());
 
   connectedCallback() {
-    document.addEventListener("visibilitychange", this.#look);
+    document.addEventListener("visibilitychange", this.#onVisibilityChange);
     if (!document.hidden) this.#open();
   }
 
   disconnectedCallback() {
-    document.removeEventListener("visibilitychange", this.#look);
+    document.removeEventListener("visibilitychange", this.#onVisibilityChange);
     this.#source?.close();
   }
 
-  // A browser has six connections for a host, so only a tab that is looked at holds one.
+  // Browsers allow six connections per host, so only a visible tab opens one.
   #open() {
     const lines = this.querySelector("pre");
     this.#source?.close();
     this.#source = new EventSource(this.getAttribute("src"));
-    this.#source.onopen = () => this.#say("Live");
+    this.#source.onopen = () => this.#setStatus("Live");
     this.#source.onmessage = ({ data, lastEventId }) => {
-      if (Number(lastEventId) <= this.#last) return;
-      if (this.#last === 0) {
+      if (Number(lastEventId) <= this.#lastEventId) return;
+      if (this.#lastEventId === 0) {
         lines.replaceChildren();
-        this.#say("Live");
+        this.#setStatus("Live");
       }
-      this.#last = Number(lastEventId);
+      this.#lastEventId = Number(lastEventId);
       const below = lines.scrollHeight - lines.scrollTop - lines.clientHeight;
       lines.append(`${data}\n`);
       if (below < 8) lines.scrollTop = lines.scrollHeight;
     };
-    this.#source.addEventListener("waits", ({ data }) => this.#say(JSON.parse(data).why));
+    this.#source.addEventListener("waits", ({ data }) => this.#setStatus(JSON.parse(data).why));
     this.#source.addEventListener("end", ({ data }) => {
       this.#close();
-      this.#say(`Finished: ${JSON.parse(data).status}`);
+      this.#setStatus(`Finished: ${JSON.parse(data).status}`);
       document.querySelector("live-view")?.refresh();
     });
     this.#source.addEventListener("error", ({ data }) => {
       if (data) {
         this.#close();
-        this.#say(JSON.parse(data).error);
+        this.#setStatus(JSON.parse(data).error);
       } else if (this.#source.readyState === EventSource.CLOSED) {
         this.#close();
-        this.#say("The log stream is unavailable. Reload the page.");
+        this.#setStatus("The log stream is unavailable. Reload the page.");
       } else {
-        this.#say("Connection lost. Reconnecting…");
+        this.#setStatus("Connection lost. Reconnecting…");
       }
     });
   }
 
   #close() {
     this.#source.close();
-    document.removeEventListener("visibilitychange", this.#look);
+    document.removeEventListener("visibilitychange", this.#onVisibilityChange);
   }
 
-  #say(text) {
+  #setStatus(text) {
     this.querySelector(".log-state").textContent = text;
   }
 }

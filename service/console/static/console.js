@@ -1,17 +1,17 @@
-// What every page does by itself. Without scripts everything can be read, and nothing moves.
+// Scripts for every page. Without JavaScript, pages are readable but do not update.
 
-const LONGEST_PAUSE = 60_000;
+const MAX_REFRESH_INTERVAL_MS = 60_000;
 
-/** Asks a proxy that signs people in to say so by its status, not by its page. */
-const ASKING = { headers: { Accept: "text/html, application/json" }, redirect: "manual" };
+/** Asks an authenticating proxy to respond with a status code instead of its sign-in page. */
+const FETCH_OPTIONS = { headers: { Accept: "text/html, application/json" }, redirect: "manual" };
 
-/** Whether such a proxy has answered: each answer of the service itself has an id. */
-const isOfProxy = (answer) =>
-  answer.type === "opaqueredirect" || (answer.status < 500 && !answer.headers.has("x-correlation-id"));
+/** Whether the response came from such a proxy. Every response from the control plane has a correlation ID. */
+const isProxyResponse = (response) =>
+  response.type === "opaqueredirect" || (response.status < 500 && !response.headers.has("x-correlation-id"));
 
 const time = () => `${new Date().toISOString().slice(11, 19)} UTC`;
 
-/** Make an element like another one, in place: focus, selection and scrolling stay where they are. */
+/** Update an element in place to match another, preserving focus, selection and scroll position. */
 function morph(old, next) {
   if (old.nodeType !== next.nodeType || old.nodeName !== next.nodeName) {
     old.replaceWith(next);
@@ -22,7 +22,7 @@ function morph(old, next) {
     return;
   }
   for (const { name } of [...old.attributes]) {
-    // What somebody has unfolded stays so.
+    // Keep expanded <details> elements open.
     if (!next.hasAttribute(name) && !(name === "open" && old.nodeName === "DETAILS")) old.removeAttribute(name);
   }
   for (const { name, value } of next.attributes) {
@@ -32,107 +32,107 @@ function morph(old, next) {
 }
 
 function morphChildren(old, next) {
-  const known = new Map([...old.children].filter((one) => one.id).map((one) => [one.id, one]));
-  const wanted = new Set([...next.children].map((one) => one.id));
-  for (const [id, one] of known) if (!wanted.has(id)) one.remove();
+  const oldById = new Map([...old.children].filter((element) => element.id).map((element) => [element.id, element]));
+  const nextIds = new Set([...next.children].map((element) => element.id));
+  for (const [id, element] of oldById) if (!nextIds.has(id)) element.remove();
   let at = old.firstChild;
   for (const child of [...next.childNodes]) {
-    const same = child.id ? known.get(child.id) : undefined;
-    known.delete(child.id);
-    while (same && at && at !== same && !at.id) {
-      const gone = at;
+    const match = child.id ? oldById.get(child.id) : undefined;
+    oldById.delete(child.id);
+    while (match && at && at !== match && !at.id) {
+      const stale = at;
       at = at.nextSibling;
-      gone.remove();
+      stale.remove();
     }
-    if (same && at !== same) old.insertBefore(same, at);
-    const here = same ?? (at && !at.id && !child.id ? at : null);
-    if (here) {
-      at = here.nextSibling;
-      morph(here, child);
+    if (match && at !== match) old.insertBefore(match, at);
+    const reusable = match ?? (at && !at.id && !child.id ? at : null);
+    if (reusable) {
+      at = reusable.nextSibling;
+      morph(reusable, child);
     } else {
       old.insertBefore(child, at);
     }
   }
   while (at) {
-    const gone = at;
+    const stale = at;
     at = at.nextSibling;
-    gone.remove();
+    stale.remove();
   }
 }
 
-/** A part of a page that is asked for again: every so many seconds while somebody looks, or by `refresh`. */
+/** A page section that refreshes periodically while the tab is visible, or when `refresh` is called. */
 class LiveView extends HTMLElement {
   #timer;
-  #asking = false;
+  #refreshing = false;
   #failures = 0;
-  #over = false;
-  #last = time();
-  #look = () => (document.hidden ? clearTimeout(this.#timer) : this.refresh());
+  #sessionExpired = false;
+  #updatedAt = time();
+  #onVisibilityChange = () => (document.hidden ? clearTimeout(this.#timer) : this.refresh());
 
   connectedCallback() {
-    this.#say(`Updated ${this.#last}`);
-    if (!this.#every) return;
-    document.addEventListener("visibilitychange", this.#look);
-    this.#wait();
+    this.#setStatus(`Updated ${this.#updatedAt}`);
+    if (!this.#intervalMs) return;
+    document.addEventListener("visibilitychange", this.#onVisibilityChange);
+    this.#scheduleRefresh();
   }
 
   disconnectedCallback() {
-    document.removeEventListener("visibilitychange", this.#look);
+    document.removeEventListener("visibilitychange", this.#onVisibilityChange);
     clearTimeout(this.#timer);
   }
 
   async refresh() {
-    if (this.#asking || this.#over) return;
-    this.#asking = true;
+    if (this.#refreshing || this.#sessionExpired) return;
+    this.#refreshing = true;
     clearTimeout(this.#timer);
     try {
-      const answer = await fetch(location.href, { ...ASKING, signal: AbortSignal.timeout(30_000) });
-      if (answer.status === 401 || isOfProxy(answer)) return this.#end();
-      if (!answer.ok) throw new Error(String(answer.status));
-      const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+      const response = await fetch(location.href, { ...FETCH_OPTIONS, signal: AbortSignal.timeout(30_000) });
+      if (response.status === 401 || isProxyResponse(response)) return this.#showSessionExpired();
+      if (!response.ok) throw new Error(String(response.status));
+      const page = new DOMParser().parseFromString(await response.text(), "text/html");
       document.title = page.title;
       const next = page.getElementById(this.id);
       if (next) morphChildren(this, document.adoptNode(next));
       this.#failures = 0;
-      this.#last = time();
+      this.#updatedAt = time();
       this.classList.remove("old");
-      this.#say(`Updated ${this.#last}`);
+      this.#setStatus(`Updated ${this.#updatedAt}`);
     } catch {
       this.#failures += 1;
       this.classList.add("old");
-      this.#say(`The control plane is not responding. Updated ${this.#last}`, true);
+      this.#setStatus(`The control plane is not responding. Updated ${this.#updatedAt}`, true);
     } finally {
-      this.#asking = false;
+      this.#refreshing = false;
     }
-    this.#wait();
+    this.#scheduleRefresh();
   }
 
-  get #every() {
+  get #intervalMs() {
     return 1000 * Number(this.getAttribute("every"));
   }
 
-  #wait() {
+  #scheduleRefresh() {
     clearTimeout(this.#timer);
-    if (!this.#every || this.#over || document.hidden) return;
-    this.#timer = setTimeout(() => this.refresh(), Math.min(LONGEST_PAUSE, this.#every * 2 ** this.#failures));
+    if (!this.#intervalMs || this.#sessionExpired || document.hidden) return;
+    this.#timer = setTimeout(() => this.refresh(), Math.min(MAX_REFRESH_INTERVAL_MS, this.#intervalMs * 2 ** this.#failures));
   }
 
-  #end() {
-    this.#over = true;
+  #showSessionExpired() {
+    this.#sessionExpired = true;
     this.classList.add("old");
-    this.#say(`Your session has expired. Updated ${this.#last}. `, true);
+    this.#setStatus(`Your session has expired. Updated ${this.#updatedAt}. `, true);
     const link = document.createElement("a");
     link.href = location.href;
     link.textContent = "Sign in";
     document.getElementById("seen")?.append(link);
   }
 
-  #say(text, aloud = false) {
-    const place = document.getElementById("seen");
-    if (!place) return;
-    place.classList.toggle("problem", aloud);
-    place.setAttribute("aria-live", aloud ? "polite" : "off");
-    if (place.textContent !== text) place.textContent = text;
+  #setStatus(text, isProblem = false) {
+    const status = document.getElementById("seen");
+    if (!status) return;
+    status.classList.toggle("problem", isProblem);
+    status.setAttribute("aria-live", isProblem ? "polite" : "off");
+    if (status.textContent !== text) status.textContent = text;
   }
 }
 
@@ -154,33 +154,33 @@ class CopyText extends HTMLElement {
 }
 
 /**
- * Ask for the proxy's session before a form is sent. If that is over the proxy answers by a redirect to another
- * site, which browsers refuse for forms of this page (form-action) without a word.
+ * Check the proxy's session before submitting a form. If it has expired, the proxy redirects to another site, which
+ * browsers silently block for this page's forms (form-action).
  */
-const asked = new Map();
+const pendingForms = new Map();
 document.addEventListener("submit", async (event) => {
   const form = event.target;
-  if (form.method !== "post" || form.action.endsWith("/sign-in") || asked.get(form) === "sent") return;
+  if (form.method !== "post" || form.action.endsWith("/sign-in") || pendingForms.get(form) === "sent") return;
   event.preventDefault();
-  if (asked.has(form)) return;
-  asked.set(form, "asking");
-  let isOver = false;
+  if (pendingForms.has(form)) return;
+  pendingForms.set(form, "asking");
+  let isExpired = false;
   try {
-    // This file is there at once. The page may take seconds to make, or be the answer to another form.
-    const asking = { ...ASKING, method: "HEAD", cache: "no-store", signal: AbortSignal.timeout(5_000) };
-    isOver = isOfProxy(await fetch(import.meta.url, asking));
+    // Request this file, which is fast. The page may take seconds to render, or be the response to another form.
+    const options = { ...FETCH_OPTIONS, method: "HEAD", cache: "no-store", signal: AbortSignal.timeout(5_000) };
+    isExpired = isProxyResponse(await fetch(import.meta.url, options));
   } catch {
-    // The form itself will show what is wrong.
+    // Submitting the form will show the error.
   }
-  if (!isOver) {
-    asked.set(form, "sent");
+  if (!isExpired) {
+    pendingForms.set(form, "sent");
     form.requestSubmit(event.submitter);
   }
-  asked.delete(form);
-  if (isOver) tellToSignIn(form);
+  pendingForms.delete(form);
+  if (isExpired) showSignInNotice(form);
 });
 
-function tellToSignIn(form) {
+function showSignInNotice(form) {
   const link = document.createElement("a");
   link.href = "/console";
   link.target = "_blank";
@@ -192,19 +192,19 @@ function tellToSignIn(form) {
   form.prepend(notice);
 }
 
-/** `/` leads to the search of this page, or of all functions; Ctrl-K and ⌘K always to that of all functions. */
+/** `/` focuses this page's search, or else the function search. Ctrl-K and ⌘K always focus the function search. */
 document.addEventListener("keydown", (event) => {
-  const withKey = event.ctrlKey || event.metaKey;
-  const isSlash = event.key === "/" && !withKey && !event.target.matches("input, textarea, select");
-  if (!(isSlash || (withKey && event.key === "k")) || !document.querySelector(".top nav")) return;
+  const hasModifier = event.ctrlKey || event.metaKey;
+  const isSlash = event.key === "/" && !hasModifier && !event.target.matches("input, textarea, select");
+  if (!(isSlash || (hasModifier && event.key === "k")) || !document.querySelector(".top nav")) return;
   event.preventDefault();
   const search = document.querySelector(isSlash ? "input[type=search]" : "#search");
   if (search) search.focus();
   else location.assign("/console#search");
 });
 
-/** A link with a ticket signs in by itself, and leaves the history without it. */
-function redeem() {
+/** Sign in with the ticket in the URL fragment, and remove the ticket from the browser history. */
+function redeemTicket() {
   const ticket = new URLSearchParams(location.hash.slice(1)).get("ticket");
   if (!ticket) return;
   const next = location.pathname + location.search;
@@ -216,8 +216,8 @@ function redeem() {
   document.body.append(form);
   form.submit();
 }
-addEventListener("hashchange", redeem);
-redeem();
+addEventListener("hashchange", redeemTicket);
+redeemTicket();
 
 customElements.define("live-view", LiveView);
 customElements.define("copy-text", CopyText);

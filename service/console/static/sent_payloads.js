@@ -1,8 +1,8 @@
-/** Offers the payloads that a function was called with before; they are kept for as long as the tab is there. */
+/** Offers the payloads of earlier invocations. They are stored until the tab is closed. */
 class SentPayloads extends HTMLElement {
   connectedCallback() {
     const form = this.closest("form");
-    form.addEventListener("submit", () => this.#keep(form.elements.payload.value));
+    form.addEventListener("submit", () => this.#save(form.elements.payload.value));
     const sent = this.#sent.filter((text) => text !== form.elements.payload.value);
     if (!sent.length) return;
     this.append("Recent payloads: ");
@@ -12,7 +12,7 @@ class SentPayloads extends HTMLElement {
       button.className = "quiet";
       button.textContent = text;
       button.addEventListener("click", () => {
-        this.#keep(form.elements.payload.value);
+        this.#save(form.elements.payload.value);
         form.elements.payload.value = text;
         form.elements.payload.focus();
       });
@@ -28,13 +28,13 @@ class SentPayloads extends HTMLElement {
     return JSON.parse(sessionStorage.getItem(this.#key) ?? "[]");
   }
 
-  #keep(text) {
+  #save(text) {
     if (!text.trim()) return;
-    const kept = [text, ...this.#sent.filter((one) => one !== text)].slice(0, 5);
+    const payloads = [text, ...this.#sent.filter((payload) => payload !== text)].slice(0, 5);
     try {
-      sessionStorage.setItem(this.#key, JSON.stringify(kept));
+      sessionStorage.setItem(this.#key, JSON.stringify(payloads));
     } catch {
-      // A payload that the browser has no room for can still be sent.
+      // A payload that exceeds the storage quota can still be sent.
     }
   }
 }
