@@ -121,7 +121,7 @@ def test_public_address_closed_until_fix_passes_probe(site, before, status, open
 def test_failed_stable_revision_does_not_block_deployment(site):
     site.run(STEPS)
     site.deploy_fix(STEPS)
-    site.automation.apply(site.function, ServiceLost())
+    site.automation.process_observation(site.function, ServiceLost())
     site.record(rollout=replace(site.recorded.rollout, failure="exit code 1"))
     site.complete(site.build(STEPS, b"3"))
     assert (site.recorded.applied.number, site.traffic) == (3, {"latest": 100})

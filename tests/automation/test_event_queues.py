@@ -106,18 +106,18 @@ OTHERS = ({"dry_run": True}, {"plan_id": "p"}, {"source": "x"}, {"sender": Sende
 )
 async def test_queued_event_order_and_results(events, handled, answers, queues):
     """`c<a` means that c supersedes a."""
-    assert await queues.told(await queues.put(delete("first"), *events)) == f"done {answers}"
+    assert await queues.drain(await queues.put(delete("first"), *events)) == f"done {answers}"
     assert " ".join(queues.handled) == f"first {handled}"
 
 
 async def test_failed_batch_blocks_only_its_function(queues):
     fails, newer, other = batch(AWAY, B, for_function("another", C))
-    assert await queues.told(await queues.put(fails, A, newer, other)) == f"{DOWN} done OutOfTurn done"
+    assert await queues.drain(await queues.put(fails, A, newer, other)) == f"{DOWN} done OutOfTurn done"
 
 
 async def test_superseded_build_references_successor(queues):
     answers = await queues.put(delete("first"), *(start(id, context_id=f"ctx-{id}") for id in "abc"))
-    await queues.told(answers)
+    await queues.drain(answers)
     assert answers[1].result().fields == {"event_id": "a", "superseded_by": "c"}
     assert sorted(queues.contexts["c"]) == ["ctx-a", "ctx-b", "ctx-c"]
 
@@ -130,7 +130,7 @@ async def test_superseded_build_references_successor(queues):
 )
 async def test_same_id_with_different_content_is_not_duplicate(other, queues):
     answers = await queues.put(A, running=1) + await queues.put(other, other)
-    assert (await queues.told(answers), queues.handled) == ("done done again", ["a", "a"])
+    assert (await queues.drain(answers), queues.handled) == ("done done again", ["a", "a"])
 
 
 async def test_saturated_tenant_does_not_block_others(queues):
@@ -140,7 +140,7 @@ async def test_saturated_tenant_does_not_block_others(queues):
         await queues.submit(A)
     quiet = await queues.put(for_function("p", A, "tp2"), running=1)
     assert (error.value.retry_after, queues.stats.active, queues.stats.queue_depth) == (5, 5, 6)
-    assert await queues.told(loud + quiet) == " ".join(["done"] * 11)
+    assert await queues.drain(loud + quiet) == " ".join(["done"] * 11)
     assert (queues.stats.active, queues.stats.queue_depth, (await queues.submit(A)).status) == (0, 0, "done")
 
 
@@ -149,13 +149,13 @@ async def test_duplicates_have_separate_limit(queues):
     with expect_error("100 repeated events of tp1 are queued", Saturated):
         await queues.submit(A)
     answers += await queues.put(*functions(9))
-    assert (await queues.told(answers)).split() == ["done", *["again"] * 100, *["done"] * 9]
+    assert (await queues.drain(answers)).split() == ["done", *["again"] * 100, *["done"] * 9]
 
 
 async def test_caches_only_recorded_duplicates(queues, monkeypatch):
     """The cache expires. It also serves a full queue, because senders then retry whole batches."""
     for event in (AWAY, AWAY, A, A):
-        await queues.told(await queues.put(event))
+        await queues.drain(await queues.put(event))
     later, recorded = [], delete("recorded")
     with monkeypatch.context() as time:
         time.setattr(asyncio.get_running_loop(), "call_later", lambda _, *call: later.append(call))
@@ -164,7 +164,7 @@ async def test_caches_only_recorded_duplicates(queues, monkeypatch):
     queues.gate.clear()
     full = await queues.put(*functions(10))
     assert await queues.submit(redelivered(recorded)) == first
-    await queues.told(full)
+    await queues.drain(full)
     ((forget, *arguments),) = later
     forget(*arguments)
     await queues.submit(recorded)
@@ -178,12 +178,12 @@ async def test_handles_event_after_sender_disconnects(gone, told, queues):
         answers[index].cancel()
     await asyncio.wait([answers[index] for index in gone])
     assert (queues.stats.active, queues.stats.queue_depth) == (1, 0)
-    assert await queues.told(answers + await queues.put(delete("b"))) == f"{told} done"
+    assert await queues.drain(answers + await queues.put(delete("b"))) == f"{told} done"
     assert queues.handled == ["a", "b"]
 
 
 async def test_idle_functions_use_no_memory(queues):
-    await queues.told(await queues.put(*functions(5), A, B))
+    await queues.drain(await queues.put(*functions(5), A, B))
     await asyncio.sleep(0)
     assert [name for name, one in vars(queues).items() if isinstance(one, dict | set) and one] == ["contexts"]
 

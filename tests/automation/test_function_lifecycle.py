@@ -78,12 +78,12 @@ async def test_notices_and_rejected_events_create_no_stack(world):
     world.store.objects.clear()
     with pytest.raises(SourceNotFound):
         await world.send(world.build_start())
-    assert list(world.engine.listed()) == []
+    assert list(world.engine.list_stacks()) == []
 
 
 def test_redelivery_finishes_partial_deletion(world):
     world.roll_out()
-    world.cluster.refuse("delete", "Service")
+    world.cluster.reject("delete", "Service")
     event, world.store.remove_context = world.delete(), raise_unavailable
     for error, is_left in ((DeployFailed, True), (DependencyUnavailable, False)):
         with pytest.raises(error):
@@ -128,7 +128,10 @@ def test_trigger_applies_only_to_matching_stack_version(world):
     version = world.engine.outputs(STACK).version
     for expected_version, is_applied in (("an earlier one", False), (version, True)):
         assert (
-            world.automation.apply(world.function, DriftHeal(renew=True), version=expected_version) is False
+            world.automation.process_observation(
+                world.function, DriftHeal(renew=True), version=expected_version
+            )
+            is False
         )
         assert (world.engine.outputs(STACK).version != version) == is_applied
 
@@ -171,7 +174,7 @@ def test_image_deployment_stays_within_complexity_budget(world):
     event = world.function_deploy(image=f"{OURS}:built")
     sys.setprofile(note)
     try:
-        world.automation.carry_out(event)
+        world.automation.process_event(event)
     finally:
         sys.setprofile(None)
     assert len(files) <= 70, sorted(files)

@@ -101,7 +101,7 @@ def test_address_closes_before_other_changes(withdraw, protected):
 
 @cases(**WITHDRAWALS)
 def test_nothing_changes_if_address_cannot_close(withdraw, protected):
-    protected.cluster.refuse("delete", "DomainMapping")
+    protected.cluster.reject("delete", "DomainMapping")
     for _ in range(2):
         with pytest.raises(DeployFailed):
             withdraw(protected)
@@ -110,7 +110,7 @@ def test_nothing_changes_if_address_cannot_close(withdraw, protected):
 
 
 def test_failed_update_leaves_address_closed(protected):
-    protected.cluster.refuse("update", "Service")
+    protected.cluster.reject("update", "Service")
     with pytest.raises(DeployFailed):
         protected.configure(PRIVATE)
     protected.cluster.refusals.clear()
@@ -254,7 +254,9 @@ def test_address_stays_closed_without_probe_response(site):
 
     site.functions.probe = unreachable
     site.specify(image=IMAGE, configuration=TOKEN_A)
-    site.automation.apply(site.function, RolloutObserved(number=1, ready=True, revision="lambda-00001"))
+    site.automation.process_observation(
+        site.function, RolloutObserved(number=1, ready=True, revision="lambda-00001")
+    )
     assert (site.is_open, site.describe()["phase"]) == (False, "updating")
 
 
@@ -314,8 +316,8 @@ def test_legacy_public_image_is_probed_after_upgrade(plain, event, stays, site):
     site.settle()
     site.record(probed=None)
     respond(site, plain, event)
-    site.cleanup.round()
-    assert site.parts.rollouts.doubted == {site.function}
+    site.cleanup.run_once()
+    assert site.parts.rollouts.needs_recheck == {site.function}
     site.ready()
     assert site.is_open is stays
     assert isinstance(site.recorded.rollout, Rollout) is not stays

@@ -21,7 +21,7 @@ RUNNING = ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
 
 def reconcile(world):
     """Run the two passes that trigger a stack update and return the number of updated stacks."""
-    reconciler = Reconciler(world.parts, world.automation.apply)
+    reconciler = Reconciler(world.parts, world.automation.process_observation)
     assert reconciler.run_once() == 0, "a sender that retries goes first"
     return reconciler.run_once()
 
@@ -70,7 +70,7 @@ def test_deletes_object_from_interrupted_update(running):
 
 
 def test_reverts_change_when_later_object_is_rejected(running):
-    running.cluster.refuse("create", "PingSource")
+    running.cluster.reject("create", "PingSource")
     with pytest.raises(DeployFailed, match="cannot create PingSource"):
         running.specify(image=OTHER_IMAGE, configuration=SCHEDULED)
     assert running.container()["image"] == OTHER_IMAGE
@@ -117,7 +117,9 @@ def test_canary_without_service_is_not_ready(running):
     running.cluster.objects = {
         key: one for key, one in running.cluster.objects.items() if key[0] != "Service"
     }
-    running.automation.apply(running.function, RolloutObserved(number=2, ready=True, revision="lambda-00002"))
+    running.automation.process_observation(
+        running.function, RolloutObserved(number=2, ready=True, revision="lambda-00002")
+    )
     assert running.recorded.deployment.ready_at is None
 
 
@@ -126,7 +128,7 @@ def test_ignores_status_of_unrecorded_revision(running):
     running.services.service = lambda function: {"metadata": {"uid": "1", "generation": 3}}
     for generation, is_recorded in ((2, False), (3, True)):
         seen = RolloutObserved(number=2, ready=True, revision="lambda-00003", spec_version=f"1/{generation}")
-        assert running.automation.apply(running.function, seen) is is_recorded
+        assert running.automation.process_observation(running.function, seen) is is_recorded
 
 
 def test_deletion_keeps_context_of_other_replica(running):
@@ -137,10 +139,10 @@ def test_deletion_keeps_context_of_other_replica(running):
 
 
 def test_failed_recovery_is_retried_and_logged(running, caplog):
-    running.cluster.refuse("delete", "Trigger")
+    running.cluster.reject("delete", "Trigger")
     with pytest.raises(DeployFailed):
         running.do(running.delete())
-    reconciler = Reconciler(running.parts, running.automation.apply)
+    reconciler = Reconciler(running.parts, running.automation.process_observation)
     for _ in range(4):
         reconciler.run_once()
     reasons = [one.kl_error for one in caplog.records if one.message == "failed to reconcile a function"]
@@ -151,7 +153,7 @@ def test_failed_recovery_is_retried_and_logged(running, caplog):
 
 
 def test_reads_only_changed_stacks(running):
-    reconciler = Reconciler(running.parts, running.automation.apply)
+    reconciler = Reconciler(running.parts, running.automation.process_observation)
     reconciler.run_once()
     running.specify(image=IMAGE, function=FunctionId("tp1", "p2"))
     running.engine.outputs = reads = Mock(wraps=running.engine.outputs)
@@ -196,7 +198,7 @@ def test_record_removal_blocks_concurrent_deployment(running, pauses):
     running.do(running.delete())
     running.clock.forward(hours=25)
     other, backend = running.replica(), running.engine._storage.backend
-    other.engine._turns = type(running.engine._turns)()  # another process
+    other.engine._stack_mutexes = type(running.engine._stack_mutexes)()  # another process
     delete, statuses = backend.delete, []
 
     def deploy_first(key):
@@ -207,4 +209,4 @@ def test_record_removal_blocks_concurrent_deployment(running, pauses):
         delete(key)
 
     backend.delete = deploy_first
-    assert (running.cleanup.round(), statuses) == (1, [409])
+    assert (running.cleanup.run_once(), statuses) == (1, [409])

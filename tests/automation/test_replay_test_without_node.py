@@ -13,12 +13,12 @@ async def test_status_shows_scheduling_reason_and_offers_retry(make_world):
     world.specify(image="registry.test/other:1")
     world.ready()
     world.specify(image="registry.test/other:2", tries=True)
-    world.automation.job_runs.obstacle = lambda job: WHY if job.startswith("trial-") else ""
+    world.automation.job_runs.pending_reason = lambda job: WHY if job.startswith("trial-") else ""
     world.clock.forward(seconds=6)
     assert status_of(world.describe()).first(Reason.TRYING).cause == WHY
 
     ended = TrialEnded(id=world.recorded.trial.id, verdict=Verdict(failure=NOT_RUN_PREFIX + WHY))
-    world.automation.apply(world.function, ended)
+    world.automation.process_observation(world.function, ended)
     assert status_of(world.describe()).first(Reason.TRIED).remedies[0].command == "deploy --try"
     assert world.specify(image="registry.test/other:2", tries=True).status == "held"
     assert world.recorded.trial.is_running

@@ -55,7 +55,9 @@ def test_restart_during_canary_keeps_traffic_split(running):
     running.ready()
     restart(running)
     assert (running.container()["image"], traffic(running)) == (IMAGE, {"lambda-00001": 100, "latest": 0})
-    running.automation.apply(running.function, RolloutObserved(number=1, ready=True, revision="restarted"))
+    running.automation.process_observation(
+        running.function, RolloutObserved(number=1, ready=True, revision="restarted")
+    )
     assert (running.container()["image"], traffic(running)) == (OTHER_IMAGE, {"restarted": 90, "latest": 10})
     running.ready()
     described = running.describe()

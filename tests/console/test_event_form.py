@@ -107,7 +107,7 @@ def test_problems_map_to_fields():
         "nothing is there",
     ]
 
-    assert form_of().places(problems) == {
+    assert form_of().group_errors(problems) == {
         ".spec.schedules": problems[:1],
         ".spec.source": problems[1:2],
         ".spec.scaling": problems[2:3],
@@ -115,7 +115,7 @@ def test_problems_map_to_fields():
         "": problems[4:],
     }
     form = form_of(f"{TYPE_PREFIX}command.build.start")
-    assert list(form.places(["force_rebuild: missing"])) == [".forceRebuild"]
+    assert list(form.group_errors(["force_rebuild: missing"])) == [".forceRebuild"]
 
 
 def test_alias_fields_are_spare():

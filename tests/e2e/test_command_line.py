@@ -35,7 +35,7 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
         in stderr
     )
     assert "receives all traffic" in (await kn("promote first")).out
-    await kn.sees("Howdy", GREET)
+    await kn.wait_for_output("Howdy", GREET)
     await kn("plan first --expect-no-changes")
 
     assert (await kn("diff first")).out == containing("Howdy…MODE")

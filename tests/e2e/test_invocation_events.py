@@ -32,7 +32,7 @@ async def post(http, url, event, **headers):
 
 async def wait_for_response(recorder, matches):
     """Return the first response event that matches."""
-    pending = recorder.first(
+    pending = recorder.wait_for(
         lambda seen: seen.type.startswith("io.knative.lambda.response.") and matches(seen.data)
     )
     return (await asyncio.wait_for(pending, 60)).data

@@ -43,14 +43,14 @@ async def test_deploy_update_and_delete(parser, client, http, session):
     first = parser.write(HELLO).deployment({"name": "Ada"})
     await first.deploy()
     await first.call()
-    assert first.answer == {"hello": "Ada"}
+    assert first.result == {"hello": "Ada"}
 
     await client.put_code(parser.write(HELLO.replace("hello", "superseded")).folder, parser.id)
     _, superseded = await post(http, session, "build.start", parser.id)
     newer = parser.write(HELLO.replace("hello", "goodbye")).deployment({"name": "Ada"})
     await newer.deploy()
     await newer.call()
-    assert newer.answer == {"goodbye": "Ada"}
+    assert newer.result == {"goodbye": "Ada"}
     assert superseded["job_name"] not in [
         job["metadata"]["name"] for job in await objects(client, JOBS, parser.id)
     ]
@@ -154,7 +154,7 @@ async def test_kubectl_sees_the_function(function, session):
 async def test_broker_receives_lifecycle_events(function, recorder):
     for end in ("build.started", "function.created", "build.completed", "service.created"):
         seen = await asyncio.wait_for(
-            recorder.first(
+            recorder.wait_for(
                 lambda seen, end=end: (
                     seen.type == f"io.knative.lambda.lifecycle.{end}" and seen.data.get("name") == function.id
                 )

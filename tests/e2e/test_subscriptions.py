@@ -36,7 +36,7 @@ async def test_event_fans_out_and_response_chains(tmp_path, client, recorder, ht
         return parser.id
 
     async def response_to(kind, order):
-        pending = recorder.first(
+        pending = recorder.wait_for(
             lambda seen: (
                 seen.type == "io.knative.lambda.response.success"
                 and seen.data["functionName"] == f"lambda-{TENANT}-{reporter}"
@@ -76,7 +76,7 @@ async def test_event_fans_out_and_response_chains(tmp_path, client, recorder, ht
     assert last.data["result"]["body"] == {"got": "invoice.made", "from": source, "order": "18"}
 
     sent = await kn("""send order.paid '{"order": 19}' --source shop --subject 19""")
-    await kn.sees(
+    await kn.wait_for_output(
         f"{reporter}…told of order.paid…told of invoice.made", sent.err.partition("next: kn-lambda ")[2]
     )
 

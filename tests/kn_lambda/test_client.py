@@ -33,7 +33,7 @@ REJECTION = {"error": "no", "details": ["because", "no"], "correlation_id": "c-1
 REQUEST_KINDS = {
     "get": (lambda service: service.get("/functions") == {"status": "done"}, DONE),
     "event": (lambda service: service.send(build_event("t", {})).json() == {"status": "done"}, DONE),
-    "stream": (lambda service: [name for name, *_ in service.lines("/logs")] == ["end"], END),
+    "stream": (lambda service: [name for name, *_ in service.stream_events("/logs")] == ["end"], END),
 }
 """For each kind of request: a check that it completes, and its successful response."""
 
@@ -139,7 +139,7 @@ def test_reads_upload_rejection_on_broken_connection(here):
 
 def test_stream_resumes_from_last_event(server, service):
     server.answers = [(200, {}, b"id: 1\ndata: one\n\nid: 2\ndata: two\n\n"), stream(message="three", end={})]
-    assert [data for _, data, _ in service.lines("/logs")] == ["one", "two", "three", "{}"]
+    assert [data for _, data, _ in service.stream_events("/logs")] == ["one", "two", "three", "{}"]
     assert server.seen[1].headers["Last-Event-ID"] == "2"
 
 

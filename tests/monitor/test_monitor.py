@@ -99,7 +99,7 @@ def world(tmp_path, monkeypatch, capsys):
 def test_success_event_is_complete_with_stable_id(world):
     trace = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
     world.api.log = b"INFO[0003] Using caching version of cmd: RUN a\n" * 2 + b"No cached layer found for cmd"
-    assert world.told(BUILT) == world.told(TRACEPARENT=trace, TRACESTATE="a=1")
+    assert world.reported_data(BUILT) == world.reported_data(TRACEPARENT=trace, TRACESTATE="a=1")
 
     first, event = world.broker.requests
     assert (event.path, event.headers["content-type"]) == ("/namespace/broker", "application/json")
@@ -137,7 +137,7 @@ def test_success_event_is_complete_with_stable_id(world):
 
 @cases("", "sha256:short", f"pushed {DIGEST}", DIGEST.upper())
 def test_success_omits_invalid_digest(message, world):
-    data = world.told(pod(terminated=terminated_state(0, message=message)))
+    data = world.reported_data(pod(terminated=terminated_state(0, message=message)))
     assert (data["status"], "image_digest" in data) == ("success", False)
 
 
@@ -147,7 +147,7 @@ def test_success_omits_invalid_digest(message, world):
 )
 def test_failure_event_has_reason_message_and_log(line, reason, retryable, world):
     world.api.log = f"\x1b[36mINFO\x1b[0m[0001] RUN a\n{line}\n".encode()
-    data, message = world.told(FAILED), f"the build failed with exit code 2: {line}"
+    data, message = world.reported_data(FAILED), f"the build failed with exit code 2: {line}"
 
     assert world.broker.requests[0].headers["ce-type"] == "network.notifi.lambda.build.failed"
     assert data.items() >= {"status": "failed", "reason": reason, "message": message, "exit_code": 2}.items()
@@ -168,7 +168,7 @@ def test_failure_event_has_reason_message_and_log(line, reason, retryable, world
 )
 def test_reports_failure_without_log(steps, variables, told, world):
     world.api.log = None
-    data = world.told(*steps, **variables)
+    data = world.reported_data(*steps, **variables)
     assert (data["reason"], data["error"]["code"], data["exit_code"], data["log_tail"]) == (*told, "")
 
 
@@ -190,7 +190,7 @@ def test_polls_through_errors_and_token_rotation(world):
         (world.folder / "token").write_text("secret-2")
 
     times = []
-    assert world.told(500, 503, 403, 429, renew, *[lambda: times.append(world.now)] * 20, BUILT)
+    assert world.reported_data(500, 503, 403, 429, renew, *[lambda: times.append(world.now)] * 20, BUILT)
     assert max(later - earlier for earlier, later in itertools.pairwise(times)) < 0.5
 
 
@@ -198,7 +198,7 @@ def test_trusts_only_mounted_ca(world):
     trusted, other = Certificate(world.folder, "localhost"), Certificate(world.folder, "other")
     world.api.close()
     world.api = ApiServer(trusted.server())
-    assert world.told(BUILT, KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(trusted.file))
+    assert world.reported_data(BUILT, KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(trusted.file))
 
     world.meanwhile = lambda: signal.raise_signal(SIGTERM)
     assert world.run(KUBERNETES_API_URL=world.api.url, KUBE_CA_FILE=str(other.file)) == 1
@@ -210,18 +210,20 @@ def test_trusts_only_mounted_ca(world):
 def test_reports_push_before_pod_status(world):
     file = world.folder / "images"
     file.write_text(PUSHED.replace(IMAGE, "registry.example/cache:1"))
-    data = world.told(None, None, lambda: file.write_text(PUSHED), 500, 500, PUSHED_IMAGES_FILE=str(file))
+    data = world.reported_data(
+        None, None, lambda: file.write_text(PUSHED), 500, 500, PUSHED_IMAGES_FILE=str(file)
+    )
 
     assert data["image_digest"] == DIGEST
     assert data["started_at"] == "2026-01-02T03:04:05.000Z"
     assert world.api.steps == []
-    assert world.told(None, FAILED, PUSHED_IMAGES_FILE=str(file))["status"] == "failed"
+    assert world.reported_data(None, FAILED, PUSHED_IMAGES_FILE=str(file))["status"] == "failed"
 
 
 def test_retries_event_until_accepted(world):
     slower = Response(429, headers={"Retry-After": "9"})
     world.broker.failures = [Response(503), slower, Response(404), Response(400, "no")]
-    assert world.told(BUILT)
+    assert world.reported_data(BUILT)
 
     pauses = [round(later - earlier, 6) for earlier, later in itertools.pairwise(world.broker.tries)]
     assert (pauses[0] <= 0.25, pauses[1], pauses[2] <= 1, pauses[3] >= 15) == (True, 9, True, True)
@@ -258,7 +260,7 @@ def run_with_scanner(world, build, code=0):
     world.meanwhile = lambda: outputs.append(
         subprocess.check_output(["sh", "-c", SCRIPT], env=env, text=True)
     )
-    data = world.told(build, SCAN_FOLDER=str(world.folder))
+    data = world.reported_data(build, SCAN_FOLDER=str(world.folder))
     if not outputs:
         world.meanwhile()
     return data, outputs[0]
@@ -292,7 +294,7 @@ def test_failed_build_skips_scan(world):
     (503, "no result within 61 s"),
 )
 def test_scan_without_result_reports_reason(step, message, world):
-    data = world.told(BUILT, step, SCAN_FOLDER=str(world.folder), SCAN_TIMEOUT_SECONDS="1")
+    data = world.reported_data(BUILT, step, SCAN_FOLDER=str(world.folder), SCAN_TIMEOUT_SECONDS="1")
     assert (data["status"], data["scan"]["message"].endswith(message)) == ("success", True)
 
 

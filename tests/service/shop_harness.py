@@ -110,7 +110,7 @@ class ShopHarness(RestHarness):
         data = {"payload": {"order": order, "country": "CH", "items": [{"price": 12.5, "count": 2}]}}
         call |= {"subject": str(function), "datacontenttype": "application/json", "data": data}
         if kept:
-            self.parts.runs.keep_event(entry.run_id, json.dumps(call).encode())
+            self.parts.runs.save_event(entry.run_id, json.dumps(call).encode())
         self.parts.runs.add([entry])
         return entry.run_id
 

@@ -102,7 +102,7 @@ async def test_endless_trailers_close_connection(server):
 
     writer.write(b"y" * 70_000)
 
-    await eventually(lambda: not server.open)
+    await eventually(lambda: not server.open_runs)
 
 
 @cases(first_request=b"", second_request=GET + b"\r\n")
@@ -124,20 +124,20 @@ async def test_closes_idle_and_non_reading_clients(server):
     server.config.timeout_keep_alive = 0.3
     for sent in (b"", GET + b"connection: close\r\nmore: 20000000\r\n\r\n", GET + b"more: 20000000\r\n\r\n"):
         await server.client(sent)
-        await eventually(lambda: server.open)
+        await eventually(lambda: server.open_runs)
 
-    await eventually(lambda: not server.open)
+    await eventually(lambda: not server.open_runs)
 
 
 async def test_reset_connection_is_released(server):
     _, writer = await server.client()
-    await eventually(lambda: server.open)
-    (connection,) = server.open
+    await eventually(lambda: server.open_runs)
+    (connection,) = server.open_runs
 
     writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     writer.transport.abort()
 
-    await eventually(lambda: not server.open)
+    await eventually(lambda: not server.open_runs)
     assert connection.timeout_keep_alive_task is None
 
 
@@ -152,6 +152,6 @@ async def test_connection_limit_evicts_longest_idle(server, monkeypatch):
     for reader in idle[:6]:
         with contextlib.suppress(ConnectionError):
             assert await reader.read() == b""
-    server.go_on.set()
-    assert (await read_response(busy), len(server.open)) == ((200, " 0"), 4)
+    server.resume.set()
+    assert (await read_response(busy), len(server.open_runs)) == ((200, " 0"), 4)
     assert not any(reader.at_eof() for reader in (elsewhere, *idle[6:]))

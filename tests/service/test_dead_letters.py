@@ -83,7 +83,7 @@ async def test_replay_requires_permission_of_event(client, program):
         (DELETE, {"data": {}, "planid": PLAN}, "approve"),
     ]:
         program.sent = []
-        program.keep("e-1", type=type, **more)
+        program.store_dead_letter("e-1", type=type, **more)
         path = f"{PATH}/letters/{(await list_dead_letters(client))[0]['id']}/replay"
 
         responses = [
@@ -101,8 +101,8 @@ async def test_replay_requires_permission_of_event(client, program):
     (f"{PATH}/replay", {}, bearer("deployer") | {"x-sender-rights": "read,operate"}),  # a forwarded one
 )
 async def test_unauthorized_dead_letters_stay_and_are_reported(path, fields, headers, client, program):
-    program.keep("e-1", type=DELETE)
-    program.keep("e-2")
+    program.store_dead_letter("e-1", type=DELETE)
+    program.store_dead_letter("e-2")
     replays = 'dlq_replay_success_total{category="transient"}'
     assert f"{replays} 0.0" in await client.scrape()
 

@@ -19,7 +19,7 @@ async def test_failing_task_becomes_environment_condition(make, terminal):
     await world.deploy()
     for second in (0, 30, 60):
         task.health.record(task.name, ERROR, at(second))
-    world.automation.periodic_tasks.rounds = (task,)
+    world.automation.periodic_tasks.tasks = (task,)
 
     (condition,) = (await client_of(world).json("/status"))["conditions"]
     _, *printed = await (await terminal(world))("ls")

@@ -163,7 +163,7 @@ def count_admitted(limits, tenant, tries=1):
     count = 0
     for _ in range(tries):
         with contextlib.suppress(RateLimited):
-            limits.admit(tenant)
+            limits.admit_build(tenant)
             count += 1
     return count
 

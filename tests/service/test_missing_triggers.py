@@ -32,7 +32,7 @@ class Clock(System):
 
 def use_triggers(world, changed):
     """Make all Triggers ready, except those in `changed`."""
-    world.parts.triggers._find = lambda name: changed.get(name, READY)
+    world.parts.triggers._find_trigger = lambda name: changed.get(name, READY)
 
 
 @pytest.mark.parametrize(("trigger", "why"), [(None, "does not exist"), (STARTING, "is not ready")])
@@ -82,7 +82,7 @@ async def test_rejects_invocations_after_amqp_switch_until_reconciled(switched):
     event = structured(f"{NEWER}invoke.async", {"payload": 1}, subject=str(switched.function))
     assert (await client_of(switched).post_event(event)).status_code == 503
 
-    reconciler = Reconciler(switched.parts, switched.automation.apply)
+    reconciler = Reconciler(switched.parts, switched.automation.process_observation)
     assert [reconciler.run_once() for _ in range(3)] == [0, 1, 0]
     assert (await client_of(switched).post_event(event)).status_code == 202
 

@@ -201,7 +201,7 @@ async def test_api_token_session_overrides_provider_user(browser, issuer, tmp_pa
 
 async def test_dead_letter_access_uses_user_permissions(make, issuer, program):
     path, selection = "/console/dead-letters", {"cause": "timeout", "count": "9", "looked": int(time.time())}
-    program.keep("e-1", code="504", type=DELETE)
+    program.store_dead_letter("e-1", code="504", type=DELETE)
     operators = issuer.settings(rights={"*": frozenset({"operate"})})
     world = make(console=True, dead_letters_url=program.url, identity=operators, holder="rights=deploy")
     browser = browser_of(world, **issuer.bearer())

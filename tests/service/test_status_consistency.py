@@ -41,7 +41,7 @@ class Interfaces:
         )
 
     async def wait_for_pending_callback(self, is_pending):
-        while bool(await self.world.automation.durable_runs.asking()) != is_pending:
+        while bool(await self.world.automation.durable_runs.awaiting_callback()) != is_pending:
             await asyncio.sleep(0.01)
 
 
@@ -82,7 +82,9 @@ async def build_has_no_node(places):
 
 async def revision_has_no_node(places):
     await deploy_new_revision(places.world)
-    places.world.parts.rollouts.look = lambda _: RolloutObserved(number=2, ready=False, message="no node")
+    places.world.parts.rollouts.observe_function = lambda _: RolloutObserved(
+        number=2, ready=False, message="no node"
+    )
     places.world.clock.forward(seconds=10)
 
 
@@ -102,7 +104,7 @@ async def plan_waits(places):
 
 
 async def trigger_fails(places):
-    places.world.parts.triggers._find = lambda name: {"status": {"conditions": [NOT_READY]}}
+    places.world.parts.triggers._find_trigger = lambda name: {"status": {"conditions": [NOT_READY]}}
 
 
 async def run_asks(places):
@@ -170,7 +172,7 @@ async def test_stale_ended_runs_do_not_hide_pending_callback(places):
         open_runs.set_awaiting_callback(REFUNDS, stale_run, asks=True)
 
     assert "a run is waiting for a callback" in await places.cli_output("ls")
-    assert open_runs.asking() == {REFUNDS: [run]}
+    assert open_runs.awaiting_callback() == {REFUNDS: [run]}
 
 
 async def test_unschedulable_job_is_waiting_in_all_interfaces(places):

@@ -149,7 +149,7 @@ async def test_notification_spans_are_sampled_and_rate_limited(world, collector,
 async def test_exports_spans_over_grpc(world, collector):
     class Servicer(trace_service_pb2_grpc.TraceServiceServicer):
         def Export(self, request, context):
-            collector.take("/v1/traces", request)
+            collector.record("/v1/traces", request)
             return trace_service_pb2.ExportTraceServiceResponse()
 
     server = grpc.server(futures.ThreadPoolExecutor(1))

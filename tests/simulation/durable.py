@@ -234,7 +234,7 @@ class Simulation:
     def _start_run(self, run):
         self._clients.sleep(self.random.uniform(0, FAULT_SECONDS / 4))
         data = describe_run(run, self._draw_script(self.random.randint(2, 5)))
-        if self._deliver(lambda replica: replica.begin(run, data)):
+        if self._deliver(lambda replica: replica.start(run, data)):
             self.scheduler.log(f"the start of {run} is acknowledged")
             self.invariants.acknowledged_starts.append(run)
 

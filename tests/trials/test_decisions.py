@@ -188,12 +188,12 @@ async def test_new_change_discards_replay_test_and_job(other, world):
     reply = await world.send(other(world))
     world.end(VERDICTS["same"])
     assert (world.stands, "was discarded" in reply.fields["notes"][0]) == ((1, "dropped"), True)
-    watcher(world).round()
+    watcher(world).run_once()
     assert world.jobs.all == {}
 
 
 def watcher(world):
-    return ReplayTestWatcher(world.parts, world.automation.state, world.automation.apply)
+    return ReplayTestWatcher(world.parts, world.automation.state, world.automation.process_observation)
 
 
 def terminated_status(code, message=""):
@@ -242,14 +242,14 @@ async def test_verdict_comes_from_pod_status_and_report(containers, report, text
         event=TriggeringEvent(id="1", source="s", type="t"),
         sample=sample,
     )
-    world.parts.kept_calls.add(world.function, [call])
+    world.parts.invocation_history.add(world.function, [call])
     await world.change(tries=True)
-    watcher(world).round()
+    watcher(world).run_once()
     ((name, job),) = world.jobs.all.items()
     job["status"].clear()
     statuses = [{"name": container, "state": {}, **status} for container, status in containers.items()]
     world.jobs.pods[name] = {"metadata": {"name": name}, "status": {"containerStatuses": statuses}}
     world.jobs.answers[name] = report and json.loads(json.dumps(report))
-    watcher(world).round()
+    watcher(world).run_once()
     assert (world.describe()["trial"]["verdict"] or {}).get("text") == text
     assert bool(world.jobs.all) == (not text)

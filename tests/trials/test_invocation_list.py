@@ -34,7 +34,7 @@ async def world(tmp_path):
     world.put()
     await world.deploy()
     failed = make_invocation(world, 5, code="RUNTIME_ERROR", message="KeyError: 'vat'")
-    world.parts.kept_calls.add(
+    world.parts.invocation_history.add(
         world.function, [*(make_invocation(world, n) for n in range(10) if n != 5), failed]
     )
     at = datetime.datetime.fromtimestamp(failed.at / 1000, datetime.UTC)
@@ -51,7 +51,7 @@ def list_order_numbers(world, query, **filters):
     numbers, page = [], None
     while page is None or page.after:
         page_query = dataclasses.replace(query, after=page.after if page else "")
-        page = world.parts.kept_calls.page(page_query, RunFilter(**{"with_data": True} | filters))
+        page = world.parts.invocation_history.page(page_query, RunFilter(**{"with_data": True} | filters))
         numbers += [int(run.entry.event.id[1:]) for run in page.runs]
     return numbers
 
@@ -73,7 +73,7 @@ def test_lists_each_invocation_once(limit, wanted, numbers, world):
 
 @cases((True, '{"order": 3}', "paid"), (False, "", None))
 def test_lookup_by_id_respects_data_permission(with_data, data, result, world):
-    run = world.parts.kept_calls.find(
+    run = world.parts.invocation_history.find(
         make_invocation(world, 3).id_for(world.function)[:8], with_data=with_data
     )
     assert (run.data, run.as_json(whole=True)["result"], run.withholds_data) == (data, result, not with_data)

@@ -77,7 +77,7 @@ def test_ecr_never_uses_other_storage_key(storage, signer, between, closed, monk
     (tmp_path / "role").write_text("[default]\naws_access_key_id = role\naws_secret_access_key = secret\n")
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "role"))
     registry = closed(registries.create(settings(registry=REGISTRY, secret_access_key="secret", **storage)))
-    registry.has(f"{IMAGES}:t")
+    registry.has_image(f"{IMAGES}:t")
     assert f"Credential={signer}/" in between.credentials[0]
     assert f"/{REGION}/ecr/" in between.credentials[0]
 
@@ -120,17 +120,20 @@ def test_tag_lookup_retries_transient_errors(cloud, between, closed):
     push(cloud, "t")
     (image,) = cloud.describe_images(repositoryName="knative-lambdas")["imageDetails"]
     pushed = PushedImage(digest=image["imageDigest"], image_bytes=image["imageSizeInBytes"])
-    for how in (between.say(400, THROTTLED), between.drop):
+    for how in (between.respond_with(400, THROTTLED), between.drop):
         between.fail("POST", "/", how, times=2)
         assert destination.find(f"{IMAGES}:t") == pushed
     assert destination.find(f"{IMAGES}:absent") == PushedImage(digest="", image_bytes=None)
     known = {f"{IMAGES}:t": True, f"{IMAGES}@{DIGEST}": False, "ghcr.io/a/b:t": None}
-    assert {image: destination.has(image) for image in known} == known
-    between.fail("POST", "/", between.say(400, DENIED))
-    assert destination.has(f"{IMAGES}:t") is None
+    assert {image: destination.has_image(image) for image in known} == known
+    between.fail("POST", "/", between.respond_with(400, DENIED))
+    assert destination.has_image(f"{IMAGES}:t") is None
 
 
-@cases((lambda it: it.say(400, THROTTLED), "ThrottlingException"), (lambda it: it.drop, "knative-lambdas"))
+@cases(
+    (lambda it: it.respond_with(400, THROTTLED), "ThrottlingException"),
+    (lambda it: it.drop, "knative-lambdas"),
+)
 def test_persistent_failure_is_retryable(how, problem, between, closed):
     between.fail("POST", "/", how(between))
     with expect_error(problem, DependencyUnavailable):
@@ -138,8 +141,10 @@ def test_persistent_failure_is_retryable(how, problem, between, closed):
 
 
 def test_denied_create_names_missing_permission(between, closed, caplog):
-    between.fail("POST", "/", between.say(400, b'{"__type": "RepositoryNotFoundException"}'), times=1)
-    between.fail("POST", "/", between.say(400, DENIED))
+    between.fail(
+        "POST", "/", between.respond_with(400, b'{"__type": "RepositoryNotFoundException"}'), times=1
+    )
+    between.fail("POST", "/", between.respond_with(400, DENIED))
     with expect_error("grant ecr:CreateRepository to the control plane's role", DependencyUnavailable):
         closed(ecr()).ensure_repositories()
     assert "registry lookup failed" not in caplog.messages

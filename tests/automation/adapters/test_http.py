@@ -37,7 +37,7 @@ def test_classifies_statuses_as_retryable_or_permanent(statuses, error, server, 
     assert (sent.body, HTTPHeaderDict(sent.headers)["content-type"]) == ({"id": "1"}, MESSAGE.content_type)
     assert server.connections == 1
     with expect_error(str(status), error):
-        dead_letters.keep({}, b"")
+        dead_letters.store({}, b"")
 
 
 def test_scheduler_breaker_opens_after_five_failures(server, closed, monkeypatch):
@@ -54,8 +54,10 @@ def test_scheduler_breaker_opens_after_five_failures(server, closed, monkeypatch
 
 def test_dead_letter_requests_are_passed_through(server, closed):
     server.answers = [Response(200), Response(409, {"error": "in use"})]
-    closed(HttpDeadLetterSink(server.url, connections=1)).keep({"ce-id": "1"}, b"body")
-    response = closed(DeadLetterClient(f"{server.url}/", connections=1)).ask("GET", "/dead?count=1", {}, b"")
+    closed(HttpDeadLetterSink(server.url, connections=1)).store({"ce-id": "1"}, b"body")
+    response = closed(DeadLetterClient(f"{server.url}/", connections=1)).forward(
+        "GET", "/dead?count=1", {}, b""
+    )
     assert (response.status, response.body) == (409, b'{"error": "in use"}')
     requests = [(request.method, request.path, request.query, request.body) for request in server.requests]
     assert requests == [("POST", "/", {}, "body"), ("GET", "/dead", {"count": "1"}, None)]
@@ -73,7 +75,7 @@ def gateway(url):
     (partial(HttpSink, seconds=5), lambda sink: sink.send(MESSAGE), "did not respond"),
     (
         partial(DeadLetterClient, connections=1),
-        lambda it: it.ask("GET", "/", {}, b""),
+        lambda it: it.forward("GET", "/", {}, b""),
         "dead-letter service did not respond",
     ),
     (gateway, lambda functions: functions.call(NAME, MESSAGE, 5), "could not be reached"),
@@ -89,16 +91,16 @@ def test_invokes_and_probes_by_host_name(status, server, closed):
     server.answers = [Response(status, "no", {"Ce-Type": "t"}), Response(200)]
     response = functions.call(NAME, MESSAGE, 5)
     assert (response.status, response.headers["ce-type"], response.body) == (status, "t", b'"no"')
-    assert (functions.obstacle(NAME), server.requests[1].path) == ("", "/health")
+    assert (functions.unreachable_reason(NAME), server.requests[1].path) == ("", "/health")
     host = f"{NAME}.knative-lambda-local.localhost:{server.port}"
     assert [request.headers["host"] for request in server.requests] == [host, host]
 
 
 @cases(
-    (lambda it: it.say(502, b"EOF"), InvocationInterrupted, "the gateway returned 502"),
+    (lambda it: it.respond_with(502, b"EOF"), InvocationInterrupted, "the gateway returned 502"),
     (lambda it: it.break_off, InvocationInterrupted, "was interrupted"),
     (
-        lambda it: it.say(200, bytes(MAX_RESPONSE_BYTES + 1), Ce_Type="t"),
+        lambda it: it.respond_with(200, bytes(MAX_RESPONSE_BYTES + 1), Ce_Type="t"),
         ResponseWithheld,
         "exceeds the limit of 4194304",
     ),
@@ -122,24 +124,27 @@ def test_slow_response_times_out(faults, closed):
 
 
 @cases(
-    is_busy=(lambda it: it.say(503, b"pending request queue full"), ""),
+    is_busy=(lambda it: it.respond_with(503, b"pending request queue full"), ""),
     wakes_up=(lambda it: it.stall, ""),
-    is_unknown=(lambda it: it.say(404, b"no route"), "returned 404: no route"),
-    is_closed=(lambda it: it.say(503, b"upstream connect error"), "returned 503: upstream connect error"),
+    is_unknown=(lambda it: it.respond_with(404, b"no route"), "returned 404: no route"),
+    is_closed=(
+        lambda it: it.respond_with(503, b"upstream connect error"),
+        "returned 503: upstream connect error",
+    ),
     hangs_up=(lambda it: it.drop, "closed connection"),
 )
 def test_reachability_depends_on_gateway_response(how, why, faults, closed, monkeypatch):
     monkeypatch.setattr(http, "_PROBE_TIMEOUT", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
-    obstacle = closed(gateway(faults.url)).obstacle(NAME)
+    obstacle = closed(gateway(faults.url)).unreachable_reason(NAME)
     assert (bool(obstacle), why in obstacle) == (bool(why), True)
 
 
 @cases(
-    rejects=(lambda it: it.say(401, b"send a token"), 401),
-    has_no_such_page=(lambda it: it.say(404, b"not found"), 404),
-    has_no_route_yet=(lambda it: it.say(404, b""), None),
-    is_unavailable=(lambda it: it.say(503, b"upstream connect error"), None),
+    rejects=(lambda it: it.respond_with(401, b"send a token"), 401),
+    has_no_such_page=(lambda it: it.respond_with(404, b"not found"), 404),
+    has_no_route_yet=(lambda it: it.respond_with(404, b""), None),
+    is_unavailable=(lambda it: it.respond_with(503, b"upstream connect error"), None),
     hangs_up=(lambda it: it.drop, None),
 )
 def test_probe_ignores_gateway_statuses(how, status, faults, closed):

@@ -94,10 +94,14 @@ def test_pending_build_reports_pod_rejection(cluster):
     logs = cluster.adapter(kubernetes.KubernetesBuildLogs)
     message = 'Error creating: pods "b-x" is forbidden: exceeded quota'
     cluster.put("Pod", "a-x", {"batch.kubernetes.io/job-name": "a"})
-    assert (logs.open("a", follow=False), logs.open("b", follow=True), logs.obstacle("b")) == (None, None, "")
+    assert (
+        logs.open_runs("a", follow=False),
+        logs.open_runs("b", follow=True),
+        logs.pending_reason("b"),
+    ) == (None, None, "")
     job = {"kind": "Job", "name": "b"}
     cluster.put("Event", "e", {}, involvedObject=job, reason="FailedCreate", message=message)
-    assert "exceeded quota" in logs.obstacle("b")
+    assert "exceeded quota" in logs.pending_reason("b")
 
 
 def test_run_jobs_are_idempotent_and_listed_until_settled(cluster):
@@ -106,7 +110,7 @@ def test_run_jobs_are_idempotent_and_listed_until_settled(cluster):
     created = [
         jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"
     ]
-    jobs.begin("a")
+    jobs.create("a")
     jobs.settle("b")
     for act in (jobs.begin, jobs.settle, jobs.delete):
         act("gone")
@@ -118,7 +122,9 @@ def test_finds_services_by_function_and_rollout(cluster):
     cluster.put("Service", "lambda-acme-new", labels_for("new") | {ROLLOUT: PENDING})
     cluster.put("Service", "lambda-acme-old", labels_for("old"))
     functions = cluster.adapter(kubernetes.KubernetesRollouts)
-    assert [service["metadata"]["name"] for service in functions.pending()] == ["lambda-acme-new"]
+    assert [service["metadata"]["name"] for service in functions.list_pending_rollouts()] == [
+        "lambda-acme-new"
+    ]
     assert functions.service(FunctionId("acme", "old"))["metadata"]["name"] == "lambda-acme-old"
     assert functions.service(FunctionId("acme", "nobody")) is None
 
@@ -142,7 +148,7 @@ def test_lists_running_replicas_with_version_and_ports(cluster):
 def test_idle_revisions_scale_to_zero(cluster):
     for name, min_scale in (("a", "2"), ("b", "2"), ("c", "0")):
         cluster.put("Revision", name, labels_for("sum"), {MIN_SCALE: min_scale})
-    cluster.adapter(kubernetes.KubernetesRollouts).rest(FunctionId("acme", "sum"), {"a", "c"})
+    cluster.adapter(kubernetes.KubernetesRollouts).allow_scale_to_zero(FunctionId("acme", "sum"), {"a", "c"})
     revisions = [revision["metadata"] for revision in cluster.client.list(cluster.path("Revision"))["items"]]
     assert {revision["name"]: revision["annotations"][MIN_SCALE] for revision in revisions} == {
         "a": "0",
@@ -156,10 +162,10 @@ def test_lists_and_watches_subscribers(cluster):
     annotations = {ON: '[{"type": "order.created"}]', ANSWERS: "{}"}
     cluster.put("Service", "lambda-acme-first", labels_for("first") | {ON: "true"}, annotations)
     cluster.put("Service", "lambda-acme-silent", labels_for("silent"))
-    subscribers, version = subscriptions.all()
+    subscribers, version = subscriptions.list_all()
     cluster.put("Service", "lambda-acme-later", labels_for("later") | {ON: "true"}, annotations)
     assert subscribers == {FunctionId("acme", "first"): Subscription(*annotations.values())}
-    assert next(subscriptions.changes(version, 10)) == (
+    assert next(subscriptions.watch(version, 10)) == (
         FunctionId("acme", "later"),
         Subscription(*annotations.values()),
     )
@@ -167,15 +173,15 @@ def test_lists_and_watches_subscribers(cluster):
 
 def test_task_cursor_is_shared_and_conditional(cluster):
     first, second = (cluster.adapter(kubernetes.KubernetesTaskCursor, "logs") for _ in range(2))
-    assert (first.place(), first.move(Position(last="fn-a", at=NOW))) == (Position(), True)
-    known = second.place()
+    assert (first.position(), first.advance(Position(last="fn-a", at=NOW))) == (Position(), True)
+    known = second.position()
     assert (known.last, known.at) == ("fn-a", NOW)
-    assert cluster.adapter(kubernetes.KubernetesTaskCursor).place() == Position()
-    assert (second.move(replace(known, last="fn-b")), first.move(replace(known, last="fn-c"))) == (
+    assert cluster.adapter(kubernetes.KubernetesTaskCursor).position() == Position()
+    assert (second.advance(replace(known, last="fn-b")), first.advance(replace(known, last="fn-c"))) == (
         True,
         False,
     )
-    assert first.place().last == "fn-b"
+    assert first.position().last == "fn-b"
 
 
 def test_ignores_labelled_objects_without_ids(cluster):
@@ -185,20 +191,22 @@ def test_ignores_labelled_objects_without_ids(cluster):
     cluster.put("Job", "never-asked-for", labels_for("sum") | run)
     cluster.put("Service", "odd", {ROLLOUT: PENDING, ON: "true"})
     assert cluster.adapter(kubernetes.KubernetesFunctionLogs).pods(None) == []
-    assert list(cluster.adapter(PodMetrics).look()) == []
+    assert list(cluster.adapter(PodMetrics).scrape()) == []
     assert cluster.adapter(kubernetes.KubernetesJobRuns).jobs() == []
-    assert cluster.adapter(kubernetes.KubernetesRollouts).pending() == []
-    assert cluster.adapter(kubernetes.KubernetesSubscriptions).all()[0] == {}
+    assert cluster.adapter(kubernetes.KubernetesRollouts).list_pending_rollouts() == []
+    assert cluster.adapter(kubernetes.KubernetesSubscriptions).list_all()[0] == {}
 
 
 def test_unreachable_cluster_is_unavailable(server, faults, closed, tmp_path):
     with pytest.raises(DependencyUnavailable):
-        closed(kubernetes.KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))).pending()
+        closed(
+            kubernetes.KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))
+        ).list_pending_rollouts()
     faults.fail("GET", "/log", faults.break_off)
     breaking = settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url))
     logs = closed(kubernetes.KubernetesFunctionLogs(breaking))
     with expect_error("cannot read the function's log", DependencyUnavailable):
-        logs.read("pod", since=0, tail=0, limit=1000, previous=False)
+        logs.load("pod", since=0, tail=0, limit=1000, previous=False)
 
 
 def test_retries_failed_topology_objects(server, closed):
@@ -210,7 +218,7 @@ def test_retries_failed_topology_objects(server, closed):
     )
     config = settings(namespace="own", kubeconfig=server.kubeconfig())
     topology = closed(kubernetes.KubernetesTopology(config))
-    topology.declare(*topology.undeclared(ours=True))
+    topology.retry_declaration(*topology.undeclared(ours=True))
     change = server.requests[-1]
     assert (change.method, change.path) == ("PATCH", "/apis/rabbitmq.com/v1beta1/namespaces/own/bindings/bad")
     assert [*change.body["metadata"]["annotations"]] == ["build.notifi.network/tried-again-at"]
@@ -218,12 +226,12 @@ def test_retries_failed_topology_objects(server, closed):
 
 @cases(
     silent=(lambda it: it.drop, False),
-    away=(lambda it: it.say(503, b""), False),
-    refusing=(lambda it: it.say(400, b""), True),
+    away=(lambda it: it.respond_with(503, b""), False),
+    refusing=(lambda it: it.respond_with(400, b""), True),
 )
 def test_build_reports_pause_after_broker_outage(how, goes_on, faults, closed):
     faults.fail("POST", "/", how(faults), times=1)
-    faults.fail("POST", "/", faults.say(202, b""))
+    faults.fail("POST", "/", faults.respond_with(202, b""))
     builds = closed(kubernetes.KubernetesBuilds(settings(delivery=DeliverySettings(broker_uri=faults.url))))
     for problem in ("did not accept the report", "" if goes_on else "did not accept the previous report"):
         with expect_error(problem, DependencyUnavailable):

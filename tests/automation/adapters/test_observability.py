@@ -124,13 +124,15 @@ def test_metrics_address_comes_from_annotations(annotations, place):
 def test_counts_invocations_or_reports_error(server, nobody, closed):
     counts = [{"metric": {"status": kind}, "value": [0, n]} for kind, n in (("success", "7"), ("error", "3"))]
     server.answers = [result(*counts), Response(200, {"status": "error", "error": "too many samples"})]
-    assert closed(PrometheusCalls(server.url, "ns")).calls("fn-00001") == InvocationCounts(total=10, failed=3)
+    assert closed(PrometheusCalls(server.url, "ns")).invocation_counts("fn-00001") == InvocationCounts(
+        total=10, failed=3
+    )
     for url, problem in (
         (server.url, "too many samples"),
         (nobody, "cannot query Prometheus for the invocations of fn-00001"),
     ):
         with expect_error(problem, DependencyUnavailable):
-            closed(PrometheusCalls(url, "ns")).calls("fn-00001")
+            closed(PrometheusCalls(url, "ns")).invocation_counts("fn-00001")
 
 
 def test_history_has_one_value_per_minute(server, closed, monkeypatch):

@@ -46,9 +46,11 @@ def oci(faults, **values):
     (":t", 403, b"", None),
 )
 def test_resolves_tag_or_digest(name, status, said, found, faults):
-    faults.fail("GET", f"/v2/functions/manifests/{name.partition('@')[2] or 't'}", faults.say(status, said))
+    faults.fail(
+        "GET", f"/v2/functions/manifests/{name.partition('@')[2] or 't'}", faults.respond_with(status, said)
+    )
     assert oci(faults).find(f"r.test/functions{name}") == found
-    assert oci(faults).has(f"r.test/functions{name}") is (found and bool(found.digest))
+    assert oci(faults).has_image(f"r.test/functions{name}") is (found and bool(found.digest))
 
 
 def test_queries_only_own_remote_registry(faults):
@@ -56,7 +58,9 @@ def test_queries_only_own_remote_registry(faults):
     assert (oci(faults, environment="local").find("r.test/functions:t"), faults.requests) == (None, [])
 
 
-@cases((lambda it: it.say(429, b"", Retry_After="60"), "429"), (lambda it: it.drop, "did not respond"))
+@cases(
+    (lambda it: it.respond_with(429, b"", Retry_After="60"), "429"), (lambda it: it.drop, "did not respond")
+)
 def test_failing_registry_fails_fast(how, problem, faults):
     faults.fail("GET", "/manifests/t", how(faults))
     with expect_error(problem, DependencyUnavailable):
@@ -74,9 +78,9 @@ def test_authenticates_with_pull_secret_token(faults, tmp_path):
     file = logins(tmp_path, **{f"https://{faults.address}/v1/": {"auth": ANN}})
     plain = RegistrySettings(insecure=True)
     challenge = f'Bearer realm="{faults.url}/token",service="images",scope="pull"'
-    faults.fail("GET", "/manifests/t", faults.say(401, b"", WWW_Authenticate=challenge), times=1)
-    faults.fail("GET", "/token?service=images&scope=pull", faults.say(200, b'{"token": "t0k3n"}'))
-    faults.fail("GET", "/manifests/t", faults.say(200, MANIFEST))
+    faults.fail("GET", "/manifests/t", faults.respond_with(401, b"", WWW_Authenticate=challenge), times=1)
+    faults.fail("GET", "/token?service=images&scope=pull", faults.respond_with(200, b'{"token": "t0k3n"}'))
+    faults.fail("GET", "/manifests/t", faults.respond_with(200, MANIFEST))
     registry = oci(faults, registry=faults.address, registry_options=plain, registry_login_file=file)
     assert registry.find(f"{faults.address}/functions:t") == IMAGE
     assert faults.credentials == [None, f"Basic {ANN}", "Bearer t0k3n"]

@@ -145,8 +145,8 @@ def test_detects_broken_and_unknown_functions(summary, how, found):
 @cases(built_again_in_an_empty_state=False, its_first_update_failed_behind_the_service=True)
 async def test_function_without_revision_is_known_by_stack(has_service, world):
     await (world.deploy() if has_service else world.send(world.build_start()))
-    world.parts.function_list.summaries, world.services.functions = list, lambda: [world.function]
-    troubles = world.automation.troubles
+    world.parts.function_list.summaries, world.services.list_functions = list, lambda: [world.function]
+    troubles = world.automation.health_monitor
     for _ in range(3):
         troubles.survey()
     assert (world.function not in troubles.unknown) == has_service

@@ -27,7 +27,7 @@ async def world(make_world):
 def checker(world, *heals):
     settings = replace(world.settings, drift=DriftSettings(checks_per_minute=1, heal=heals))
     parts = world.connect(settings=settings)
-    return DriftChecker(parts, MemoryScanCursor(), world.automation.apply)
+    return DriftChecker(parts, MemoryScanCursor(), world.automation.process_observation)
 
 
 def nonzero_counts(checking):
@@ -40,18 +40,18 @@ def remove(world, kind):
 
 def emitted(world, *words):
     """Return the data of each event whose type ends with one of these words."""
-    world.told()
+    world.flush_events()
     return [validated_data(event) for event in world.broker.events if event["type"].endswith(words)]
 
 
 async def test_ignores_expired_job_and_deleted_function(world):
     remove(world, "Job")
-    before, checking = world.everything(), checker(world, "all")
-    assert (checking.round(), checking.round()) == (0, 0), "the second one is not due"
-    assert (nonzero_counts(checking), world.everything()) == ({"clean": 1}, before)
+    before, checking = world.snapshot_all(), checker(world, "all")
+    assert (checking.run_once(), checking.run_once()) == (0, 0), "the second one is not due"
+    assert (nonzero_counts(checking), world.snapshot_all()) == ({"clean": 1}, before)
     await world.send(world.delete())
     (checking := checker(world)).check(world.function)
-    assert (checking.round(), nonzero_counts(checking)) == (0, {})
+    assert (checking.run_once(), nonzero_counts(checking)) == (0, {})
 
 
 async def test_drift_is_reported_until_restored(world):
@@ -82,7 +82,7 @@ async def test_repairs_drift_of_configured_kinds(heals, world):
     remove(world, "Service")
     remove(world, "Job")
     checking = checker(world, *heals)
-    assert checking.round() == 1
+    assert checking.run_once() == 1
     assert world.cluster.kinds() == ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
     assert world.cluster.the("Trigger")["spec"]["broker"] == world.settings.broker_name
     checking.check(world.function)
@@ -93,19 +93,23 @@ async def test_repairs_drift_of_configured_kinds(heals, world):
 
 async def test_failed_repair_is_counted_and_retried(world):
     remove(world, "Trigger")
-    world.cluster.refuse("create", "Trigger")
+    world.cluster.reject("create", "Trigger")
     checking = checker(world, "all")
-    assert (checking.round(), checking.counts()["failed"], bool(world.recorded.drift)) == (0, 1, True)
+    assert (checking.run_once(), checking.counts()["failed"], bool(world.recorded.drift)) == (0, 1, True)
     world.cluster.refusals.clear()
     world.clock.forward(minutes=1)
-    assert (checking.round(), checking.counts()["healed"], "Trigger" in world.cluster.kinds()) == (1, 1, True)
+    assert (checking.run_once(), checking.counts()["healed"], "Trigger" in world.cluster.kinds()) == (
+        1,
+        1,
+        True,
+    )
 
 
 async def test_drift_found_during_an_update_is_ignored(world):
     """The check compares objects with a state that is no longer the function's."""
     remove(world, "Trigger")
     drift, update = world.engine.drift, world.build_start(force=True)
-    world.engine.drift = lambda stack: (drift(stack), world.automation.carry_out(update))[0]
+    world.engine.drift = lambda stack: (drift(stack), world.automation.process_event(update))[0]
     checker(world).check(world.function)
     assert world.recorded.drift is None
 
@@ -130,7 +134,7 @@ def test_checks_are_rate_limited_round_robin():
 
 async def test_restore_applies_new_settings_only_on_renew(world):
     world.ready()
-    world.destination.has = raise_unavailable
+    world.destination.has_image = raise_unavailable
     world.reconfigure(broker_name="newer")
     for renew in (False, True):
         restoration = await world.automation.restore(world.function, factories.meta(), renew=renew)

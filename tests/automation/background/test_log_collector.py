@@ -58,11 +58,11 @@ def world():
 def test_buffered_lines_are_flushed_on_termination(end, closes, world, monkeypatch):
     monkeypatch.setattr(log_collector, "FLUSH_SECONDS", 10**9)
     world.write("a", 1, "one")
-    world.collector.round()
+    world.collector.run_once()
     world.write("a", 2, "last words")
     assert world.lines() == []
     end(world)
-    world.collector.round()
+    world.collector.run_once()
     if closes:
         world.collector.close()
     assert world.lines() == ["one", "last words"]
@@ -72,7 +72,7 @@ def test_buffered_lines_are_flushed_by_age(world, monkeypatch):
     for second, old, stored in ((60, time.time() - START_EPOCH - 50, []), (61, 0, ["at 60", "at 61"])):
         monkeypatch.setattr(log_collector, "FLUSH_SECONDS", old)
         world.write("a", second, f"at {second}")
-        world.collector.round()
+        world.collector.run_once()
         assert (world.lines(), world.stored("logs/")) == (stored, bool(stored))
 
 
@@ -81,7 +81,7 @@ def test_burst_is_stored_in_one_round(world, monkeypatch):
     monkeypatch.setattr(log_collector, "CHARACTERS_PER_POLL", 300)
     for number in range(200):
         world.write("a", 1 + number / 100, f"line {number}")
-    world.collector.round()
+    world.collector.run_once()
     assert world.lines() == [f"line {number}" for number in range(200)]
 
 
@@ -89,7 +89,7 @@ def test_another_replica_takes_over_expired_lease(world):
     replicas = [world.collector, world.replica()]
     for second, text in enumerate(["one", "two"], 1):
         world.write("a", second, text)
-        assert [replica.round() for replica in replicas] == [1, 0]
+        assert [replica.run_once() for replica in replicas] == [1, 0]
         world.clock.now += 2 * LEASE_DURATION
         replicas.reverse()
     assert world.lines() == ["one", "two"]
@@ -102,11 +102,11 @@ def test_logs_survive_pod_deletion_and_storage_outage(is_away, world):
     if is_away:
         outage = DependencyUnavailable("the storage is away")
         with patch.object(world.objects, "put", side_effect=outage):
-            world.collector.round()
+            world.collector.run_once()
     else:
-        world.collector.round()
+        world.collector.run_once()
     world.written.clear()
-    world.collector.round()
+    world.collector.run_once()
     (run,) = world.runs.page(Query()).runs
     assert (run.function, run.entry.revision, run.attempts) == (FUNCTION, 6, 1)
     assert run.entry.message == "KeyError: 'vat'"
@@ -117,7 +117,7 @@ def test_skips_failures_of_durable_functions(world):
     container = {"name": "function", "env": [{"name": "DURABLE", "value": "true"}]}
     world.fields["spec"] = {"containers": [container]}
     world.write("a", 5, failed(5).text)
-    world.collector.round()
+    world.collector.run_once()
     assert (world.runs.failures(), world.stored("runs/entries/")) == ({}, 1)
 
 
@@ -126,7 +126,7 @@ OTHER = FunctionId("other", "function")
 
 @cases("read", "put", "add", "keep", "find")
 def test_unexpected_error_is_isolated_to_function(broken, world):
-    parts = {"read": world.read, "put": world.kept.put, "add": world.runs.add, "keep": Mock(), "find": state}
+    parts = {"read": world.load, "put": world.kept.put, "add": world.runs.add, "keep": Mock(), "find": state}
     intact, errors = parts[broken], []
 
     def fail_for_other(subject, *more, **options):
@@ -137,7 +137,10 @@ def test_unexpected_error_is_isolated_to_function(broken, world):
         return intact(subject, *more, **options)
 
     parts[broken] = fail_for_other
-    logs, store = Mock(pods=world.pods, read=parts["read"]), Mock(ends=world.kept.ends, put=parts["put"])
+    logs, store = (
+        Mock(pods=world.pods, read=parts["read"]),
+        Mock(ends=world.kept.last_line_times, put=parts["put"]),
+    )
     collector = FunctionLogCollector(
         logs, store, parts["add"], parts["find"], world.cursor, world.clock, parts["keep"]
     )
@@ -154,9 +157,9 @@ def test_unexpected_error_is_isolated_to_function(broken, world):
 
 @cases(b"\r100%|##########| 1000/1000", b"\xff\xfe binary", b"2999-01-01T00:00:00Z looks like a time", b"")
 def test_drops_partial_first_line(rest, world):
-    read = world.read
-    world.read = lambda pod, **options: rest + b"\n" + read(pod, **options)
+    read = world.load
+    world.load = lambda pod, **options: rest + b"\n" + read(pod, **options)
     for second, text in enumerate(["one", "two"], 1):
         world.write("a", second, text)
-        world.collector.round()
+        world.collector.run_once()
     assert world.lines() == ["one", "two"]

@@ -55,7 +55,7 @@ async def test_build_is_recorded_from_start_to_end(end, said, kept, world):
     entry = await world.automation.builds.find(running.build_id, preview=True)
     kept = {"third_party_id": "tp1", "parser_id": "p1", "cache_hits": None, **kept}
     assert {name: getattr(entry, name) for name in kept} == kept
-    assert (entry.logs_preview, world.archive.open_log(entry).read()) == (LOG.decode(), LOG)
+    assert (entry.logs_preview, world.archive.open_log(entry).load()) == (LOG.decode(), LOG)
     assert (await list_builds(world))[-1] == f"tp1/p1 {entry.status}"
 
 
@@ -175,8 +175,11 @@ async def test_code_is_retained_for_live_revisions(world):
     world.complete(world.start(force=True))
     world.fail_build(world.do(superseding(world, None)))
     world.store.remove_contexts("build-context/")
-    assert (world.kept_code(), len(world.kept_code())) == (world.recorded.content_hashes, 10)
-    of_revision = partial(world.automation.code.of_revision, world.function)
+    assert (world.stored_code_hashes(), len(world.stored_code_hashes())) == (
+        world.recorded.content_hashes,
+        10,
+    )
+    of_revision = partial(world.automation.code.open_revision, world.function)
     with await of_revision(3) as code_archive, tarfile.open(fileobj=code_archive) as files:
         assert files.extractfile("parser.py").read() == CODE + b"###"
     world.specify(image="registry.test/mine:1")
@@ -186,17 +189,17 @@ async def test_code_is_retained_for_live_revisions(world):
 
 def test_failed_code_copy_is_retried_by_sweep(world):
     world.store.copy = raise_unavailable
-    assert (world.roll_out().status, world.kept_code()) == ("service_created", set())
+    assert (world.roll_out().status, world.stored_code_hashes()) == ("service_created", set())
     del world.store.copy
-    assert (world.cleanup.round(), world.kept_code()) == (0, world.recorded.content_hashes)
+    assert (world.cleanup.run_once(), world.stored_code_hashes()) == (0, world.recorded.content_hashes)
 
 
 def test_sweep_keeps_concurrently_stored_code(world):
     deploy(world, 1)
-    before, listed = world.recorded, world.parts.kept_code.hashes("fn-tp1-p1")
+    before, listed = world.recorded, world.parts.revision_code.hashes("fn-tp1-p1")
     deploy(world, 2)
-    world.parts.kept_code.settle(before, listed, forgotten=False)
-    assert world.kept_code() == world.recorded.content_hashes
+    world.parts.revision_code.reconcile(before, listed, forgotten=False)
+    assert world.stored_code_hashes() == world.recorded.content_hashes
 
 
 @cases(

@@ -48,11 +48,11 @@ def running(world):
 def test_queued_build_deadline_starts_on_admission(world):
     start(world, "tp1/p1")
     world.clock.forward(days=3)
-    assert world.cleanup.round() == 0
+    assert world.cleanup.run_once() == 0
     build = world.latest_build()
     assert (build.status, build.lost_at, build.started_at, running(world)) == ("queued", None, None, [])
     newer = world.replica(build=BuildSettings(executor_image="registry.test/kaniko:newer"))
-    assert (newer.build_starter.round(), newer.build_starter.round()) == (1, 0)
+    assert (newer.build_starter.run_once(), newer.build_starter.run_once()) == (1, 0)
     build, pod = world.latest_build(), world.cluster.the("Job")["spec"]["template"]["spec"]
     assert (build.status, build.started_at, running(world)) == ("running", world.clock.now, ["tp1/p1"])
     assert (build.lost_at - build.started_at).total_seconds() == 1800 + 300
@@ -62,7 +62,7 @@ def test_queued_build_deadline_starts_on_admission(world):
 
 async def test_queue_reports_position_and_rejects_when_full(world):
     first = start(world, "tp1/p1")
-    world.build_starter.round()
+    world.build_starter.run_once()
     third = start(world, "tp1/p2", "tp1/p3")
     world.clock.forward(seconds=10)
     build = world.describe(FunctionId("tp1", "p3"))["build"]
@@ -80,7 +80,7 @@ async def test_queue_reports_position_and_rejects_when_full(world):
 
 def test_unschedulable_builds_block_admission(world):
     start(world, "tp1/p1")
-    world.build_starter.round()
+    world.build_starter.run_once()
     start(world, "tp2/p1")
     world.observer.full = True
     assert (world.build_starter.round(), bool(world.build_starter.pace())) == (0, True)
@@ -100,21 +100,21 @@ def test_queued_build_is_superseded_and_cleaned_up(end, world):
     assert len(world.observer.jobs()) == len(world.contexts()) == 1
     world.do(end(world))
     assert not world.automation.admit_build(world.function, first.fields["job_name"])
-    assert (world.observer.jobs(), world.contexts(), world.build_starter.round()) == ([], [], 0)
+    assert (world.observer.jobs(), world.contexts(), world.build_starter.run_once()) == ([], [], 0)
 
 
 def test_queued_build_without_job_is_lost(world):
     start(world, "tp1/p1")
     world.cluster.objects.clear()
     world.clock.forward(minutes=16)
-    assert (world.cleanup.round(), len(world.observer.reports)) == (1, 1)
+    assert (world.cleanup.run_once(), len(world.observer.reports)) == (1, 1)
     assert (world.latest_build().status, world.latest_build().reason) == ("failed", "lost")
 
 
 def test_admissions_of_killed_replica_count(world):
     last = start(world, "tp1/p1", "tp2/p1", "tp3/p1")
     world.observer.record_admissions(Admissions(frozenset({last.fields["job_name"]})))
-    assert (world.build_starter.round(), running(world)) == (2, ["tp1/p1", "tp3/p1"])
+    assert (world.build_starter.run_once(), running(world)) == (2, ["tp1/p1", "tp3/p1"])
     assert world.replica(build_limit=0, third_party_build_limit=0).build_starter.round() == 1
 
 
@@ -125,13 +125,13 @@ def test_limit_holds_when_replicas_race(what, world):
         setattr(world.observer, what, original)
         for third_party in ("tp3", "tp4"):
             world.start(function=FunctionId(third_party, "p1"), priority="high")
-        world.replica().build_starter.round()
+        world.replica().build_starter.run_once()
         return seen
 
     start(world, "tp1/p1", "tp2/p1")
     original = getattr(world.observer, what)
     setattr(world.observer, what, read_then_race)
-    world.build_starter.round()
+    world.build_starter.run_once()
     assert running(world) == ["tp3/p1", "tp4/p1"]
 
 
@@ -139,7 +139,7 @@ def test_recovers_job_started_by_killed_replica(world):
     world.observer.record_admissions(Admissions(frozenset({start(world, "tp1/p1").fields["job_name"]})))
     world.cluster.the("Job")["spec"]["suspend"] = False
     BuildStarter(world.observer, world.parts.build_queue, raise_unavailable, world.clock).run_once()
-    world.build_starter.round()
+    world.build_starter.run_once()
     assert (world.latest_build().status, world.observer.given.jobs) == ("running", frozenset())
 
 
@@ -149,7 +149,7 @@ def test_orphan_job_does_not_block_queue(world):
     job, old = world.cluster.the("Job"), {"build.notifi.network/queued-at": "2020-01-01T00:00:00+00:00"}
     stray = job | {"metadata": job["metadata"] | {"name": "stray", "annotations": old}}
     world.cluster.objects["Job", "knative-lambda-local/stray"] = stray
-    assert (world.build_starter.round(), stray["spec"]["suspend"]) == (1, True)
+    assert (world.build_starter.run_once(), stray["spec"]["suspend"]) == (1, True)
 
 
 def test_busy_function_keeps_its_admission(world):
@@ -191,7 +191,7 @@ def test_free_slot_starts_build_immediately(one_slot):
         assert one_slot.observer.given == admissions, "only new builds take slots"
     assert one_slot.replica().parts.build_queue.read().running == {"tp1": 1}, "its slot and its Job are one"
     assert start(one_slot, "tp2/p1").status == "queued"
-    assert (one_slot.build_starter.round(), running(one_slot)) == (0, ["tp1/p1"])
+    assert (one_slot.build_starter.run_once(), running(one_slot)) == (0, ["tp1/p1"])
 
 
 def test_reservation_is_visible_to_all_replicas(one_slot):
@@ -212,7 +212,7 @@ def test_dead_replica_reservation_expires(one_slot):
 
 
 def test_rejected_job_frees_slot(one_slot):
-    one_slot.cluster.refuse("create", "Job")
+    one_slot.cluster.reject("create", "Job")
     with pytest.raises(DeployFailed) as failed:
         one_slot.start()
     assert "refuses to create Job" in " ".join(failed.value.details)

@@ -99,7 +99,7 @@ LOST = {"conditions": [{"type": "DisruptionTarget", "status": "True"}]}
 )
 def test_doomed_build_is_reported_after_grace_period(pod, condition, reason):
     observer = Observer(job(), pod, condition)
-    assert finder(observer).round() == bool(reason)
+    assert finder(observer).run_once() == bool(reason)
     assert [json.loads(report.body)["reason"] for report in observer.reports] == reason.split()
 
 
@@ -108,21 +108,21 @@ def test_report_ends_build_and_is_idempotent(code, status, detail, world):
     world.start()
     observer = Observer(world.cluster.the("Job"), ended(code), condition("BackoffLimitExceeded"))
     unreported = finder(observer, world.latest_build)
-    assert (unreported.round(), unreported.round()) == (1, 1)
+    assert (unreported.run_once(), unreported.run_once()) == (1, 1)
     assert [world.take(report).status for report in observer.reports] == [status, "skipped"]
     assert detail in (world.recorded.build.log_tail if code else world.recorded.deployment.image)
-    assert unreported.round() == 0
+    assert unreported.run_once() == 0
 
 
 def test_report_waits_for_record_and_broker():
     """A process that stalls between applying and recording leaves a Job without a record."""
     observer, records = Observer(job(), ended(0)), iter([None])
     unreported = finder(observer, lambda function: next(records, factories.build()))
-    assert (unreported.round(), unreported.round(lambda: True)) == (0, 0)
+    assert (unreported.run_once(), unreported.run_once(lambda: True)) == (0, 0)
     observer.broker_is_away = True
-    assert unreported.round() == 0
+    assert unreported.run_once() == 0
     observer.broker_is_away = False
-    assert unreported.round(lambda: False) == 1
+    assert unreported.run_once(lambda: False) == 1
 
 
 SCANNED = job(scans=ScanSettings(image="registry.test/trivy:1"))

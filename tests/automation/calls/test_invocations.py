@@ -432,7 +432,7 @@ async def test_function_at_limit_can_invoke_itself(world):
     waiting = [asyncio.create_task(world.take()) for _ in range(MAX_CONCURRENT_INVOCATIONS)]
     await asyncio.sleep(0)
     try:
-        assert (await world.caller.take(nested)).answer.status == 200
+        assert (await world.caller.invoke(nested)).answer.status == 200
     finally:
         released.set()
         await asyncio.gather(*waiting)

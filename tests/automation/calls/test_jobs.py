@@ -56,7 +56,7 @@ class JobHarness:
 
     def round(self):
         self.clock.forward(seconds=30)
-        return self.watcher.round()
+        return self.watcher.run_once()
 
     def run_until(self, job=FIRST, **how):
         """Have a Job begin and end, with a round after each."""
@@ -88,7 +88,7 @@ def world(idle):
 
 
 def test_run_starts_once_and_records_result(world):
-    assert (world.start().status, world.round(), world.replica().round()) == ("accepted", 1, 0)
+    assert (world.start().status, world.run_once(), world.replica().run_once()) == ("accepted", 1, 0)
     assert (bool(world.start()), world.run.state, list(world.cluster.all)) == (True, "running", [FIRST])
     world.cluster.end(FIRST, 200, result={"statusCode": 200, "body": [1, 2]})
     world.round()
@@ -125,7 +125,7 @@ def test_retries_keep_revision_and_stop_at_limit(idle):
 
 
 def test_unresponsive_node_retries_after_grace_period(world):
-    world.cluster.answer = Mock(side_effect=UNAVAILABLE)
+    world.cluster.read_response = Mock(side_effect=UNAVAILABLE)
     world.round()
     world.cluster.pods[FIRST] = {"metadata": {"name": "p"}, "status": {"phase": "Running"}}
     world.cluster.end(FIRST, kind="FailureTarget", reason="BackoffLimitExceeded")
@@ -135,7 +135,7 @@ def test_unresponsive_node_retries_after_grace_period(world):
 
 def test_reports_pod_rejection(world):
     world.cluster.refusals[FIRST] = "exceeded quota"
-    assert world.runs.obstacle(FIRST) == "exceeded quota"
+    assert world.runs.pending_reason(FIRST) == "exceeded quota"
 
 
 def test_tenants_are_scheduled_fairly(idle):

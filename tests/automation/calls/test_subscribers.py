@@ -70,7 +70,7 @@ def event(**attributes):
 )
 def test_filters_select_subscribers(entry, attributes, wanted):
     index = subscribers({A: [{"type": "another"}, entry]})
-    assert index.of(event(**attributes)) == [A] * wanted
+    assert index.matching(event(**attributes)) == [A] * wanted
     assert index.may_match(event(**attributes)["type"]) or not wanted
 
 
@@ -95,19 +95,24 @@ def test_unsubscribed_type_is_rejected_early():
 def test_routes_by_tenant_and_shared_sources(shared, third_party, source, takers):
     index = subscribers({A: [PAID], OTHERS: [PAID]}, *shared)
     sent = event(thirdpartyid=third_party, source=source)
-    assert (index.of(sent), index.of_others(sent | {"type": "order.sent"})) == (takers, [])
-    assert shared or index.of_others(sent) == [function for function in (A, OTHERS) if function not in takers]
+    assert (index.matching(sent), index.matching_in_other_tenants(sent | {"type": "order.sent"})) == (
+        takers,
+        [],
+    )
+    assert shared or index.matching_in_other_tenants(sent) == [
+        function for function in (A, OTHERS) if function not in takers
+    ]
 
 
 def test_subscribers_are_unique_and_update_independently():
     index = subscribers({B: [PAID, {"source": "shop"}], A: [{"type": "order.p*"}]})
-    assert index.of(event()) == [A, B]
+    assert index.matching(event()) == [A, B]
     for _ in range(2):
         index.put(B, Subscription('[{"type": "order.sent"}]'))
-    assert (index.of(event()), index.of(event(type="order.sent"))) == ([A], [B])
+    assert (index.matching(event()), index.matching(event(type="order.sent"))) == ([A], [B])
     index.put(B, Subscription())
     index.put(A, Subscription("spoilt by hand"))
-    assert (index.of(event()), index.may_match("order.sent"), index.types_of("acme")) == ([], False, [])
+    assert (index.matching(event()), index.may_match("order.sent"), index.types_of("acme")) == ([], False, [])
 
 
 def test_watcher_syncs_before_routing(monkeypatch):

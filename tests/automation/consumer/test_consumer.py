@@ -46,7 +46,7 @@ def message(content_type=None, headers=None, body=b"{}"):
 
 
 def urls(attributes, routes=ROUTES):
-    return [destination.url for destination in routes.of(attributes)]
+    return [destination.url for destination in routes.destinations(attributes)]
 
 
 @cases(

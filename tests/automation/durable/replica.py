@@ -87,7 +87,7 @@ class Starter:
         self.outcomes = {}
 
     def start(self, name, payload, run_name, sender):
-        return self.executions.begin(run_name, begin_data(payload=json.loads(payload), name=run_name))
+        return self.executions.start(run_name, begin_data(payload=json.loads(payload), name=run_name))
 
 
 async def main(storage, function, silent, ahead):

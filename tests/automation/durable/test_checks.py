@@ -165,13 +165,18 @@ async def test_similar_runs_are_checked_by_sample(shop):
     report = await shop.checks.check(SHIP)
     assert [report[name] for name in ("revision", "count", "replayed", "moved")] == [2, 7, 5, 0]
     assert (verdicts_of(report), [name for name, _ in shop.calls]) == ([(*SHIPS, 7, [1])], [NEWEST])
-    assert {open_run.revision for open_run in shop.functions.open_runs.of(SHIP)} == {shop.on("a1")} == {1}
+    assert (
+        {open_run.revision for open_run in shop.functions.open_runs.list_for(SHIP)} == {shop.on("a1")} == {1}
+    )
 
 
 async def test_compatible_runs_move_to_latest_revision(shop):
     shop.begin(a2={})
     assert (await shop.checks.move(SHIP, "ada"))["moved"] == 1
-    assert [(one.revision, one.run) for one in shop.functions.open_runs.of(SHIP)] == [(1, "a2"), (2, "a1")]
+    assert [(one.revision, one.run) for one in shop.functions.open_runs.list_for(SHIP)] == [
+        (1, "a2"),
+        (2, "a1"),
+    ]
     assert verdicts_of(await shop.checks.check(SHIP)) == [("fails later", "KeyError: 'price'", 1, [1])]
     details = shop.store.find(run_id(SHIP, "shop", "a1")).as_json(whole=True)
     assert (details["state"], details["revision"]) == ("running", 2)

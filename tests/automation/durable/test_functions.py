@@ -39,7 +39,7 @@ def begin(shop, payload=None, id="e1"):
     text = json.dumps(payload).encode()
     ids = {"invocation_id": id, "correlation_id": "c"}
     call = Invocation(meta=meta, function=SHIP, waits=False, payload=JsonText(text), **ids)
-    return shop.functions.begin(call, shop.find(SHIP))
+    return shop.functions.start_run(call, shop.find(SHIP))
 
 
 def pending_callback_id(shop, run):
@@ -61,7 +61,7 @@ def test_result_is_emitted_and_listed_until_expiry(result, body, shop):
         body,
         False,
     )
-    assert (listed.id, listed.state, shop.functions.open_runs.of(SHIP)) == (run.id, "succeeded", [])
+    assert (listed.id, listed.state, shop.functions.open_runs.list_for(SHIP)) == (run.id, "succeeded", [])
     shop.functions.forgotten(run)
     assert shop.store.page(Query()).runs == ()
     assert [*shop.objects.keys("durable/latest"), *shop.objects.keys("durable/functions")] == []
@@ -83,7 +83,7 @@ def test_time_limit_comes_from_revision(shop):
 def test_redeployed_function_has_no_old_runs(shop):
     """Its old runs are stopped, and their names are free."""
     pending_callback_id(shop, first := begin(shop))
-    assert [open_run.run for open_run in shop.functions.open_runs.of(SHIP)] == [first.id]
+    assert [open_run.run for open_run in shop.functions.open_runs.list_for(SHIP)] == [first.id]
     shop.functions.stop_all(SHIP)
     stopped, second = wait_for_end(shop, first), wait_for_end(shop, begin(shop, "other data"))
     assert (stopped.status, stopped.error["ErrorType"]) == ("STOPPED", "FunctionDeleted")
@@ -101,10 +101,10 @@ def runs(shop):
 
 async def test_callback_accepts_text_or_json_error(shop, runs):
     first, second = begin(shop), begin(shop, id="e2")
-    await runs.answer(pending_callback_id(shop, first), "succeed", b"any text")
+    await runs.complete_callback(pending_callback_id(shop, first), "succeed", b"any text")
     with pytest.raises(RequestRejected, match="The error is not valid JSON"):
-        await runs.answer(pending_callback_id(shop, second), "fail", b"no")
-    await runs.answer(pending_callback_id(shop, second), "fail", b'{"ErrorMessage": "no"}')
+        await runs.complete_callback(pending_callback_id(shop, second), "fail", b"no")
+    await runs.complete_callback(pending_callback_id(shop, second), "fail", b'{"ErrorMessage": "no"}')
     assert (wait_for_end(shop, first).result, wait_for_end(shop, second).error["ErrorMessage"]) == (
         '"any text"',
         "no",

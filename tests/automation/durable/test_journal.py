@@ -36,7 +36,7 @@ def store(journal, built, end=None):
     """Store the entries of a run, or the first ones; return it as it is read."""
     for number, entry in enumerate(built.entries[:end]):
         assert journal.append("r1", number, entry)
-    return journal.read("r1")
+    return journal.load("r1")
 
 
 def reads(bucket):
@@ -69,7 +69,7 @@ def test_snapshot_reduces_reads(journal, bucket):
     stale = store(journal, built, 2)
     journal.put_snapshot(store(journal, built, 553))
     store(journal, built)
-    for find in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
+    for find in (lambda: journal.load("r1"), lambda: journal.refresh(stale)):
         read, run = reads(bucket), find()
         assert (len(run.operations), run.entries, len(read) < 300) == (601, 602, True)
     read = reads(bucket)
@@ -95,14 +95,17 @@ def test_ignores_incompatible_snapshot(change, journal, bucket):
     journal.put_snapshot(run := store(journal, steps(3)))
     change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
     bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
-    assert journal.read("r1").snapshot() == run.snapshot()
+    assert journal.load("r1").snapshot() == run.snapshot()
 
 
 def test_due_markers_are_ordered_by_time(journal):
     dues = [Timer(moment, f"r{moment}", "a") for moment in (5, 3_599_999, 3_600_000, 9_000_000)]
     for due in reversed(dues):
         journal.put_timer(due)
-    assert (list(journal.due(3600.0)), list(journal.due(9000.0, since=3600.0))) == (dues[:3], dues[2:])
+    assert (list(journal.due_timers(3600.0)), list(journal.due_timers(9000.0, since=3600.0))) == (
+        dues[:3],
+        dues[2:],
+    )
     journal.delete_timer(dues[1])
     assert [journal.has_timer(due) for due in dues] == [True, False, True, True]
 

@@ -82,7 +82,7 @@ def second(bucket):
 @pytest.fixture
 def run(first):
     """A run whose call the first replica has open."""
-    return first.call(first.runs.begin, "r1", RUN)
+    return first.call(first.runs.start, "r1", RUN)
 
 
 def test_paused_replica_is_fenced_after_takeover(scheduler, first, second, run):
@@ -145,7 +145,7 @@ def test_a_storage_incident_expires_no_lease(scheduler, bucket, first, second, r
 
 def test_repeated_start_sees_function_deletion(first, second, run):
     second.call(second.runs.stop, "r1", FUNCTION_DELETED)
-    assert first.call(first.runs.begin, "r1", RUN).error == FUNCTION_DELETED
+    assert first.call(first.runs.start, "r1", RUN).error == FUNCTION_DELETED
 
 
 def test_waiter_sees_stop_by_other_replica(first, second, run):
@@ -155,7 +155,7 @@ def test_waiter_sees_stop_by_other_replica(first, second, run):
 
 def test_paused_start_is_not_lost(scheduler, bucket, first, second):
     first.on_request = lambda *request: request[:2] == ("before", "create") and first.pause(100)
-    first.spawn(lambda: (first.runs.begin("r1", RUN), first.kill()))
+    first.spawn(lambda: (first.runs.start("r1", RUN), first.kill()))
     second.start_rounds()
     scheduler.run(99)
     assert not [key for key in bucket.objects if key.startswith(DUE)]
@@ -165,7 +165,7 @@ def test_paused_start_is_not_lost(scheduler, bucket, first, second):
 
 def test_failed_start_cleanup_spares_retry(scheduler, bucket, first, second):
     first.on_request = lambda *request: request[:2] == ("before", "create") and first.kill()
-    first.spawn(lambda: first.runs.begin("r1", RUN))
+    first.spawn(lambda: first.runs.start("r1", RUN))
     second.on_request = lambda *request: request == ("before", "list", f"{JOURNALS}r1/") and second.pause(30)
     second.start_rounds()
     scheduler.run(80)
@@ -199,4 +199,4 @@ def test_expired_replica_gets_new_id(scheduler, first):
     new = first.call(replicas.live_id)
     scheduler.run(30)
     assert (new != old, replicas.is_own(old), replicas.is_alive(old)) == (True, True, False)
-    assert first.call(first.journal.sign, old) > scheduler.now - HEARTBEAT_TIMEOUT_SECONDS
+    assert first.call(first.journal.last_heartbeat, old) > scheduler.now - HEARTBEAT_TIMEOUT_SECONDS

@@ -92,13 +92,13 @@ def held(goes_on):
 
 def run_on(executions, run="r1", **about):
     """Begin a run, and return it once it has ended."""
-    executions.begin(run, begin_data(**about))
+    executions.start(run, begin_data(**about))
     return executions.wait(run, 60)
 
 
 def start_invocation(executions, platform):
     """Starts a run, and returns its invocation's token once that is in flight."""
-    executions.begin("r1", begin_data())
+    executions.start("r1", begin_data())
     until(lambda: platform.calls)
     return executions.find("r1").token
 
@@ -157,25 +157,25 @@ def test_run_ends_with_result_or_error(handler, payload, status, said, replica, 
 def test_callback_times_out_after_last_heartbeat(replica):
     config = CallbackConfig(heartbeat_timeout=Duration(6))
     executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
-    executions.begin("r1", begin_data())
-    (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
+    executions.start("r1", begin_data())
+    (callback,) = until(lambda: executions.load("r1", waiting_callbacks))
     with pytest.raises(RequestRejected, match="Invalid callback id"):
-        executions.answer(run_state.callback_id("r2", callback.id, "s"), "heartbeat", None, None)
-    executions.answer(callback.callback_id, "heartbeat", None, None)
+        executions.complete_callback(run_state.callback_id("r2", callback.id, "s"), "heartbeat", None, None)
+    executions.complete_callback(callback.callback_id, "heartbeat", None, None)
     assert "Callback timed out" in executions.wait("r1", 60).error["ErrorMessage"]
     with pytest.raises(RequestRejected) as late:
-        executions.answer(callback.callback_id, "succeed", "yes", None)
+        executions.complete_callback(callback.callback_id, "succeed", "yes", None)
     assert (late.value.status, late.value.kind) == (400, "CallbackTimeoutException")
 
 
 def test_duplicate_events_start_one_run(replica, bucket):
     platform = Platform(f=waiting)
     first, second = replica(platform, 0.1), replica(platform, 0.1)
-    assert [instance.begin("r1", begin_data(payload=1)).id for instance in (first, second, first)] == [
+    assert [instance.start("r1", begin_data(payload=1)).id for instance in (first, second, first)] == [
         "r1"
     ] * 3
     with pytest.raises(RequestRejected) as caught:
-        second.begin("r1", begin_data(payload=2))
+        second.start("r1", begin_data(payload=2))
     assert (second.wait("r1", 60).result, caught.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
     until(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
     first.close()
@@ -307,7 +307,7 @@ def test_throttled_runs_resume_when_function_recovers(replica, monkeypatch):
 
     platform.invoke, executions = invoke, replica(platform, 0.5)
     for number in range(60):
-        executions.begin(f"r{number}", begin_data())
+        executions.start(f"r{number}", begin_data())
     # With backoff alone (1, 2, 4 … seconds), this would take 15 seconds.
     until(lambda: len(platform.ended_runs) == 60, seconds=8)
 
@@ -322,7 +322,7 @@ def test_stale_replica_serves_new_operations(replica, held):
 
 
 def test_finished_run_is_deleted_after_retention(replica, bucket):
-    (executions := replica(Platform(f=lambda event, context: 1))).begin("r1", begin_data(retention_days=0))
+    (executions := replica(Platform(f=lambda event, context: 1))).start("r1", begin_data(retention_days=0))
     until(lambda: not [key for key in list(bucket.objects) if "r1" in key])
     with pytest.raises(RequestRejected, match="does not exist"):
         executions.find("r1")
@@ -334,9 +334,9 @@ def test_overdue_run_resumes_when_storage_returns(replica, bucket):
     executions = replica(Platform(f=lambda event, context: 1), every=60)
     executions.bucket.is_away = True
     with pytest.raises(DependencyUnavailable):
-        executions.round()
+        executions.run_once()
     executions.bucket.is_away = False
-    assert (executions.round(), executions.wait("r1", 60).result) == (1, "1")
+    assert (executions.run_once(), executions.wait("r1", 60).result) == (1, "1")
 
 
 def test_wakeups_fire_in_time_order():

@@ -131,8 +131,10 @@ def test_checkpoint_token_is_single_use(then, is_repeated):
     response, unused = list(journal.checkpoint(wait(10)).told.values()), journal.run.token
     with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         journal.checkpoint(wait(10, "2"), token=used)
-    assert journal.run.repeated(used, [wait(11)]) is None
-    assert then(journal).run.repeated(used, [wait(10)]) == (response if is_repeated else None)
+    assert journal.run.duplicate_checkpoint_result(used, [wait(11)]) is None
+    assert then(journal).run.duplicate_checkpoint_result(used, [wait(10)]) == (
+        response if is_repeated else None
+    )
     with pytest.raises(RequestRejected, match="Invalid checkpoint token"):
         journal.checkpoint(wait(10, "2"), token=unused)
     assert "2" not in journal.run.operations

@@ -321,7 +321,7 @@ def test_interrupted_replacement_does_not_rerun_build(verb, goes_on, left, site)
 
 def test_failed_delete_stays_recorded(site):
     site.up(job("first"))
-    site.cluster.refuse("delete", "Job")
+    site.cluster.reject("delete", "Job")
     with pytest.raises(DeployFailed):
         site.up(job("second"))
     site.cluster.refusals.clear()

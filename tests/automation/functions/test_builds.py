@@ -55,7 +55,7 @@ def names(jobs):
 )
 def test_queue_admits_builds_in_order_up_to_limits(line, begin):
     assert names(line.admissible()) == begin
-    assert (line.place(begin.split()[0])["position"], line.place("a-runs-0")) == (1, None)
+    assert (line.position(begin.split()[0])["position"], line.position("a-runs-0")) == (1, None)
 
 
 @cases(("low", -15), ("normal", 0), ("high", 15), ("urgent", 60))
@@ -78,9 +78,9 @@ def test_new_build_needs_free_slot_unless_small(line, whose, small, room):
 
 def test_queue_limits_per_tenant_and_total():
     half, full = queue("aaa", many("a", 5)), queue("", [one for whose in "abcde" for one in many(whose, 2)])
-    assert half.refusal("b") is None
-    assert "queued builds of tenant a: 5 (limit 5); running builds: 3 (limit 5)" in half.refusal("a")
-    assert "queued builds: 10 (limit 10); running builds: 0 (limit 5)" in full.refusal("z")
+    assert half.rejection_reason("b") is None
+    assert "queued builds of tenant a: 5 (limit 5); running builds: 3 (limit 5)" in half.rejection_reason("a")
+    assert "queued builds: 10 (limit 10); running builds: 0 (limit 5)" in full.rejection_reason("z")
 
 
 @cases(

@@ -106,6 +106,8 @@ def test_unknown_fields_survive_updates(update):
 def test_only_full_spec_drops_unknown_settings():
     state = read(marked(written(replace(factories.running(), configuration=Configuration(max_scale=3))), "x"))
     other = Configuration(max_scale=4)
-    changed = replace(state, configuration=state.configuration.changed(other, frozenset({"max_scale"})))
+    changed = replace(
+        state, configuration=state.configuration.with_fields_from(other, frozenset({"max_scale"}))
+    )
     assert written(changed)["configuration"] == {"max_scale": 4, "added": "x"}
-    assert state.configuration.changed(other, ALL_FIELDS) == other
+    assert state.configuration.with_fields_from(other, ALL_FIELDS) == other

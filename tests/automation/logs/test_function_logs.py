@@ -47,9 +47,9 @@ def texts(*parts):
 
 def read_all(reading):
     """Return all parts of a log that is not followed."""
-    parts = [reading.read()]
+    parts = [reading.load()]
     while not parts[-1].ended:
-        parts.append(reading.read())
+        parts.append(reading.load())
     return parts
 
 
@@ -108,11 +108,11 @@ def test_retries_transient_failures_only(pods):
     pods.write("a", 1, "one")
     following = log(pods, follow=True)
     pods.down = 3
-    assert texts(*(following.read() for _ in range(4))) == ["one"]
+    assert texts(*(following.load() for _ in range(4))) == ["one"]
     pods.down = queries.MAX_FAILURES
-    assert texts(*(following.read() for _ in range(queries.MAX_FAILURES - 1))) == []
+    assert texts(*(following.load() for _ in range(queries.MAX_FAILURES - 1))) == []
     with pytest.raises(DependencyUnavailable):
-        following.read()
+        following.load()
 
 
 def test_lost_node_omits_only_its_pods(pods, monkeypatch):
@@ -121,14 +121,14 @@ def test_lost_node_omits_only_its_pods(pods, monkeypatch):
     pods.lost = {"a"}
     (part,), pods.reads["a"], following = read_all(log(pods)), 0, log(pods, follow=True)
     assert (texts(part), part.unread) == (["one"], "a: no route to host")
-    first = following.read()
+    first = following.load()
     pods.write("b", 3, "two")
-    second = following.read()
+    second = following.load()
     assert (texts(first, second), first.unread, second.unread) == (["one", "two"], "a: no route to host", "")
     assert pods.reads["a"] == 1, "it may take long to find out that there is no answer"
     pods.lost.clear()
     monkeypatch.setattr(REAL, "monotonic", lambda: time.monotonic() + 31)
-    assert texts(following.read()) == ["lost"]
+    assert texts(following.load()) == ["lost"]
 
 
 def test_unreadable_record_omits_revision(pods):
@@ -156,7 +156,7 @@ def test_slow_log_is_polled_less_often(pods):
     pods.write("a", 1, "one")
     following, times = log(pods, follow=True), iter([0.0, 0.0])
     following._system = Mock(wraps=REAL, monotonic=lambda: next(times, 0.1))
-    following.read()
+    following.load()
     assert following._pause == pytest.approx(2)
 
 
@@ -180,7 +180,7 @@ def test_stored_lines_are_ordered_and_verbatim(kept):
     ordered = sorted(itertools.chain(*pods))
     for since in (0, SPAN):
         assert list(kept.lines(ORDERS, since, 0)) == [entry for entry in ordered if entry.at > since]
-    assert kept.ends(ORDERS, 0) == {lines[-1].pod: lines[-1].at for lines in pods}
+    assert kept.last_line_times(ORDERS, 0) == {lines[-1].pod: lines[-1].at for lines in pods}
 
 
 def line(ago, text, pod="pod-a"):

@@ -33,7 +33,7 @@ def run_lifecycle(world):
 def settle(world):
     """Let the events arrive that a dead process left behind: time passes, and the sweep finds them."""
     world.clock.forward(minutes=10)
-    world.cleanup.round()
+    world.cleanup.run_once()
     wait_for(lambda: not world.recorded.outbox)
 
 
@@ -45,19 +45,19 @@ def world(make_world, monkeypatch):
 
 
 def test_lifecycle_events_arrive_once_in_order(world):
-    world.cluster.refuse("create", "Job")
+    world.cluster.reject("create", "Job")
     with pytest.raises(PlatformError):
         world.start()
     world.cluster.refusals.clear()
     run_lifecycle(world)
-    assert world.told() == LIFECYCLE_TYPES
+    assert world.flush_events() == LIFECYCLE_TYPES
     settle(world)
     first, count = world.broker.events[0], len(world.broker.got)
     assert first.items() >= {"specversion": "1.0", "source": "io.knative.lambda/builder/tp1/p1"}.items()
     assert (first["subject"], first["causationid"], first["correlationid"]) == ("tp1/p1", "first", "c-first")
     assert first["time"] == "2026-01-31T12:00:00.000Z"
     assert (first["data"]["namespace"], first["data"]["name"]) == ("tp1", "p1")
-    world.told()
+    world.flush_events()
     settle(world)
     assert len(world.broker.got) == count, "a settled record is not sent again"
 
@@ -85,12 +85,12 @@ def test_broker_outage_blocks_only_when_outbox_is_full(world, monkeypatch):
 def test_tombstone_stays_until_events_are_sent(world):
     world.broker.failing = 1.0
     run_lifecycle(world)
-    world.told()
+    world.flush_events()
     world.clock.forward(hours=30)
-    assert world.cleanup.round() == 0
+    assert world.cleanup.run_once() == 0
     world.broker.failing = 0.0
     world.clock.forward(minutes=10)
-    wait_for(lambda: world.cleanup.round() == 1)
+    wait_for(lambda: world.cleanup.run_once() == 1)
     assert world.broker.types[-1] == LIFECYCLE_TYPES[-1]
 
 
@@ -107,11 +107,11 @@ def test_callbacks_reach_every_context_id(world):
     started = world.start(context_id="began it")
     world.start(context_id="joined it")
     world.do(dataclasses.replace(world.build_start(context_id="newest"), other_contexts=("overtaken",)))
-    world.told()
+    world.flush_events()
     assert world.scheduler.got == []
     world.complete(started)
     world.start(context_id="came late")
-    world.told()
+    world.flush_events()
     callbacks = sorted((callback["contextId"], callback["succeeded"]) for callback in world.scheduler.got)
     assert callbacks == [(id, True) for id in ("began it", "came late", "joined it", "newest", "overtaken")]
 
@@ -121,7 +121,7 @@ def test_failed_deliveries_do_not_block_others(world):
     world.scheduler.failing = 1.0
     world.complete(world.start(context_id="ctx-1"))
     wait_for(lambda: world.broker.types == LIFECYCLE_TYPES[1:4])
-    assert world.outbox.numbers().counts["lifecycle", "refused"] == 1
+    assert world.outbox.stats().counts["lifecycle", "refused"] == 1
     world.scheduler.failing = 0.0
     world.scheduler.wait_for(lambda got: got and got[0]["contextId"] == "ctx-1")
 

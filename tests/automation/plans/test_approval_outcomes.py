@@ -139,7 +139,7 @@ def test_legacy_plan_approves_only_its_event(id, other, gated):
 def test_only_later_event_supersedes_pending_plan(gated):
     assert gated.do(gated.delete("older", gated.clock.ago(minutes=1))).status == "skipped"
     assert gated.describe()["parked"]["event_id"] == "d1"
-    gated.parts.plans.keep_event(plan := gated.parked.fields["plan_id"], b"{}")
+    gated.parts.plans.store_event(plan := gated.parked.fields["plan_id"], b"{}")
     gated.clock.forward(minutes=1)
     assert "that was pending approval (plan-" in gated.start("e7", force=True).fields["notes"][0]
     ((status, reason),) = outcomes(gated)
@@ -175,7 +175,11 @@ def test_pending_build_survives_sweeps_and_upgrades(make_world, monkeypatch):
     world.start("e1")
     world.put(CODE + b"# newer\n")
     parked = world.start("e2")
-    assert (parked.status, outcomes(world, "e1")[0][0], world.cleanup.round()) == ("parked", "superseded", 0)
+    assert (parked.status, outcomes(world, "e1")[0][0], world.cleanup.run_once()) == (
+        "parked",
+        "superseded",
+        0,
+    )
     assert "that was pending approval (plan-" in parked.fields["notes"][0]
     monkeypatch.setitem(WRAPPERS["python"], "__main__.py", b"print('newer')\n")
     world.reconfigure(function_log_level="debug")
@@ -211,7 +215,10 @@ def test_unapproved_plan_expires_once(finder, gated):
     with pytest.raises(PlanOutdated):
         gated.do(with_meta(gated.approval_instructions, id="d2"))
     assert (gated.describe()["parked"], outcomes(gated)[0][0]) == (None, "expired")
-    assert finder == "approval" or (gated.cleanup.expire(), gated.parts.gates.counts()["expired"]) == (0, 1)
+    assert finder == "approval" or (
+        gated.cleanup.expire_approvals(),
+        gated.parts.gates.counts()["expired"],
+    ) == (0, 1)
 
 
 TOUCHING = '[{"name": "touching", "when": {"steps": ["update", "replace", "delete"], "kinds": ["Service"]}}]'

@@ -17,8 +17,8 @@ NEWER, KINDS = CODE + b"# newer\n", ["ConfigMap", "Job", "Service", "ServiceAcco
 
 
 def plan_of(world, event):
-    before, plan = world.everything(), world.do(dry(event))
-    assert (plan.status, world.everything()) == ("planned", before)
+    before, plan = world.snapshot_all(), world.do(dry(event))
+    assert (plan.status, world.snapshot_all()) == ("planned", before)
     return plan
 
 
@@ -66,14 +66,14 @@ def test_plan_has_reasons_diffs_and_cost(world):
 
 async def test_notices_and_late_events_have_empty_plans(world):
     world.start(time=world.clock.now)
-    before, event = world.everything(), world.build_start(time=world.clock.ago(minutes=5))
+    before, event = world.snapshot_all(), world.build_start(time=world.clock.ago(minutes=5))
     late = (await world.send(dry(event))).fields
     assert (late["reply"]["status"], late["summary"], late["revision_after"]) == ("skipped", [], None)
     notice = await world.send(dry(Notice(meta=world.meta("job.start"), kind="job.start")))
     assert (notice.status, steps(notice)) == ("planned", {})
     with pytest.raises(SourceNotFound):
         world.do(dry(world.build_start(source_prefix="nowhere/")))
-    assert world.everything() == before
+    assert world.snapshot_all() == before
 
 
 @cases({}, {"build_limit": 5, "third_party_build_limit": 3})
@@ -102,12 +102,12 @@ def test_plan_approves_only_identical_change(runs, world):
         return world.function_deploy(id, code={"parser.py": code}, configuration=configuration)
 
     def is_rejected(other, plan):
-        before = world.everything()
+        before = world.snapshot_all()
         with expect_error(
             "send the event with dryrun to review the current plan, then approve it", PlanOutdated
         ):
             world.do(approving(other, plan))
-        return world.everything() == before
+        return world.snapshot_all() == before
 
     if runs:
         world.roll_out()

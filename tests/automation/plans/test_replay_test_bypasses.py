@@ -30,7 +30,9 @@ def running(world):
 
 
 def end_test(world, verdict):
-    world.automation.apply(world.function, TrialEnded(id=world.recorded.trial.id, verdict=verdict))
+    world.automation.process_observation(
+        world.function, TrialEnded(id=world.recorded.trial.id, verdict=verdict)
+    )
 
 
 def variables(world):

@@ -43,7 +43,9 @@ class Knative(Services):
         self.is_fixed = False
         triggers = FunctionTriggers(self.trigger)
         world.parts.rollouts = RolloutObserver(self, triggers, lambda *arguments: self.obstacle(*arguments))
-        self.watch = RolloutWatcher(world.parts.rollouts, world.automation.apply, world.clock, self)
+        self.watch = RolloutWatcher(
+            world.parts.rollouts, world.automation.process_observation, world.clock, self
+        )
 
     def deploy(self, tag, handler="", function=None, **configuration):
         fields = {"handler": handler, "configuration": Configuration(**configuration), "function": function}
@@ -131,7 +133,7 @@ def knative(world):
 def test_canary_gets_share_then_all_traffic(is_seen, knative):
     knative.deploy("a")
     if is_seen:
-        assert (knative.round(), knative.pending(), knative.round()) == (1, [], 0)
+        assert (knative.round(), knative.list_pending_rollouts(), knative.round()) == (1, [], 0)
     knative.deploy("b", rollout=CANARY)
     assert knative.traffic == SHARED
     assert (knative.round(), knative.round(after=61), knative.traffic) == (1, 1, [])
@@ -243,13 +245,13 @@ def test_rollouts_are_concurrent_and_isolated(knative, world):
 
 
 def test_new_rollout_is_polled_more_often(knative, monkeypatch):
-    assert knative.watch.pace() is None
+    assert knative.watch.next_interval() is None
     knative.deploy("late")
-    assert (knative.round(), knative.watch.pace() < 1) == (0, True)
+    assert (knative.round(), knative.watch.next_interval() < 1) == (0, True)
     monkeypatch.setattr(rollout_watcher, "_FAST_POLL_WINDOW_SECONDS", 0)
-    assert (knative.round(), knative.watch.pace()) == (0, None)
+    assert (knative.round(), knative.watch.next_interval()) == (0, None)
     knative.is_fixed = True
-    assert (knative.round(), knative.round(), knative.watch.pace()) == (1, 0, None)
+    assert (knative.round(), knative.round(), knative.watch.next_interval()) == (1, 0, None)
 
 
 def crashing(restarts, status=1, message="parser cannot be imported", ready="False", since=-9999):
@@ -318,7 +320,7 @@ def test_invalid_termination_text_is_isolated(make_world):
         knative.revision_pods = [crashing(3, message=f"{number}: no such file: caf\udce9.txt")]
         knative.round(after=31)
     world.do(world.delete())
-    assert "lifecycle.function.deleted" in world.told()
+    assert "lifecycle.function.deleted" in world.flush_events()
     assert world.automation.state(other).deployment.ready_at
 
 
@@ -375,7 +377,7 @@ def test_rollout_ends_despite_lost_record(tags, dies, changes, knative):
     if dies:
         world.restart()
         knative = Knative(world)
-        world.cleanup.round()
+        world.cleanup.run_once()
     world.expire_leases()
     assert [knative.round(after=10) for _ in changes] == changes
     assert (world.recorded.rollout, world.engine.drift(world.function.stack)) == (None, ())
@@ -397,7 +399,7 @@ def test_repair_ends_despite_lost_record(knative, world):
     lose_service(world)
     heal = DriftHeal(resources=drifted_resources(world.engine.drift(world.function.stack)))
     with losing_records(), pytest.raises(DependencyUnavailable):
-        world.automation.apply(world.function, heal)
+        world.automation.process_observation(world.function, heal)
     knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a probe takes time
     knative.world.expire_leases()
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
@@ -408,4 +410,4 @@ def test_unowned_service_does_not_break_round(knative, world):
     knative.deploy("late")
     knative.round()
     world.cluster.the("Service")["metadata"]["labels"] = {}
-    assert (knative.round(), world.parts.rollouts.doubted) == (0, set())
+    assert (knative.round(), world.parts.rollouts.needs_recheck) == (0, set())

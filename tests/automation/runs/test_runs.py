@@ -47,7 +47,7 @@ def store():
 def test_run_round_trips_without_oversized_event(store):
     written = entry(1, revision=3, message="KeyError: 'ü'", stack="…", lines=((5, "a"), (6, "b")), more=2)
     store.add([written])
-    store.keep_event(written.run_id, b"." * (MAX_EVENT_BYTES + 1))
+    store.save_event(written.run_id, b"." * (MAX_EVENT_BYTES + 1))
     run = store.find(written.run_id)
     assert (run.entry, run.title, run.has_event) == (written, "order e1", False)
     assert Entry.loads(written.dumps().replace(b'{"kind"', b'{"later": 1, "kind"')) == written

@@ -53,7 +53,7 @@ def test_namespace_deletion_cascades_and_blocks_creates(api):
     late = api.post("configmaps", configmap("late"))
     assert (late.status, late["details.causes.0.reason"]) == (403, "NamespaceTerminating")
     api.patch("configmaps/held", RELEASE)
-    api.gone(namespace)
+    api.wait_until_gone(namespace)
     assert api.get("configmaps")["items"] == api.get("secrets")["items"] == []
     assert api.delete("/api/v1/namespaces/default").matches(403, "this namespace may not be deleted")
 
@@ -78,7 +78,7 @@ def test_foreground_deletion_waits_for_finalizer(api, between):
     assert api.get("configmaps").names == [*between, "last", "owner"]
     assert api.get("configmaps/owner")["metadata.finalizers"] == ["foregroundDeletion"]
     api.patch("configmaps/last", RELEASE)
-    api.gone("configmaps/last", "configmaps/child", "configmaps/owner")
+    api.wait_until_gone("configmaps/last", "configmaps/child", "configmaps/owner")
 
 
 @pytest.mark.parametrize("orphan", [{"propagationPolicy": "Orphan"}, {"orphanDependents": True}])
@@ -89,7 +89,7 @@ def test_collects_dependents_only_without_owner(api, orphan):
     api.delete("configmaps/first")
     api.until("configmaps/child", lambda response: response["metadata.ownerReferences"] == [second])
     api.delete("configmaps/second", orphan)
-    api.gone("configmaps/second", "configmaps/haunted")
+    api.wait_until_gone("configmaps/second", "configmaps/haunted")
     assert (
         api.until("configmaps/child", lambda response: not response["metadata.ownerReferences"]).status == 200
     )

@@ -57,7 +57,9 @@ def files(image):
 
 
 def test_instructions_follow_docker_semantics(builder):
-    image = builder.built(builder.context(EVERYTHING, {"code/x": "1", "code/y": "2"}), "--build-arg=NAME=you")
+    image = builder.build_image(
+        builder.context(EVERYTHING, {"code/x": "1", "code/y": "2"}), "--build-arg=NAME=you"
+    )
     config = image.config
 
     assert config.env.items() >= {"GREETING": "hello you", "EMPTY": "", "OLD": "an old  form"}.items()
@@ -70,8 +72,8 @@ def test_instructions_follow_docker_semantics(builder):
 
 
 def test_base_and_stage_files_are_copied_unchanged(builder):
-    base = builder.built(builder.context(STAGES, FILES), to="team/base:1")
-    derived = builder.built(builder.context("FROM team/base:1\nRUN printf 2 >> own\nENTRYPOINT []"))
+    base = builder.build_image(builder.context(STAGES, FILES), to="team/base:1")
+    derived = builder.build_image(builder.context("FROM team/base:1\nRUN printf 2 >> own\nENTRYPOINT []"))
     contents = [{path: text[4:] for path, text in files(image).items()} for image in (base, derived)]
 
     assert contents[0] == {"app/program": "HELLO", "app/notes/source": "hello", "app/own": "1"}
@@ -120,7 +122,7 @@ def test_base_and_stage_files_are_copied_unchanged(builder):
     ],
 )
 def test_failed_build_logs_reason_last(shared_builder, steps, told):
-    line = shared_builder.failure(shared_builder.context(steps, FILES))
+    line = shared_builder.expect_build_failure(shared_builder.context(steps, FILES))
     assert (line.startswith("error building image: "), told in line) == (True, True), line
 
 
@@ -148,7 +150,7 @@ def test_quoting_round_trips_and_parser_never_crashes(words, instruction):
 @pytest.mark.parametrize("steps", [INSTALL, STAGES], ids=["one stage", "two stages"])
 def test_cached_command_reruns_only_after_change(builder, steps):
     def build(*flags, **changes):
-        image = builder.built(builder.context(steps, FILES | changes), *flags)
+        image = builder.build_image(builder.context(steps, FILES | changes), *flags)
         return image.digest, "Running:" in builder.log
 
     (usual, _), (own, _), (source, _) = build(), build(own="2"), build(source="other")
@@ -162,7 +164,7 @@ def test_cached_command_reruns_only_after_change(builder, steps):
 
 def test_layer_cache_expires_by_ttl_or_change(builder, monkeypatch):
     def build_markers(steps=INSTALL):
-        builder.built(builder.context(steps, FILES), "--cache", "--cache-ttl=1h")
+        builder.build_image(builder.context(steps, FILES), "--cache", "--cache-ttl=1h")
         return [text for text in (*ran, *cached, "extracting") if text in builder.log]
 
     ran, cached = ["Running:"], ["Using caching version of cmd: RUN cp"]
@@ -183,7 +185,7 @@ def test_cached_layers_restore_all_changes(builder):
     for salt in "1231":
         context_files = {"code/old/x": "", "code/kept": "old", "code/d/x": "", "salt": salt, "more/x": "2"}
         context = builder.context(steps + f"LABEL n={len(builder.images.list())}", context_files)
-        app = builder.built(context, "--cache").rootfs / "app"
+        app = builder.build_image(context, "--cache").rootfs / "app"
         assert sorted(os.listdir(app)) == ["d", "empty", "kept", "link", "salt"]
         assert ((app / "kept").read_text(), os.readlink(app / "link")) == ("new\nsecond\n", "kept")
         modes = [(app / name).stat().st_mode & 0o777 for name in ("empty", "d/made", "d/x")]

@@ -35,7 +35,9 @@ def archive(**member):
 
 def test_accepts_job_flags_and_logs_like_kaniko(builder, tmp_path):
     flags = f"--dockerfile own --digest-file={tmp_path}/digest --insecure --push-retry=3 --cache=true"
-    digest = builder.built(builder.context("", {"own": f"FROM {BASE}\nRUN echo said"}), *flags.split()).digest
+    digest = builder.build_image(
+        builder.context("", {"own": f"FROM {BASE}\nRUN echo said"}), *flags.split()
+    ).digest
     lines = [rf"INFO\[\d{{4}}\] Retrieving image manifest {BASE}", r"Running: \[/bin/sh -c echo said\]\nsaid"]
     lines += [f"Pushing image to {DESTINATION}", f"Pushed {DESTINATION.removesuffix(':p1')}@{digest}"]
     assert re.search(".*".join(lines), builder.log, re.DOTALL), builder.log
@@ -54,13 +56,13 @@ def test_accepts_job_flags_and_logs_like_kaniko(builder, tmp_path):
     ],
 )
 def test_error_names_invalid_flag(shared_builder, flag, told):
-    assert told in shared_builder.failure(shared_builder.context(""), flag)
+    assert told in shared_builder.expect_build_failure(shared_builder.context(""), flag)
 
 
 def test_failed_command_leaves_no_layer(builder):
     message = "error building stage: failed to execute command: waiting for process to exit: exit status 3"
     context = builder.context("RUN echo why >&2; exit 3")
-    assert builder.failure(context, "--cache") == f"error building image: {message}"
+    assert builder.expect_build_failure(context, "--cache") == f"error building image: {message}"
     assert ("\nwhy\n" in builder.log, os.listdir(builder.cache / "layers")) == (True, [])
 
 
@@ -71,9 +73,9 @@ def test_reads_context_from_file_or_s3(builder, tmp_path):
     with serving(ObjectStore(tmp_path / "objects")) as store:
         builder.environ |= {"S3_ENDPOINT": store.url, "S3_FORCE_PATH_STYLE": "true", "AWS_REGION": "x"}
         builder.environ |= {"AWS_ACCESS_KEY_ID": "local", "AWS_SECRET_ACCESS_KEY": "local-secret"}
-        images = [builder.built(url) for url in (f"tar://{file}", "s3://contexts/a.tar.gz")]
-        missing = builder.failure("s3://contexts/none")
-        denied = builder.failure("s3://contexts/a.tar.gz", AWS_SECRET_ACCESS_KEY="wrong")
+        images = [builder.build_image(url) for url in (f"tar://{file}", "s3://contexts/a.tar.gz")]
+        missing = builder.expect_build_failure("s3://contexts/none")
+        denied = builder.expect_build_failure("s3://contexts/a.tar.gz", AWS_SECRET_ACCESS_KEY="wrong")
 
     assert ({image.digest for image in images}, os.listdir(images[0].rootfs)) == ({images[0].digest}, ["x"])
     assert re.match("error resolving source context: failed to get s3://contexts/none.*NoSuchKey", missing)
@@ -84,7 +86,9 @@ def test_rejects_escaping_or_corrupt_archive(builder, tmp_path):
     link = archive(type=tarfile.SYMTYPE, linkname=str(tmp_path))
     for content in (archive(name="../../evil"), link, archive()[:2500], b"garbage" + archive()):
         (tmp_path / "context").write_bytes(content)
-        assert "resolving source context: failed to unpack" in builder.failure(f"tar://{tmp_path}/context")
+        assert "resolving source context: failed to unpack" in builder.expect_build_failure(
+            f"tar://{tmp_path}/context"
+        )
 
 
 def test_commands_get_only_package_settings(tmp_path, monkeypatch):

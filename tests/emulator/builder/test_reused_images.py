@@ -83,7 +83,7 @@ def layers_of(archive, builder, folder):
     copy_line = next(line for line in reversed(stage.splitlines()) if line in image_layers.CODE_FOLDERS)
     (folder / "Dockerfile").write_text(stage.rpartition(copy_line)[0])
     image_layers.write_code_layer(archive, image_layers.CODE_FOLDERS[copy_line], 0, code := io.BytesIO())
-    return [compress(builder.built(folder, "--cache").rootfs), code.getvalue()]
+    return [compress(builder.build_image(folder, "--cache").rootfs), code.getvalue()]
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_code_only_image_equals_full_build(shared_builder, tmp_path, name):
     old, new = assemble(builder, previous_version(project.files)), assemble(builder, project.files | UNUSUAL)
     with old.archive, new.archive, image_registry.serving() as registry:
         folder = extract(new.archive, tmp_path / "new")
-        dockerfile, built = (folder / "Dockerfile").read_text(), builder.built(folder, "--cache")
+        dockerfile, built = (folder / "Dockerfile").read_text(), builder.build_image(folder, "--cache")
         assert invoke_image(built, project.data) == project.answer
         assert old.below_code == new.below_code != ""
 

@@ -19,7 +19,7 @@ REPLY = json.dumps({"specversion": "1.0", "id": "r", "source": "f", "type": "don
 
 async def test_triggers_receive_matching_events_unchanged(world):
     of_a = {"all": [{"prefix": {"type": "a"}}, {"not": {"exact": {"subject": "p3"}}}]}
-    one, two = await world.subscriber(), await world.takes("two", filters=[of_a])
+    one, two = await world.subscriber(), await world.subscribe("two", filters=[of_a])
     host = one.url.replace("http://127.0.0.1", f"fn.{NS}.localhost")
     await world.trigger(f"http://{host}/events?x=1", wants={"type": "a", "subject": "p1", "ext": ""})
     others = {"traceparent": "00-1-2-01", "X-Request-Id": "r", "Authorization": "secret"}
@@ -45,8 +45,8 @@ async def test_triggers_receive_matching_events_unchanged(world):
 
 
 async def test_slow_trigger_does_not_block_others(world):
-    slow, quick = await world.takes("slow", parallelism=3), await world.takes("quick", parallelism=1)
-    slow.open.clear()
+    slow, quick = await world.subscribe("slow", parallelism=3), await world.subscribe("quick", parallelism=1)
+    slow.open_runs.clear()
     for number in "0123456789":
         await world.post(id=number)
     assert ("".join(await quick.ids(10)), len({request["over"] for request in quick.received})) == (
@@ -54,7 +54,7 @@ async def test_slow_trigger_does_not_block_others(world):
         1,
     )
     await slow.wait_for_requests(3)
-    slow.open.set()
+    slow.open_runs.set()
     await slow.wait_for_requests(10)
 
 
@@ -63,8 +63,8 @@ async def test_slow_trigger_does_not_block_others(world):
     [(binary(id="r", type="done"), b"[1]"), ({"Content-Type": "application/cloudevents+json"}, REPLY)],
 )
 async def test_reply_event_is_published_to_broker(world, headers, body):
-    await world.takes("function", [200], headers=headers, body=body, wants={"type": "test"})
-    listener = await world.takes(wants={"type": "done"})
+    await world.subscribe("function", [200], headers=headers, body=body, wants={"type": "test"})
+    listener = await world.subscribe(wants={"type": "done"})
     await world.post()
     assert [(request["id"], request["body"]) for request in await listener.wait_for_requests()] == [
         ("r", b"[1]")
@@ -72,9 +72,9 @@ async def test_reply_event_is_published_to_broker(world, headers, body):
 
 
 async def test_event_loop_ends_as_dead_letter(world):
-    echo = await world.takes(headers=binary())
+    echo = await world.subscribe(headers=binary())
     await world.post(knativebrokerttl="5")
-    assert b"hop limit" in b64decode((await world.letters())[0]["knativeerrordata"])
+    assert b"hop limit" in b64decode((await world.wait_for_dead_letters())[0]["knativeerrordata"])
     await echo.wait_for_requests(4)
 
 
@@ -90,7 +90,7 @@ async def test_event_loop_ends_as_dead_letter(world):
 async def test_dead_letter_sink_gets_event_and_reason(world, status, headers, tries, code, why):
     sink = await world.subscriber()
     delivery = TWICE_MORE | {"deadLetterSink": {"uri": sink.url}}
-    subscriber = await world.takes("t", [status], headers=headers, body=b"no", delivery=delivery)
+    subscriber = await world.subscribe("t", [status], headers=headers, body=b"no", delivery=delivery)
     await world.post()
 
     (received,) = await sink.wait_for_requests()
@@ -102,11 +102,15 @@ async def test_dead_letter_sink_gets_event_and_reason(world, status, headers, tr
 async def test_retry_honors_retry_after(world):
     delivery = TWICE_MORE | {"retryAfterMax": "PT0.1S"}
     slower = {"Retry-After": "60"}
-    subscriber = await world.takes("t", [503, 200], headers=slower, delivery=delivery, parallelism=1)
+    subscriber = await world.subscribe("t", [503, 200], headers=slower, delivery=delivery, parallelism=1)
     await world.post()
     await world.post(id="next")
     first, second, third = await subscriber.wait_for_requests(3)
-    assert (second["at"] - first["at"] > 0.09, third["id"], await world.letters(0)) == (True, "next", [])
+    assert (second["at"] - first["at"] > 0.09, third["id"], await world.wait_for_dead_letters(0)) == (
+        True,
+        "next",
+        [],
+    )
 
 
 async def test_broker_sink_is_default_for_triggers(world, nowhere):
@@ -114,7 +118,7 @@ async def test_broker_sink_is_default_for_triggers(world, nowhere):
     world.broker("other", delivery={"retry": 0, "deadLetterSink": {"uri": sink}})
     assert (await world.trigger(nowhere, broker="other"))["deadLetterSinkUri"] == sink
     await world.post(broker="other")
-    (dead_letter,) = await world.letters()
+    (dead_letter,) = await world.wait_for_dead_letters()
     assert (dead_letter["id"], dead_letter["data"], dead_letter["knativeerrorcode"]) == (
         "e1",
         {"n": 7},
@@ -124,13 +128,15 @@ async def test_broker_sink_is_default_for_triggers(world, nowhere):
 
     await world.trigger(sink, "direct")
     await world.post()
-    assert "knativeerrorcode" not in (await world.letters(2))[1], "the ingress is reached without its port"
+    assert "knativeerrorcode" not in (await world.wait_for_dead_letters(2))[1], (
+        "the ingress is reached without its port"
+    )
 
 
 async def test_timed_out_event_is_stored_without_sink(world):
-    (await world.takes(delivery={"timeout": "PT0.05S"})).open.clear()
+    (await world.subscribe(delivery={"timeout": "PT0.05S"})).open_runs.clear()
     await world.send(f"/{NS}/default", binary() | {"content-type": "text/plain"}, b"7")
-    (dead_letter,) = await world.letters()
+    (dead_letter,) = await world.wait_for_dead_letters()
     assert dead_letter["data_base64"] == "Nw=="
     assert b64decode(dead_letter["knativeerrordata"]) == b"no response within 0.05 s"
 
@@ -187,9 +193,9 @@ async def test_dead_letter_service_works_on_broker_folder(world):
         return response.raise_for_status().json()
 
     world.broker(BROKER)
-    subscriber = await world.takes("t", [500, 202], broker=BROKER, delivery={"retry": 0})
+    subscriber = await world.subscribe("t", [500, 202], broker=BROKER, delivery={"retry": 0})
     await world.post(broker=BROKER)
-    await world.letters()
+    await world.wait_for_dead_letters()
     urls = dict.fromkeys(["api", "storage", "service", "eventing", "gateway"], world.eventing.url)
     addresses = Addresses(**urls, dead_letter_api="http://127.0.0.1:0", data=str(world.data.parent))
     variables = dead_letter_environment(addresses) | {"LOG_LEVEL": "info", "DRAIN_DELAY_SECONDS": "0"}
@@ -204,7 +210,7 @@ async def test_dead_letter_service_works_on_broker_folder(world):
         assert (await call_api("/replay", force=False))["replayed"] == 1
         again = (await subscriber.wait_for_requests(2))[1]
         assert (again["id"], again["replaycount"], "knativeerrorcode" in again) == ("e1", "1", False)
-        assert await world.letters(0) == []
+        assert await world.wait_for_dead_letters(0) == []
 
         assert (await asyncio.to_thread(program.post)).status_code == 202
         await world.send("/dead-letters", binary(id="p", replaycount="3"), b"x")

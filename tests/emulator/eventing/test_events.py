@@ -19,7 +19,7 @@ BATCH = {"Content-Type": "application/cloudevents-batch+json"}
 
 
 async def test_accepts_structured_and_batched_events(world):
-    listener = await world.takes(parallelism=1)
+    listener = await world.subscribe(parallelism=1)
     bodies = [
         ({"data": {"a": "ä"}}, rb'{"a":"\u00e4"}'),
         ({"data": "text", "datacontenttype": "text/plain"}, b"text"),
@@ -48,7 +48,7 @@ def test_time_attribute_is_preserved(time):
 
 
 async def test_rejects_invalid_events_with_reason(world):
-    listener = await world.takes()
+    listener = await world.subscribe()
     for headers, body, reason in [
         ({"Content-Type": "application/json"}, "{}", "ce-specversion header is missing"),
         ({"ce-specversion": "1.0"}, "", "attribute: 'id'; Missing required attribute: 'source'; Missing"),
@@ -92,7 +92,7 @@ async def test_rejects_oversized_body_and_deleted_broker(world):
         for _ in range(17):
             yield bytes(1 << 14)
 
-    listener = await world.takes()
+    listener = await world.subscribe()
     bodies = bytes(1 << 18), bytes((1 << 18) + 1), pieces()
     assert [await world.post(body=body) for body in bodies] == [202, 413, 413]
     assert len((await listener.wait_for_requests())[0]["body"]) == 1 << 18

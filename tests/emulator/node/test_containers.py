@@ -78,7 +78,7 @@ async def test_pod_waits_for_volume_and_image(world):
     assert pod["main.state.waiting.reason"] == "ContainerCreating"
     world.make(CONFIGMAP, "late", data={"k": "here"})
     for reason in ("ErrImagePull", "ImagePullBackOff"):
-        await pod.has("main.state.waiting.reason", reason)
+        await pod.wait_for_field("main.state.waiting.reason", reason)
         assert "absent:1" in pod["main.state.waiting.message"]
     world.images.register_builtin("absent:1", ImageConfig())
     assert await pod.output() == "here"
@@ -86,10 +86,10 @@ async def test_pod_waits_for_volume_and_image(world):
 
 async def test_container_waits_for_env_source(world):
     pod = world.run(shell("echo $K", variables={"K": {"secretKeyRef": {"name": "late", "key": "k"}}}))
-    await pod.has("main.state.waiting.message", 'secret "late" not found')
+    await pod.wait_for_field("main.state.waiting.message", 'secret "late" not found')
     assert pod["main.state.waiting.reason"] == "CreateContainerConfigError"
     secret = world.make(SECRET, "late", stringData={"other": "x"})
-    await pod.has("main.state.waiting.message", "couldn't find key k in Secret lambda/late")
+    await pod.wait_for_field("main.state.waiting.message", "couldn't find key k in Secret lambda/late")
     secret.patch(stringData={"k": "here"})
     assert await pod.output() == "here\n"
 

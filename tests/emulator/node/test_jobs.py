@@ -15,7 +15,7 @@ POLICY = {"rules": [LOST_NODE, {"action": "FailJob", "onExitCodes": {"operator":
 
 async def test_job_completes_and_expires_after_ttl(world):
     job = world.job("true", completions=3, parallelism=2, ttlSecondsAfterFinished=3600)
-    await job.has("conditions.Complete.reason", "CompletionsReached")
+    await job.wait_for_field("conditions.Complete.reason", "CompletionsReached")
     assert (job["succeeded"], job["active"], job["failed"], len(job.pods())) == (3, None, None, 3)
     assert job["startTime"] <= job["completionTime"]
     metadata, uid = job.pods()[0].get()["metadata"], job.get()["metadata"]["uid"]
@@ -31,7 +31,7 @@ async def test_job_completes_and_expires_after_ttl(world):
 async def test_backoff_limit_counts_earlier_failures(world, earlier):
     job = world.job("exit 1", backoffLimit=2)
     world.store.update_status(JOB, NS, job.name, {"failed": earlier})
-    await job.has("conditions.Failed.reason", "BackoffLimitExceeded")
+    await job.wait_for_field("conditions.Failed.reason", "BackoffLimitExceeded")
     assert (job["failed"], len(job.pods())) == (3, 3 - earlier)
 
 
@@ -39,38 +39,38 @@ async def test_deadline_fails_job_after_grace_period(world, tmp_path):
     job = world.job(f"trap 'touch {tmp_path}/bye; exit' TERM; sleep 600 & echo; wait", backoffLimit=0)
     await (await until(job.pods))[0].first_line()
     job.patch(spec={"activeDeadlineSeconds": 1})
-    await job.has("conditions.Failed.reason", "DeadlineExceeded")
+    await job.wait_for_field("conditions.Failed.reason", "DeadlineExceeded")
     assert (tmp_path / "bye").exists()
     await until(lambda: not job.pods())
 
 
 async def test_suspended_job_has_no_pods(world, tmp_path):
     job = world.job(f"test -e {tmp_path}/go || exec sleep 600", suspend=True, backoffLimit=0)
-    await job.has("conditions.Suspended.status", "True")
+    await job.wait_for_field("conditions.Suspended.status", "True")
     assert job.pods() == []
     job.patch(spec={"suspend": False})
-    await job.has("ready", 1)
+    await job.wait_for_field("ready", 1)
     job.patch(spec={"suspend": True})
     await until(lambda: not job.pods())
     (tmp_path / "go").touch()
     job.patch(spec={"suspend": False})
-    await job.has("conditions.Complete.status", "True")
+    await job.wait_for_field("conditions.Complete.status", "True")
     assert job["failed"] is None
 
 
 async def test_replaces_lost_pod_and_queues_excess_jobs(world):
     first = world.job("exec sleep 600", parallelism=2)
-    await first.has("ready", 2)
+    await first.wait_for_field("ready", 2)
     await (lost := first.pods()[0]).delete()
     await until(lambda: [pod["main.ready"] for pod in first.pods() if pod.name != lost.name] == [True, True])
     second, pids = world.job("true"), [pod.pid for pod in first.pods()]
     (waiting,) = await until(second.pods)
-    await waiting.has("conditions.PodScheduled.reason", "Unschedulable")
+    await waiting.wait_for_field("conditions.PodScheduled.reason", "Unschedulable")
     assert waiting["phase"] == "Pending"
     await waiting.delete()
 
     await first.delete()
-    await second.has("conditions.Complete.status", "True")
+    await second.wait_for_field("conditions.Complete.status", "True")
     await until(lambda: not first.pods() and not any(map(alive, pids)))
 
 

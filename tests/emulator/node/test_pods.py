@@ -49,7 +49,7 @@ async def test_termination_has_code_reason_and_message(world):
         (python(HOLD.format(10, 0.6), **SMALL), 0, "Completed", None),
     ]
     for pod, (code, reason, message) in [(world.run(container), end) for container, *end in ends]:
-        await pod.has("phase", "Failed" if code else "Succeeded")
+        await pod.wait_for_field("phase", "Failed" if code else "Succeeded")
         end = pod["main.state.terminated"]
         assert (end["exitCode"], end["reason"], end.get("message")) == (code, reason, message)
         assert (end["startedAt"] <= end["finishedAt"], pod["conditions.Ready.status"]) == (True, "False")
@@ -58,7 +58,7 @@ async def test_termination_has_code_reason_and_message(world):
 async def test_follows_log_until_pod_and_children_exit(world):
     pod = world.run(shell("trap 'echo last; exit' USR1; sleep 600 & echo $!; wait"))
     child = await pod.first_line()
-    await pod.has("main.ready")
+    await pod.wait_for_field("main.ready")
     conditions = ["PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled"]
     assert {condition["type"]: condition["status"] for condition in pod["conditions"]} == dict.fromkeys(
         conditions, "True"
@@ -76,7 +76,7 @@ async def test_crash_loop_backs_off_with_fresh_tmp(world):
     await until(lambda: pod["main.state.waiting"] and pod["main.restartCount"] >= 2)
     assert (pod["main.lastState.terminated.exitCode"], "BackOff" in pod.events()) == (2, True)
     assert await pod.log(previous=True) == "boom\n"
-    await pod.has("main.state.waiting.reason", "CrashLoopBackOff")
+    await pod.wait_for_field("main.state.waiting.reason", "CrashLoopBackOff")
     await pod.delete()
 
 
@@ -92,7 +92,7 @@ async def test_init_containers_run_in_order(world):
         0,
         0,
     ]
-    await stuck.has("phase", "Failed")
+    await stuck.wait_for_field("phase", "Failed")
     assert stuck["conditions.Initialized.status"] == "False"
     assert stuck["main.state.waiting.reason"] == "PodInitializing"
 
@@ -134,12 +134,12 @@ async def test_probes_control_readiness_startup_and_liveness(tmp_path, monkeypat
 
             server.handler = lambda _: Response(200)
             (tmp_path / "up").touch()
-            await web.has("main.ready")
+            await web.wait_for_field("main.ready")
             server.handler = lambda _: Response(400)
-            await slow.has("main.ready")
-            await web.has("main.ready", False)
+            await slow.wait_for_field("main.ready")
+            await web.wait_for_field("main.ready", False)
             for killed in (mute, slow):
-                await killed.has("main.lastState.terminated.exitCode", 143)
+                await killed.wait_for_field("main.lastState.terminated.exitCode", 143)
             assert ("Unhealthy" in web.events(), web["main.restartCount"]) == (True, 0)
             assert "Killing" in mute.events()
 
@@ -150,7 +150,7 @@ async def test_termination_sends_sigterm_then_sigkill(world, tmp_path):
     late = world.run(shell("echo $$$$; exec sleep 600"), activeDeadlineSeconds=1)
     pids = " ".join([await pod.first_line() for pod in (late, polite, stubborn)])
 
-    await asyncio.gather(polite.delete(), stubborn.delete(), late.has("phase", "Failed"))
+    await asyncio.gather(polite.delete(), stubborn.delete(), late.wait_for_field("phase", "Failed"))
     assert (tmp_path / "bye").exists()
     assert "Killing" in polite.events()
     assert late["reason"] == "DeadlineExceeded"

@@ -81,7 +81,7 @@ async def test_crash_returns_502_and_later_requests_wait(fn):
 
 async def test_truncated_response_fails_and_pod_is_avoided(fn):
     revision = await fn.deploy(scale={"min-scale": "2"})
-    await revision.has("actualReplicas", 2)
+    await revision.wait_for_field("actualReplicas", 2)
     first = await fn.send()
     with pytest.raises(aiohttp.ClientError):
         await fn.send("/cut")
@@ -103,7 +103,7 @@ async def test_scales_to_zero_and_queues_cold_starts(fn):
     assert revision["conditions.Ready.status"] == fn["conditions.Ready.status"] == "True"
 
     with fn.closed("start"):
-        waiting, rejected = await fn.begin(20, "/"), await fn.send()
+        waiting, rejected = await fn.start_requests(20, "/"), await fn.send()
     responses = await asyncio.gather(*waiting)
     assert rejected["code"] == 503
     assert rejected["message"] == "20 requests are already queued for this revision; try again later"
@@ -113,7 +113,7 @@ async def test_scales_to_zero_and_queues_cold_starts(fn):
 async def test_scales_up_to_max_and_back_down(fn):
     revision = await fn.deploy(scale={"max-scale": "3"}, containerConcurrency=2)
     with fn.closed("held"):
-        load = await fn.begin(12)
+        load = await fn.start_requests(12)
         await until(lambda: fn.held() == [2, 2, 2])
         assert (await until(lambda: revision["desiredReplicas"]), len(revision.pods())) == (3, 3)
     assert {response["code"] for response in await asyncio.gather(*load)} == {200}
@@ -123,7 +123,7 @@ async def test_scales_up_to_max_and_back_down(fn):
 async def test_client_disconnect_frees_slot(fn):
     await fn.deploy(scale={"window": "1h", "max-scale": "1"}, containerConcurrency=1)
     with fn.closed("held"):
-        for task in reversed(await fn.begin(2)):
+        for task in reversed(await fn.start_requests(2)):
             task.cancel()
         assert (await fn.send())["code"] == 200
 

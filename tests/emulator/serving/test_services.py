@@ -38,7 +38,7 @@ async def test_rollout_drains_without_losing_requests(fn):
 
     old = await fn.deploy("one", containerConcurrency=4)
     with fn.closed("held"):
-        (long,), clients = await fn.begin(1), asyncio.gather(client(), client())
+        (long,), clients = await fn.start_requests(1), asyncio.gather(client(), client())
         second = await fn.deploy("two")
         await fn.deploy("three")
         await clients
@@ -49,7 +49,7 @@ async def test_rollout_drains_without_losing_requests(fn):
 
 async def test_failed_revision_never_gets_traffic(fn):
     fn.apply("broken")
-    await fn.has("conditions.RoutesReady.status", "False")
+    await fn.wait_for_field("conditions.RoutesReady.status", "False")
     response = await fn.send(host=f"fn-00001.{NS}")
     assert (response["code"], "cannot import the parser" in response["message"]) == (503, True)
     assert fn["conditions.RoutesReady.reason"] == "RevisionMissing"
@@ -57,7 +57,7 @@ async def test_failed_revision_never_gets_traffic(fn):
     await until(lambda: not LiveObject(fn.world, REVISION, "fn-00001").pods())
 
     fn.apply("broken")
-    await fn.has("conditions.Ready.reason", "RevisionFailed")
+    await fn.wait_for_field("conditions.Ready.reason", "RevisionFailed")
     message = 'Revision "fn-00003" failed with message: Container failed with: cannot import the parser'
     assert fn["conditions.Ready.message"].startswith(message)
     assert (fn["conditions.RoutesReady.status"], fn["latestReadyRevisionName"]) == ("True", "fn-00002")
@@ -66,16 +66,18 @@ async def test_failed_revision_never_gets_traffic(fn):
 
 async def test_missing_image_or_revision_keeps_traffic(fn):
     fn.apply(image="absent:v1")
-    await fn.has("conditions.ConfigurationsReady.reason", "RevisionFailed")
+    await fn.wait_for_field("conditions.ConfigurationsReady.reason", "RevisionFailed")
     assert 'Unable to fetch image "absent:v1"' in fn["conditions.Ready.message"]
     assert LiveObject(fn.world, REVISION, "fn-00001")["conditions.Ready.reason"] == "ContainerMissing"
     response = await fn.send(host=f"fn-00001.{NS}")
     assert (response["code"], 'Unable to fetch image "absent:v1"' in response["message"]) == (503, True)
     fn.world.images.tag("absent:v1", fn.image.digest)
-    await fn.has("conditions.Ready.status", "True")
+    await fn.wait_for_field("conditions.Ready.status", "True")
 
     fn.patch(spec={"traffic": [{"revisionName": "fn-00042", "percent": 100}]})
-    await fn.has("conditions.Ready.message", 'Revision "fn-00042" referenced in traffic not found.')
+    await fn.wait_for_field(
+        "conditions.Ready.message", 'Revision "fn-00042" referenced in traffic not found.'
+    )
     assert fn["conditions.RoutesReady.reason"] == "RevisionMissing"
     assert fn["traffic"][0]["revisionName"] == "fn-00001"
     assert await fn.versions(2) == {"one": 2}
@@ -162,11 +164,11 @@ async def test_failed_revision_blocks_route_until_removed(fn):
     old = await fn.deploy("one")
     with fn.closed("one"):  # this version exits at every start
         await fn.send("/crash")
-        await old.has("conditions.ContainerHealthy.status", "False")
+        await old.wait_for_field("conditions.ContainerHealthy.status", "False")
         fn.apply(
             "two", traffic=[{"latestRevision": True, "percent": 100}, {"revisionName": old.name, "tag": "a"}]
         )
-        await fn.has("latestReadyRevisionName", "fn-00002")
+        await fn.wait_for_field("latestReadyRevisionName", "fn-00002")
         assert fn["conditions.RoutesReady.message"] == 'Revision "fn-00001" failed to become ready.'
         assert [target["revisionName"] for target in fn["traffic"]] == [old.name]
 

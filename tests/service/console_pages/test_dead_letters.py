@@ -33,9 +33,9 @@ def encoded(text):
 
 @pytest.fixture
 def world(program, make):
-    program.keep("e-1", code="504", knativeerrordata=encoded(HOSTILE))
-    program.keep("e-2", code="504", subject="acme/resize", at="2026-01-31T12:01:00+00:00")
-    program.keep("e-3", code="400", type="com.example.other", subject="order 17")
+    program.store_dead_letter("e-1", code="504", knativeerrordata=encoded(HOSTILE))
+    program.store_dead_letter("e-2", code="504", subject="acme/resize", at="2026-01-31T12:01:00+00:00")
+    program.store_dead_letter("e-3", code="400", type="com.example.other", subject="order 17")
     return make(ShopHarness, console=True, holder="rights=operate,data", dead_letters_url=program.url)
 
 
@@ -56,7 +56,9 @@ def store_invocation_dead_letter(program, order, **attributes):
         start_event_id(PRICES, "shop", sent["id"]),
         datetime.datetime.now(datetime.UTC).isoformat(),
     )
-    program.keep(event_id, code="422", at=now, data=sent["id"], invocation=json.dumps(sent), **attributes)
+    program.store_dead_letter(
+        event_id, code="422", at=now, data=sent["id"], invocation=json.dumps(sent), **attributes
+    )
     return event_id
 
 
@@ -107,9 +109,9 @@ async def test_dead_letter_page_is_its_run_page(client, world, program):
 
 
 async def test_cause_page_lists_oldest_first(client, program):
-    program.keep("e-0", code="504", subject="acme/newest", at="2026-01-31T12:02:00+00:00")
+    program.store_dead_letter("e-0", code="504", subject="acme/newest", at="2026-01-31T12:02:00+00:00")
     response = json.dumps({"error": {"code": "RUNTIME_ERROR", "message": "KeyError: 'vat'"}})
-    program.keep("e-6", code="422", knativeerrordata=encoded(response))
+    program.store_dead_letter("e-6", code="422", knativeerrordata=encoded(response))
 
     cause = await follow(client, PATH, "The subscriber timed out")
     detail = await follow(client, cause, "invocation")
@@ -149,13 +151,13 @@ async def test_purge_deletes_only_confirmed_dead_letters(client, program):
 
     prompt = await client.get(f"{PATH}/purge?cause=timeout")
     (program.folder / "e-1.json").unlink()
-    program.keep("e-4", code="504", at=datetime.datetime.now(datetime.UTC).isoformat())
+    program.store_dead_letter("e-4", code="504", at=datetime.datetime.now(datetime.UTC).isoformat())
     assert_shows(await submit_confirmation(client, prompt, looked=int(time.time()) - 60), "1 event discarded")
     assert (remaining_ids(program), program.sent) == (["e-4"], [])
 
 
 async def test_three_replays_move_to_poison_queue(client, program):
-    program.keep("e-5", code="504", replaycount="3")
+    program.store_dead_letter("e-5", code="504", replaycount="3")
     assert_shows(await client.get(f"{PATH}?place=poison"), "timed out : 1 (retry limit exceeded)")
     assert_shows(
         detail := await follow(client, f"{PATH}?cause=timeout&place=poison", "invocation"), "3 times"

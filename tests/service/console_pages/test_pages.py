@@ -224,7 +224,7 @@ async def test_platform_page_shows_build_queue(make):
         world.select_function(f"acme/{name}")
         await world.send(world.build_start())
         world.clock.forward(seconds=10)
-    await asyncio.to_thread(world.build_starter.round)
+    await asyncio.to_thread(world.build_starter.run_once)
     world.clock.forward(seconds=10)
 
     page = await browser.get(PLATFORM)

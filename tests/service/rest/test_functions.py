@@ -68,7 +68,7 @@ async def test_empty_pages_continue_and_reads_are_cached(client, world, several,
     with monkeypatch.context() as patch:
         patch.setattr(function_list, "MAX_READ", 2)
         assert await pages_of(client, "/functions", phase="ready") == [[], [], []]
-    world.cleanup.round()
+    world.cleanup.run_once()
     await world.send(world.delete())
     several.clear()
 
@@ -126,12 +126,14 @@ async def test_long_polls_share_reads():
 async def test_reports_exit_of_current_revision_only(revision, is_told, client, world):
     """Knative keeps restarting a revision that never started for minutes."""
     await world.deploy()
-    world.automation.apply(world.function, RolloutObserved(number=1, ready=True, revision="p1-00002"))
+    world.automation.process_observation(
+        world.function, RolloutObserved(number=1, ready=True, revision="p1-00002")
+    )
     before, now = await client.get(PATH), datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds")
     labels = {"serving.knative.dev/service": "lambda-tp1-p1", "serving.knative.dev/revision": revision}
-    world.automation.ends._pods = lambda function: [terminated_pod(3, labels=labels, at=now)]
+    world.automation.process_exits._pods = lambda function: [terminated_pod(3, labels=labels, at=now)]
 
-    world.automation.ends.round(lambda: False)
+    world.automation.process_exits.run_once(lambda: False)
 
     after = await client.get(PATH)
     assert after.json().get("ended") == ({"at": now, "why": "exit code 3"} if is_told else None)

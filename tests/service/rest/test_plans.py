@@ -92,7 +92,7 @@ async def test_approval_affects_only_its_function(
 async def test_sweep_or_resend_relists_plan(client, world, monkeypatch):
     await create_pending_deletions(world, "zed/a")
     original_keys, deletion = set(world.objects.objects), world.delete("delete zed/a")
-    for repair in (lambda: asyncio.to_thread(world.cleanup.round), lambda: world.send(deletion)):
+    for repair in (lambda: asyncio.to_thread(world.cleanup.run_once), lambda: world.send(deletion)):
         world.objects.objects.clear()
         with monkeypatch.context() as patch:
             patch.setattr(world.objects, "put", Mock(side_effect=DependencyUnavailable("away")))
@@ -125,7 +125,7 @@ async def test_reject_requires_reason_and_permission(client, world):
     )
     handled = (await client.json("/functions/zed/a"))["events"][0]
     assert handled.items() >= {"id": "delete zed/a", "status": "rejected", **body}.items()
-    assert world.automation.parts.gates.counts()["rejected"] == 1
+    assert world.automation.deps.gates.counts()["rejected"] == 1
     again = await world.send(world.delete("delete zed/a"))
     assert (again.status, again.fields["rejected_by"]) == ("skipped", "bob")
 

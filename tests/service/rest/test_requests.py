@@ -108,7 +108,7 @@ async def test_broker_check_sends_event(world, client):
 
 
 async def test_lists_functions_missing_from_state(world, client):
-    world.automation.troubles.unknown = frozenset({FunctionId("acme", "greeter")})
+    world.automation.health_monitor.unknown = frozenset({FunctionId("acme", "greeter")})
 
     assert await client.json("/unknown-functions") == {"functions": [DATA]}
 

@@ -60,7 +60,7 @@ async def test_failed_invocation_is_recorded_and_retried(client, world):
 @cases((False, "sent-again", 1), (True, "failed", 2))
 async def test_retry_replays_dead_letter(fails, state, attempts, client, world, program, monkeypatch):
     path, replay = fail(world, "e-9"), dead_letter_client.replay
-    program.keep("e-9", code="422")
+    program.store_dead_letter("e-9", code="422")
     assert (await client.json(path))["data"] == {"name": "e-9"}
 
     async def failing(*args):
