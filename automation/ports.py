@@ -138,7 +138,7 @@ class SourceStore(Protocol):
     A call takes a few seconds at most, including retries, plus the time to transfer the data.
     """
 
-    def load(self, source: ObjectLocation) -> Code:
+    def read(self, source: ObjectLocation) -> Code:
         """Return the files by path in the folder; a single object is one file, named by the end of its key.
 
         Leftovers (see `ignored_files`) are left out. Files are listed and not read yet; reading one that has
@@ -178,7 +178,7 @@ Json = Mapping[str, Any]
 class ByteStream(Protocol):
     """A stream of bytes."""
 
-    def load(self) -> bytes:
+    def read(self) -> bytes:
         """Wait for the next chunk and return it, or b"" at the end. Raises DependencyUnavailable."""
 
     def close(self) -> None:
@@ -225,7 +225,7 @@ class LiveLog:
 class LiveLogs(Protocol):
     """Logs of builds whose pods exist. Every method but `close` raises DependencyUnavailable."""
 
-    def open_runs(self, job_name: str, *, follow: bool) -> LiveLog | None:
+    def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
         """Return the log of a Job's build from the start; None if no container has started.
 
         With `follow` the stream ends with the container, else at the present end of the log.

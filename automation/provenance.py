@@ -263,7 +263,7 @@ def read_scanner_log(log: ByteStream, system: System = REAL) -> bytes:
     """
     body, deadline = bytearray(), system.monotonic() + SBOM_TIMEOUT_SECONDS
     try:
-        while chunk := log.load():
+        while chunk := log.read():
             body += chunk
             if len(body) > MAX_SBOM_BYTES or system.monotonic() > deadline:
                 raise ValueError(

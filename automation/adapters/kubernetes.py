@@ -322,7 +322,7 @@ class KubernetesBuildLogs(NamespaceClient):
 
     _ERROR_PREFIX = "cannot read the build log"
 
-    def open_runs(self, job_name: str, *, follow: bool) -> LiveLog | None:
+    def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
         return self._open(job_name, kaniko.EXECUTOR, follow=follow)
 
     def pending_reason(self, job_name: str) -> str:
@@ -356,7 +356,7 @@ class _ResponseStream:
         self._response = response
         self._chunks = response.stream(_CHUNK_BYTES)
 
-    def load(self) -> bytes:
+    def read(self) -> bytes:
         """See ByteStream. A log without new lines ends at the timeout; a follower then opens it again."""
         try:
             return next(self._chunks, b"")
@@ -400,7 +400,7 @@ class KubernetesFunctionLogs(NamespaceClient):
         fields = f"status.podIP={address},status.phase=Running" if address else ""
         return self._list(self._pods, labels, fields=fields)
 
-    def load(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
+    def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
         query = {"container": CONTAINER, "timestamps": "true", "limitBytes": str(limit)}
         if since:
             moment = datetime.datetime.fromtimestamp(since, datetime.UTC)

@@ -117,7 +117,7 @@ class S3Store:
         self._s3 = create_client(settings, system)
         self._threads = system.executor(_READERS, "s3")
 
-    def load(self, source: ObjectLocation) -> Code:
+    def read(self, source: ObjectLocation) -> Code:
         folder = source.key.rstrip("/") + "/"
         foreign = source.bucket != self._source_bucket
         with translate_errors(f"s3://{source.bucket}/{source.key}", foreign=foreign):
@@ -321,7 +321,7 @@ class S3Objects:
 
     def stream(self, key: str) -> ByteStream | None:
         with _translate_object_errors(key):
-            body = self._s3.open_runs(*self._locate(key))
+            body = self._s3.open(*self._locate(key))
         return _Body(key, body) if body else None
 
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
@@ -348,7 +348,7 @@ class _Body:
         self._key = key
         self._stream = body
 
-    def load(self) -> bytes:
+    def read(self) -> bytes:
         with _translate_object_errors(self._key):
             data: bytes = self._stream.read(STREAM_BYTES)
         return data

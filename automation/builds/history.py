@@ -94,7 +94,7 @@ class BuildRecorder:
         return bool(stored and stored.job_name == entry.job_name and stored.status == entry.status)
 
     def _archive_log(self, entry: Entry, state: FunctionState) -> None:
-        live_log = self._live.open_runs(entry.job_name, follow=False)
+        live_log = self._live.open(entry.job_name, follow=False)
         # A Job that only replaces code may end before its node reports its start, and has no log yet.
         log = (
             read_tail(live_log.stream, MAX_LOG_BYTES, seconds=LOG_SECONDS, system=self._system).body()
@@ -301,7 +301,7 @@ class BuildQueries:
             stored = self._archive.reload(entry)  # by its Job, because ids may repeat
             return self._refresh(stored) if stored else None
 
-        return self._logs.open_runs(
+        return self._logs.open(
             LogFollower(entry, self._archive, self._live, reload_entry, after=after, system=self._system)
         )
 
@@ -341,7 +341,7 @@ class BuildQueries:
 
     def _read_log_tail(self, entry: Entry) -> str:
         archived = self._archive.open_log(entry)
-        live = None if archived else self._live.open_runs(entry.job_name, follow=False)
+        live = None if archived else self._live.open(entry.job_name, follow=False)
         stream = archived or (live.stream if live else None)
         if stream is None:
             return ""

@@ -148,7 +148,7 @@ class LogFollower:
         self._polls = 0
         self._last_reason = ""
 
-    def load(self) -> LogChunk:
+    def read(self) -> LogChunk:
         """Wait for the next part and return it. Raises DependencyUnavailable."""
         try:
             return self._read()
@@ -169,7 +169,7 @@ class LogFollower:
     def _read(self) -> LogChunk:
         if self._stream is None:
             return self._open()
-        data = self._stream.load()
+        data = self._stream.read()
         if data:
             self._failures = 0
             return LogChunk(self._take_unseen(self._lines.feed(data)))
@@ -189,7 +189,7 @@ class LogFollower:
             self._complete, self._last_line, self._ended_at = False, 0, None
         if self._complete:
             return self._await_outcome()
-        live = self._live.open_runs(self._entry.job_name, follow=True)
+        live = self._live.open(self._entry.job_name, follow=True)
         if live is None:
             return self._wait_for_pod()
         self._complete = live.ended
@@ -239,7 +239,7 @@ class LogFollower:
 class LogReader(Protocol[_Chunk_co]):
     """Reads a log for one client. `read` and `close` may be called from different threads."""
 
-    def load(self) -> _Chunk_co:
+    def read(self) -> _Chunk_co:
         """Wait for the next part and return it. Raises DependencyUnavailable."""
 
     def close(self) -> None:
@@ -255,9 +255,9 @@ class Log(Generic[_T]):
         self._release = release
         self._next: Future[_T] | None = None
 
-    async def load(self, patience_seconds: float) -> _T | None:
+    async def read(self, patience_seconds: float) -> _T | None:
         """Return the next part; None if none arrives within the time. Raises DependencyUnavailable."""
-        self._next = self._next or self._pool.submit(self._reader.load)
+        self._next = self._next or self._pool.submit(self._reader.read)
         waiting = asyncio.wrap_future(self._next)
         done, _ = await asyncio.wait((waiting,), timeout=patience_seconds)
         if not done:
@@ -283,7 +283,7 @@ class OpenLogs:
         self._threads = system.executor(max_followers, "follower")
         self._open: set[LogReader[object]] = set()
 
-    def open_runs(self, reader: LogReader[_T]) -> Log[_T]:
+    def open(self, reader: LogReader[_T]) -> Log[_T]:
         """Return a log that the caller closes. Raises Saturated."""
         if len(self._open) >= self._max_followers:
             raise Saturated(f"{self._max_followers} log streams are open, which is the limit; retry later")
@@ -344,7 +344,7 @@ def read_tail(stream: ByteStream, limit: int, *, seconds: float, system: System 
     lines, tail = LineSplitter(), Tail(limit=limit)
     deadline = system.monotonic() + seconds
     try:
-        while (chunk := stream.load()) and system.monotonic() < deadline:
+        while (chunk := stream.read()) and system.monotonic() < deadline:
             tail.add(lines.feed(chunk))
     finally:
         stream.close()

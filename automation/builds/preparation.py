@@ -45,8 +45,8 @@ def find_code(locations: list[ObjectLocation], store: SourceStore) -> tuple[Obje
     *earlier, last = locations
     for location in earlier:
         with contextlib.suppress(SourceNotFound):
-            return location, store.load(location)
-    return last, store.load(last)
+            return location, store.read(location)
+    return last, store.read(last)
 
 
 def source_locations(event: BuildRequest, settings: AutomationSettings) -> list[ObjectLocation]:

@@ -88,9 +88,9 @@ class RevisionCodeStore:
 def read_code(store: SourceStore, settings: AutomationSettings, function: FunctionId, digest: str) -> Code:
     """Return a compressed build context by its hash. Raises SourceNotFound and the store's errors."""
     try:
-        return store.load(revision_code_location(settings, function, digest))
+        return store.read(revision_code_location(settings, function, digest))
     except SourceNotFound:  # no revision has it: its build has not ended, or has failed
-        return store.load(context_location(settings, function, digest))
+        return store.read(context_location(settings, function, digest))
 
 
 @contextmanager

@@ -377,7 +377,7 @@ class SubscriptionWatcher:
         """Start watching."""
         self._system.spawn(self._watch, "subscriptions")
 
-    def load(self) -> str:
+    def read(self) -> str:
         """Load all subscriptions and return their version. Raises DependencyUnavailable."""
         functions, version = self._source.list_all()
         self._subscribers.replace(functions)
@@ -399,7 +399,7 @@ class SubscriptionWatcher:
         while not self._closed.is_set():
             started = self._system.monotonic()
             try:
-                for function, subscription in self._source.watch(self.load(), _WATCH_SECONDS):
+                for function, subscription in self._source.watch(self.read(), _WATCH_SECONDS):
                     self._subscribers.put(function, subscription)
             except DependencyUnavailable as error:
                 if not self._closed.is_set():

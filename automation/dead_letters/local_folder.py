@@ -100,7 +100,7 @@ class FolderSessions:
         self._http = urllib3.PoolManager(timeout=_TIMEOUT_SECONDS, retries=False)
 
     @asynccontextmanager
-    async def open_runs(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
+    async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
         try:
             lock = (self._settings.folder / _LOCK_FILE).open("w")
         except OSError as error:

@@ -162,7 +162,7 @@ class DeadLetterManager:
             causes[stored.cause].add(stored)
             return Visit.PASS
 
-        async with self._sessions.open_runs(queue_kind) as session:
+        async with self._sessions.open(queue_kind) as session:
             _, complete = await session.scan(count)
             target = await session.target()
         largest_first = sorted(causes, key=lambda cause: (-causes[cause].count, cause))
@@ -186,7 +186,7 @@ class DeadLetterManager:
                 matching.append(stored)
             return Visit.PASS
 
-        async with self._sessions.open_runs(queue_kind) as session:
+        async with self._sessions.open(queue_kind) as session:
             _, complete = await session.scan(collect)
         matching.sort(key=_sort_key)
         remaining = [stored for stored in matching if _sort_key(stored) > after]
@@ -201,7 +201,7 @@ class DeadLetterManager:
 
     async def show(self, queue_kind: DeadLetterQueue, letter_id: str) -> dict[str, Any] | None:
         """Return one dead letter with its body as JSON, or None if it does not exist."""
-        async with self._sessions.open_runs(queue_kind) as session:
+        async with self._sessions.open(queue_kind) as session:
             selected, _ = await session.scan(
                 self._select_matching(Query(wanted={"letter": letter_id}, count=1))
             )
@@ -217,7 +217,7 @@ class DeadLetterManager:
 
     async def purge(self, queue_kind: DeadLetterQueue, query: Query) -> dict[str, Any]:
         """Permanently delete the matching dead letters, and return their number."""
-        async with self._sessions.open_runs(queue_kind) as session:
+        async with self._sessions.open(queue_kind) as session:
             selected, complete = await session.scan(self._select_matching(query))
             for message in selected:
                 await session.delete(message)
@@ -256,7 +256,7 @@ class DeadLetterManager:
         self, queue_kind: DeadLetterQueue, visitor: Callable[[Message], Visit], admit: Admit, *, force: bool
     ) -> ReplayReport:
         report = ReplayReport([], [])
-        async with self._sessions.open_runs(queue_kind) as session:
+        async with self._sessions.open(queue_kind) as session:
             selected, report.complete = await session.scan(visitor)
             initial = await session.target()
             for index, message in enumerate(selected):

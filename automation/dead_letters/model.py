@@ -451,5 +451,5 @@ class QueueSession(Protocol):
 class QueueSessions(Protocol):
     """Opens sessions on dead letter queues."""
 
-    def open_runs(self, place: DeadLetterQueue) -> AbstractAsyncContextManager[QueueSession]:
+    def open(self, place: DeadLetterQueue) -> AbstractAsyncContextManager[QueueSession]:
         """Open a queue for exclusive access. Raises QueueInUse or DeadLetterStoreUnavailable."""

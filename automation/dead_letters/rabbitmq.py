@@ -301,7 +301,7 @@ class RabbitmqSessions:
         self._settings = settings
 
     @asynccontextmanager
-    async def open_runs(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
+    async def open(self, place: DeadLetterQueue) -> AsyncIterator[QueueSession]:
         queue = self._settings.poison_queue if place is DeadLetterQueue.POISON else self._settings.queue
         try:
             connection = await connect(self._settings.server)

@@ -371,7 +371,7 @@ class CompatibilityChecker:
 
     def _read_running(self, names: Sequence[str]) -> list[_Candidate]:
         with self._system.executor(_BATCH_SIZE, "checks") as threads:
-            runs = list(threads.map(self._functions.journal.load, names))
+            runs = list(threads.map(self._functions.journal.read, names))
         return [_Candidate(run, history_shape(run)) for run in runs if run and run.is_running]
 
     def _replay(

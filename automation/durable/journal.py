@@ -100,7 +100,7 @@ class Journal:
         """Return whether there is such a run."""
         return self._objects.get(_key(run, 0)) is not None
 
-    def load(self, run: str) -> Execution | None:
+    def read(self, run: str) -> Execution | None:
         """Return a run; None if there is none."""
         first = self._objects.get(_key(run, 0))
         if first is None:

@@ -411,12 +411,12 @@ class DurableRuns:
 
     async def describe_steps(self, run: str) -> dict[str, Any]:
         """Return a run's input, steps, progress and timeout for display."""
-        return await self._readers.run(lambda: self._orchestrator.load(run, describe_steps))
+        return await self._readers.run(lambda: self._orchestrator.read(run, describe_steps))
 
     async def progress_by_run(self, runs: Sequence[str]) -> Mapping[str, Mapping[str, Any]]:
         """Return the progress of runs by ID. It is empty for runs that cannot be read in time."""
         results = await asyncio.gather(
-            *(self._read_with_timeout(partial(self._orchestrator.load, run, progress_of)) for run in runs)
+            *(self._read_with_timeout(partial(self._orchestrator.read, run, progress_of)) for run in runs)
         )
         return {run: progress or {} for run, progress in zip(runs, results, strict=True)}
 
@@ -436,14 +436,14 @@ class DurableRuns:
         """Complete a run's open callback. `step` may be empty if there is only one."""
 
         def complete() -> None:
-            callback = self._orchestrator.load(run, lambda execution: find_open_callback(execution, step))
+            callback = self._orchestrator.read(run, lambda execution: find_open_callback(execution, step))
             self._orchestrator.complete_callback(
                 callback.callback_id, "fail" if error else "succeed", payload, error, by
             )
 
         await self._handlers.run(complete)
 
-    async def open_runs(self, function: FunctionId) -> list[OpenRun]:
+    async def open(self, function: FunctionId) -> list[OpenRun]:
         """Return the runs of a function that have not ended."""
         return await self._handlers.run(lambda: self._starter.open_runs.list_for(function))
 
@@ -462,7 +462,7 @@ class DurableRuns:
         def read_next_open_run() -> None:
             for run in unread:
                 with contextlib.suppress(RequestRejected):  # its journal has expired
-                    if progress := self._orchestrator.load(run, progress_of):
+                    if progress := self._orchestrator.read(run, progress_of):
                         results.append((run, awaited_callback(progress)))
                         return
                 # A 0.1.0 replica ends runs without removing these markers.
@@ -479,12 +479,12 @@ class DurableRuns:
 
     async def describe(self, run: str) -> dict[str, Any]:
         """Return a run as AWS's GetDurableExecution has it."""
-        return await self._handlers.run(lambda: self._orchestrator.load(run, _to_aws_execution))
+        return await self._handlers.run(lambda: self._orchestrator.read(run, _to_aws_execution))
 
     async def function_of(self, run: str) -> FunctionId:
         """Return the function of a run."""
         origin = await self._readers.run(
-            lambda: self._orchestrator.load(run, lambda execution: execution.origin)
+            lambda: self._orchestrator.read(run, lambda execution: execution.origin)
         )
         return FunctionId(*origin["function"])
 

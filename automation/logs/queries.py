@@ -117,7 +117,7 @@ class FunctionLog:
         self._failures = 0
         self._closed = system.event()
 
-    def load(self) -> LogBatch:
+    def read(self) -> LogBatch:
         """Wait for the next part and return it. Raises DependencyUnavailable."""
         if self._closed.wait(self._pause):
             return LogBatch(ended=True)
@@ -282,9 +282,9 @@ class EventLog:
         self._until = until
         self._pods: dict[str, EventLines] = {}
 
-    def load(self) -> LogBatch:
+    def read(self) -> LogBatch:
         """Wait for the next part and return it. Raises DependencyUnavailable."""
-        batch = self._log.load()
+        batch = self._log.read()
         if self._until and batch.lines and batch.lines[0].at > self._until:
             return LogBatch(ended=True)
         matching = [match for line in batch.lines for match in self._lines_of(line.pod).feed(line)]
@@ -318,10 +318,10 @@ class FunctionLogs:
         self._store = store
         self._open = OpenLogs(system=system)
 
-    def open_runs(self, function: FunctionId, query: Query) -> Log[LogBatch]:
+    def open(self, function: FunctionId, query: Query) -> Log[LogBatch]:
         """Return a function's log, which the caller closes. Raises Saturated."""
         log = FunctionLog(self._logs, function, self._find_state, query, self._store, self._system)
-        return self._open.open_runs(EventLog(log, query.event, query.until) if query.event else log)
+        return self._open.open(EventLog(log, query.event, query.until) if query.event else log)
 
     def close(self) -> None:
         """Close all logs."""

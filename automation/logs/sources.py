@@ -43,7 +43,7 @@ class PodLogs(Protocol):
     def pods(self, function: FunctionId | None, address: str = "") -> Sequence[Json]:
         """Return the pods of a function, or of all, as manifests. `address` selects a pod by IP."""
 
-    def load(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
+    def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
         """Return the first `limit` bytes of the log of a pod's function, each line with its time in front.
 
         `since` is in seconds since 1970, `tail` the number of last lines; 0 means all. `previous` reads the
@@ -89,7 +89,7 @@ class PodReader:
         limit, previous_last = self._limit, self.last
         requested_tail = tail
         for _ in range(_MAX_TAIL_ATTEMPTS):  # invocation records do not count towards the tail
-            data = self._logs.load(
+            data = self._logs.read(
                 self._name, since=previous_last // SECOND, tail=requested_tail, limit=limit, previous=previous
             )
             needed = tail + data.count(_INVOCATION_RECORD_END)

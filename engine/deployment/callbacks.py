@@ -36,7 +36,7 @@ class Callbacks:
         self._registry: _CallbackRegistry | None = None
         self._threads: Executor | None = None
 
-    def open_runs(self, monitor: object, loop: asyncio.AbstractEventLoop, threads: Executor) -> None:
+    def open(self, monitor: object, loop: asyncio.AbstractEventLoop, threads: Executor) -> None:
         """Install the SDK's registry. Must run in the program's context, before the program.
 
         `threads` serve the program's requests.

@@ -83,7 +83,7 @@ def execute(
     executor = workers.executor(run.parallel * THREADS_PER_STEP)
     loop = _Loop(executor)
     loop.set_exception_handler(_log_unobserved)
-    callbacks.open_runs(monitor, loop, executor)
+    callbacks.open(monitor, loop, executor)
     main = loop.create_task(run_in_stack(program))  # type: ignore[arg-type]
     flush_task = loop.create_task(_flush_periodically(run, workers))
 

@@ -104,7 +104,7 @@ class S3Client:
 
         return self._send(bucket, key, request, lambda: self._read_with_botocore(bucket, key, options))
 
-    def open_runs(self, bucket: str, key: str, **options: str) -> Any:
+    def open(self, bucket: str, key: str, **options: str) -> Any:
         """Return the stream of an object's content, or None if it does not exist."""
         response = self._get_object(bucket, key, options)
         return response and response["Body"]

@@ -32,7 +32,7 @@ class LineFile:
         self._threshold = self._size = 0
         self._file = -1
 
-    def load(self) -> Iterator[Any]:
+    def read(self) -> Iterator[Any]:
         """Yield the lines of an earlier process, decoded."""
         with contextlib.suppress(FileNotFoundError), self._path.open("rb") as file:
             for line in file:

@@ -81,14 +81,14 @@ class RecentLines:
         """
         cached = self._cache.pop(function, [])
         query = Query(after=cached[-1].at - _MAX_LOG_DELAY) if cached else Query(tail=MAX_CACHED_LINES)
-        log = self._automation.function_logs.open_runs(function, query)
+        log = self._automation.function_logs.open(function, query)
         new, complete, deadline = list[PodLine](), False, time.monotonic() + _READ_TIMEOUT_SECONDS
         unread = ""
         try:
             while (
                 not complete
                 and (remaining := deadline - time.monotonic()) > 0
-                and (batch := await log.load(remaining))
+                and (batch := await log.read(remaining))
             ):
                 new += batch.lines
                 complete, unread = batch.ended, unread or batch.unread

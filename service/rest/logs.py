@@ -123,7 +123,7 @@ def log_response(
         after=after,
     )
     access = DataAccess.for_request(service.automation, request)
-    log = _VisibleLog(service.automation.function_logs.open_runs(function, query), function, access)
+    log = _VisibleLog(service.automation.function_logs.open(function, query), function, access)
     return LogResponse(
         log, content_type, _format_events if content_type == EVENTS else _format_text, service.health
     )
@@ -137,8 +137,8 @@ class _VisibleLog:
         self._function = function
         self._access = access
 
-    async def load(self, patience_seconds: float) -> LogBatch | None:
-        part = await self._log.load(patience_seconds)
+    async def read(self, patience_seconds: float) -> LogBatch | None:
+        part = await self._log.read(patience_seconds)
         return part and replace(part, lines=tuple(await self._access.lines(self._function, part.lines)))
 
     def close(self) -> None:
@@ -191,7 +191,7 @@ _Chunk_co = TypeVar("_Chunk_co", bound=LogChunk, covariant=True)
 class OpenLog(Protocol[_Chunk_co]):
     """A log that is being read."""
 
-    async def load(self, patience_seconds: float) -> _Chunk_co | None:
+    async def read(self, patience_seconds: float) -> _Chunk_co | None:
         """Return the next part; None if none arrives in time. Raises PlatformError."""
 
     def close(self) -> None:
@@ -237,7 +237,7 @@ async def _stream_log(
     yield _KEEP_ALIVE[content_type]
     while not health.draining:
         try:
-            chunk = await log.load(READ_TIMEOUT_SECONDS)
+            chunk = await log.read(READ_TIMEOUT_SECONDS)
         except PlatformError as error:
             if content_type == EVENTS:
                 yield format_event("error", {"error": error.message, "error_type": error.error_type})

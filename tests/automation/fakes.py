@@ -103,7 +103,7 @@ class Pods(Fake):
         status = {"containerStatuses": [{"name": "function", "restartCount": int(name in self.before)}]}
         return {"metadata": {"name": name, "creationTimestamp": stamp(0), "labels": labels}, "status": status}
 
-    def load(self, pod, *, since, tail, limit, previous):
+    def read(self, pod, *, since, tail, limit, previous):
         self.reads[pod] += 1
         if pod in self.lost:
             raise DependencyUnavailable("no route to host")

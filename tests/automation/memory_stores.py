@@ -27,7 +27,7 @@ class MemoryStore(Fake):
         self.objects: dict[tuple[str, str], bytes] = {}
         self._limits = limits
 
-    def load(self, source: ObjectLocation) -> Code:
+    def read(self, source: ObjectLocation) -> Code:
         folder = source.key.rstrip("/") + "/"
         members = {
             key.removeprefix(folder): Member(size=len(data), place=key)
@@ -140,7 +140,7 @@ class MemoryStream:
         self._pieces = iter(pieces)
         self.closed = False
 
-    def load(self) -> bytes:
+    def read(self) -> bytes:
         return b"" if self.closed else next(self._pieces, b"")
 
     def close(self) -> None:
@@ -154,7 +154,7 @@ class MemoryLogs(Fake):
         self.logs: dict[str, bytes] = {}
         self.scans: dict[str, bytes] = {}
 
-    def open_runs(self, job_name: str, *, follow: bool) -> LiveLog | None:
+    def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
         log = self.logs.get(job_name)
         return None if log is None else LiveLog(MemoryStream([log]), ended=True)
 

@@ -15,7 +15,7 @@ def test_asset_url_changes_with_content(monkeypatch):
     before = asset_url("console.css")
     monkeypatch.setitem(rendering.ASSETS, "console.css", Asset(b"body {}", "text/css"))
 
-    assert before.startswith("/service/console/static/console.css?v=")
+    assert before.startswith("/console/static/console.css?v=")
     assert asset_url("console.css") != before
 
 

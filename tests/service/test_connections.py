@@ -26,7 +26,7 @@ class Server:
     def __init__(self):
         self.config = uvicorn.Config(self.respond, interface="asgi3", log_config=None, timeout_keep_alive=60)
         self.state, self.resume, self.waiting, self.closing = ServerState(), asyncio.Event(), False, []
-        self.open_runs = self.state.connections
+        self.open = self.state.connections
 
     async def respond(self, scope, receive, send):
         request = Request(scope, receive)
@@ -63,9 +63,9 @@ async def server():
     yield server
     for resource in server.closing:
         resource.close()
-    for resource in list(server.open_runs):
+    for resource in list(server.open):
         resource.transport.abort()
-    await eventually(lambda: not server.open_runs)
+    await eventually(lambda: not server.open)
     await asyncio.sleep(0)
 
 
@@ -102,7 +102,7 @@ async def test_endless_trailers_close_connection(server):
 
     writer.write(b"y" * 70_000)
 
-    await eventually(lambda: not server.open_runs)
+    await eventually(lambda: not server.open)
 
 
 @cases(first_request=b"", second_request=GET + b"\r\n")
@@ -124,20 +124,20 @@ async def test_closes_idle_and_non_reading_clients(server):
     server.config.timeout_keep_alive = 0.3
     for sent in (b"", GET + b"connection: close\r\nmore: 20000000\r\n\r\n", GET + b"more: 20000000\r\n\r\n"):
         await server.client(sent)
-        await eventually(lambda: server.open_runs)
+        await eventually(lambda: server.open)
 
-    await eventually(lambda: not server.open_runs)
+    await eventually(lambda: not server.open)
 
 
 async def test_reset_connection_is_released(server):
     _, writer = await server.client()
-    await eventually(lambda: server.open_runs)
-    (connection,) = server.open_runs
+    await eventually(lambda: server.open)
+    (connection,) = server.open
 
     writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     writer.transport.abort()
 
-    await eventually(lambda: not server.open_runs)
+    await eventually(lambda: not server.open)
     assert connection.timeout_keep_alive_task is None
 
 
@@ -153,5 +153,5 @@ async def test_connection_limit_evicts_longest_idle(server, monkeypatch):
         with contextlib.suppress(ConnectionError):
             assert await reader.read() == b""
     server.resume.set()
-    assert (await read_response(busy), len(server.open_runs)) == ((200, " 0"), 4)
+    assert (await read_response(busy), len(server.open)) == ((200, " 0"), 4)
     assert not any(reader.at_eof() for reader in (elsewhere, *idle[6:]))

@@ -88,7 +88,7 @@ class Storage:
         self._compacted: dict[Kind, int] = {}
         """Revision of the newest change that was removed from a history."""
         self._file = LineFile(path, self._lines) if path else None
-        for line in self._file.load() if self._file else ():
+        for line in self._file.read() if self._file else ():
             self._replay(line["type"], line["object"])
         self._loaded = self.revision
 

@@ -21,7 +21,7 @@ class Journal:
         self._pending: dict[int, tuple[set[str], Json]] = {}
         self._next = 1
         self._file = LineFile(path, self._lines)
-        for entry in self._file.load():
+        for entry in self._file.read():
             self._replay(entry)
 
     def put(self, message: Json, queues: Collection[str]) -> int:

@@ -95,8 +95,8 @@ def test_pending_build_reports_pod_rejection(cluster):
     message = 'Error creating: pods "b-x" is forbidden: exceeded quota'
     cluster.put("Pod", "a-x", {"batch.kubernetes.io/job-name": "a"})
     assert (
-        logs.open_runs("a", follow=False),
-        logs.open_runs("b", follow=True),
+        logs.open("a", follow=False),
+        logs.open("b", follow=True),
         logs.pending_reason("b"),
     ) == (None, None, "")
     job = {"kind": "Job", "name": "b"}
@@ -206,7 +206,7 @@ def test_unreachable_cluster_is_unavailable(server, faults, closed, tmp_path):
     breaking = settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url))
     logs = closed(kubernetes.KubernetesFunctionLogs(breaking))
     with expect_error("cannot read the function's log", DependencyUnavailable):
-        logs.load("pod", since=0, tail=0, limit=1000, previous=False)
+        logs.read("pod", since=0, tail=0, limit=1000, previous=False)
 
 
 def test_retries_failed_topology_objects(server, closed):

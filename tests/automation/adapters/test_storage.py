@@ -79,27 +79,27 @@ def test_reads_folder_or_single_object(store_with):
     files = {f"p1/{name}": data for name, data in (folder | dict.fromkeys(leftovers, b"x")).items()}
     store = store_with(files | {"p12/main.py": b"main", "p2": b"one"}, build=BuildSettings(max_files=2))
     store.check()
-    assert store.load(source("p1/")) == store.load(source("p1")) == folder
-    assert store.load(source("p2/")) == store.load(source("p2")) == {"parser": b"one"}
-    assert store.load(source("p12/main.py")) == {"main.py": b"main"}
+    assert store.read(source("p1/")) == store.read(source("p1")) == folder
+    assert store.read(source("p2/")) == store.read(source("p2")) == {"parser": b"one"}
+    assert store.read(source("p12/main.py")) == {"main.py": b"main"}
     for missing in (source("none/"), source("none/", "no-such-bucket")):
         with expect_error("none", SourceNotFound):
-            store.load(missing)
+            store.read(missing)
 
 
 @cases({"build": BuildSettings(max_files=2)}, {"source_max_total_bytes": 25}, {"source_max_file_bytes": 9})
 def test_rejects_code_over_limits(limit, store_with):
     with pytest.raises(InvalidEvent):
-        store_with({f"p1/{name}.py": bytes(10) for name in "abc"}, **limit).load(source("p1/"))
+        store_with({f"p1/{name}.py": bytes(10) for name in "abc"}, **limit).read(source("p1/"))
 
 
 def test_files_are_streamed_lazily(store_with):
     files = {f"f{number:03}": b"%d" % number * (number % 2) for number in range(120)}
     files["g"] = bytes(range(256)) * 12_000
     store = store_with({f"p1/{name}": data for name, data in files.items()})
-    code = store.load(source("p1/"))
+    code = store.read(source("p1/"))
     assert (code.sizes, read_all(code), code.held) == ({name: len(files[name]) for name in files}, files, {})
-    assert read_all(store.load(source("p1/g"))) == {"parser": files["g"]}
+    assert read_all(store.read(source("p1/g"))) == {"parser": files["g"]}
 
 
 @cases(10, 3_000_000)
@@ -107,7 +107,7 @@ def test_file_replaced_during_read_is_retryable(size, url, buckets, closed):
     (buckets / "code/p1").mkdir()
     (buckets / "code/p1/other.py").write_bytes(b"x")
     (buckets / "code/p1/parser.py").write_bytes(bytes(size))
-    code = closed(S3Store(s3_settings(url))).load(source("p1/"))
+    code = closed(S3Store(s3_settings(url))).read(source("p1/"))
     (buckets / "code/p1/parser.py").write_bytes(b"\x01" * (size + 1))
     with expect_error("changed while it was being read", DependencyUnavailable):
         read_all(code)
@@ -123,12 +123,12 @@ def test_context_operations_are_idempotent(store_with):
         store.remove_context("c/p12/a")
         store.remove(source("c/a b/1", CONTEXTS))
     assert store.keys(source("c/a b/", CONTEXTS)) == ["c/a b/2"]
-    assert store.load(source("c/", CONTEXTS)) == {"a b/2": b"code", "p12/a2": b"archive"}
+    assert store.read(source("c/", CONTEXTS)) == {"a b/2": b"code", "p12/a2": b"archive"}
 
 
 def test_unavailable_storage_is_retryable(nobody, url, closed):
     store, objects = closed(S3Store(s3_settings(nobody))), closed(S3Objects(s3_settings(nobody)))
-    calls = {store.load: [source("x/")], store.put_context: ["k", io.BytesIO()], store.check: []}
+    calls = {store.read: [source("x/")], store.put_context: ["k", io.BytesIO()], store.check: []}
     for call, arguments in (calls | {store.remove_context: ["k"]}).items():
         with pytest.raises(DependencyUnavailable):
             call(*arguments)
@@ -146,7 +146,7 @@ def test_objects_overwrite_and_list_in_order(kind, url, closed, request):
     names = [f"index/{number:04}" for number in range(FIRST_PAGE_SIZE + 5)]
     for key, body in (("a/b c", b"first"), ("a/b c", b"second"), *zip(names[::-1], itertools.repeat(b""))):
         objects.put(key, body, "text/plain")
-    assert objects.get("a/b c") == b"".join(iter(objects.stream("a/b c").load, b"")) == b"second"
+    assert objects.get("a/b c") == b"".join(iter(objects.stream("a/b c").read, b"")) == b"second"
     assert (objects.get(names[0]), objects.get("missing"), objects.stream("missing")) == (b"", None, None)
     assert ([*objects.keys("index/")], [*objects.keys("nothing/")]) == (names, [])
     assert [*objects.keys("index/", after=names[2])] == names[3:]
@@ -159,7 +159,7 @@ def test_durable_runs_use_state_bucket(url, buckets, closed):
         objects.put(key, b"other", "text/plain")
     assert [objects.create("durable/r1", body) for body in (b"first", b"second")] == [True, False]
     assert objects.get("durable/r1") == b"first"
-    assert b"".join(iter(objects.stream("durable/r2").load, b"")) == b"other"
+    assert b"".join(iter(objects.stream("durable/r2").read, b"")) == b"other"
     assert [*objects.keys("durable/")] == ["durable/r1", *objects.keys("durable/", after="durable/r1")]
     objects.delete("durable/r2")
     assert [objects.get("durable/r2"), (buckets / "states/dev/durable/r1").read_bytes()] == [None, b"first"]
@@ -246,7 +246,7 @@ def failing(client, closed, monkeypatch):
     ("big.bin", "break_off", 1),
 )
 def test_transient_errors_are_retried(part, how, requests, failing):
-    assert read_all(failing(f"GET {part}", how, times=2).load(source("p1/", OURS))) == FILES
+    assert read_all(failing(f"GET {part}", how, times=2).read(source("p1/", OURS))) == FILES
     assert failing.requests.count(f"GET /{OURS}/p1/parser.py") == requests
 
 
@@ -265,7 +265,7 @@ def test_transient_errors_are_retried(part, how, requests, failing):
 )
 def test_persistent_error_type_depends_on_bucket_owner(part, how, bucket, error, problem, failing):
     with expect_error(problem, error) as failure:
-        read_all(failing(f"GET {part}", how).load(source("p1/", bucket)))
+        read_all(failing(f"GET {part}", how).read(source("p1/", bucket)))
     assert bool(failure.value.retry_after) == (bucket == OURS)
 
 

@@ -126,7 +126,7 @@ OTHER = FunctionId("other", "function")
 
 @cases("read", "put", "add", "keep", "find")
 def test_unexpected_error_is_isolated_to_function(broken, world):
-    parts = {"read": world.load, "put": world.kept.put, "add": world.runs.add, "keep": Mock(), "find": state}
+    parts = {"read": world.read, "put": world.kept.put, "add": world.runs.add, "keep": Mock(), "find": state}
     intact, errors = parts[broken], []
 
     def fail_for_other(subject, *more, **options):
@@ -157,8 +157,8 @@ def test_unexpected_error_is_isolated_to_function(broken, world):
 
 @cases(b"\r100%|##########| 1000/1000", b"\xff\xfe binary", b"2999-01-01T00:00:00Z looks like a time", b"")
 def test_drops_partial_first_line(rest, world):
-    read = world.load
-    world.load = lambda pod, **options: rest + b"\n" + read(pod, **options)
+    read = world.read
+    world.read = lambda pod, **options: rest + b"\n" + read(pod, **options)
     for second, text in enumerate(["one", "two"], 1):
         world.write("a", second, text)
         world.collector.run_once()

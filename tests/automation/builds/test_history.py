@@ -55,7 +55,7 @@ async def test_build_is_recorded_from_start_to_end(end, said, kept, world):
     entry = await world.automation.builds.find(running.build_id, preview=True)
     kept = {"third_party_id": "tp1", "parser_id": "p1", "cache_hits": None, **kept}
     assert {name: getattr(entry, name) for name in kept} == kept
-    assert (entry.logs_preview, world.archive.open_log(entry).load()) == (LOG.decode(), LOG)
+    assert (entry.logs_preview, world.archive.open_log(entry).read()) == (LOG.decode(), LOG)
     assert (await list_builds(world))[-1] == f"tp1/p1 {entry.status}"
 
 

@@ -74,8 +74,8 @@ NO_LOGS, WAITING = [None] * 2 * POLLS_PER_DIAGNOSIS, [RUNNING] * (2 * POLLS_PER_
 
 
 class BreakingStream(MemoryStream):
-    def load(self):
-        if piece := super().load():
+    def read(self):
+        if piece := super().read():
             return piece
         raise DependencyUnavailable("the connection broke")
 
@@ -98,7 +98,7 @@ def follower(logs, entries, stored=None, after=0, obstacle=""):
 
 def follow(reader):
     while True:
-        piece = reader.load()
+        piece = reader.read()
         yield from filter(None, [piece.waits, *(f"{line.number} {line.text}" for line in piece.lines)])
         if piece.ended:
             yield piece.ended.status
@@ -147,4 +147,4 @@ def test_close_ends_stream():
     reader = follower([LiveLog(stream, ended=False)], [RUNNING])
     assert next(follow(reader)) == "1 one"
     reader.close()
-    assert (stream.closed, reader.load().lines) == (True, ())
+    assert (stream.closed, reader.read().lines) == (True, ())

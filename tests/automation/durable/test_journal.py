@@ -36,7 +36,7 @@ def store(journal, built, end=None):
     """Store the entries of a run, or the first ones; return it as it is read."""
     for number, entry in enumerate(built.entries[:end]):
         assert journal.append("r1", number, entry)
-    return journal.load("r1")
+    return journal.read("r1")
 
 
 def reads(bucket):
@@ -69,7 +69,7 @@ def test_snapshot_reduces_reads(journal, bucket):
     stale = store(journal, built, 2)
     journal.put_snapshot(store(journal, built, 553))
     store(journal, built)
-    for find in (lambda: journal.load("r1"), lambda: journal.refresh(stale)):
+    for find in (lambda: journal.read("r1"), lambda: journal.refresh(stale)):
         read, run = reads(bucket), find()
         assert (len(run.operations), run.entries, len(read) < 300) == (601, 602, True)
     read = reads(bucket)
@@ -80,7 +80,7 @@ def test_run_being_deleted_is_ended_or_missing(journal, bucket):
     """A reader between two deletions must not invoke the function again."""
     journal.put_snapshot(store(journal, steps(3).add(STOPPED_BY)))
     observed, delete = [], bucket.delete
-    bucket.delete = lambda key: (delete(key), observed.append(Journal(bucket).load("r1")))
+    bucket.delete = lambda key: (delete(key), observed.append(Journal(bucket).read("r1")))
     journal.delete("r1")
     assert (bucket.objects, {run.status for run in observed if run} <= {"STOPPED"}) == ({}, True)
 
@@ -95,7 +95,7 @@ def test_ignores_incompatible_snapshot(change, journal, bucket):
     journal.put_snapshot(run := store(journal, steps(3)))
     change(data := json.loads(bucket.objects[f"{JOURNALS}r1/snapshot"]))
     bucket.objects[f"{JOURNALS}r1/snapshot"] = json.dumps(data).encode()
-    assert journal.load("r1").snapshot() == run.snapshot()
+    assert journal.read("r1").snapshot() == run.snapshot()
 
 
 def test_due_markers_are_ordered_by_time(journal):

@@ -158,7 +158,7 @@ def test_callback_times_out_after_last_heartbeat(replica):
     config = CallbackConfig(heartbeat_timeout=Duration(6))
     executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
     executions.start("r1", begin_data())
-    (callback,) = until(lambda: executions.load("r1", waiting_callbacks))
+    (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
     with pytest.raises(RequestRejected, match="Invalid callback id"):
         executions.complete_callback(run_state.callback_id("r2", callback.id, "s"), "heartbeat", None, None)
     executions.complete_callback(callback.callback_id, "heartbeat", None, None)

@@ -47,26 +47,26 @@ def texts(*parts):
 
 def read_all(reading):
     """Return all parts of a log that is not followed."""
-    parts = [reading.load()]
+    parts = [reading.read()]
     while not parts[-1].ended:
-        parts.append(reading.load())
+        parts.append(reading.read())
     return parts
 
 
 def test_follow_survives_pod_turnover(pods):
     pods.write("a", 1, "one")
     following = FunctionLog(pods, factories.FUNCTION, recorded := Mock(wraps=state), Query(follow=True))
-    first = following.load()
+    first = following.read()
     pods.written.clear()
-    gone, quiet = following.load(), following.load()
+    gone, quiet = following.read(), following.read()
     pods.write("b", 9, "two", revision=2)
-    back = following.load()
+    back = following.read()
     pods.write("b", 9.5, "three", revision=2)
     assert (texts(first), first.pods, gone.pods, quiet.pods) == (["one"], 1, 0, None)
-    assert (texts(back), back.pods, texts(following.load())) == (["two"], 1, ["three"])
+    assert (texts(back), back.pods, texts(following.read())) == (["two"], 1, ["three"])
     assert recorded.call_count == 2
     following.close()
-    assert following.load().ended
+    assert following.read().ended
 
 
 AT_1_5 = START_EPOCH * SECOND + 1_500_000_000
@@ -108,11 +108,11 @@ def test_retries_transient_failures_only(pods):
     pods.write("a", 1, "one")
     following = log(pods, follow=True)
     pods.down = 3
-    assert texts(*(following.load() for _ in range(4))) == ["one"]
+    assert texts(*(following.read() for _ in range(4))) == ["one"]
     pods.down = queries.MAX_FAILURES
-    assert texts(*(following.load() for _ in range(queries.MAX_FAILURES - 1))) == []
+    assert texts(*(following.read() for _ in range(queries.MAX_FAILURES - 1))) == []
     with pytest.raises(DependencyUnavailable):
-        following.load()
+        following.read()
 
 
 def test_lost_node_omits_only_its_pods(pods, monkeypatch):
@@ -121,19 +121,19 @@ def test_lost_node_omits_only_its_pods(pods, monkeypatch):
     pods.lost = {"a"}
     (part,), pods.reads["a"], following = read_all(log(pods)), 0, log(pods, follow=True)
     assert (texts(part), part.unread) == (["one"], "a: no route to host")
-    first = following.load()
+    first = following.read()
     pods.write("b", 3, "two")
-    second = following.load()
+    second = following.read()
     assert (texts(first, second), first.unread, second.unread) == (["one", "two"], "a: no route to host", "")
     assert pods.reads["a"] == 1, "it may take long to find out that there is no answer"
     pods.lost.clear()
     monkeypatch.setattr(REAL, "monotonic", lambda: time.monotonic() + 31)
-    assert texts(following.load()) == ["lost"]
+    assert texts(following.read()) == ["lost"]
 
 
 def test_unreadable_record_omits_revision(pods):
     pods.write("a", 2, "one")
-    (line,) = FunctionLog(pods, factories.FUNCTION, raise_unavailable, Query()).load().lines
+    (line,) = FunctionLog(pods, factories.FUNCTION, raise_unavailable, Query()).read().lines
     assert (line.text, line.revision) == ("one", None)
 
 
@@ -156,7 +156,7 @@ def test_slow_log_is_polled_less_often(pods):
     pods.write("a", 1, "one")
     following, times = log(pods, follow=True), iter([0.0, 0.0])
     following._system = Mock(wraps=REAL, monotonic=lambda: next(times, 0.1))
-    following.load()
+    following.read()
     assert following._pause == pytest.approx(2)
 
 

@@ -22,14 +22,14 @@ class Subscriber:
 
     def __init__(self, statuses=(202,), headers=None, body=b""):
         self.statuses, self.headers, self.body = list(statuses), headers, body
-        self.received, self.open_runs = [], asyncio.Event()
-        self.open_runs.set()
+        self.received, self.open = [], asyncio.Event()
+        self.open.set()
 
     async def handle(self, request):
         headers = {name.lower().removeprefix("ce-"): value for name, value in request.headers.items()}
         seen = {"path": request.path, "at": asyncio.get_running_loop().time(), "over": request.transport}
         self.received.append(headers | seen | {"body": await request.read()})
-        await self.open_runs.wait()
+        await self.open.wait()
         status = self.statuses.pop(0) if self.statuses[1:] else self.statuses[0]
         return web.Response(status=status, headers=self.headers, body=self.body)
 

@@ -46,7 +46,7 @@ async def test_triggers_receive_matching_events_unchanged(world):
 
 async def test_slow_trigger_does_not_block_others(world):
     slow, quick = await world.subscribe("slow", parallelism=3), await world.subscribe("quick", parallelism=1)
-    slow.open_runs.clear()
+    slow.open.clear()
     for number in "0123456789":
         await world.post(id=number)
     assert ("".join(await quick.ids(10)), len({request["over"] for request in quick.received})) == (
@@ -54,7 +54,7 @@ async def test_slow_trigger_does_not_block_others(world):
         1,
     )
     await slow.wait_for_requests(3)
-    slow.open_runs.set()
+    slow.open.set()
     await slow.wait_for_requests(10)
 
 
@@ -134,7 +134,7 @@ async def test_broker_sink_is_default_for_triggers(world, nowhere):
 
 
 async def test_timed_out_event_is_stored_without_sink(world):
-    (await world.subscribe(delivery={"timeout": "PT0.05S"})).open_runs.clear()
+    (await world.subscribe(delivery={"timeout": "PT0.05S"})).open.clear()
     await world.send(f"/{NS}/default", binary() | {"content-type": "text/plain"}, b"7")
     (dead_letter,) = await world.wait_for_dead_letters()
     assert dead_letter["data_base64"] == "Nw=="

@@ -69,7 +69,7 @@ async def test_trigger_waits_for_broker_and_subscriber(world):
 
 async def test_trigger_change_and_deletion_take_effect(world):
     changed, gone = await world.subscribe(wants={"type": "old"}), await world.subscribe("gone", parallelism=1)
-    gone.open_runs.clear()
+    gone.open.clear()
     assert (await world.post(), await world.post(), await gone.ids()) == (202, 202, ["e1"])
     world.store.delete(TRIGGER, NS, "gone")
     world.change(TRIGGER, "t", filter={"attributes": {"type": "new"}})
@@ -83,7 +83,7 @@ async def test_trigger_change_and_deletion_take_effect(world):
 async def test_restart_redelivers_only_pending_events(world):
     await world.trigger(FUNCTION, "waits", says="Ready: False")
     done, slow = await world.subscribe("done"), await world.subscribe("slow", parallelism=1)
-    slow.open_runs.clear()
+    slow.open.clear()
     await world.post(id="1", body=b"\0binary")
     await world.post(id="2", body=None)
     await until(
@@ -91,7 +91,7 @@ async def test_restart_redelivers_only_pending_events(world):
     )
     await world.restart()
 
-    slow.open_runs.set()
+    slow.open.set()
     late = await world.subscribe("waits", parallelism=1)
     await world.trigger(done.url, "done")
     await world.trigger(slow.url, "slow", parallelism=1)
@@ -102,10 +102,10 @@ async def test_restart_redelivers_only_pending_events(world):
 
 async def test_stop_finishes_in_flight_delivery(world):
     subscriber = await world.subscribe()
-    subscriber.open_runs.clear()
+    subscriber.open.clear()
     await world.post()
     await subscriber.wait_for_requests()
-    asyncio.get_running_loop().call_soon(subscriber.open_runs.set)
+    asyncio.get_running_loop().call_soon(subscriber.open.set)
     await world.eventing.stop()
     assert (world.journal.stat().st_size > 0, list(Journal(world.journal).pending())) == (True, [])
 

@@ -59,9 +59,7 @@ async def test_errors_render_as_pages(reader):
 
 
 async def test_static_files_are_immutable_and_need_console(reader, serve):
-    address = re.search(
-        r'href="(/service/console/static/console.css[^"]+)"', (await reader.get("/console")).text
-    )[1]
+    address = re.search(r'href="(/console/static/console.css[^"]+)"', (await reader.get("/console")).text)[1]
 
     headers = (await reader.get(address)).headers
 

@@ -189,7 +189,7 @@ async def test_stalled_reader_is_disconnected(world, client, one_follower, monke
     monkeypatch.setattr("service.rest.logs.STALLED_SECONDS", 0.2)
     started, path = await start_build(world)
     endless, read, sent = MemoryStream([]), [], []
-    endless.load = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
+    endless.read = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
     world.logs.open_runs = lambda job, *, follow: LiveLog(endless, ended=False)
 
     async def send(message):
