@@ -4,7 +4,7 @@ import pulumi
 
 from components.function_stack import build_component
 from components.kubernetes_objects import DeclaredComponent
-from components.manifests.kaniko import BuildArgs
+from components.manifests.build_args import BuildArgs
 
 __all__ = ["BuildArgs", "BuildComponent"]
 

@@ -19,6 +19,7 @@ from components.dependencies import Dependencies, tls_secret
 from components.gitops import GitopsArgs
 from components.manifests import consumer as consumer_manifests
 from components.manifests import flux
+from components.manifests.capacity import Capacity
 from components.manifests.dead_letters import sink_url as dead_letters_url
 from components.manifests.external_secrets import REGISTRY, STATE, STORAGE
 from components.manifests.iam import Buckets, Places, Repositories
@@ -26,7 +27,6 @@ from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.network_policies import amqp_port
 from components.manifests.observability import telemetry
 from components.manifests.observability.promql import Scope
-from components.manifests.quota import Capacity
 from components.manifests.rabbitmq_cluster import MANAGEMENT, MANAGEMENT_TLS, amqp_host
 from components.manifests.service import NAME as SERVICE
 from components.manifests.service import foreign_events_url

@@ -20,7 +20,9 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
     "backing": ("dependencies",),
     "capacity": (
         "settings.environment_defaults",
+        "manifests.capacity",
         "manifests.quota",
+        "manifests.build_args",
         "manifests.containers",
         "manifests.kaniko",
         "manifests.knative",

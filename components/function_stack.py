@@ -5,8 +5,8 @@ from typing import Final
 from components.declarations import Component, kubernetes_resource
 from components.manifests import function as manifests
 from components.manifests import kaniko
+from components.manifests.build_args import BuildArgs
 from components.manifests.function import FunctionArgs
-from components.manifests.kaniko import BuildArgs
 from components.manifests.schedule import ping_sources
 
 _SPEC_EXCEPT_SUSPEND: Final = tuple(

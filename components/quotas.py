@@ -6,9 +6,9 @@ import pulumi
 
 from components.kubernetes_objects import BaseComponent
 from components.manifests import quota as manifests
+from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
+from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
-from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
-from components.manifests.quota import Capacity
 
 
 @dataclass(frozen=True, kw_only=True)

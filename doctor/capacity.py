@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 from typing import Final
 
+from components.manifests.build_args import EXECUTOR_COMPUTE
 from components.manifests.build_monitor import MONITOR_COMPUTE
-from components.manifests.kaniko import EXECUTOR_COMPUTE
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from kn_common.kubernetes_client.rest import NotFound

@@ -18,6 +18,7 @@ from components import naming
 from components.declarations import Program, type_token
 from components.function_stack import build_component, function_component
 from components.manifests import public_address, trial
+from components.manifests.build_args import BuildArgs
 from components.manifests.function import SERVING, WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import (
@@ -26,7 +27,6 @@ from components.manifests.function_variables import (
     DurableVariables,
     PublicVariables,
 )
-from components.manifests.kaniko import BuildArgs
 from components.manifests.kept_calls import HistorySettings
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress

@@ -1,9 +1,10 @@
 """The monitor in a build's pod, which watches the executor and reports how the build ended."""
 
 import dataclasses
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from components.manifests import scan
+from components.manifests.build_args import BuildArgs
 from components.manifests.containers import (
     TMP,
     Compute,
@@ -14,9 +15,6 @@ from components.manifests.containers import (
     variables,
 )
 from components.manifests.metadata import Manifest
-
-if TYPE_CHECKING:
-    from components.manifests.kaniko import BuildArgs
 
 MONITOR: Final = "cloudevents-sidecar"
 MONITOR_COMPUTE: Final = Compute(cpu_requests=100, memory_requests=128, cpu_limits=100, memory_limits=128)
@@ -34,7 +32,7 @@ USER: Final = 1000
 
 
 def container(
-    args: "BuildArgs", *, watched: str, pushed_image: str, output: Manifest, cpu_limit: int = 0
+    args: BuildArgs, *, watched: str, pushed_image: str, output: Manifest, cpu_limit: int = 0
 ) -> Manifest:
     """Return the monitor's container.
 
@@ -54,7 +52,7 @@ def container(
     }
 
 
-def _environment(args: "BuildArgs", watched: str, pushed_image: str, output: Manifest) -> list[Manifest]:
+def _environment(args: BuildArgs, watched: str, pushed_image: str, output: Manifest) -> list[Manifest]:
     values = {
         "BUILD_JOB_NAME": args.job_name,
         "THIRD_PARTY_ID": args.third_party_id,

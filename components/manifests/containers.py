@@ -1,4 +1,4 @@
-"""What containers have in common: variables, arguments, resources, security contexts and nodes.
+"""Shared parts of pods and containers: variables, arguments, resources, security contexts and placement.
 
 Kubernetes expands `$(NAME)` in variables and arguments, and reads `$$` as one dollar sign (core/v1,
 EnvVar.value). So each dollar sign is doubled; a text without one is unchanged.
@@ -128,4 +128,14 @@ def resources(requests: tuple[str, str], limits: tuple[str, str]) -> Manifest:
     return {
         "requests": {"cpu": requests[0], "memory": requests[1]},
         "limits": {"cpu": limits[0], "memory": limits[1]},
+    }
+
+
+def spread(labels: dict[str, str], topology: str) -> Manifest:
+    """Return the constraint that spreads pods over nodes or zones, if possible."""
+    return {
+        "maxSkew": 1,
+        "topologyKey": topology,
+        "whenUnsatisfiable": "ScheduleAnyway",
+        "labelSelector": {"matchLabels": labels},
     }

@@ -5,16 +5,16 @@ A quota counts all pods in the namespace: those of functions, builds and the pla
 that share.
 """
 
-from dataclasses import dataclass
 from typing import Any, Final
 
 from components.manifests import acme_solver
 from components.manifests.broker import INGRESS
+from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.build_monitor import MONITOR_COMPUTE as MONITOR
+from components.manifests.capacity import Capacity
 from components.manifests.consumer import COMPUTE as CONSUMER
 from components.manifests.containers import Compute, compute_resources
 from components.manifests.dead_letters import COMPUTE as DEAD_LETTERS
-from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.kaniko import KEEPER_COMPUTE as COMPILER_CACHE
 from components.manifests.knative import QUEUE_PROXY
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
@@ -32,38 +32,6 @@ _BROKER_PODS: Final = 2
 
 _FIXED_PODS: Final = _BROKER_PODS + 1
 """The Broker's pods and the RabbitmqSource's adapter."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Capacity:
-    """Quota of an environment, and the size of its services."""
-
-    requests_cores: int
-    """Total CPU requests of all functions, in cores."""
-    requests_gib: int
-    """Total memory requests of all functions, in GiB."""
-    limits_cores: int
-    """Total CPU limits of all functions, in cores."""
-    limits_gib: int
-    """Total memory limits of all functions, in GiB."""
-    pods: int
-    """Total number of functions' pods."""
-    functions: int
-    """Number of functions, including those scaled to zero."""
-    builds: int
-    """Number of concurrent builds."""
-    volume_claims: int
-    """Number of PersistentVolumeClaims."""
-    service_min_pods: int
-    """Minimum number of the automation service's pods."""
-    service_pods: int
-    """Maximum number of the automation service's pods."""
-    service_cpu_percent: int
-    """CPU usage of the automation service, in percent of its request, above which a pod is added."""
-    service: Compute
-    """Resources of one pod of the automation service."""
-    dead_letter_pods: int
-    """Number of the dead letter handler's pods."""
 
 
 def platform_compute(capacity: Capacity, triggers: int, *, consumer: bool = False) -> Compute:

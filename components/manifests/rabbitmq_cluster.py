@@ -10,9 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
-from components.manifests.containers import resources
+from components.manifests.containers import resources, spread
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
-from components.manifests.service import spread
 
 if TYPE_CHECKING:
     import pulumi

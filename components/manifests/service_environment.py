@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from components.engines import EMBEDDED
 from components.manifests import kaniko
+from components.manifests.capacity import Capacity
 from components.manifests.containers import from_field, from_secret, variable
 from components.manifests.metadata import Manifest
 from components.manifests.network_policies import BROKER_HTTP, DURABLE_HTTP
 
 if TYPE_CHECKING:
     import pulumi
-
-    from components.manifests.quota import Capacity
 
 STATE_SECRET: Final = "knative-lambda-state"  # noqa: S105 - an object's name
 PASSPHRASE: Final = "passphrase"  # noqa: S105 - a key's name
@@ -44,7 +43,7 @@ class ServiceArgs:
     """Namespace of the service, functions and builds. The service's account must exist in it."""
     environment: str
     """dev, stg or prd."""
-    capacity: "Capacity"
+    capacity: Capacity
     """Number and size of the pods."""
     image: str
     """Image of the service and of the build monitor."""

@@ -3,6 +3,7 @@
   stack_configuration  PlatformSettings: all groups in one object, read from a program's configuration
   environment_defaults  quotas and sizes of dev, stg and prd (pure)
   fields      declares the options of a group: keys, variables, allowed values and defaults (pure)
+  shared_settings  the values that a group can read from other groups (pure)
   values      parses the text of one value (pure)
 
 The other modules hold the groups of keys. docs/reference/stack-keys.md is generated from the

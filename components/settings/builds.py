@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import ClassVar, Final
 
 from components import naming
+from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.containers import Compute
-from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
 from components.settings import values
 from components.settings.fields import Group, setting
 

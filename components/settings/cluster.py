@@ -1,15 +1,13 @@
 """Settings for cluster dependencies: Knative, RabbitMQ, certificates, Secrets and namespaces."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar
+from typing import ClassVar
 
 from components.manifests.external_secrets import KINDS, RABBITMQ, STORES
 from components.manifests.knative import INGRESSES, SERVING
 from components.settings import values
 from components.settings.fields import Group, setting
-
-if TYPE_CHECKING:
-    from components.settings.stack_configuration import PlatformSettings
+from components.settings.shared_settings import SharedSettings
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -41,7 +39,7 @@ class KnativeSettings(Group):
     Default: none; the gateway is not exposed.
     """
 
-    def conflicts(self, settings: "PlatformSettings") -> list[str]:
+    def conflicts(self, settings: SharedSettings) -> list[str]:
         """Reject a domain that Knative would not serve, and an issuer that nothing would use."""
         if self.managed and settings.functions.domain and not self.issuer:
             return [
@@ -122,7 +120,7 @@ class TlsSettings(Group):
             if is_set and not self.enabled
         ]
 
-    def conflicts(self, settings: "PlatformSettings") -> list[str]:
+    def conflicts(self, settings: SharedSettings) -> list[str]:
         """Reject client certificates where a client has none."""
         if settings.delivery.over_amqp or not self.client_certificates:
             return []

@@ -7,8 +7,8 @@ quotas.
 from collections.abc import Mapping
 from typing import Final
 
+from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
-from components.manifests.quota import Capacity
 
 ENVIRONMENTS: Final = ("local", "dev", "stg", "prd")
 

@@ -12,10 +12,9 @@ import dataclasses
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import MISSING, dataclass
-from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeVar
+from typing import Any, ClassVar, Final, TypeVar
 
-if TYPE_CHECKING:
-    from components.settings.stack_configuration import PlatformSettings
+from components.settings.shared_settings import SharedSettings
 
 Reader = Callable[[str], Any]
 """Parses a key's text. Raises ValueError with the end of "key is 'text':"."""
@@ -59,7 +58,7 @@ class Group:
         """Return errors in combinations of valid values, as whole sentences with the remedy."""
         return []
 
-    def conflicts(self, settings: "PlatformSettings") -> list[str]:
+    def conflicts(self, settings: SharedSettings) -> list[str]:
         """Return errors in combinations with other groups, likewise."""
         return []
 

@@ -1,16 +1,14 @@
 """Notifications to Flux about functions."""
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import ClassVar, Final
 
 import pulumi
 
 from components.manifests.flux import RECEIVER_TYPES, FluxResource, flux_resource, trigger_count
 from components.settings import values
 from components.settings.fields import SECRET, Group, setting
-
-if TYPE_CHECKING:
-    from components.settings.stack_configuration import PlatformSettings
+from components.settings.shared_settings import SharedSettings
 
 ALERT_TYPES: Final = ("alertmanager", "discord", "generic", "googlechat", "msteams", "rocket", "slack")
 """Receivers of Flux's alerts: the types of its Provider that need only an address."""
@@ -107,7 +105,7 @@ class GitopsSettings(Group):
             "token; set it with `pulumi config set --secret gitopsToken`, or remove gitopsEnabled"
         ]
 
-    def conflicts(self, settings: "PlatformSettings") -> list[str]:
+    def conflicts(self, settings: SharedSettings) -> list[str]:
         """Reject Flux without the Triggers that bring it events."""
         if not (settings.delivery.over_amqp and self.enabled):
             return []

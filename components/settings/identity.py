@@ -6,14 +6,12 @@ The stack configuration and the service use these parsers.
 import json
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import ClassVar, Final
 from urllib.parse import urlsplit
 
 from components.settings import token_rules, values
 from components.settings.fields import Group, setting
-
-if TYPE_CHECKING:
-    from components.settings.stack_configuration import PlatformSettings
+from components.settings.shared_settings import SharedSettings
 
 RIGHTS: Final = tuple(token_rules.RIGHTS)
 """The permissions that a user can have: those of API tokens."""
@@ -121,7 +119,7 @@ class IdentitySettings(Group):
             "or none"
         ]
 
-    def conflicts(self, settings: "PlatformSettings") -> list[str]:
+    def conflicts(self, settings: SharedSettings) -> list[str]:
         """Reject an identity provider without the console, which alone accepts its tokens."""
         if settings.service.console or not self.issuer:
             return []

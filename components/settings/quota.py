@@ -4,7 +4,7 @@ import dataclasses
 from dataclasses import dataclass
 from typing import ClassVar
 
-from components.manifests.quota import Capacity
+from components.manifests.capacity import Capacity
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
 from components.settings.fields import Group, setting

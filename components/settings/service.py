@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from components.event_paths import EVENT_PATHS
+from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
-from components.manifests.quota import Capacity
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
 from components.settings.event_signature_keys import signature_key

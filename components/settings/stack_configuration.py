@@ -15,8 +15,8 @@ from pulumi.runtime.config import CONFIG, is_config_secret
 
 from components import naming
 from components.engines import EMBEDDED, ENGINES
+from components.manifests.capacity import Capacity
 from components.manifests.mesh import MESHES, Mesh
-from components.manifests.quota import Capacity
 from components.settings import values
 from components.settings.approval_rules import GateSettings
 from components.settings.aws import AccessSettings, AwsSettings
@@ -178,7 +178,8 @@ class PlatformSettings(Group):
 
     def problems(self, environment: str) -> list[str]:
         """Reject images that admission policies would block, and options whose counterpart is off."""
-        errors = [problem for name in GROUPS for problem in getattr(self, name).conflicts(self)]
+        groups: list[Group] = [getattr(self, name) for name in GROUPS]
+        errors = [problem for group in groups for problem in group.conflicts(self)]
         registry = self.registry_address
         default_remedy = "add its registry, or move the image to an allowed registry"
         remedies = {

@@ -193,7 +193,7 @@ def test_legacy_names_alias_current_objects():
     from components.drift import KINDS
 
     from components.dependencies import Dependencies
-    from components.manifests.kaniko import EXECUTOR_COMPUTE
+    from components.manifests.build_args import EXECUTOR_COMPUTE
     from components.settings.drift import REPAIRABLE_KINDS
 
     finders = len(sys.meta_path)

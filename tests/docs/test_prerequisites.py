@@ -4,8 +4,8 @@ import re
 
 import pytest
 
+from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.build_monitor import MONITOR_COMPUTE
-from components.manifests.kaniko import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.trigger import DISPATCHER
 from doctor.capacity import ZERO, pod_requests
 from tests.components.pulumi_mocks import environment
