@@ -20,11 +20,12 @@
   observability   Observability: monitors, rules and dashboards
   function        FunctionComponent: a function's account, configuration, Service and Trigger
   build           BuildComponent: the Kaniko Job with its monitor
+  compat          keeps the module names of earlier releases importable
 
 Import modules by name (`from components.function import FunctionComponent`). This file imports none of them,
 so the pure ones can be used without loading the Pulumi SDK.
 """
 
-from components import earlier_names
+from components import compat
 
-earlier_names.install()
+compat.install()

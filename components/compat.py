@@ -73,19 +73,22 @@ NAMES: Final[Mapping[str, str]] = {
     "backing.BackingArgs": "DependenciesArgs",
     "capacity.COMPILER_CACHE": "KEEPER_COMPUTE",
     "capacity.EXECUTOR": "EXECUTOR_COMPUTE",
+    "declare.custom": "kubernetes_object",
     "drift.ALL": "ALL_KINDS",
     "drift.KINDS": "REPAIRABLE_KINDS",
     "emitted.EMITTED": "EVENT_CATEGORIES",
     "manifests.workload.HTTP_PORT": "PORT_NAME",
     "manifests.bucket.encryption": "encryption_rule",
     "manifests.bucket.lifecycle": "lifecycle_rules",
+    "manifests.observability.scope.increase_since_birth": "increase_from_zero",
+    "manifests.topology.DESK": "LOCK_QUEUE",
     "mirrors.PROXY": "GO_PROXY",
     "mirrors.URL": "INDEX_URL",
 }
 """The current names of renamed attributes."""
 
 
-class EarlierNames:
+class OldModuleFinder:
     """An import hook for old module names. It does not use importlib.abc, which slows startup."""
 
     def find_spec(
@@ -101,20 +104,22 @@ class EarlierNames:
 
     def exec_module(self, module: ModuleType) -> None:
         """Make the module resolve its attributes lazily."""
-        earlier = module.__name__.removeprefix("components.")
+        old_name = module.__name__.removeprefix("components.")
 
-        def find(name: str) -> Any:
-            for target in MODULES[earlier]:
+        def resolve(name: str) -> Any:
+            for target in MODULES[old_name]:
                 target_module = importlib.import_module(f"components.{target}")
-                if hasattr(target_module, current_name := NAMES.get(f"{earlier}.{name}", name)):
+                if hasattr(target_module, current_name := NAMES.get(f"{old_name}.{name}", name)):
                     return getattr(target_module, current_name)
             raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
 
-        vars(module)["__getattr__"] = find
+        vars(module)["__getattr__"] = resolve
 
 
 def install() -> None:
     """Register the import hook, after Python's own finders."""
     # A program that is run again imports this package again.
-    sys.meta_path[:] = [finder for finder in sys.meta_path if type(finder).__name__ != EarlierNames.__name__]
-    sys.meta_path.append(EarlierNames())
+    sys.meta_path[:] = [
+        finder for finder in sys.meta_path if type(finder).__name__ != OldModuleFinder.__name__
+    ]
+    sys.meta_path.append(OldModuleFinder())
