@@ -1,15 +1,15 @@
-# The image of the automation service and of the monitor that runs beside each build.
+# The image of the control plane and of the monitor sidecar of each build.
 #
-# Reads nothing but its own files, writes nothing but /tmp, needs no user to exist: it runs as any uid, by default
-# 1000, with a read-only root. Equal sources on an equal base give equal files, bytecode included; equal digests as
-# well where the builder fixes times (`buildah build --timestamp 0`). BASE_IMAGE: any image with Python 3.11 or newer
-# as `python`, pip, and libstdc++ (grpcio's); name it by digest where builds have to be repeatable.
+# The image runs as any UID (default 1000) with a read-only root file system, and writes only to /tmp.
+# The same sources and base image produce the same files, including bytecode. The digest is also reproducible if the
+# builder fixes timestamps (`buildah build --timestamp 0`).
+# BASE_IMAGE needs Python 3.11 or later as `python`, pip, and libstdc++ for grpcio. Pin it by digest for reproducible builds.
 ARG BASE_IMAGE=python:3.13-slim
 
 FROM ${BASE_IMAGE} AS packages
 ENV PYTHONHASHSEED=0
 COPY requirements/service.txt /service.txt
-# Bytecode without times, and never checked against its source: nothing can change in a read-only image.
+# The bytecode has no timestamps and is not checked against its source, because the image is read-only.
 RUN python -m pip install --no-cache-dir --no-compile --no-deps --require-hashes --target /packages -r /service.txt \
     && python -m compileall -q --invalidation-mode unchecked-hash /packages
 COPY automation /app/automation
@@ -19,12 +19,12 @@ COPY kn_common /app/kn_common
 COPY monitor /app/monitor
 COPY runtimes /app/runtimes
 COPY service /app/service
-# What the base lacks is found here, and not when the first pod starts.
+# Fail the build, rather than the first pod, if the base image lacks a library.
 RUN python -m compileall -q --invalidation-mode unchecked-hash /app \
     && cd /app && PYTHONPATH=/packages python -Bc "import grpc, engine.kubernetes, monitor.__main__, service.__main__"
 
 FROM ${BASE_IMAGE}
-# glibc keeps memory for each of the service's 30 threads otherwise: 11 MiB more after 5 minutes, and growing.
+# Without MALLOC_ARENA_MAX, glibc creates an arena for each of about 30 threads. They use 11 MiB more after 5 minutes, and keep growing.
 ENV PYTHONPATH=/packages PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 MALLOC_ARENA_MAX=2
 COPY --from=packages /packages /packages
 COPY --from=packages /app /app

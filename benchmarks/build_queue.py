@@ -176,6 +176,10 @@ def measure(bench_node: Node, count: int, third_parties: int) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    args = options(__doc__, projects=(50, "sent at once"), third_parties=(5, "who send them"))
+    args = options(
+        __doc__,
+        projects=(50, "projects to submit concurrently"),
+        third_parties=(5, "tenants that submit them"),
+    )
     with cluster() as target, node(target) as bench_node:
         publish("build_queue", measure(bench_node, args.projects, args.third_parties), TARGETS)

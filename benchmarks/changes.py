@@ -196,4 +196,4 @@ def measure(rounds: int) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    publish("changes", measure(options(__doc__, rounds=(10, "changes that count")).rounds), TARGETS)
+    publish("changes", measure(options(__doc__, rounds=(10, "changes to measure")).rounds), TARGETS)

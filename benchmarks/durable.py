@@ -174,10 +174,10 @@ if __name__ == "__main__":
         parts := ["steps", "on-time", "at-once", "away", "faults"],
         soak_seconds=(float(os.environ.get("SOAK_SECONDS", "60")), "how long faults are caused"),
         pause=(15.0, "seconds between two faults"),
-        runs=(2000, "runs at least that have to survive them"),
-        away_seconds=(60.0, "how long no replica is there"),
-        at_once=(1000, "runs that all replicas find at once"),
-        waiting=(100_000, "runs that wait beside 100 that are due"),
+        runs=(2000, "minimum number of runs during the faults"),
+        away_seconds=(60.0, "seconds without any replica"),
+        at_once=(1000, "runs that become due on all replicas at once"),
+        waiting=(100_000, "waiting runs, in addition to 100 due runs"),
         steps=(2000, "steps of one run"),
     )
     measures = {

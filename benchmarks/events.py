@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from benchmarks.kills import kills
-from benchmarks.main import THIRD_PARTY, Bench, with_platform
+from benchmarks.main import TENANT, Bench, with_platform
 from benchmarks.measure import Measured, options, percentiles, publish
 from benchmarks.scale import TARGETS as SCALE_AIMS
 from benchmarks.scale import scale, states_in_bucket
@@ -31,7 +31,7 @@ def copy_functions(data: Path, numbers: range) -> None:
     They have no Jobs, like functions whose build Jobs Kubernetes has already deleted.
     """
     root = data / "state" / ".pulumi"
-    originals = [path for path in root.rglob(f"*fn-{THIRD_PARTY}-{_TEMPLATE}*") if path.is_file()]
+    originals = [path for path in root.rglob(f"*fn-{TENANT}-{_TEMPLATE}*") if path.is_file()]
     newest = max(path.name for path in originals if path.name.endswith(".history.json"))
     templates = [path for path in originals if "history" not in path.parts and "backups" not in path.parts]
     templates += [path for path in originals if path.name.startswith(newest.removesuffix(".history.json"))]
@@ -51,7 +51,7 @@ async def measure_console_page(count: int, functions: int, bench: Bench) -> Meas
     seconds, before = [], bench.cpu()
     for number in range(count):
         # Vary the letter case, which the search ignores, because identical queries are cached for a second.
-        text = f"{THIRD_PARTY}/copy-"
+        text = f"{TENANT}/copy-"
         query = "".join(char.upper() if number >> index & 1 else char for index, char in enumerate(text))
         began = time.perf_counter()
         assert "copy-10" in await bench.get(f"/console?q={query}")
@@ -64,7 +64,7 @@ if __name__ == "__main__":
     args = options(
         __doc__,
         ["console", "kills", "scale"],
-        count=(200, "pages to ask for"),
+        count=(200, "pages to request"),
         scale=([100, 1000, 10_000], "functions that idle"),
         soak_seconds=(float(os.environ.get("SOAK_SECONDS", "60")), "how long replicas are killed"),
     )

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import aiohttp
 
-from benchmarks.main import THIRD_PARTY, Bench
+from benchmarks.main import TENANT, Bench
 from local.deploy import TENANT as BUILDER
 from local.emulator.addresses import Addresses
 from local.processes import Session
@@ -182,7 +182,7 @@ def _event(id: str, function: str, command: str, data: dict[str, Any]) -> Event:
         "specversion": "1.0",
         "id": id,
         "source": "bench",
-        "subject": f"{THIRD_PARTY}/{function}",
+        "subject": f"{TENANT}/{function}",
         "type": f"io.knative.lambda.command.{command}",
         "time": datetime.datetime.now(datetime.UTC).isoformat(),
         "data": data,
@@ -200,7 +200,7 @@ def _name(event: Event) -> str:
 
 
 def _value(function: dict[str, Any]) -> str:
-    """Return the value that the service shows for a function; empty if it is deleted."""
+    """Return the value that the control plane shows for a function; empty if it is deleted."""
     return "" if function["phase"] == "deleted" else str(function["configuration"]["env"]["VALUE"])
 
 
@@ -228,7 +228,7 @@ def kills(seconds: float) -> Callable[..., Awaitable[dict[str, Any]]]:
                 async with asyncio.timeout(seconds + _DRAIN_SECONDS):
                     await _send_while_killing(seconds, replicas, senders)
                     last = time.monotonic() - began - seconds
-                    functions = {name: await bench.get(f"/functions/{THIRD_PARTY}/{name}") for name in names}
+                    functions = {name: await bench.get(f"/functions/{TENANT}/{name}") for name in names}
                     faults = history.faults(functions)
                     await senders[0].update_all("last")
                     # including locks of the control plane's background work

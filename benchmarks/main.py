@@ -31,7 +31,7 @@ from local.emulator.ports import Ports
 from local.event_recorder import EventRecorder
 from local.processes import SERVICE, Session
 
-THIRD_PARTY = "bench"
+TENANT = "bench"
 PARSER_BYTES = 20_000
 RETAINED_EVENTS = 33
 """The number of events after which a function's record stops growing."""
@@ -45,7 +45,7 @@ TARGETS = {
 
 
 class Bench:
-    """One platform with clients that post to the service as a trigger would."""
+    """One platform with clients that post to the control plane as a trigger would."""
 
     def __init__(self, session: Session, addresses: Addresses, http: aiohttp.ClientSession) -> None:
         self.session, self.addresses, self.http = session, addresses, http
@@ -63,7 +63,7 @@ class Bench:
             return await (response.json() if response.content_type == "application/json" else response.text())
 
     async def send(self, event_type: str, data: object, headers: Mapping[str, str] | None = None) -> Any:
-        """Post an event to the service, with the token or else with these headers; return the reply."""
+        """Post an event to the control plane, with the token or else with these headers; return the reply."""
         headers = {**(self._token if headers is None else headers), **_attributes(event_type)}
         async with self.http.post(self.addresses.service, json=data, headers=headers) as response:
             response.raise_for_status()
@@ -93,7 +93,7 @@ class Bench:
 
         async def client() -> None:
             for parser_id in waiting:
-                began, data = time.perf_counter(), {"third_party_id": THIRD_PARTY, "parser_id": parser_id}
+                began, data = time.perf_counter(), {"third_party_id": TENANT, "parser_id": parser_id}
                 reply = await self.send("network.notifi.lambda.build.start", data, {"Ce-Subject": parser_id})
                 seconds.append(time.perf_counter() - began)
                 assert reply["status"] == "started", reply
@@ -102,7 +102,7 @@ class Bench:
         return seconds
 
     async def cost_of_events(self, parser_ids: list[str]) -> float:
-        """CPU milliseconds for each event, storing its code included, in the service and the platform."""
+        """CPU milliseconds per event in the control plane and the platform, including the code upload."""
         before = sum(map(self.cpu, self.session.pids))
         for parser_id in parser_ids:
             await self.replies([parser_id], clients=1)
@@ -110,12 +110,12 @@ class Bench:
 
 
 def _attributes(event_type: str) -> dict[str, str]:
-    source = f"network.notifi.{THIRD_PARTY}"
+    source = f"network.notifi.{TENANT}"
     return {"Ce-Specversion": "1.0", "Ce-Id": str(uuid.uuid4()), "Ce-Type": event_type, "Ce-Source": source}
 
 
 UNLIMITED = {"BUILD_RATE": "0", "THIRD_PARTY_BUILD_RATE": "0", "MAX_CONCURRENT_JOBS": "10000"}
-"""Settings under which no build waits and none is refused.
+"""Settings under which no build waits and none is rejected.
 
 Running builds are counted as in every environment, but their limit is not reached.
 """

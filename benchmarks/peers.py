@@ -233,7 +233,7 @@ def _compare(samples: Mapping[str, Sequence[float]], target: float) -> dict[str,
 def show(results: Mapping[str, Any]) -> None:
     """Print a table that compares each result with the peers and its target."""
     columns = ("wrapper", "google", "knative", "share", "aim")
-    table = Table(title="runtimes: wrapper beside its peers; share of the best one's", box=None)
+    table = Table(title="runtimes: wrappers compared with other frameworks, relative to the best", box=None)
     for column in ("language", "figure", *columns):
         table.add_column(column, justify="right" if column in columns else "left")
     for language, figures in results.items():
@@ -247,9 +247,11 @@ def show(results: Mapping[str, Any]) -> None:
 
 def main() -> int:
     """Measure, print the results, and add them to results/builds.json."""
-    parser = argparse.ArgumentParser(description="The wrappers beside their peers.")
+    parser = argparse.ArgumentParser(description="Compare the wrappers with other function frameworks.")
     parser.add_argument("languages", nargs="*", help=f"of {', '.join(PEERS)}; default: all")
-    parser.add_argument("--requests", action="store_true", help="requests of the web only; nothing is kept")
+    parser.add_argument(
+        "--requests", action="store_true", help="measure only HTTP requests; do not save results"
+    )
     args = parser.parse_args()
     if unknown := [name for name in args.languages if name not in PEERS]:
         parser.error(f"{unknown[0]} is no language; allowed are {', '.join(PEERS)}")

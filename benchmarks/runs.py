@@ -37,16 +37,16 @@ async def _wait_for_value(bench: Bench, path: str, field: str, *values: str) -> 
         await asyncio.sleep(0.5)
 
 
-async def _deploy(bench: Bench, third_party: str) -> None:
+async def _deploy(bench: Bench, tenant: str) -> None:
     source = {"type": "inline", "inline": {"code": _CODE}}
     spec = {"source": source, "runtime": {"language": "python"}, "jobs": {"resources": {"memory": "128Mi"}}}
-    data = {"metadata": {"namespace": third_party, "name": _NAME}, "spec": spec}
+    data = {"metadata": {"namespace": tenant, "name": _NAME}, "spec": spec}
     await bench.send("io.knative.lambda.command.function.deploy", data)
-    await _wait_for_value(bench, f"/functions/{third_party}/{_NAME}", "phase", "ready")
+    await _wait_for_value(bench, f"/functions/{tenant}/{_NAME}", "phase", "ready")
 
 
-async def _start_run(bench: Bench, third_party: str) -> str:
-    data = {"third_party_id": third_party, "parser_id": _NAME, "payload": {}}
+async def _start_run(bench: Bench, tenant: str) -> str:
+    data = {"third_party_id": tenant, "parser_id": _NAME, "payload": {}}
     return str((await bench.send("network.notifi.lambda.job.start", data))["run_id"])
 
 
@@ -72,8 +72,8 @@ def lead(order: Sequence[str]) -> int:
 
 async def measure_runs(count: int, bench: Bench) -> Measured:
     """Measure single runs, then a burst of runs from each of two tenants."""
-    for third_party in TENANTS:
-        await _deploy(bench, third_party)
+    for tenant in TENANTS:
+        await _deploy(bench, tenant)
     waits = []
     for _ in range(10):
         requested_at = time.time()
@@ -99,5 +99,5 @@ async def measure_runs(count: int, bench: Bench) -> Measured:
 
 
 if __name__ == "__main__":
-    count = options(__doc__, count=(1000, "runs asked for at once")).count
+    count = options(__doc__, count=(1000, "runs to start concurrently")).count
     publish("runs", asyncio.run(with_platform((), partial(measure_runs, count), SETTINGS)), TARGETS)

@@ -123,7 +123,7 @@ def starter(command: tuple[str, ...], folder: Path, log: Any, **more: str) -> tu
 
 def show(results: Mapping[str, Any]) -> None:
     """Print a table of the results and their targets."""
-    table = Table(title="runtimes: wrapper against a server by hand, CPU time of a call", box=None)
+    table = Table(title="runtimes: CPU time per invocation, wrapper and minimal server", box=None)
     for column in ("language", "calls at once", "least", "bare", "wrapped", "overhead", "aim"):
         table.add_column(column, justify="left" if column == "language" else "right")
     for language, result in results.items():

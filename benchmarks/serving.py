@@ -176,4 +176,4 @@ def measure(rounds: int) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    publish("serving", measure(options(__doc__, rounds=(12, "first answers of each")).rounds), TARGETS)
+    publish("serving", measure(options(__doc__, rounds=(12, "cold starts per variant")).rounds), TARGETS)

@@ -73,7 +73,7 @@ def _read_response(connection: socket.socket) -> None:
     while not _is_complete(response):
         piece = connection.recv(65536)
         if not piece:
-            raise ConnectionResetError(f"the answer ended early: {response!r}")
+            raise ConnectionResetError(f"the response ended early: {response!r}")
         response += piece
     assert response.startswith(b"HTTP/1.1 200"), response
 

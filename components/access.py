@@ -28,7 +28,7 @@ class AccessArgs:
     secret_access_key: pulumi.Input[str] | None = None
     """Secret access key for `access_key_id`."""
     public_functions: bool = False
-    """Whether functions can have public addresses, whose certificates the service reports on."""
+    """Whether functions can have public addresses, whose certificates the control plane reports on."""
 
 
 class Access(BaseComponent):

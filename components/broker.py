@@ -10,7 +10,7 @@ from components.event_paths import FOREIGN_EVENTS_PATH
 from components.kubernetes_objects import BaseComponent
 from components.manifests import broker as manifests
 from components.manifests.dead_letters import NAME as HANDLER
-from components.manifests.dead_letters import refused_trigger
+from components.manifests.dead_letters import rejected_events_trigger
 from components.manifests.metadata import Manifest, platform_labels
 from components.manifests.schedule import PING, SCHEDULE_EXTENSION
 from components.manifests.service import foreign_events_url
@@ -82,4 +82,6 @@ def _triggers(args: BrokerArgs) -> dict[str, Manifest]:
     triggers["foreign-events-trigger"] = platform_trigger(
         name=FOREIGN_EVENTS_TRIGGER, attributes=None, subscriber=subscriber, delivery=LONG_RETRY_DELIVERY
     )
-    return triggers | ({"refused-trigger": refused_trigger(broker, namespace)} if args.keeps_refused else {})
+    return triggers | (
+        {"refused-trigger": rejected_events_trigger(broker, namespace)} if args.keeps_refused else {}
+    )

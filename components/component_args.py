@@ -148,7 +148,7 @@ def service(
             **_delivery_variables(args),
             # With this issuer Knative requests a certificate for each host, so a long host has never worked.
             **({"FUNCTION_LONG_HOSTS": args.functions.long_hosts or SHORTEN} if args.knative.issuer else {}),
-            **({"FUNCTION_REPORT_REFUSED": "true"} if keeps_refused(args) else {}),
+            **({"FUNCTION_REPORT_REFUSED": "true"} if stores_rejected_events(args) else {}),
             "CLOSED_URL": "" if args.joined_mesh else _management_url(args),
             "DEAD_LETTERS_URL": "" if args.delivery.dead_letter_uri else dead_letters_url(args.namespace),
             **telemetry.of_functions(args.observability.otlp_endpoint, args.observability.trace_ratio),
@@ -174,9 +174,9 @@ def _management_url(args: PlatformSettings) -> str:
 
 
 def _delivery_variables(args: PlatformSettings) -> dict[str, str]:
-    """Return the service's variables for event delivery. A consumer stores rejected events itself."""
+    """Return the control plane's variables for event delivery. A consumer stores rejected events itself."""
     if args.delivery.over_amqp:
-        # Without a Broker, events go to the consumer. The service cannot derive that URL.
+        # Without a Broker, events go to the consumer. The control plane cannot derive that URL.
         return {"FUNCTION_TRIGGERS": "false", "BROKER_URL": broker_url(args)}
     return {"REFUSED_EVENTS_URL": args.delivery.dead_letter_uri or dead_letters_url(args.namespace)}
 
@@ -203,7 +203,7 @@ def event_types(args: PlatformSettings) -> tuple[str, ...]:
     return (*EVENT_TYPES, *(RESPONSES if args.delivery.scheduler_uri else ()))
 
 
-def keeps_refused(args: PlatformSettings) -> bool:
+def stores_rejected_events(args: PlatformSettings) -> bool:
     """Return whether functions' replies contain the events that they reject permanently.
 
     The consumer and the local platform create dead letters from these events themselves.
@@ -214,7 +214,7 @@ def keeps_refused(args: PlatformSettings) -> bool:
 def triggers(args: PlatformSettings) -> int:
     """Return the number of the platform's own Triggers."""
     custom_events = 1  # delivers all events that functions can subscribe to
-    return len(event_types(args)) + custom_events + args.gitops.triggers + keeps_refused(args)
+    return len(event_types(args)) + custom_events + args.gitops.triggers + stores_rejected_events(args)
 
 
 def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
@@ -228,7 +228,7 @@ def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
         rabbitmq_namespace=args.rabbitmq.namespace,
         event_types=event_types(args),
         foreign_events_uri=foreign_events_url(args.namespace) if args.capacity else "",
-        keeps_refused=keeps_refused(args),
+        keeps_refused=stores_rejected_events(args),
     )
 
 

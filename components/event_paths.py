@@ -3,7 +3,7 @@
 from typing import Final
 
 EVENT_PATHS: Final = ("/", "/events", "/cloud-events", "/cloudevents", "/build")
-"""Paths of the service that receive events, with the aliases that older senders use."""
+"""Paths of the control plane that receive events, with the aliases that older senders use."""
 FOREIGN_EVENTS_PATH: Final = "/foreign-events"
 """The path that receives all of the Broker's events and routes them to their subscribers."""
 START_EVENTS_PATH: Final = "/start-events"

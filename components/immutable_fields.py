@@ -34,7 +34,7 @@ class Immutable:
     """Repository and file that enforce it."""
     loss: str = ""
     """Data loss caused by a replacement. If set, the change is rejected; otherwise the object is replaced."""
-    kept: tuple[str, ...] = ()
+    ignored: tuple[str, ...] = ()
     """Immutable fields whose later changes are ignored."""
 
 
@@ -44,7 +44,9 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
         source=f"{_BROKER}/broker_validation.go",
         loss="a replacement would have new queues and lose all queued events",
         # `deadLetterSink` is not ignored: users set it, so a change must be rejected with a message.
-        kept=tuple(f"spec.delivery.{key}" for key in ("backoffDelay", "backoffPolicy", "retry", "timeout")),
+        ignored=tuple(
+            f"spec.delivery.{key}" for key in ("backoffDelay", "backoffPolicy", "retry", "timeout")
+        ),
     ),
     "eventing.knative.dev/v1alpha1:RabbitmqBrokerConfig": Immutable(
         fields=("spec",),
@@ -133,14 +135,14 @@ def immutability(name: str, manifest: Manifest) -> "pulumi.ResourceOptions | Non
         f"{name} cannot change", reject_change, pulumi.ResourceHookOptions(on_dry_run=True)
     )
     return pulumi.ResourceOptions(
-        ignore_changes=[*immutable.kept], hooks=pulumi.ResourceHookBinding(before_update=[hook])
+        ignore_changes=[*immutable.ignored], hooks=pulumi.ResourceHookBinding(before_update=[hook])
     )
 
 
 def changes(old: Any, new: Any, known: Immutable) -> Iterator[str]:
     """Yield the immutable fields that differ between two versions of an object."""
     for path in _differences(old, new):
-        if path not in known.kept and any(_overlaps(path, field) for field in known.fields):
+        if path not in known.ignored and any(_overlaps(path, field) for field in known.fields):
             yield path
 
 

@@ -43,7 +43,7 @@ _IMAGE: Final = re.compile(
 _MAX_IMAGE: Final = 512
 _CONTEXT_FILE: Final = "context.tar.gz"
 _HASH_DIGITS: Final = 8
-_THIRD_PARTY_PART: Final = 16
+_TENANT_PART: Final = 16
 _PARSER_PART: Final = 15
 _DEPLOYMENT: Final = "-deployment"
 _GENERATED_FROM: Final = 58
@@ -95,8 +95,8 @@ def _function_part(third_party_id: str, parser_id: str, limit: int) -> str:
     unambiguous = "-" not in third_party_id and not _LOOKS_HASHED.search(plain)
     if unambiguous and len(plain) <= limit and sanitize(plain, limit) == plain:
         return plain
-    third_party, parser = sanitize(third_party_id, _THIRD_PARTY_PART), sanitize(parser_id, _PARSER_PART)
-    return f"{third_party}-{parser}-{digest(third_party_id, parser_id)}"
+    tenant, parser = sanitize(third_party_id, _TENANT_PART), sanitize(parser_id, _PARSER_PART)
+    return f"{tenant}-{parser}-{digest(third_party_id, parser_id)}"
 
 
 def function_name(third_party_id: str, parser_id: str) -> str:
@@ -149,7 +149,7 @@ def stack_prefix(third_party_id: str) -> str:
 
     Other tenants' stacks may have it too. An empty ID matches all stacks.
     """
-    return "fn-" + (sanitize(third_party_id, _THIRD_PARTY_PART) if third_party_id else "")
+    return "fn-" + (sanitize(third_party_id, _TENANT_PART) if third_party_id else "")
 
 
 def secret_prefix(third_party_id: str) -> str:
@@ -172,8 +172,8 @@ def function_secret(third_party_id: str, parser_id: str) -> str:
 
 def job_name(third_party_id: str, parser_id: str, *build: str) -> str:
     """Return the name of a build's Job, at most 63 characters. `build` makes it unique."""
-    third_party, parser = sanitize(third_party_id, _THIRD_PARTY_PART), sanitize(parser_id, _PARSER_PART)
-    return f"kaniko-build-{third_party}-{parser}-{digest(third_party_id, parser_id, *build)}"
+    tenant, parser = sanitize(third_party_id, _TENANT_PART), sanitize(parser_id, _PARSER_PART)
+    return f"kaniko-build-{tenant}-{parser}-{digest(third_party_id, parser_id, *build)}"
 
 
 def image_repository(registry: str, repository: str) -> str:
@@ -215,7 +215,7 @@ def context_folder(third_party_id: str, parser_id: str) -> str:
     return f"build-context/{parser_id}/{third_party_id}/"
 
 
-def kept_code_folder(stack: str) -> str:
+def revision_code_folder(stack: str) -> str:
     """Return the folder with the code of a function's revisions, by the name of its stack."""
     return f"code/{stack}/"
 

@@ -40,8 +40,8 @@ _LABELS: Final = {"rights": "permissions", "room": "capacity", "Knative's operat
 _CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]]] = {
     "Kubernetes": cluster.check_version,
     "rights": cluster.check_permissions,
-    "operators": lambda found, manifests: operators.check_operators(
-        found, operators.required_kinds(manifests)
+    "operators": lambda target, manifests: operators.check_operators(
+        target, operators.required_kinds(manifests)
     ),
     "room": capacity.check_capacity,
     "storage class": cluster.check_storage_class,
@@ -73,10 +73,10 @@ def main(argv: Sequence[str] | None = None) -> int:
     except (Exception, KeyboardInterrupt) as error:
         return int(report_error(error, console, verbose=False))
     if args.json:
-        console.say(json.dumps([dataclasses.asdict(finding) for finding in findings], indent=2))
+        console.echo(json.dumps([dataclasses.asdict(finding) for finding in findings], indent=2))
     else:
         for line in _format_findings(findings):
-            console.say(line)
+            console.echo(line)
     return int(any(finding.state == State.MISSING for finding in findings))
 
 

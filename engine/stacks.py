@@ -304,16 +304,16 @@ class Stacks:
 
     @contextlib.contextmanager
     def _locked(
-        self, stack: StackRef, timeout: float = 0.0, given_up: Callable[[], bool] = lambda: False
+        self, stack: StackRef, timeout: float = 0.0, is_canceled: Callable[[], bool] = lambda: False
     ) -> Iterator[None]:
         """Hold the stack's mutex and lock. Waits at most `timeout` seconds for each.
 
-        Raises UpdateCanceled as soon as `given_up` returns True while waiting.
+        Raises UpdateCanceled as soon as `is_canceled` returns True while waiting.
         """
         try:
             with (
-                self._mutexes.acquire(stack, timeout, given_up),
-                self._storage.locked(stack, timeout, given_up),
+                self._mutexes.acquire(stack, timeout, is_canceled),
+                self._storage.locked(stack, timeout, is_canceled),
             ):
                 yield
         except WaitCanceled as error:

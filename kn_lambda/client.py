@@ -200,10 +200,10 @@ class Service:
                         return
                 failure = self._unreachable_error(http.client.IncompleteRead(b""))
             except _StreamUnavailable as rejection:
-                failure = error_from_response(rejection.answer, path)
+                failure = error_from_response(rejection.response, path)
                 reason, seconds = (
-                    self._retry_reason(rejection.answer, path),
-                    retry_after_seconds(rejection.answer),
+                    self._retry_reason(rejection.response, path),
+                    retry_after_seconds(rejection.response),
                 )
             except (OSError, http.client.HTTPException) as error:
                 failure = self._unreachable_error(error)
@@ -328,7 +328,7 @@ class _StreamUnavailable(Exception):
 
     def __init__(self, response: Response) -> None:
         super().__init__(response.status)
-        self.answer = response
+        self.response = response
 
 
 def connect_service(args: Namespace) -> Service:

@@ -171,7 +171,7 @@ def merge_contents(
             *summaries,
             *(os.path.relpath(file, folder) for file in dependencies.files),
         ],
-        told_beside=[f"{package}: {summary}" for package, summary in summaries.items() if summary],
+        package_notices=[f"{package}: {summary}" for package, summary in summaries.items() if summary],
     )
 
 

@@ -53,7 +53,7 @@ class Contents:
     """Ignored files that are included because the deployed function has them."""
     durable: str = ""
     """The file that makes the function durable, if any."""
-    told_beside: Sequence[str] = ()
+    package_notices: Sequence[str] = ()
     """The `notices` of each included monorepo package."""
 
     @property

@@ -57,7 +57,7 @@ def upload(
     with tempfile.TemporaryDirectory() as work_dir:
         if (dependencies := find_dependencies(folder, contents.files.values())).is_needed:
             contents = merge_contents(folder, contents, dependencies, Path(work_dir), deployed_files)
-            for message in contents.told_beside:
+            for message in contents.package_notices:
                 output.info(message)
         _reject_plaintext_tokens(contents.files)
         stored = _store_archive(service, name, contents, folder, Path(work_dir, "code.tar.gz"), output)

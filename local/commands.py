@@ -186,7 +186,7 @@ async def _sync_example(example: Example, tracker: ExampleTracker, client: Clien
     while await client.is_building():
         await asyncio.sleep(_POLL_SECONDS)
     name, step = example.parser_id, (await tracker.steps([example.folder]))[example.folder]
-    if step is Step.TELL:
+    if step is Step.REPORT_CONFLICT:
         console.print(
             literal_text(f"  {name} differs from its example and was left unchanged; to restore the example:")
         )

@@ -166,7 +166,7 @@ class Deployment:
         spec = {**self.example.spec, "source": {"type": "s3", "s3": location}}
         return await self._request("command.function.deploy", {"spec": spec}, TYPE_PREFIX)
 
-    async def call(self, phase: Phase = Phase.ANSWER) -> None:
+    async def call(self, phase: Phase = Phase.FIRST_CALL) -> None:
         """Send a parser.start event through the Broker and store the function's result.
 
         Raises DeployFailed.

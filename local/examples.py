@@ -29,7 +29,7 @@ class Step(Enum):
 
     DEPLOY = auto()
     LEAVE = auto()
-    TELL = auto()
+    REPORT_CONFLICT = auto()
     """Leave it, and report that it changed both in the folder and on the platform."""
 
 
@@ -43,7 +43,7 @@ def decide_step(folder_digest: str, recorded: DeployedExample | None, live: Depl
         return Step.DEPLOY if recorded is None else Step.LEAVE
     if folder_digest == (recorded or live).code:
         return Step.LEAVE
-    return Step.DEPLOY if live == recorded else Step.TELL
+    return Step.DEPLOY if live == recorded else Step.REPORT_CONFLICT
 
 
 def digest(files: Mapping[str, Path]) -> str:
@@ -81,7 +81,7 @@ class ExampleTracker:
             recorded, live = self._recorded.get(folder.name), await self._read_live(folder.name)
             current_digest = digest(_local_files(folder))
             steps[folder] = decide_step(current_digest, recorded, live)
-            if live and live.revision and (recorded is None or steps[folder] is Step.TELL):
+            if live and live.revision and (recorded is None or steps[folder] is Step.REPORT_CONFLICT):
                 self._record(folder.name, replace(live, code=current_digest))
         return steps
 

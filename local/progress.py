@@ -23,7 +23,7 @@ class Phase(enum.StrEnum):
     START = "start"
     BUILD = "build"
     ROLLOUT = "rollout"
-    ANSWER = "first call"
+    FIRST_CALL = "first call"
     WARM = "warm call"
     DELETE = "delete"
 
@@ -33,7 +33,7 @@ _PHASE_DESCRIPTIONS: Final = {
     Phase.START: "build.start to Job",
     Phase.BUILD: "Job to image",
     Phase.ROLLOUT: "build.complete to ready",
-    Phase.ANSWER: "parser.start to first response",
+    Phase.FIRST_CALL: "parser.start to first response",
     Phase.WARM: "parser.start to response, on a running instance",
     Phase.DELETE: "service.delete until all objects are deleted",
 }

@@ -110,7 +110,7 @@ def _loopback(addresses: Addresses) -> dict[str, str]:
 
 
 def _write_service_kubeconfig(addresses: Addresses) -> None:
-    """Request a token for the service's account, and write a kubeconfig with it."""
+    """Request a token for the control plane's account, and write a kubeconfig with it."""
     config = json.loads(addresses.kubeconfig.read_text())
     admin = config["users"][0]["user"]["token"]
     request = urllib.request.Request(  # noqa: S310 - always http on loopback

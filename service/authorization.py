@@ -145,8 +145,8 @@ def _signed_paths(scope: Scope) -> tuple[str, ...]:
     is listed itself. On a port that only gateways reach, it is an alias of `/events`. The Broker's other
     route is treated like `/` if both share a port.
     """
-    policy = scope["door"]
-    if policy.wants == BROKER_ONLY:
+    policy = scope["route_policy"]
+    if policy.requirement == BROKER_ONLY:
         return ("/",) if Port.HTTP in scope["ports"] else ()
     return ("/", "/events") if policy.path == "/" else (policy.path,)
 
@@ -168,7 +168,7 @@ class RequestAuthenticator:
 
     async def admit(self, request: Request, policy: RoutePolicy) -> Recheck | None:
         """Check the permission that a route requires. Raises Unauthorized, AccessDenied or RateLimited."""
-        if policy.wants not in RIGHTS:
+        if policy.requirement not in RIGHTS:
             return None
         holder = await self._authenticate(request, policy)
         request.state.holder = holder
@@ -187,12 +187,14 @@ class RequestAuthenticator:
             if id_token or (cookie and not is_bearer(authorization)):
                 if policy.method != "GET":
                     require_same_origin(request.headers)
-                holder = await self._authenticate_browser(self._sessions, cookie, id_token, policy.wants)
+                holder = await self._authenticate_browser(
+                    self._sessions, cookie, id_token, policy.requirement
+                )
                 if holder.identified:
-                    cookie = self._sessions.for_forwarding(policy.wants, holder.rights)
+                    cookie = self._sessions.for_forwarding(policy.requirement, holder.rights)
                 request.state.handed_on = f"{SCHEME}{cookie}"
                 return holder
-        return self._tokens.check(authorization, policy.wants)
+        return self._tokens.check(authorization, policy.requirement)
 
     async def _authenticate_browser(
         self, sessions: Sessions, cookie: str, id_token: str, permission: str

@@ -148,9 +148,9 @@ def create_authenticator(tokens: Tokens) -> Admit:
     """Return a function that checks tokens. The read rate limit does not apply to invocations."""
 
     async def admit(request: Request, policy: RoutePolicy) -> None:
-        if policy.wants in RIGHTS:
+        if policy.requirement in RIGHTS:
             authorization = _bearer(request.headers.get("authorization"))
-            request.state.holder = holder = tokens.check(authorization, policy.wants)
+            request.state.holder = holder = tokens.check(authorization, policy.requirement)
             request.state.context.set_sender(holder.sender)
 
     return admit
@@ -189,7 +189,7 @@ def _run_id(request: Request) -> str:
 
 
 def _parse_paging(request: Request) -> tuple[int, int]:
-    """Return a page's offset and maximum size, which is 0 for the default. Raises Refused."""
+    """Return a page's offset and maximum size, which is 0 for the default. Raises RequestRejected."""
     marker, limit = (request.query_params.get(name, "") for name in ("Marker", "MaxItems"))
     if not all(text.isdecimal() for text in (marker, limit) if text):
         raise RequestRejected("Marker and MaxItems must be numbers.")

@@ -188,7 +188,7 @@ class EventEndpoints:
 
     def _report_withheld(self, attributes: Mapping[str, str], subscribers: Sequence[FunctionId]) -> None:
         """Count and log an event whose sender may have omitted the tenant."""
-        self._service.metrics.count_withheld(attributes["type"], has_third_party=bool(tenant_of(attributes)))
+        self._service.metrics.count_withheld(attributes["type"], has_tenant=bool(tenant_of(attributes)))
         kind = attributes["source"], attributes["type"]
         if kind in self._withheld or len(self._withheld) >= _MAX_LOGGED_KINDS:
             return

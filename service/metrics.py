@@ -131,13 +131,13 @@ class Metrics(RequestMetrics):
         """Count a decoded event, before its data is validated."""
         self.received.labels(metric_label(event_type), mode).inc()
 
-    def count_withheld(self, event_type: str, *, has_third_party: bool) -> None:
+    def count_withheld(self, event_type: str, *, has_tenant: bool) -> None:
         """Count an event that was not delivered, although other tenants subscribe to its type."""
         name = event_type[:_MAX_TYPE_LENGTH].encode(errors="replace").decode()
         if len(self._withheld_types) < MAX_SERIES:
             self._withheld_types.add(name)
         type_label = name if name in self._withheld_types else "other"
-        self._withheld.labels(type_label, "other" if has_third_party else "none").inc()
+        self._withheld.labels(type_label, "other" if has_tenant else "none").inc()
 
     @contextlib.contextmanager
     def measure_event(

@@ -152,7 +152,7 @@ class ErrorMiddleware:
         self._metrics.errors.labels(error.error_type).inc()
         exchange.context.add_error(error)
         if exchange.status is None:
-            render_error = exchange.scope.get("refuse")  # see `Endpoint`
+            render_error = exchange.scope.get("render_error")  # see `Endpoint`
             response = render_error(error) if render_error else error_response(error, exchange.context)
             await response(exchange.scope, exchange.receive, exchange.send)
 

@@ -122,10 +122,10 @@ class RateLimits:
     """Limits events and build requests. `clock` returns monotonic seconds. Not thread-safe."""
 
     def __init__(
-        self, total: Rate, third_party: Rate, clock: Callable[[], float], source: Rate = UNLIMITED
+        self, total: Rate, per_tenant: Rate, clock: Callable[[], float], source: Rate = UNLIMITED
     ) -> None:
         self._total = total
-        self._per_tenant = third_party
+        self._per_tenant = per_tenant
         self._source = source
         self._clock = clock
         self._total_bucket = Bucket()

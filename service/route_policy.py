@@ -48,7 +48,7 @@ class RoutePolicy:
     method: str
     path: str
     """A template, with parameters in braces."""
-    wants: str
+    requirement: str
     """A permission in `token_rules.RIGHTS`, or one of the requirements above."""
     ports: tuple[Port, ...] = _DEFAULT_PORTS
     in_browsers: bool = False
@@ -64,7 +64,7 @@ def _routes(
     """Return the policies for routes such as `GET /builds`."""
     pairs = (name.split(" ") for name in names)
     return [
-        RoutePolicy(method=method, path=path, wants=requirement, ports=ports, in_browsers=in_browsers)
+        RoutePolicy(method=method, path=path, requirement=requirement, ports=ports, in_browsers=in_browsers)
         for method, path in pairs
     ]
 
@@ -317,7 +317,7 @@ def _format_ports(policy: RoutePolicy) -> str:
 
 
 def _format_requirement(policy: RoutePolicy) -> str:
-    requirement = f"`{policy.wants}`" if policy.wants in RIGHTS else policy.wants
+    requirement = f"`{policy.requirement}`" if policy.requirement in RIGHTS else policy.requirement
     return f"{requirement} (token or session)" if policy.in_browsers else requirement
 
 

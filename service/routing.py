@@ -40,7 +40,7 @@ class Endpoint:
     path: str
     """A template, with parameters in braces."""
     handle: Handle
-    refuse: Callable[[Request, PlatformError], Response] | None = None
+    render_error: Callable[[Request, PlatformError], Response] | None = None
     """Renders errors, including those of authorization, if they are not the usual JSON."""
 
 
@@ -98,7 +98,7 @@ def _enforce_policy(
             f"{endpoint.method} {endpoint.path} is not in the route table; add it to service/route_policy.py "
             "with its ports and required permission"
         )
-    if admit is None and any(policy.wants != ANONYMOUS for policy in matching):
+    if admit is None and any(policy.requirement != ANONYMOUS for policy in matching):
         raise MissingRoutePolicy(
             f"{endpoint.method} {endpoint.path} requires authorization, but no `admit` function checks it"
         )
@@ -106,13 +106,13 @@ def _enforce_policy(
 
     async def handle(request: Request) -> Response:
         request.scope["template"] = endpoint.path  # Used as the path label of metrics.
-        if endpoint.refuse:
-            request.scope["refuse"] = partial(endpoint.refuse, request)
+        if endpoint.render_error:
+            request.scope["render_error"] = partial(endpoint.render_error, request)
         port_roles = ports.roles(request.scope)
         policy = next((by_port[port] for port in port_roles if port in by_port), None)
         if policy is None:
             raise _wrong_port_error(port_roles)
-        request.scope["door"], request.scope["ports"] = policy, port_roles
+        request.scope["route_policy"], request.scope["ports"] = policy, port_roles
         began = time.monotonic()
         recheck = await admit(request, policy) if admit else None
         response = await endpoint.handle(request)

@@ -116,7 +116,7 @@ def context_location(settings: AutomationSettings, function: FunctionId, digest:
 
 def _code_location(settings: AutomationSettings, stack: str, name: str) -> ObjectLocation:
     bucket, prefix = settings.long_term_storage
-    return ObjectLocation(bucket=bucket, key=f"{prefix}{naming.kept_code_folder(stack)}{name}")
+    return ObjectLocation(bucket=bucket, key=f"{prefix}{naming.revision_code_folder(stack)}{name}")
 
 
 # Stores uploaded code of functions, and returns the code of their revisions.

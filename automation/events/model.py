@@ -19,7 +19,7 @@ from automation.events.configuration import (
 )
 from automation.events.scan_policy import Scan
 from components import naming
-from components.manifests.metadata import THIRD_PARTY
+from components.manifests.metadata import TENANT_LABEL
 from components.settings import delivery
 
 # JSON text that is passed on without being parsed, because it may be large.
@@ -52,7 +52,7 @@ def encode(document: Mapping[str, Any]) -> JsonText:
 # raises InvalidEvent with every problem. It accepts legacy and newer type names, and fields in snake_case or
 # camelCase.
 
-_ID_LABELS: Final = (THIRD_PARTY, "build.notifi.network/parser-id")
+_ID_LABELS: Final = (TENANT_LABEL, "build.notifi.network/parser-id")
 HAS_FUNCTION_LABELS: Final = ",".join(_ID_LABELS)
 """Selects the Kubernetes objects that have both function ID labels.
 

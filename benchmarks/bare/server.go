@@ -1,4 +1,4 @@
-// A function by hand over net/http: what the wrapper is measured against. See server.py, which does the same.
+// A minimal net/http server: the baseline for the wrapper. server.py is the Python equivalent.
 package main
 
 import (
@@ -47,9 +47,9 @@ func uuid() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:])
 }
 
-func enveloped(id string, found any, took time.Duration) envelope {
+func enveloped(id string, result any, took time.Duration) envelope {
 	spent := metrics{DurationMs: float64(took.Microseconds()) / 1000, MemoryUsedMb: 16.4}
-	return envelope{name, namespace, uuid(), id, result{http.StatusOK, found}, spent}
+	return envelope{name, namespace, uuid(), id, result{http.StatusOK, result}, spent}
 }
 
 func setAttributes(header http.Header, id string) {
@@ -72,18 +72,18 @@ func serve(writer http.ResponseWriter, request *http.Request) {
 		return
 	}
 	began := time.Now()
-	found, err := handler(data)
+	result, err := handler(data)
 	if err != nil {
 		http.Error(writer, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	var answer any = found
+	var response any = result
 	if !least {
 		id := request.Header.Get("ce-id")
-		answer = enveloped(id, found, time.Since(began))
+		response = enveloped(id, result, time.Since(began))
 		setAttributes(writer.Header(), id)
 	}
-	body, _ := json.Marshal(answer)
+	body, _ := json.Marshal(response)
 	header := writer.Header()
 	header.Set("Content-Type", "application/json")
 	header.Set("Content-Length", strconv.Itoa(len(body)))

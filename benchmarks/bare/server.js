@@ -1,5 +1,5 @@
 'use strict';
-// A function by hand over node:http: what the wrapper is measured against. See server.py, which does the same.
+// A minimal node:http server: the baseline for the wrapper. server.py is the Python equivalent.
 
 const http = require('node:http');
 const { randomUUID } = require('node:crypto');

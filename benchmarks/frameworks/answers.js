@@ -1,5 +1,5 @@
 'use strict';
-// What the wrapper answers, for functions that make it themselves: the response event with its data.
+// Builds the same response event as the wrapper, for frameworks that do not.
 
 const { randomUUID } = require('node:crypto');
 const { CloudEvent } = require('cloudevents');

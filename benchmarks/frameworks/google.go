@@ -1,4 +1,4 @@
-// A function for functions-framework. Its own functions of events answer nothing, so this one is of HTTP.
+// An HTTP function for functions-framework, whose event functions cannot return a response.
 package main
 
 import (
@@ -21,7 +21,7 @@ func handler(data map[string]any) (map[string]any, error) {
 	return map[string]any{"data": data}, nil
 }
 
-// answer calls the handler with an event's data and makes what the wrapper answers: the response event.
+// answer calls the handler with an event's data and builds the same response event as the wrapper.
 func answer(received *cloudevents.Event) (*cloudevents.Event, error) {
 	var data map[string]any
 	if err := received.DataAs(&data); err != nil {

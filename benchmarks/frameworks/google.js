@@ -1,5 +1,5 @@
 'use strict';
-// A function for functions-framework. Its own functions of events answer nothing, so this one is of HTTP.
+// An HTTP function for functions-framework, whose event functions cannot return a response.
 
 const functions = require('@google-cloud/functions-framework');
 const { HTTP } = require('cloudevents');

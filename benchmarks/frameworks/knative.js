@@ -1,5 +1,5 @@
 'use strict';
-// A function of events, or of the web, for Knative's func.
+// An event or HTTP function for Knative's func.
 
 const { answer } = require('./answers');
 

@@ -101,7 +101,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     HMAC: {LIFECYCLE: (), BUILD: (), SECURITY: ()},
 }
 """Event types that the Broker delivers to each Receiver, by the Receiver's type.
-The service's reply says that a function is ready or deleted. CDEvents are those of specification 0.4
+The control plane's reply says that a function is ready or deleted. CDEvents are those of specification 0.4
 (cdevents/sdk-go, pkg/api/v04).
 """
 

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from components.manifests.metadata import THIRD_PARTY, Manifest
+from components.manifests.metadata import TENANT_LABEL, Manifest
 
 _LABEL: Final = "connection.notifi.network/"
 FUNCTIONS: Final = "functions"
@@ -49,7 +49,7 @@ def names_from_labels(pod_labels: Mapping[str, str]) -> list[str]:
 def pod_selector(connection: Connection, functions: Manifest) -> Manifest:
     """Narrow the selector of all functions' pods to those that have a connection."""
     requested = {} if connection.all_functions else labels([connection.name])
-    tenants = {"key": THIRD_PARTY, "operator": "In", "values": list(connection.third_parties)}
+    tenants = {"key": TENANT_LABEL, "operator": "In", "values": list(connection.third_parties)}
     return {
         "matchLabels": {**functions["matchLabels"], **requested},
         **({"matchExpressions": [tenants]} if connection.third_parties else {}),

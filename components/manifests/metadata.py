@@ -5,7 +5,7 @@ from typing import Any, Final
 Manifest = dict[str, Any]
 """A Kubernetes object, or a part of one."""
 
-THIRD_PARTY: Final = "build.notifi.network/third-party-id"
+TENANT_LABEL: Final = "build.notifi.network/third-party-id"
 """Label with the owner of a function's objects."""
 
 
@@ -13,7 +13,7 @@ def function_labels(third_party_id: str, parser_id: str, component: str) -> dict
     """Return the labels of a function's objects; `component` is `build` or `function`."""
     return {
         **platform_labels(component),
-        THIRD_PARTY: third_party_id,
+        TENANT_LABEL: third_party_id,
         "build.notifi.network/parser-id": parser_id,
         "third-party-id": third_party_id,
         "parser-id": parser_id,

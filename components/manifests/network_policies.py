@@ -356,7 +356,7 @@ def _function_gateways(args: NetworkArgs) -> list[Manifest]:
 
 
 def _dead_letters_ingress(args: NetworkArgs) -> list[Manifest]:
-    # A consumer replaces the dispatchers. The service forwards requests about dead letters.
+    # A consumer replaces the dispatchers. The control plane forwards requests about dead letters.
     senders = [*([] if args.consumer else [_broker(args, _DISPATCHER_ROLES)]), _component_selector("service")]
     return [_from([_local_peer(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
 

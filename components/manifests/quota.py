@@ -39,7 +39,7 @@ def platform_compute(capacity: Capacity, triggers: int, *, consumer: bool = Fals
 
     Every function adds its Trigger's dispatcher. A rolling update adds one pod of the automation service
     and of the dead letter handler. The RabbitmqSource's adapter is as large as a dispatcher. The
-    dispatchers of the service's own Triggers are smaller, but count as much. With a consumer there are
+    dispatchers of the control plane's own Triggers are smaller, but count as much. With a consumer there are
     as many of its pods as of that handler, and none of Knative Eventing's.
     """
     handler_pods = capacity.dead_letter_pods + 1

@@ -1,6 +1,6 @@
 """The automation service's environment variables, which `service/settings.py` reads.
 
-Values with a default in the service are left out, so that each default is defined once.
+Values with a default in the control plane are left out, so that each default is defined once.
 """
 
 from collections.abc import Mapping, Sequence
@@ -40,13 +40,13 @@ class ServiceArgs:
     """
 
     namespace: "pulumi.Input[str]"
-    """Namespace of the service, functions and builds. The service's account must exist in it."""
+    """Namespace of the control plane, functions and builds. The control plane's account must exist in it."""
     environment: str
     """dev, stg or prd."""
     capacity: Capacity
     """Number and size of the pods."""
     image: str
-    """Image of the service and of the build monitor."""
+    """Image of the control plane and of the build monitor."""
     broker_name: str
     """Name of the Broker for functions' Triggers."""
     registry: "pulumi.Input[str]"
@@ -78,7 +78,7 @@ class ServiceArgs:
     push_secret: "pulumi.Input[str]" = ""
     """Secret to push images with. Empty: none."""
     registry_login: str = ""
-    """Secret with which the service itself reads the registry, mounted as a file. Empty: none."""
+    """Secret with which the control plane itself reads the registry, mounted as a file. Empty: none."""
     insecure_registry: bool = False
     """Whether the registry uses plain HTTP."""
     storage_endpoint: str = ""
@@ -94,7 +94,7 @@ class ServiceArgs:
     secret_versions: "Mapping[str, pulumi.Input[str]]" = field(default_factory=dict)
     """Version strings of the Secrets that the control plane reads only at startup, by name."""
     tls: bool = False
-    """Whether the service also serves HTTPS, with the Secret `knative-lambda-builder-tls`."""
+    """Whether the control plane also serves HTTPS, with the Secret `knative-lambda-builder-tls`."""
     variables: Mapping[str, str] = field(default_factory=dict)
     """Additional environment variables. An empty string selects the control plane's default."""
     telemetry: Sequence[Manifest] = ()
@@ -108,11 +108,11 @@ class ServiceArgs:
     loki_login: "pulumi.Input[str] | None" = None
     """`user:password` or a bearer token for Loki. None: Loki needs no authentication."""
     signed_paths: Sequence[str] = ()
-    """Paths that require signed events. Empty: the service's default."""
+    """Paths that require signed events. Empty: the control plane's default."""
     source_rate: int | None = None
     """Maximum number of events per second from one source, for each pod. None: no limit."""
     source_burst: int | None = None
-    """Maximum burst of events from one source, for each pod. None: the service's default."""
+    """Maximum burst of events from one source, for each pod. None: the control plane's default."""
 
 
 def environment(args: ServiceArgs) -> list[Manifest]:

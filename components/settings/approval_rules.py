@@ -172,9 +172,7 @@ _CONDITIONS: Final[Mapping[str, _Condition]] = {
     "more_than": _count("more_than", _MAX_RESOURCES),
     "runs_above": _count("runs_above", MAX_RUNS),
     "calls_differ_above": _count("calls_differ_above", TRIED_CALLS),
-    "rights": _Condition(
-        "rights_widened", lambda given: given == WIDENED, lambda given: True, f'"{WIDENED}"'
-    ),
+    "rights": _Condition("rights_widened", lambda value: value == WIDENED, lambda _: True, f'"{WIDENED}"'),
     **{field: _amount(field) for field in ("cores_above", "gib_above", "monthly_usd_above")},
 }
 

@@ -54,7 +54,7 @@ _go_proxy: Final = values.accepted(
 
 @dataclass(frozen=True, kw_only=True)
 class BuildSettings(Group):
-    """Build images, package indexes, resources and limits. Empty: the service's default."""
+    """Build images, package indexes, resources and limits. Empty: the control plane's default."""
 
     PREFIX: ClassVar[str] = "build"
 

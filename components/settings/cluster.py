@@ -157,7 +157,7 @@ class NeighbourSettings(Group):
     serving_namespace: str = setting(values.label, SERVING)
     """Namespace of Knative Serving, including its activator and autoscaler."""
     ingress_namespace: str = setting(
-        values.label, derived=lambda _, given: given.get("serving_namespace", SERVING)
+        values.label, derived=lambda _, explicit: explicit.get("serving_namespace", SERVING)
     )
     """Namespace of the gateway in front of Knative Services.
 

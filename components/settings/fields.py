@@ -1,4 +1,4 @@
-"""Declares options: stack key, environment variable of the service, allowed values and default in one place.
+"""Declares options: the stack key, environment variable, allowed values and default in one place.
 
 A group is a frozen dataclass whose fields are made by `setting`. A field's key is the group's PREFIX and
 the field's name in camelCase: `RabbitmqSettings.cluster` is `rabbitmqCluster`. `stack_configuration` parses

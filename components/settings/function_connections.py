@@ -17,7 +17,7 @@ _ALLOWED: Final = (
 )
 _TO, _THIRD_PARTIES, _ALL_FUNCTIONS = _KEYS = ("to", "thirdParties", "allFunctions")
 _SERVICE: Final = re.compile(r"([a-z0-9-]+)\.([a-z0-9-]+)\.svc(?:\.[a-z0-9.-]+)?")
-_THIRD_PARTY: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
+_TENANT_ID: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 _PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
 
 
@@ -70,7 +70,7 @@ def _is_tenant_list(value: Any) -> bool:
     return (
         isinstance(value, list)
         and bool(value)
-        and all(isinstance(item, str) and _THIRD_PARTY.fullmatch(item) for item in value)
+        and all(isinstance(item, str) and _TENANT_ID.fullmatch(item) for item in value)
     )
 
 

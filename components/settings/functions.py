@@ -71,7 +71,7 @@ class FunctionSettings(Group):
 
     Those of memory, CPU and scale are in `components/manifests/function_defaults.py`.
 
-    None and empty: the service's default.
+    None and empty: the control plane's default.
     """
 
     PREFIX: ClassVar[str] = "function"

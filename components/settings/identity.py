@@ -1,6 +1,6 @@
 """The console's identity provider, its URLs, and the permissions of its users.
 
-The stack configuration and the service use these parsers.
+The stack configuration and the control plane use these parsers.
 """
 
 import json

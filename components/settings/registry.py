@@ -114,7 +114,7 @@ class RegistrySettings(Group):
     """
 
     def variables(self) -> dict[str, str]:
-        """Return the service's environment variables. Those for new repositories are only for ECR."""
+        """Return the control plane's environment variables. Those for new repositories are only for ECR."""
         all_variables = {**super().variables(), "ECR_KMS_KEY_ARN": self.kms_key_arn}
         return {
             name: text

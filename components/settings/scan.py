@@ -51,7 +51,7 @@ class ScanSettings(Group):
     builds: bool = setting(
         values.flag,
         True,
-        derived=lambda _, given: bool(given.get("image") or given.get("severity")),
+        derived=lambda _, explicit: bool(explicit.get("image") or explicit.get("severity")),
         variable="SCAN_BUILDS",
     )
     """Whether each new image is scanned before it is rolled out.

@@ -159,7 +159,7 @@ class PlatformSettings(Group):
             object.__setattr__(self, "scan", replace(self.scan, image=""))
 
     def variables(self) -> dict[str, str]:
-        """Return the service's environment variables for the options of all groups."""
+        """Return the control plane's environment variables for the options of all groups."""
         result = super().variables()
         for name in GROUPS:
             result |= getattr(self, name).variables()
@@ -289,7 +289,7 @@ GROUPS: Final[Mapping[str, type[Group]]] = {
 
 KEYS: Final[Mapping[str, Key]] = {
     **keys("", PlatformSettings),
-    **{key: found for name, kind in GROUPS.items() for key, found in keys(name, kind).items()},
+    **{name: key for group, kind in GROUPS.items() for name, key in keys(group, kind).items()},
 }
 """All stack configuration keys."""
 

@@ -285,7 +285,7 @@ ROLE = ResourceType(
         }
     ),
     regional=False,
-    refused={
+    unsupported={
         **NO_PREFIX,
         "inlinePolicies": "use aws:iam/rolePolicy:RolePolicy",
         "managedPolicyArns": "use aws:iam/rolePolicyAttachment:RolePolicyAttachment",
@@ -312,7 +312,7 @@ POLICY = ResourceType(
         }
     ),
     regional=False,
-    refused={**NO_PREFIX, "delayAfterPolicyCreationInMs": "remove it"},
+    unsupported={**NO_PREFIX, "delayAfterPolicyCreationInMs": "remove it"},
     autoname=Autoname(length=128),
     create=_create_policy,
     find=_find_policy,

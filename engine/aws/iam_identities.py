@@ -219,7 +219,7 @@ USER = ResourceType(
         }
     ),
     regional=False,
-    refused=NO_PREFIX,
+    unsupported=NO_PREFIX,
     autoname=Autoname(length=64),
     create=_create_user,
     find=_find_user,
@@ -238,7 +238,7 @@ ACCESS_KEY = ResourceType(
         "sesSmtpPasswordV4": _CREATE_ONLY_SECRET,
     },
     regional=False,
-    refused={"pgpKey": "remove it: the output `secret` is encrypted in the state"},
+    unsupported={"pgpKey": "remove it: the output `secret` is encrypted in the state"},
     create=_create_key,
     complete=_complete_key,
     read=_read_key,

@@ -62,7 +62,7 @@ def _inline(entity: str, type_: str) -> ResourceType:
             "policy": document(policy_comparison.policy, required=True),
         },
         regional=False,
-        refused=NO_PREFIX,
+        unsupported=NO_PREFIX,
         autoname=Autoname(length=128),
         create=functools.partial(_create, entity),
         update=functools.partial(_update, entity),

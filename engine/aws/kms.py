@@ -190,7 +190,7 @@ KEY = ResourceType(
             }
         )
     ),
-    refused={
+    unsupported={
         "customKeyStoreId": "remove it: only keys stored in KMS itself are supported",
         "xksKeyId": "remove it: only keys stored in KMS itself are supported",
     },
@@ -211,7 +211,7 @@ ALIAS = ResourceType(
             "targetKeyArn": OUTPUT,
         }
     ),
-    refused={"namePrefix": "use name, or remove both to get a unique name"},
+    unsupported={"namePrefix": "use name, or remove both to get a unique name"},
     autoname=Autoname(length=256, form=_alias_name),
     create=_create_alias,
     find=_find_alias,

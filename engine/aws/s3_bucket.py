@@ -178,7 +178,7 @@ BUCKET = ResourceType(
             }
         )
     ),
-    refused=_SETTINGS,
+    unsupported=_SETTINGS,
     autoname=Autoname(property="bucket", length=63, form=lambda name, _: name.lower()),
     create=create,
     complete=complete,

@@ -348,7 +348,7 @@ LIFECYCLE = _setting(
     _put_lifecycle,
     _get_lifecycle,
     _remove("delete_bucket_lifecycle", "NoSuchLifecycleConfiguration"),
-    refused={"timeouts": "use the resource option custom_timeouts"},
+    unsupported={"timeouts": "use the resource option custom_timeouts"},
 )
 NOTIFICATION = _setting(
     "aws:s3/bucketNotification:BucketNotification",
@@ -356,7 +356,7 @@ NOTIFICATION = _setting(
     _put_notification,
     _get_notification,
     _remove_notification,
-    refused=dict.fromkeys(
+    unsupported=dict.fromkeys(
         ("lambdaFunctions", "queues", "topics"),
         "use eventbridge, with EventBridge rules that forward the events",
     ),

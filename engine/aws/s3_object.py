@@ -177,7 +177,7 @@ OBJECT = ResourceType(
             }
         )
     ),
-    refused={
+    unsupported={
         "acl": "remove it: new buckets reject ACLs",
         "checksumAlgorithm": "remove it: botocore sends a CRC32",
         "etag": "remove it: content changes are detected without it",

@@ -169,7 +169,7 @@ class ResourceType:
     """
     autoname: Autoname | None = None
     regional: bool = True
-    refused: Mapping[str, str] = field(default_factory=dict)
+    unsupported: Mapping[str, str] = field(default_factory=dict)
     """Unsupported properties of pulumi-aws, with their alternatives."""
     exclusive: tuple[tuple[str, ...], ...] = ()
     """Groups of properties that exclude each other."""

@@ -171,7 +171,7 @@ SECRET = ResourceType(
             }
         )
     ),
-    refused={
+    unsupported={
         "namePrefix": "use name, or remove both to get a unique name",
         "replicas": "remove it: replication to other regions is not supported",
         "type": "remove it",
@@ -199,7 +199,7 @@ SECRET_VERSION = ResourceType(
             "hasSecretStringWo": Prop(kind=Kind.BOOL, output=True),
         }
     ),
-    refused={
+    unsupported={
         "secretStringWo": "use secretString, which is encrypted in the state",
         "secretStringWoVersion": "use secretString, which is encrypted in the state",
         "versionStages": "remove it: the newest version is the current one",

@@ -142,7 +142,7 @@ def _name(name: str, inputs: Json) -> str:
 QUEUE = ResourceType(
     type="aws:sqs/queue:Queue",
     props=tagged(regional({"name": text(force_new=True), **_ATTRIBUTES, "arn": OUTPUT, "url": OUTPUT})),
-    refused={"namePrefix": "use name, or remove both to get a unique name"},
+    unsupported={"namePrefix": "use name, or remove both to get a unique name"},
     autoname=Autoname(length=80, form=_name),
     create=_create,
     complete=_complete,

@@ -30,11 +30,11 @@ def list_values(session: Session, args: argparse.Namespace) -> int:
         entries = {key: _entry(stored[key], value) for key, value in displayed.items()}
         if not args.show_secrets:  # a value that is secret in part is left out as a whole, as by Pulumi's CLI
             entries = {key: {"secret": True} if item["secret"] else item for key, item in entries.items()}
-        session.terminal.say(json.dumps(entries, indent=2))
+        session.terminal.echo(json.dumps(entries, indent=2))
         return 0
     prefix = f"{session.project.name}:"
     rows = [(key.removeprefix(prefix), values.text_of(value)) for key, value in displayed.items()]
-    session.terminal.say(terminal.table(("KEY", "VALUE"), rows))
+    session.terminal.echo(terminal.table(("KEY", "VALUE"), rows))
     return 0
 
 
@@ -65,7 +65,7 @@ def get_value(session: Session, args: argparse.Namespace) -> int:
     if value is ABSENT:
         raise CliError(f"configuration key '{args.key}' not found for stack '{session.stack.name}'")
     displayed = values.reveal(value, session.decrypt)
-    session.terminal.say(
+    session.terminal.echo(
         json.dumps(_entry(value, displayed), indent=2) if args.json else values.text_of(displayed)
     )
     return 0

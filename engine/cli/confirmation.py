@@ -29,9 +29,9 @@ def ask_for_approval(
             return
         if answer in ("details", "d") and details:
             for line in details():
-                terminal.say(line)
+                terminal.echo(line)
         elif answer in ("no", "n", ""):
-            terminal.say(f"confirmation declined, not proceeding with the {verb}")
+            terminal.echo(f"confirmation declined, not proceeding with the {verb}")
             raise Declined("confirmation declined")
 
 

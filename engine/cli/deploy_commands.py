@@ -45,9 +45,9 @@ class Verb:
     """A kind of operation: its names, and the engine's calls to preview and run it."""
 
     name: str
-    doing: str
+    progress_title: str
     preview: Callable[[Call], object]
-    carry_out: Callable[[Call], object]
+    run: Callable[[Call], object]
     note: str = ""
 
 
@@ -113,7 +113,7 @@ class Deployment:
             self._session.remove_stack(stack)
             self._terminal.warn(f"Stack '{stack.name}' has been removed!")
         elif not self._args.json and not self._args.target and not self._args.exclude:
-            self._terminal.say(_DESTROYED.format(stack=stack.name))
+            self._terminal.echo(_DESTROYED.format(stack=stack.name))
 
     def _update(self) -> Verb:
         engine, stack, program = self._session.engine, self._session.stack, self._load_program()
@@ -178,8 +178,8 @@ class Deployment:
     ) -> Board:
         stack = self._session.stack
         self._board = board = Board(stack.project, stack.name, preview=preview, planned=planned)
-        title = f"{f'Previewing {verb.name}' if preview else verb.doing} ({stack.name})"
-        run_operation = verb.preview if preview else verb.carry_out
+        title = f"{f'Previewing {verb.name}' if preview else verb.progress_title} ({stack.name})"
+        run_operation = verb.preview if preview else verb.run
         operation_name = "preview" if preview else verb.name
         try:
             with self._display(board, title) as sink:
@@ -270,7 +270,7 @@ class Deployment:
 
     def _print(self, lines: list[Any]) -> None:
         for line in lines:
-            self._terminal.say(line)
+            self._terminal.echo(line)
 
     def _show_notice(self, text: str) -> None:
         if self._board is not None and is_live(self._terminal) and not self._args.json:

@@ -107,7 +107,7 @@ def _previous_export_files(folder: Path) -> set[str]:
 
 
 def _print_summary(session: Session, count: int, folder: Path, exports: Mapping[str, "Export"]) -> None:
-    session.terminal.say(f"{count} manifests in {folder}")
+    session.terminal.echo(f"{count} manifests in {folder}")
     for name, export in exports.items():
         for line in export.left_out:
             session.terminal.warn(f"omitted from {name}: {line}")

@@ -21,20 +21,20 @@ def show(session: Session, args: argparse.Namespace) -> int:
     """Print the stack's resources as a tree, and its outputs."""
     stack = session.stack
     if args.show_name:
-        session.terminal.say(session.existing.name)
+        session.terminal.echo(session.existing.name)
         return 0
     exported = session.stacks.export(stack)["deployment"]
     resources = exported.get("resources") or []
-    say = session.terminal.say
-    say(f"Current stack is {stack.name}:")
+    echo = session.terminal.echo
+    echo(f"Current stack is {stack.name}:")
     _show_manifest(session, exported)
-    say(f"Current stack resources ({len(resources)}):")
-    say(
+    echo(f"Current stack resources ({len(resources)}):")
+    echo(
         terminal.table(("    TYPE", "NAME"), _resource_rows(resources, urn=args.show_urns))
         if resources
         else "    none"
     )
-    say()
+    echo()
     return output(
         session, argparse.Namespace(name=None, json=False, shell=False, show_secrets=args.show_secrets)
     )
@@ -46,7 +46,9 @@ def ls(session: Session, args: argparse.Namespace) -> int:
     selected = "" if args.all else session.selection.get()
     summaries = session.stacks.list_stacks(project)
     if args.json:
-        session.terminal.say(json.dumps([_summary(item, selected, args.all) for item in summaries], indent=2))
+        session.terminal.echo(
+            json.dumps([_summary(item, selected, args.all) for item in summaries], indent=2)
+        )
         return 0
     now = datetime.datetime.now(datetime.UTC)
     rows = []
@@ -57,7 +59,7 @@ def ls(session: Session, args: argparse.Namespace) -> int:
         )
         count = "n/a" if item.last_update is None else str(item.resource_count)
         rows.append((name, updated, count))
-    session.terminal.say(terminal.table(("NAME", "LAST UPDATE", "RESOURCE COUNT"), rows))
+    session.terminal.echo(terminal.table(("NAME", "LAST UPDATE", "RESOURCE COUNT"), rows))
     return 0
 
 
@@ -69,7 +71,7 @@ def init(session: Session, args: argparse.Namespace) -> int:
     session.init()
     if not args.no_select:
         session.selection.put(stack.name)
-    session.terminal.say(f"Created stack '{stack.name}'")
+    session.terminal.echo(f"Created stack '{stack.name}'")
     return 0
 
 
@@ -79,7 +81,7 @@ def rm(session: Session, args: argparse.Namespace) -> int:
     warning = f"This will permanently remove the '{stack.name}' stack!"
     confirmation.ask_for_name(session.terminal, warning, stack.name, yes=args.yes)
     session.remove_stack(stack, force=args.force, keep_file=args.preserve_config)
-    session.terminal.say(f"Stack '{stack.name}' has been removed!")
+    session.terminal.echo(f"Stack '{stack.name}' has been removed!")
     return 0
 
 
@@ -94,7 +96,7 @@ def rename(session: Session, args: argparse.Namespace) -> int:
         file.rename(target)
     if session.selection.get() == stack.name:
         session.selection.put(new.name)
-    session.terminal.say(f"Renamed {stack.name} to {new.name}")
+    session.terminal.echo(f"Renamed {stack.name} to {new.name}")
     return 0
 
 
@@ -137,7 +139,7 @@ def import_deployment(session: Session, args: argparse.Namespace) -> int:
     engine = session.engine if '"plaintext"' in text or '"salt"' in text else session.stacks
     for warning in engine.import_deployment(session.stack, deployment, force=args.force):
         session.terminal.warn(f"warning: {warning}")
-    session.terminal.say("Import complete.")
+    session.terminal.echo("Import complete.")
     return 0
 
 
@@ -147,17 +149,17 @@ def output(session: Session, args: argparse.Namespace) -> int:
     outputs = (session.engine if session.state_salt else session.stacks).outputs(stack)
     hidden = frozenset() if args.show_secrets else outputs.secret_names
     visible = {name: MASK if name in hidden else value for name, value in sorted(outputs.values.items())}
-    say = session.terminal.say
+    echo = session.terminal.echo
     if args.name is not None:
         if args.name not in visible:
             raise CliError(f"current stack does not have output property '{args.name}'")
         output_value = visible[args.name]
-        say(json.dumps(output_value, indent=2) if args.json else config_values.text_of(output_value))
+        echo(json.dumps(output_value, indent=2) if args.json else config_values.text_of(output_value))
     elif args.json:
-        say(json.dumps(visible, indent=2))
+        echo(json.dumps(visible, indent=2))
     elif args.shell:
         for name, value in visible.items():
-            say(f"{name}={shlex.quote(config_values.text_of(value))}")
+            echo(f"{name}={shlex.quote(config_values.text_of(value))}")
     else:
         _output_table(session, visible)
     return 0
@@ -169,16 +171,16 @@ def history(session: Session, args: argparse.Namespace) -> int:
     entries = session.stacks.history(stack, page_size=args.page_size, page=args.page)
     if args.json:
         body = [_history_entry(session, entry, args.show_secrets) for entry in entries]
-        session.terminal.say(json.dumps(body, indent=2))
+        session.terminal.echo(json.dumps(body, indent=2))
         return 0
     if not entries:
-        session.terminal.say(
+        session.terminal.echo(
             "Stack has never been updated"
             if args.page == 1
             else f"No stack updates found on page '{args.page}'"
         )
     for entry in entries:
-        session.terminal.say(_history_text(entry, full_dates=args.full_dates))
+        session.terminal.echo(_history_text(entry, full_dates=args.full_dates))
     return 0
 
 
@@ -189,7 +191,7 @@ def cancel(session: Session, args: argparse.Namespace) -> int:
         warning = f"This will irreversibly cancel the currently running update for '{stack.name}'!"
         confirmation.ask_for_name(session.terminal, warning, stack.name, yes=args.yes)
     session.stacks.cancel(stack)
-    session.terminal.say(f"The currently running update for '{stack.name}' has been canceled!")
+    session.terminal.echo(f"The currently running update for '{stack.name}' has been canceled!")
     return 0
 
 
@@ -198,8 +200,8 @@ def _show_manifest(session: Session, deployment: Mapping[str, Any]) -> None:
     if manifest.get("time"):
         moment = datetime.datetime.fromisoformat(manifest["time"][:19] + "+00:00")
         now = datetime.datetime.now(datetime.UTC)
-        session.terminal.say(f"    Last updated: {times.ago(moment, now)} ({manifest['time']})")
-        session.terminal.say(f"    Pulumi version used: {manifest.get('version') or 'unknown'}")
+        session.terminal.echo(f"    Last updated: {times.ago(moment, now)} ({manifest['time']})")
+        session.terminal.echo(f"    Pulumi version used: {manifest.get('version') or 'unknown'}")
 
 
 def _resource_rows(resources: list[Mapping[str, Any]], *, urn: bool) -> list[tuple[str, str]]:
@@ -237,11 +239,11 @@ def _summary(item: Any, selected: str, qualified: bool) -> dict[str, Any]:
 
 def _output_table(session: Session, outputs: Mapping[str, Any]) -> None:
     if not outputs:
-        session.terminal.say("Current stack outputs (0):\n    No output values currently in this stack")
+        session.terminal.echo("Current stack outputs (0):\n    No output values currently in this stack")
         return
     rows = [(f"    {name}", config_values.text_of(value)) for name, value in outputs.items()]
-    session.terminal.say(f"Current stack outputs ({len(outputs)}):")
-    session.terminal.say(terminal.table(("    OUTPUT", "VALUE"), rows))
+    session.terminal.echo(f"Current stack outputs ({len(outputs)}):")
+    session.terminal.echo(terminal.table(("    OUTPUT", "VALUE"), rows))
 
 
 def _history_entry(session: Session, entry: Mapping[str, Any], show_secrets: bool) -> dict[str, Any]:

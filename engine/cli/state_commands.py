@@ -43,7 +43,7 @@ def remove(session: Session, args: argparse.Namespace) -> int:
             resources, selected_urns, force=args.force, dependents=args.target_dependents
         ),
     )
-    session.terminal.say("Resource deleted" if count == 1 else f"{count} resources deleted")
+    session.terminal.echo("Resource deleted" if count == 1 else f"{count} resources deleted")
     return 0
 
 
@@ -54,7 +54,7 @@ def _protect(session: Session, args: argparse.Namespace, *, enabled: bool, warni
     session.stacks.edit(
         session.stack, lambda resources: with_protection(resources, selected_urns, wanted=enabled)
     )
-    session.terminal.say(f"{'All' if selected_urns is None else len(selected_urns)} resources {past_tense}")
+    session.terminal.echo(f"{'All' if selected_urns is None else len(selected_urns)} resources {past_tense}")
     return 0
 
 

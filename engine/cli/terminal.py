@@ -29,7 +29,7 @@ class Terminal:
     hidden: set[str] = field(default_factory=set)
     """Secrets to mask in stack traces."""
 
-    def say(self, text: str | Text = "") -> None:
+    def echo(self, text: str | Text = "") -> None:
         """Write to the standard output.
 
         Plain strings are written unchanged, because other programs may read them.

@@ -56,7 +56,7 @@ class Callbacks:
         """Whether the program registered any callbacks."""
         return self._registry is not None and bool(self._registry.functions)
 
-    def call(self, token: str, request: Message, answer: type[Response]) -> Response:
+    def call(self, token: str, request: Message, response_type: type[Response]) -> Response:
         """Call a callback and wait for its response. Raises CallbackFailed if it raises."""
         registry, threads = self._registry, self._threads
         if registry is None or threads is None or token not in registry.functions:
@@ -68,7 +68,7 @@ class Callbacks:
         # The callback is user code and may raise anything.
         except Exception as error:
             raise CallbackFailed(_describe_error(error)) from error
-        assert isinstance(result, answer)
+        assert isinstance(result, response_type)
         return result
 
 

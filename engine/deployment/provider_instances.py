@@ -78,11 +78,11 @@ class Providers:
         inputs: Properties,
         instance: Provider | None = None,
         *,
-        anew: bool = False,
+        force: bool = False,
     ) -> None:
         """Configure the instance of a reference, if it is not configured yet or `force` is set."""
         with self._lock:
-            if reference in self._configured and not anew:
+            if reference in self._configured and not force:
                 return
             if contains_unknown(inputs):
                 self._configured[reference] = Unconfigured()
@@ -164,7 +164,7 @@ class ProviderResources:
         preview: bool = False,
     ) -> Properties:
         """Configure the instance again under its id. A refresh may have used the old configuration."""
-        self._providers.configure(reference(urn, id), news, self._checked.pop(urn, None), anew=True)
+        self._providers.configure(reference(urn, id), news, self._checked.pop(urn, None), force=True)
         return outputs(news)
 
     def keep(self, urn: str, id_: str, inputs: Properties) -> None:

@@ -90,7 +90,7 @@ def acquire_lock(
     backend: Backend,
     stack: StackRef,
     timeout: float = 0.0,
-    given_up: Callable[[], bool] = _never,
+    is_canceled: Callable[[], bool] = _never,
     system: System = REAL,
 ) -> Iterator[Lease]:
     """Hold the stack's lock. The holder must confirm the lease before each write.
@@ -103,7 +103,7 @@ def acquire_lock(
     lease = Lease(backend, key, system)
     _OWN_LOCKS.add(name)
     try:
-        _acquire_with_retries(backend, stack, name, system.monotonic() + timeout, given_up, system)
+        _acquire_with_retries(backend, stack, name, system.monotonic() + timeout, is_canceled, system)
         lease.begin()
         try:
             yield lease

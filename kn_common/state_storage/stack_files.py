@@ -67,7 +67,7 @@ PULUMI_DEFAULTS: Final = StorageOptions()
 
 
 @dataclass
-class _HeldStack:
+class _LockedStack:
     """What is known of a stack's files while its lock is held."""
 
     lease: Lease | None = None
@@ -112,7 +112,7 @@ class Storage:
         self._key_cache = CheckpointKeyCache(system)
         self._first_read = system.lock()
         self._is_meta_checked = False
-        self._held: dict[StackRef, _HeldStack] = {}
+        self._locked_stacks: dict[StackRef, _LockedStack] = {}
 
     @contextlib.contextmanager
     def locked(
@@ -124,11 +124,11 @@ class Storage:
         """
         self._check_meta(create=True)
         with locks.acquire_lock(self.backend, stack, timeout, is_canceled, self.system) as lease:
-            state = self._held[stack] = _HeldStack(lease)
+            state = self._locked_stacks[stack] = _LockedStack(lease)
             try:
                 yield
             finally:
-                del self._held[stack]
+                del self._locked_stacks[stack]
                 state.wait_for_backup()
             if state.backup:
                 state.backup.result()  # raises its error
@@ -145,14 +145,14 @@ class Storage:
         """
         self._check_meta(create=True)
         check_locks = partial(locks.raise_if_locked, self.backend, stack)
-        state = self._held[stack] = _HeldStack(look=self._requests.submit(check_locks))
+        state = self._locked_stacks[stack] = _LockedStack(look=self._requests.submit(check_locks))
         if self._remote and (key := self._key_cache.key(stack)) and (content := self._remote.recent(key)):
             # The state on which the caller decided. If it has changed, the first write is rejected.
             state.present, state.content = [key], content
         try:
             yield
         finally:
-            del self._held[stack]
+            del self._locked_stacks[stack]
             state.wait_for_backup()
         if state.backup:
             state.backup.result()
@@ -177,11 +177,11 @@ class Storage:
         holder has lost its lease, so other threads pass `fresh`.
         """
         self._check_meta(create=False)
-        state = None if fresh else self._held.get(stack)
+        state = None if fresh else self._locked_stacks.get(stack)
         if state is None and (key := self._key_cache.key(stack)) and (data := self.backend.read(key)):
             return compression.decompress(data, f"{self.backend.url}/{key}")
         if state:
-            self._held_state(stack)
+            self._locked_state(stack)
             keys, data = state.present or [], state.content
         else:
             keys, data = self._latest(stack)
@@ -193,7 +193,7 @@ class Storage:
 
     def age(self, stack: StackRef) -> float | None:
         """Return the checkpoint's age in seconds, by the storage's clock; None: there is none."""
-        keys = self._held_state(stack).present
+        keys = self._locked_state(stack).present
         return self.backend.age(keys[-1]) if keys else None
 
     @contextlib.contextmanager
@@ -215,7 +215,7 @@ class Storage:
         this copy, which is more useful than a state from the middle of an operation. Raises Replaced, and
         writes nothing, if another process has written the checkpoint since it was read here.
         """
-        state = self._held_state(stack)
+        state = self._locked_state(stack)
         if state.lease:
             state.lease.confirm()
         if state.look:
@@ -235,7 +235,7 @@ class Storage:
         if self._options.retain_checkpoints:
             self.backend.write(f"{key}.{int(self.system.time() * 1e9)}", compressed)
 
-    def _after_write(self, stack: StackRef, state: _HeldStack, key: str, compressed: bytes) -> None:
+    def _after_write(self, stack: StackRef, state: _LockedStack, key: str, compressed: bytes) -> None:
         """Record the written checkpoint, and start backing up the one before the operation."""
         self._remember_key(stack, key)
         earlier = state.present or [key]
@@ -304,7 +304,7 @@ class Storage:
         A holder without a lock passes `last_write`: a checkpoint that keeps others from writing until it is
         deleted.
         """
-        state = self._held_state(stack)
+        state = self._locked_state(stack)
         if not state.present or state.content is None:
             return False
         if state.look:
@@ -321,9 +321,9 @@ class Storage:
         state.present, state.content = [], None
         return True
 
-    def _held_state(self, stack: StackRef) -> _HeldStack:
+    def _locked_state(self, stack: StackRef) -> _LockedStack:
         """Return the cached state of a stack's files, reading them first if needed."""
-        state = self._held.get(stack) or _HeldStack()
+        state = self._locked_stacks.get(stack) or _LockedStack()
         if state.present is None:
             latest = self._latest(stack)
             # Readers share the holder's knowledge. Only the first result counts: the holder may have decided

@@ -48,7 +48,7 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
         Endpoint("GET", f"{PREFIX}{{name}}", _static_file),
         Endpoint("GET", "/console/{rest:path}", _not_found),
     ]
-    return [replace(endpoint, refuse=partial(error_page, console)) for endpoint in all_endpoints]
+    return [replace(endpoint, render_error=partial(error_page, console)) for endpoint in all_endpoints]
 
 
 def _with_pending_count(pending_count: SharedQuery[int], endpoint: Endpoint) -> Endpoint:

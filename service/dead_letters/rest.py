@@ -112,9 +112,9 @@ def create_authenticator(sessions: Sessions) -> routing.Admit:
     """Return a function that checks tokens and forwarded sessions."""
 
     async def admit(request: Request, policy: RoutePolicy) -> None:
-        if policy.wants not in RIGHTS:
+        if policy.requirement not in RIGHTS:
             return
-        holder = sessions.check(request.headers.get("authorization"), policy.wants)
+        holder = sessions.check(request.headers.get("authorization"), policy.requirement)
         if PERMISSIONS_HEADER in request.headers:
             # A forwarded session may belong to a token with more permissions than its user has.
             permissions = holder.rights & frozenset(request.headers[PERMISSIONS_HEADER].split(","))

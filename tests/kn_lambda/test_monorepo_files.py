@@ -147,6 +147,6 @@ def test_keeps_monorepo_layout(shop, home):
     expected = tree(files, {".funcfolder": "apps/orders\n"}, "apps/orders/notes libs/prices/notes")
     assert {name: path.read_text() for name, path in combined.files.items()} == expected
     assert combined.linked == [PRICES]
-    assert combined.told_beside == [
+    assert combined.package_notices == [
         Like(f"{PRICES}: excluded: .env.0, ….env.5 and 3 more (to include a file, add the line !NAME to …")
     ]

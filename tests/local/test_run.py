@@ -31,8 +31,8 @@ GO, PYTHON = {"hello-go", "block-size-go"}, {"hello", "block-summary"}
     "story",
     [
         "DEPLOY LEAVE change DEPLOY LEAVE",
-        "DEPLOY edit LEAVE change TELL LEAVE",
-        "DEPLOY deploy LEAVE change TELL LEAVE",
+        "DEPLOY edit LEAVE change REPORT_CONFLICT LEAVE",
+        "DEPLOY deploy LEAVE change REPORT_CONFLICT LEAVE",
         "DEPLOY delete change LEAVE",
         "deploy LEAVE delete change LEAVE",  # an earlier version of the platform has deployed it
         "deploy building LEAVE deploy LEAVE change DEPLOY",

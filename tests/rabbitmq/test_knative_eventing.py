@@ -13,7 +13,7 @@ import httpx
 import pytest
 import pytest_asyncio
 
-from components.manifests.dead_letters import refused_trigger
+from components.manifests.dead_letters import rejected_events_trigger
 from components.manifests.trigger import sink, trigger
 from local.client import SERVICES, TRIGGERS, Client, selector
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
@@ -244,7 +244,7 @@ def test_rejected_event_is_dead_lettered_and_replayed(broker, witness, function,
     kind, body = f"{LEGACY_TYPE_PREFIX}parser.start", b'{ "do": "validation" }'
     broker.deliver(quick, str(letters.client.base_url))
     broker.subscribe(trigger_for_type("function", kind), f"http://127.0.0.1:{function.port}")
-    broker.subscribe(refused_trigger("b", "n"), str(letters.client.base_url))
+    broker.subscribe(rejected_events_trigger("b", "n"), str(letters.client.base_url))
     broker.subscribe(
         trigger_for_type("errors", "io.knative.lambda.response.error"), witness.url + relay.DEAD_LETTERS
     )

@@ -13,7 +13,7 @@ import pytest
 from automation import schemas
 from automation.dead_letters.local_folder import extract_rejected_event
 from automation.dead_letters.model import parse_dead_letter
-from components.manifests.dead_letters import refused_trigger
+from components.manifests.dead_letters import rejected_events_trigger
 from local.emulator.eventing.messages import decode
 from local.emulator.eventing.statuses import compile_filter
 from tests.runtimes.conftest import side_by_side
@@ -184,7 +184,9 @@ def test_rejection_embeds_event_for_dead_letter_sink(telling, body, status):
     dead_letter = extract_rejected_event(parse_dead_letter(reply.headers.items(), reply.body), host="sink")
     (response,) = decode(reply.headers, reply.body)
     assert (reply.status, response.attributes["type"]) == (status, ERROR), "others hear of it as ever"
-    assert compile_filter(refused_trigger("b", "n")["spec"])(response.attributes), "it reaches the sink"
+    assert compile_filter(rejected_events_trigger("b", "n")["spec"])(response.attributes), (
+        "it reaches the sink"
+    )
     assert reply.data["deadLetter"] == {"status": status, "event": event}
     assert (dead_letter.body, dead_letter.content_type) == (body, "application/json")
     attributes = [dead_letter.attributes[name] for name in ("id", "type", "knativeerrorcode")]

@@ -174,7 +174,7 @@ async def test_function_names_appear_only_inside_cluster(client, automation):
 def test_label_cardinality_is_bounded(client):
     metrics, many = client.app.state.metrics, {FunctionId("acme", f"f{number}") for number in range(300)}
     for number in range(300):
-        metrics.count_withheld(f"type.{number}", has_third_party=False)
+        metrics.count_withheld(f"type.{number}", has_tenant=False)
 
     others = {"event_type": "other", "third_party": "none"}
     assert metrics.named.get_sample_value("knative_lambda_withheld_events_total", others) == 100

@@ -286,7 +286,7 @@ async def test_long_response_stops_when_access_is_revoked(
         )
 
     guard = RequestAuthenticator(token_store, ReadRate(Rate(0, 1), clock), sessions)
-    policy = RoutePolicy(method="GET", path="/x", wants="deploy", in_browsers=True)
+    policy = RoutePolicy(method="GET", path="/x", requirement="deploy", in_browsers=True)
     (route,) = routing.build_routes([policy], [routing.Endpoint("GET", "/x", handle)], guard.admit)
     scope = {"type": "http", "method": "GET", "headers": [(name.encode(), value.encode())]}
     received = []

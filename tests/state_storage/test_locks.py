@@ -62,7 +62,7 @@ def test_acquires_lock_released_before_timeout(url: str) -> None:
         polled.set()
         return False
 
-    with locks.acquire_lock(backend, STACK, timeout=30, given_up=record_poll):
+    with locks.acquire_lock(backend, STACK, timeout=30, is_canceled=record_poll):
         assert len(backend.list(STACK.locks_folder)) == 1
     helper.join()
     assert backend.list(STACK.locks_folder) == []
@@ -86,7 +86,7 @@ def test_cancellation_ends_wait_for_lock(tmp_path: Path) -> None:
     backend = FileBackend(tmp_path)
     create_foreign_lock(backend)
 
-    with pytest.raises(WaitCanceled), locks.acquire_lock(backend, STACK, 1000, given_up=lambda: True):
+    with pytest.raises(WaitCanceled), locks.acquire_lock(backend, STACK, 1000, is_canceled=lambda: True):
         raise AssertionError
     mutexes = StackMutexes()
     with mutexes.acquire(STACK), pytest.raises(WaitCanceled), mutexes.acquire(STACK, 1000, lambda: True):

@@ -9,6 +9,6 @@
   dashboards/ the dashboards, one per file, of `panels`
   telemetry   environment variables of OpenTelemetry SDKs
 
-Every query uses a metric that the service, the functions' runtimes, RabbitMQ, kube-state-metrics or the
+Every query uses a metric that the control plane, the functions' runtimes, RabbitMQ, kube-state-metrics or the
 kubelet exports. tests/components/manifests/observability compares them with the exported metrics.
 """

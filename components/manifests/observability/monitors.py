@@ -1,4 +1,4 @@
-"""Scrape configurations for the service, the dead letter handler, all functions and RabbitMQ.
+"""Scrape configurations for the control plane, the dead letter handler, all functions and RabbitMQ.
 
 Knative's own components are left out. Their metrics are off by default (knative.dev/pkg,
 observability/metrics/config.go). RabbitMQ and kube-state-metrics provide the same data under names that

@@ -51,11 +51,11 @@ class _ReportView:
         self._outputs = outputs
 
     def _print_title(self) -> None:
-        self._terminal.say(Text(f"{self._title}:", style="bold magenta"))
+        self._terminal.echo(Text(f"{self._title}:", style="bold magenta"))
 
     def _print_report(self) -> None:
         for line in summary.final_report(self._board, self._choices, outputs=self._outputs):
-            self._terminal.say(line)
+            self._terminal.echo(line)
 
 
 class LineView(_ReportView):
@@ -89,7 +89,7 @@ class LineView(_ReportView):
         line = tree.line(row, self._board, time.monotonic(), self._choices)
         if self._last_lines.get(row.urn) != line.plain:
             self._last_lines[row.urn] = line.plain
-            self._terminal.say(line)
+            self._terminal.echo(line)
 
 
 class LiveView(_ReportView):
@@ -122,8 +122,8 @@ class LiveView(_ReportView):
     ) -> None:
         self._live.stop()
         for line in tree.lines(self._board, time.monotonic(), self._choices):
-            self._terminal.say(line)
-        self._terminal.say()
+            self._terminal.echo(line)
+        self._terminal.echo()
         self._print_report()
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:

@@ -128,13 +128,13 @@ _USER_KEYED_MAPS = frozenset(
 )
 """Maps with user-defined keys. Empty ones are omitted, and their keys are not field names."""
 
-_KEPT_NUMBERS = frozenset(["value"])
+_PRESERVED_NUMBERS = frozenset(["value"])
 """Fields whose zero is kept if it is a number: the value of a PriorityClass, but not of a variable."""
 
-_KEPT_AT_TOP = "rules"
+_PRESERVED_AT_TOP_LEVEL = "rules"
 """A list that is kept if empty in (Cluster)Roles, but omitted below the top level (Ingress)."""
 
-_KEPT_LISTS = frozenset(
+_PRESERVED_LISTS = frozenset(
     ["containers", "drivers", "nodeSelectorTerms", "rules", "topologyKeys", "verbs", "limits"]
 )
 """Lists that are kept if empty."""
@@ -290,7 +290,7 @@ def _normalize_quantity(value: Any) -> Any:
 
 def _null_to_empty_list(name: str, value: Any) -> Any:
     """Return an empty list for null if the API server writes null for this empty list."""
-    return [] if value is None and name in _KEPT_LISTS else value
+    return [] if value is None and name in _PRESERVED_LISTS else value
 
 
 def _is_omitted(name: str, value: Any, parent: str) -> bool:
@@ -298,10 +298,12 @@ def _is_omitted(name: str, value: Any, parent: str) -> bool:
     if value is None:
         return True
     if isinstance(value, list):
-        return not value and (name not in _KEPT_LISTS or (name == _KEPT_AT_TOP and parent != ""))
+        return not value and (
+            name not in _PRESERVED_LISTS or (name == _PRESERVED_AT_TOP_LEVEL and parent != "")
+        )
     if isinstance(value, dict):
         return not value and name in _USER_KEYED_MAPS
-    kinds = str if name in _KEPT_NUMBERS else str | int | float
+    kinds = str if name in _PRESERVED_NUMBERS else str | int | float
     return name in _OMITTED_SCALARS and isinstance(value, kinds) and not value
 
 

@@ -28,7 +28,7 @@ class _Collection:
     pages: int = 0
     listed_at: float = float("-inf")
     token: str = ""
-    found: dict[str, Json] = field(default_factory=dict)
+    objects: dict[str, Json] = field(default_factory=dict)
 
 
 class Reader:
@@ -54,7 +54,7 @@ class Reader:
         """Drop the listed objects of a collection after a write."""
         collection = self._collection(target)
         with collection.lock:
-            collection.found.clear()
+            collection.objects.clear()
             collection.token = ""
 
     def _collection(self, target: Target) -> _Collection:
@@ -64,15 +64,15 @@ class Reader:
     def _get_from_list(self, collection: _Collection, target: Target) -> Json | None:
         """Return the object from the listing. Reads further pages if this is cheaper than single reads."""
         if time.monotonic() - collection.listed_at > CACHE_SECONDS:
-            collection.found, collection.token, collection.pages = {}, "", 0
+            collection.objects, collection.token, collection.pages = {}, "", 0
             self._read_page(collection, target)
         while (
-            target.name not in collection.found
+            target.name not in collection.objects
             and collection.token
             and self._is_next_page_cheaper(collection)
         ):
             self._read_page(collection, target)
-        return collection.found.pop(target.name, None)
+        return collection.objects.pop(target.name, None)
 
     def _is_next_page_cheaper(self, collection: _Collection) -> bool:
         return collection.pages * READS_PER_PAGE < collection.asked
@@ -89,6 +89,6 @@ class Reader:
             return
         type_fields = {"apiVersion": target.kind.api_version, "kind": target.kind.kind}
         items = {item["metadata"]["name"]: {**type_fields, **item} for item in listing.get("items") or []}
-        collection.found |= items
+        collection.objects |= items
         collection.token = listing["metadata"].get("continue") or ""
         collection.pages += 1

@@ -81,15 +81,15 @@ def write_response(exchange: Exchange, result: str) -> None:
     response = (
         value if isinstance(value, dict) and "statusCode" in value else {"statusCode": 200, "body": value}
     )
-    status, given_headers, cookies = (
+    status, handler_headers, cookies = (
         response["statusCode"],
         response.get("headers") or {},
         response.get("cookies") or [],
     )
-    if type(status) is not int or not isinstance(given_headers, dict) or not isinstance(cookies, list):
+    if type(status) is not int or not isinstance(handler_headers, dict) or not isinstance(cookies, list):
         raise ValueError(f"the handler returned an invalid HTTP response: {_RESPONSE_FORMAT_HINT}")
     headers = {"content-type": "application/json"} | {
-        name.lower(): _to_string(header_value) for name, header_value in given_headers.items()
+        name.lower(): _to_string(header_value) for name, header_value in handler_headers.items()
     }
     headers.pop("content-length", None)
     text = "" if response is value and response.get("body") is None else _to_string(response["body"])

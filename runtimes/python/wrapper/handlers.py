@@ -88,8 +88,8 @@ def _find_module(configured: str, code: str) -> tuple[str, str | None]:
     if conventional:
         candidates += CONVENTIONAL_MODULES
     for folder in (code, os.path.join(code, "src")):
-        if name_found := next((name for name in candidates if _module_file(name, folder)), None):
-            return name_found, folder
+        if module_name := next((name for name in candidates if _module_file(name, folder)), None):
+            return module_name, folder
     if not conventional and _is_installed(configured):
         return configured, None
     names = os.listdir(code) if os.path.isdir(code) else []

@@ -124,7 +124,7 @@ def _serve(
         tracer=tracer,
         main_thread=main_thread,
         platform=_create_verifier(settings),
-        kept=recorder,
+        recorder=recorder,
         web=None if settings.web or settings.durable != "false" else _handle_web_request,
     )
     app.startup()

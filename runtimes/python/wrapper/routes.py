@@ -43,12 +43,12 @@ class App:
         main_thread: MainThread,
         tracer: "Tracer | None" = None,
         platform: "InvocationVerifier | LocalReplayVerifier | None" = None,
-        kept: InvocationRecorder | None = None,
+        recorder: InvocationRecorder | None = None,
         web: "Callable[[App, Request, Connection], Response | None] | None" = None,
     ) -> None:
         self._web = web
         """Handles web requests. None: they are rejected."""
-        self.recorder = kept
+        self.recorder = recorder
         self._settings = settings
         self.handler = handler
         self._verifier = platform

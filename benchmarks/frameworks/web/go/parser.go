@@ -1,4 +1,4 @@
-// Package parser is a web function by net/http, as functions-framework has it.
+// Package parser is a net/http web function, in the form that functions-framework expects.
 package parser
 
 import "net/http"

@@ -90,7 +90,7 @@ def application(automation: Recorder) -> Starlette:
     )
     metrics.named.register(CallbackCollector(failing_function_metrics, lambda: troubles))
     metrics.watch_state(lambda: False)
-    metrics.count_withheld("order.paid", has_third_party=False)
+    metrics.count_withheld("order.paid", has_tenant=False)
     return app
 
 
