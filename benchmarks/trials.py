@@ -9,7 +9,7 @@ from pathlib import Path
 from benchmarks import turns
 from benchmarks.measure import publish
 from benchmarks.runtimes import prepare_wrapper
-from components.manifests.kept_calls import VARIABLE, HistorySettings
+from components.manifests.invocation_history import VARIABLE, HistorySettings
 from tests.runtimes.toolchains import toolchains
 from tests.trials.shop import bank, orders
 from tests.trials.workbench import Workbench, verdict

@@ -7,7 +7,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
 from components.manifests.function import OWN_SERVER, WEB, FunctionArgs
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 
 # Configuration of a function: scale, resources, environment variables, schedules, events and rollout.
 #

@@ -63,7 +63,7 @@ from automation.events.triggers import returned_event_types, schedules, subscrip
 from automation.source.languages import LANGUAGES
 from components.manifests.function import MAX_TIMEOUT_SECONDS, FunctionArgs
 from components.manifests.function_variables import RESERVED, reserved_name_message
-from components.manifests.kept_calls import MASKS_ALLOWED, HistorySettings, parse_masks
+from components.manifests.invocation_history import MASKS_ALLOWED, HistorySettings, parse_masks
 
 # Parses quantities of CPU and memory, and the section `resources` of a specification.
 

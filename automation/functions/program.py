@@ -27,7 +27,7 @@ from components.manifests.function_variables import (
     DurableVariables,
     PublicVariables,
 )
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
 from components.settings.functions import SERVICE

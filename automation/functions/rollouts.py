@@ -33,7 +33,7 @@ from automation.functions.transition import Transition, author_of, with_author
 from automation.source.languages import DOCKERFILE
 from components import naming
 from components.manifests.function import WEB
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 
 # When a new revision is rolled back: it keeps failing, is late, or too many of its invocations fail.
 

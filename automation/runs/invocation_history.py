@@ -43,7 +43,7 @@ from automation.settings import AutomationSettings
 from components import naming
 from components.manifests import job_run
 from components.manifests.containers import plain_values
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 from kn_common.state_storage.system import REAL, System
 
 MAX_INVOCATIONS: Final = 500

@@ -9,7 +9,7 @@ import base64
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests import kept_calls
+from components.manifests import invocation_history
 from components.manifests.containers import (
     NO_API_ACCESS,
     architecture_selector,
@@ -112,11 +112,11 @@ def _function(name: str, function: FunctionArgs) -> Manifest:
         "PYTHONHASHSEED": _SEEDS[name],
         **environment(function),
         **dict(function.variables),
-        **{variable_name: kept_calls.MASKED for variable_name, _, _ in function.secret_variables},
+        **{variable_name: invocation_history.MASKED for variable_name, _, _ in function.secret_variables},
         "PORT": str(_PORTS[name]),
         "LOG_LEVEL": "debug",  # so that replies include stack traces
         "OTEL_SDK_DISABLED": "true",
-        kept_calls.VARIABLE: "false",
+        invocation_history.VARIABLE: "false",
         "KNATIVE_LAMBDA_TRIAL": _CALLS,
     }
     return {

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from components.manifests.function_connections import Connection
-from components.manifests.kept_calls import HistorySettings, parse_masks
+from components.manifests.invocation_history import HistorySettings, parse_masks
 from components.manifests.network_policies import EVERYWHERE, INTERNET
 from components.settings import function_connections, values
 from components.settings.fields import SECRET, Group, setting

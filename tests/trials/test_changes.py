@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 from monitor.trial import caller
 from tests.trials.shop import orders
 from tests.trials.workbench import verdict

@@ -15,7 +15,7 @@ from automation.runs import invocation_history
 from automation.runs.invocation_history import InvocationRecord, PodInvocationBuffer, RunFilter
 from automation.runs.record import FAILED, Entry, TriggeringEvent, milliseconds
 from automation.runs.store import Query
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 from tests.automation.conftest import World
 from tests.automation.tables import cases
 

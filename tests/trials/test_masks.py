@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 from runtimes.python.wrapper.text_search import Replacer
 from tests.trials.test_recorded_invocations import ORDER
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 from tests.automation.tables import cases
 from tests.trials.shop import orders
 from tests.trials.workbench import KEY

@@ -16,7 +16,7 @@ from automation.events.model import FunctionId
 from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.replay_test_watcher import replay_request
 from automation.runs.invocation_history import InvocationRecord, PodInvocationBuffer, merge_invocations
-from components.manifests.kept_calls import MASKED, VARIABLE, HistorySettings
+from components.manifests.invocation_history import MASKED, VARIABLE, HistorySettings
 from monitor.trial import caller
 from tests.runtimes.process import FunctionProcess
 from tests.runtimes.toolchains import toolchains

@@ -9,7 +9,7 @@ from automation.events.configuration import Configuration, Durable
 from automation.events.parser import parse
 from automation.functions.replay_verdicts import Verdict, group_findings
 from automation.functions.state import TrialEnded
-from components.manifests.kept_calls import HistorySettings
+from components.manifests.invocation_history import HistorySettings
 from components.settings.approval_rules import GateSettings
 from tests.automation.tables import cases
 
