@@ -17,7 +17,7 @@ MAX_WAITING_DELETIONS: Final = 128
 
 SlotReleaser = Callable[[], AbstractContextManager[None]]
 
-_slot_releaser: ContextVar[SlotReleaser] = ContextVar("room", default=nullcontext)
+_slot_releaser: ContextVar[SlotReleaser] = ContextVar("slot_releaser", default=nullcontext)
 
 
 @contextmanager

@@ -2,7 +2,7 @@
 
 Each process leads its own session and process group. On Linux `setpriv` (util-linux) makes the kernel kill it
 with the platform, and forbids it to gain privileges. A `preexec_fn` could do that too, but it forks the whole
-platform, which takes 4 ms instead of 1.4 ms, and can deadlock beside other threads. On every system the
+platform, which takes 4 ms instead of 1.4 ms, and can deadlock with other threads. On every system the
 watchdog process kills the whole groups after the platform has ended, with all processes that a container has
 started itself.
 """
