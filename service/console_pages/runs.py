@@ -281,7 +281,7 @@ async def load_runs(
     """Return a function's runs, newest first, or the reason why they are unknown. Never raises."""
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id)
     try:
-        page = await automation.runs.store(query)
+        page = await automation.runs.list(query)
     except PlatformError as error:
         return [], f"Unavailable: {error.message}"
     return await DataAccess.for_request(automation, request).describe_runs(page.runs, MAX_RECENT_RUNS), ""
@@ -311,7 +311,7 @@ async def find_failed_invocations(
     query = Query(third_party_id=function.third_party_id, parser_id=function.parser_id, limit=MAX_LIMIT)
     runs = list[Run]()
     for _ in range(MAX_SEARCHED // MAX_LIMIT):
-        page = await automation.runs.store(query)
+        page = await automation.runs.list(query)
         runs += [
             run
             for run in page.runs

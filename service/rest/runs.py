@@ -160,7 +160,7 @@ async def query_runs(automation: Automation, query_params: QueryParams, *, with_
     include_all, slowest, text = (values.pop(name, "") for name in ("all", "slowest", "text"))
     query = Query(**values)
     if not (include_all or slowest or text):
-        return await automation.runs.store(query)
+        return await automation.runs.list(query)
     return await automation.list_invocations(
         query, RunFilter(with_data=with_data, text=text, slowest=bool(slowest))
     )
@@ -191,7 +191,7 @@ async def run_details(automation: Automation, run: Run) -> dict[str, Any]:
     """Return a run's details as JSON, except for data that only its dead letter has."""
     if run.kind == DURABLE:
         return {**run.as_json(whole=True), **await _load_steps(automation, run)}
-    (observed,) = await automation.live_status.runs([run])
+    (observed,) = await automation.observations.runs([run])
     extra = {"data": await load_run_data(automation, run), "progress": await load_progress(automation, run)}
     return {"obstacle": None, **observed, **run.as_json(whole=True), "state": observed["state"], **extra}
 
