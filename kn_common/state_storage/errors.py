@@ -24,9 +24,9 @@ class BackendError(StackError):
 class Replaced(BackendError):
     """Another process has modified a file since it was read. It was not overwritten."""
 
-    def __init__(self, location: str) -> None:
+    def __init__(self, place: str) -> None:
         super().__init__(
-            f"{location} was modified by another process after it was read; nothing was overwritten; read it "
+            f"{place} was modified by another process after it was read; nothing was overwritten; read it "
             "again and retry"
         )
 
