@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, ClassVar, Final
 
 from components.event_paths import EVENT_PATHS
+from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
-from components.manifests.quota import Capacity
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
 from components.settings.event_signature_keys import signature_key
@@ -24,7 +24,7 @@ _DEFAULT_LOG_LEVELS: Final = {"dev": "debug", "stg": "info", "prd": "warn"}
 
 @dataclass(frozen=True, kw_only=True)
 class ServiceSettings(Group):
-    """The service's Deployment. None: the environment's default from CAPACITIES."""
+    """The control plane's Deployment. None: the environment's default from CAPACITIES."""
 
     PREFIX: ClassVar[str] = "service"
 
