@@ -7,7 +7,7 @@ from functools import partial
 from typing import Any, Final, cast
 
 from automation import event_processor, pending_plan_index, planner
-from automation.adapters.kubernetes import DRIFT
+from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
 from automation.background.environment_checks import ReadinessChecks
 from automation.background.health_monitor import HealthMonitor

@@ -71,23 +71,23 @@ def assemble(deps: Dependencies) -> Automation:
 def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Dependencies:
     """Return the clients of the external systems in the settings."""
     # Imported here, because the adapters load boto3, which is slow.
-    from automation.adapters import engine_factory, http, registries
-    from automation.adapters.http import HttpDeadLetterSink, HttpFunctions
-    from automation.adapters.kubernetes import (
-        KubernetesBuildLogs,
-        KubernetesBuilds,
-        KubernetesFunctionLogs,
-        KubernetesJobRuns,
-        KubernetesRollouts,
-        KubernetesSubscriptions,
-        KubernetesTaskCursor,
-        KubernetesTopology,
-    )
+    from automation.adapters import engine_factory, registries
+    from automation.adapters.http import event_sinks
+    from automation.adapters.http.dead_letters import HttpDeadLetterSink
+    from automation.adapters.http.function_client import HttpFunctions
+    from automation.adapters.kubernetes.build_logs import KubernetesBuildLogs
+    from automation.adapters.kubernetes.builds import KubernetesBuilds
+    from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
+    from automation.adapters.kubernetes.job_runs import KubernetesJobRuns
+    from automation.adapters.kubernetes.rabbitmq_topology import KubernetesTopology
+    from automation.adapters.kubernetes.rollouts import KubernetesRollouts
+    from automation.adapters.kubernetes.subscriptions import KubernetesSubscriptions
+    from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
     from automation.adapters.observability import Loki, PrometheusCalls
     from automation.adapters.s3 import ConditionalWriteCheck, S3Objects, S3Store
     from automation.builds import preparation
 
-    scheduler, dead_letter_url = http.scheduler_sink(settings), settings.refused_events_url
+    scheduler, dead_letter_url = event_sinks.scheduler_sink(settings), settings.refused_events_url
     prometheus = settings.functions.prometheus_uri
     stacks = engine_factory.create(settings)
     loki = settings.functions.loki_uri
@@ -107,8 +107,8 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         turns=lambda task: KubernetesTaskCursor(settings, task),
         subscriptions=KubernetesSubscriptions(settings),
         functions=HttpFunctions(settings),
-        broker=http.create_trigger_sink(settings),
-        outbox=http.create_outbox(settings) if settings.outbox_kinds else None,
+        broker=event_sinks.create_trigger_sink(settings),
+        outbox=event_sinks.create_outbox(settings) if settings.outbox_kinds else None,
         scheduler=SchedulerCallbacks(scheduler) if scheduler else None,
         dead_letters=HttpDeadLetterSink(dead_letter_url, connections=MAX_CONCURRENT_DELIVERIES)
         if dead_letter_url

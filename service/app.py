@@ -133,7 +133,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 
 def _create_identities(settings: IdentitySettings) -> "Identities":
     """Return the verifier of ID tokens; the provider's keys are fetched with the first token."""
-    from automation.adapters.http import fetch_jwks
+    from automation.adapters.http.identity_provider import fetch_jwks
     from service import identity
 
     keys = identity.IssuerKeys(functools.partial(fetch_jwks, settings.issuer), time.monotonic)

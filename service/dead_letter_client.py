@@ -10,7 +10,7 @@ from urllib.parse import urlencode, urlsplit
 from starlette.requests import Request
 from starlette.responses import Response
 
-from automation.adapters.http import DeadLetterClient, DeadLetterResponse
+from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterResponse
 from automation.app import Automation
 from automation.calls.messages import start_event_id
 from automation.dead_letters.model import SUBSCRIBER_DOWN, DeadLetterQueue

@@ -19,7 +19,7 @@ from typing import Final
 from starlette.requests import Request
 
 from automation import large_payloads
-from automation.adapters.http import HttpDeadLetterSink
+from automation.adapters.http.dead_letters import HttpDeadLetterSink
 from automation.dead_letters.model import add_failure_attributes, failure_attributes, is_retryable_status
 from automation.errors import InvalidEvent, PlatformError
 from automation.outbox.outbox import EventRejected

@@ -13,8 +13,8 @@ import urllib3
 from prometheus_client.parser import text_string_to_metric_families
 from urllib3.exceptions import HTTPError
 
-from automation.adapters import http
-from automation.adapters.kubernetes import NamespaceClient
+from automation.adapters.http.proxy import proxied_pool
+from automation.adapters.kubernetes.client import NamespaceClient
 from automation.calls.statistics import (
     HOURS,
     MINUTES,
@@ -341,7 +341,7 @@ class Loki:
         self._tenant = settings.functions.loki_tenant
         self._login_file = settings.loki_login_file
         timeout = urllib3.Timeout(connect=CONNECT_SECONDS, total=LOKI_TIMEOUT_SECONDS)
-        self._pool = http.proxied_pool(url, timeout=timeout, retries=False)
+        self._pool = proxied_pool(url, timeout=timeout, retries=False)
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
         pods, now = pod_name_pattern(function, self._recorded), time.time_ns()

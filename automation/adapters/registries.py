@@ -16,7 +16,7 @@ from botocore.credentials import EnvProvider
 from botocore.exceptions import BotoCoreError, ClientError
 
 from automation.adapters import code_layer, registry_client
-from automation.adapters.http import proxied_pool
+from automation.adapters.http.proxy import proxied_pool
 from automation.adapters.registry_client import (
     TIMEOUT,
     ImageName,

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from automation.adapters.kubernetes import ADMISSIONS_CONFIG_MAP, KubernetesBuilds
+from automation.adapters.kubernetes.builds import ADMISSIONS_CONFIG_MAP, KubernetesBuilds
 from automation.builds.queue import build_queue, suspended_job_names
 from automation.ports import Admissions, Reservation
 from automation.settings import AutomationSettings, BuildLimits

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from automation.adapters.kubernetes import KubernetesTaskCursor
+from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
 from automation.app import Automation
 from automation.events.configuration import Configuration
 from automation.events.model import EventMeta, FunctionDeploy, FunctionId, ServiceDelete

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from automation.adapters.kubernetes import KubernetesBuilds
+from automation.adapters.kubernetes.builds import KubernetesBuilds
 from automation.app import Automation
 from automation.builds.unreported import overdue_result
 from automation.events.configuration import Configuration, Public, Schedule

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from automation.adapters.kubernetes import KubernetesBuilds
+from automation.adapters.kubernetes.builds import KubernetesBuilds
 from automation.builds.unreported import overdue_result
 from automation.settings import AutomationSettings
 from local.client import JOBS, SERVICES, selector

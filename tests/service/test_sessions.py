@@ -10,7 +10,7 @@ import time
 
 import pytest
 
-from automation.adapters.http import fetch_jwks
+from automation.adapters.http.identity_provider import fetch_jwks
 from automation.errors import DependencyUnavailable
 from service import identity
 from service.errors import NotIdentified, Unauthorized

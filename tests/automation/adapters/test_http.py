@@ -7,8 +7,12 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from urllib3 import HTTPHeaderDict
 
-from automation.adapters import http
-from automation.adapters.http import DeadLetterClient, HttpDeadLetterSink, HttpFunctions, HttpSink, fetch_jwks
+from automation.adapters.http import event_sinks, function_client
+from automation.adapters.http.dead_letters import DeadLetterClient, HttpDeadLetterSink
+from automation.adapters.http.event_sinks import HttpSink
+from automation.adapters.http.function_client import HttpFunctions
+from automation.adapters.http.identity_provider import fetch_jwks
+from automation.adapters.http.proxy import proxied_pool
 from automation.calls.messages import MAX_RESPONSE_BYTES, InvocationInterrupted, ResponseWithheld
 from automation.errors import DependencyUnavailable
 from automation.outbox.cloudevents import Message
@@ -41,9 +45,11 @@ def test_classifies_statuses_as_retryable_or_permanent(statuses, error, server, 
 
 
 def test_scheduler_breaker_opens_after_five_failures(server, closed, monkeypatch):
-    monkeypatch.setattr(http, "CircuitBreaker", partial(CircuitBreaker, clock=lambda: times[len(tries)]))
+    monkeypatch.setattr(
+        event_sinks, "CircuitBreaker", partial(CircuitBreaker, clock=lambda: times[len(tries)])
+    )
     times, tries, server.handler = (*[0.0] * 8, 59.9, 60.0), [], lambda _: Response(503)
-    webhook = http.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
+    webhook = event_sinks.scheduler_sink(settings(delivery=DeliverySettings(scheduler_uri=server.url)))
     closed(webhook.sink)
     for _ in times:
         with pytest.raises(DependencyUnavailable):
@@ -134,7 +140,7 @@ def test_slow_response_times_out(faults, closed):
     hangs_up=(lambda it: it.drop, "closed connection"),
 )
 def test_reachability_depends_on_gateway_response(how, why, faults, closed, monkeypatch):
-    monkeypatch.setattr(http, "_PROBE_TIMEOUT", 30 if why else 0.2)
+    monkeypatch.setattr(function_client, "_PROBE_TIMEOUT", 30 if why else 0.2)
     faults.fail("GET", "/health", how(faults))
     obstacle = closed(gateway(faults.url)).unreachable_reason(NAME)
     assert (bool(obstacle), why in obstacle) == (bool(why), True)
@@ -169,5 +175,5 @@ def test_key_fetch_honours_proxy_settings(monkeypatch):
         monkeypatch.setenv("no_proxy", "near.example.com")
         with expect_error("403", DependencyUnavailable):
             fetch_jwks("https://accounts.example.com")
-    with http.proxied_pool("https://near.example.com") as pool:
+    with proxied_pool("https://near.example.com") as pool:
         assert (tunnels, pool.proxy) == ([("accounts.example.com:443", "Basic YW5uOnBhc3M=")], None)

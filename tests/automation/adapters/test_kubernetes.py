@@ -6,7 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from automation.adapters import kubernetes
+from automation.adapters.kubernetes.build_logs import KubernetesBuildLogs
+from automation.adapters.kubernetes.builds import KubernetesBuilds
+from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
+from automation.adapters.kubernetes.job_runs import KubernetesJobRuns
+from automation.adapters.kubernetes.rabbitmq_topology import KubernetesTopology
+from automation.adapters.kubernetes.rollouts import KubernetesRollouts
+from automation.adapters.kubernetes.subscriptions import KubernetesSubscriptions
+from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
 from automation.adapters.observability import PodMetrics
 from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
@@ -80,7 +87,7 @@ def test_lists_domain_mappings_of_given_functions(cluster):
             "DomainMapping", f"{tenant}-{name}.example.com", function_labels(tenant, name, "function")
         )
     cluster.put("DomainMapping", "foreign.example.com", {"parser-id": "a"})
-    reader = cluster.adapter(kubernetes.KubernetesRollouts)
+    reader = cluster.adapter(KubernetesRollouts)
     mappings = reader.list_domain_mappings({FunctionId("acme", "a"), FunctionId("acme", "b")})
     assert [mapping["metadata"]["name"] for mapping in mappings] == [
         "acme-a.example.com",
@@ -91,7 +98,7 @@ def test_lists_domain_mappings_of_given_functions(cluster):
 
 
 def test_pending_build_reports_pod_rejection(cluster):
-    logs = cluster.adapter(kubernetes.KubernetesBuildLogs)
+    logs = cluster.adapter(KubernetesBuildLogs)
     message = 'Error creating: pods "b-x" is forbidden: exceeded quota'
     cluster.put("Pod", "a-x", {"batch.kubernetes.io/job-name": "a"})
     assert (
@@ -105,7 +112,7 @@ def test_pending_build_reports_pod_rejection(cluster):
 
 
 def test_run_jobs_are_idempotent_and_listed_until_settled(cluster):
-    jobs = cluster.adapter(kubernetes.KubernetesJobRuns)
+    jobs = cluster.adapter(KubernetesJobRuns)
     labels = labels_for("sum", job_run.COMPONENT) | {job_run.RUN: "a"}
     created = [
         jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"
@@ -121,7 +128,7 @@ def test_run_jobs_are_idempotent_and_listed_until_settled(cluster):
 def test_finds_services_by_function_and_rollout(cluster):
     cluster.put("Service", "lambda-acme-new", labels_for("new") | {ROLLOUT: PENDING})
     cluster.put("Service", "lambda-acme-old", labels_for("old"))
-    functions = cluster.adapter(kubernetes.KubernetesRollouts)
+    functions = cluster.adapter(KubernetesRollouts)
     assert [service["metadata"]["name"] for service in functions.list_pending_rollouts()] == [
         "lambda-acme-new"
     ]
@@ -137,7 +144,7 @@ def test_lists_running_replicas_with_version_and_ports(cluster):
     cluster.put("Pod", "new", labels | {VERSION_LABEL: "0.3.0"}, spec=spec, status={"phase": "Running"})
     cluster.put("Pod", "ended", labels, spec=spec, status={"phase": "Failed"})
 
-    replicas = cluster.adapter(kubernetes.KubernetesRollouts).list_replicas()
+    replicas = cluster.adapter(KubernetesRollouts).list_replicas()
 
     assert {(replica.pod, replica.version, *replica.port_names) for replica in replicas} == {
         ("old", "", "http"),
@@ -148,7 +155,7 @@ def test_lists_running_replicas_with_version_and_ports(cluster):
 def test_idle_revisions_scale_to_zero(cluster):
     for name, min_scale in (("a", "2"), ("b", "2"), ("c", "0")):
         cluster.put("Revision", name, labels_for("sum"), {MIN_SCALE: min_scale})
-    cluster.adapter(kubernetes.KubernetesRollouts).allow_scale_to_zero(FunctionId("acme", "sum"), {"a", "c"})
+    cluster.adapter(KubernetesRollouts).allow_scale_to_zero(FunctionId("acme", "sum"), {"a", "c"})
     revisions = [revision["metadata"] for revision in cluster.client.list(cluster.path("Revision"))["items"]]
     assert {revision["name"]: revision["annotations"][MIN_SCALE] for revision in revisions} == {
         "a": "0",
@@ -158,7 +165,7 @@ def test_idle_revisions_scale_to_zero(cluster):
 
 
 def test_lists_and_watches_subscribers(cluster):
-    subscriptions = cluster.adapter(kubernetes.KubernetesSubscriptions)
+    subscriptions = cluster.adapter(KubernetesSubscriptions)
     annotations = {ON: '[{"type": "order.created"}]', ANSWERS: "{}"}
     cluster.put("Service", "lambda-acme-first", labels_for("first") | {ON: "true"}, annotations)
     cluster.put("Service", "lambda-acme-silent", labels_for("silent"))
@@ -172,11 +179,11 @@ def test_lists_and_watches_subscribers(cluster):
 
 
 def test_task_cursor_is_shared_and_conditional(cluster):
-    first, second = (cluster.adapter(kubernetes.KubernetesTaskCursor, "logs") for _ in range(2))
+    first, second = (cluster.adapter(KubernetesTaskCursor, "logs") for _ in range(2))
     assert (first.position(), first.advance(Position(last="fn-a", at=NOW))) == (Position(), True)
     known = second.position()
     assert (known.last, known.at) == ("fn-a", NOW)
-    assert cluster.adapter(kubernetes.KubernetesTaskCursor).position() == Position()
+    assert cluster.adapter(KubernetesTaskCursor).position() == Position()
     assert (second.advance(replace(known, last="fn-b")), first.advance(replace(known, last="fn-c"))) == (
         True,
         False,
@@ -190,21 +197,19 @@ def test_ignores_labelled_objects_without_ids(cluster):
     cluster.put("Job", "odd", run)
     cluster.put("Job", "never-asked-for", labels_for("sum") | run)
     cluster.put("Service", "odd", {ROLLOUT: PENDING, ON: "true"})
-    assert cluster.adapter(kubernetes.KubernetesFunctionLogs).pods(None) == []
+    assert cluster.adapter(KubernetesFunctionLogs).pods(None) == []
     assert list(cluster.adapter(PodMetrics).scrape()) == []
-    assert cluster.adapter(kubernetes.KubernetesJobRuns).jobs() == []
-    assert cluster.adapter(kubernetes.KubernetesRollouts).list_pending_rollouts() == []
-    assert cluster.adapter(kubernetes.KubernetesSubscriptions).list_all()[0] == {}
+    assert cluster.adapter(KubernetesJobRuns).jobs() == []
+    assert cluster.adapter(KubernetesRollouts).list_pending_rollouts() == []
+    assert cluster.adapter(KubernetesSubscriptions).list_all()[0] == {}
 
 
 def test_unreachable_cluster_is_unavailable(server, faults, closed, tmp_path):
     with pytest.raises(DependencyUnavailable):
-        closed(
-            kubernetes.KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))
-        ).list_pending_rollouts()
+        closed(KubernetesRollouts(settings(kubeconfig=str(tmp_path / "absent")))).list_pending_rollouts()
     faults.fail("GET", "/log", faults.break_off)
     breaking = settings(kubeconfig=server.kubeconfig().replace(server.url, faults.url))
-    logs = closed(kubernetes.KubernetesFunctionLogs(breaking))
+    logs = closed(KubernetesFunctionLogs(breaking))
     with expect_error("cannot read the function's log", DependencyUnavailable):
         logs.load("pod", since=0, tail=0, limit=1000, previous=False)
 
@@ -217,7 +222,7 @@ def test_retries_failed_topology_objects(server, closed):
         200, {"metadata": {}, "items": items * it.path.endswith("/bindings")}
     )
     config = settings(namespace="own", kubeconfig=server.kubeconfig())
-    topology = closed(kubernetes.KubernetesTopology(config))
+    topology = closed(KubernetesTopology(config))
     topology.retry_declaration(*topology.undeclared(ours=True))
     change = server.requests[-1]
     assert (change.method, change.path) == ("PATCH", "/apis/rabbitmq.com/v1beta1/namespaces/own/bindings/bad")
@@ -232,7 +237,7 @@ def test_retries_failed_topology_objects(server, closed):
 def test_build_reports_pause_after_broker_outage(how, goes_on, faults, closed):
     faults.fail("POST", "/", how(faults), times=1)
     faults.fail("POST", "/", faults.respond_with(202, b""))
-    builds = closed(kubernetes.KubernetesBuilds(settings(delivery=DeliverySettings(broker_uri=faults.url))))
+    builds = closed(KubernetesBuilds(settings(delivery=DeliverySettings(broker_uri=faults.url))))
     for problem in ("did not accept the report", "" if goes_on else "did not accept the previous report"):
         with expect_error(problem, DependencyUnavailable):
             builds.report(Message(headers={}, body=b""))

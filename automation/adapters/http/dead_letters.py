@@ -1,0 +1,85 @@
+"""HTTP clients for the dead-letter service.
+
+`HttpDeadLetterSink` stores dead letters that do not come from a Broker. `DeadLetterClient` forwards API
+requests.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+import urllib3
+from urllib3.exceptions import HTTPError
+
+from automation.dead_letters.model import is_retryable_status
+from automation.errors import DependencyUnavailable
+from automation.outbox.outbox import EventRejected
+
+DEAD_LETTER_SINK_TIMEOUT_SECONDS: Final = 25.0
+"""Timeout for the sink. Below the 30-second delivery timeout, so the sender gets the result."""
+
+
+class HttpDeadLetterSink:
+    """Posts dead letters. Thread-safe."""
+
+    def __init__(self, url: str, *, connections: int) -> None:
+        self._url = url
+        self._http = urllib3.PoolManager(
+            maxsize=connections, timeout=DEAD_LETTER_SINK_TIMEOUT_SECONDS, retries=False
+        )
+
+    def store(self, headers: dict[str, str], body: bytes) -> None:
+        """Store a dead letter. Raises DependencyUnavailable, or EventRejected on permanent rejection."""
+        try:
+            response = self._http.request("POST", self._url, body=body, headers=headers)
+        except HTTPError as error:
+            raise DependencyUnavailable(f"the dead-letter sink did not respond: {error}") from error
+        if is_retryable_status(response.status):
+            raise DependencyUnavailable(
+                f"the dead-letter sink did not accept the event: status {response.status}"
+            )
+        if response.status >= 300:
+            raise EventRejected(str(response.status))
+
+    def close(self) -> None:
+        """Release connections."""
+        self._http.clear()
+
+
+DEAD_LETTER_API_TIMEOUT_SECONDS: Final = 28.0
+"""Response timeout. Shorter than the timeout of the control plane's own clients."""
+_CONNECT_SECONDS: Final = 3.0
+
+
+@dataclass(frozen=True, kw_only=True)
+class DeadLetterResponse:
+    """A response of the dead-letter service, to be forwarded unchanged."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
+
+
+class DeadLetterClient:
+    """Forwards requests. Thread-safe."""
+
+    def __init__(self, url: str, *, connections: int) -> None:
+        self._url = url.rstrip("/")
+        timeout = urllib3.Timeout(connect=_CONNECT_SECONDS, read=DEAD_LETTER_API_TIMEOUT_SECONDS)
+        self._http = urllib3.PoolManager(maxsize=connections, timeout=timeout, retries=False)
+
+    def forward(
+        self, method: str, target: str, headers: Mapping[str, str], body: bytes
+    ) -> DeadLetterResponse:
+        """Return the response; `target` is a path and a query. Raises DependencyUnavailable."""
+        try:
+            response = self._http.request(
+                method, self._url + target, body=body or None, headers=headers, redirect=False
+            )
+        except HTTPError as error:
+            raise DependencyUnavailable(f"the dead-letter service did not respond: {error}") from error
+        return DeadLetterResponse(status=response.status, headers=response.headers, body=response.data)
+
+    def close(self) -> None:
+        """Release connections."""
+        self._http.clear()

@@ -1,0 +1,83 @@
+"""Posts events to the Broker and reports to the scheduler, over keep-alive connections."""
+
+from typing import Final
+
+import urllib3
+from urllib3.exceptions import HTTPError
+
+from automation.calls import messages
+from automation.calls.invoker import MAX_CONCURRENT_PUBLISHES
+from automation.errors import DependencyUnavailable
+from automation.outbox.cloudevents import Message
+from automation.outbox.derived_events import OutboxConfig
+from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, EventRejected, GuardedSink, Outbox, Sinks
+from automation.settings import AutomationSettings
+
+BROKER_TIMEOUT_SECONDS: Final = 10.0
+"""Timeout of one request to the Broker."""
+
+_REJECTION_STATUSES: Final = frozenset({400, 410, 413, 415, 422})
+"""Statuses for an invalid event. Any other may change with time or with the sink's configuration."""
+
+_DETAIL_CHARACTERS: Final = 256
+
+
+class HttpSink:
+    """See EventSink."""
+
+    def __init__(self, url: str, seconds: float, connections: int = 4) -> None:
+        address = urllib3.util.parse_url(url)
+        self._connections = urllib3.connection_from_url(url, maxsize=connections, retries=False)
+        self._target = address.request_uri
+        self._seconds = seconds
+
+    def send(self, message: Message) -> None:
+        headers = {"Content-Type": message.content_type, "User-Agent": "knative-lambda-builder"}
+        try:
+            response = self._connections.urlopen(
+                "POST", self._target, message.body, headers, redirect=False, timeout=self._seconds
+            )
+        except (HTTPError, OSError) as error:
+            raise DependencyUnavailable(f"the event sink did not respond: {error}") from error
+        if response.status < 300:
+            return
+        detail = f"{response.status} {response.data[:_DETAIL_CHARACTERS].decode('utf-8', 'replace')}"
+        if response.status in _REJECTION_STATUSES:
+            raise EventRejected(detail)
+        raise DependencyUnavailable(f"the event sink did not accept the event: {detail}")
+
+    def close(self) -> None:
+        self._connections.close()
+
+
+def create_trigger_sink(settings: AutomationSettings) -> HttpSink:
+    """Return a Broker sink for events that invoke functions."""
+    return HttpSink(
+        settings.delivery.broker_uri, BROKER_TIMEOUT_SECONDS, connections=MAX_CONCURRENT_PUBLISHES
+    )
+
+
+def create_outbox(settings: AutomationSettings) -> Outbox:
+    """Create the outbox from the settings."""
+    config = OutboxConfig(
+        kinds=settings.outbox_kinds, environment=settings.environment, url_of=settings.url_of
+    )
+    return Outbox(config, create_sinks(settings))
+
+
+def create_sinks(settings: AutomationSettings) -> Sinks:
+    """Create the event sinks from the settings."""
+    broker = GuardedSink(
+        HttpSink(settings.delivery.sink_uri, BROKER_TIMEOUT_SECONDS), CircuitBreaker(BROKER_POLICY)
+    )
+    return Sinks(broker, scheduler_sink(settings))
+
+
+def scheduler_sink(settings: AutomationSettings) -> GuardedSink | None:
+    """Return the sink for reports to Notifi's scheduler, or None if none is configured."""
+    if not settings.delivery.scheduler_uri:
+        return None
+    url = settings.delivery.scheduler_uri.rstrip("/") + "/fusion/execution/response"
+    return GuardedSink(
+        HttpSink(url, messages.SCHEDULER_TIMEOUT_SECONDS), CircuitBreaker(messages.SCHEDULER_BREAKER_POLICY)
+    )

@@ -1,0 +1,130 @@
+"""Sends requests to running functions, at the addresses of their Knative Services."""
+
+import contextlib
+import time
+from collections.abc import Mapping
+from typing import Final
+from urllib.parse import urlsplit
+
+import urllib3
+from urllib3.exceptions import ConnectTimeoutError, HTTPError, ReadTimeoutError
+from urllib3.response import BaseHTTPResponse
+
+from automation.calls.invoker import MAX_CONCURRENT_INVOCATIONS
+from automation.calls.messages import (
+    MAX_RESPONSE_BYTES,
+    FunctionResponse,
+    InvocationInterrupted,
+    ResponseWithheld,
+    raise_for_gateway_error,
+)
+from automation.errors import DependencyUnavailable
+from automation.outbox.cloudevents import Message
+from automation.settings import AutomationSettings
+from components.manifests.function import HEALTH
+
+_PROBE_TIMEOUT: Final = urllib3.Timeout(connect=2, read=6)
+"""Envoy takes 5 seconds to report that it cannot connect to a function."""
+_MAX_ERROR_BYTES: Final = 200
+_PROXY_ERRORS: Final = frozenset({502, 503, 504})
+
+
+class HttpFunctions:
+    """See FunctionClient. Thread-safe."""
+
+    def __init__(self, settings: AutomationSettings) -> None:
+        self._settings = settings
+        self._http = urllib3.PoolManager(
+            num_pools=MAX_CONCURRENT_INVOCATIONS, maxsize=MAX_CONCURRENT_INVOCATIONS, retries=False
+        )
+
+    def call(
+        self, name: str, message: Message, seconds: float, max_bytes: int = MAX_RESPONSE_BYTES
+    ) -> FunctionResponse | None:
+        url, host = _resolve_localhost(self._settings.url_of(name))
+        headers = {"content-type": message.content_type, "host": host, "prefer": "reply"}
+        timeout = urllib3.Timeout(total=seconds)
+        try:
+            response = _read_response(
+                self._http.request(
+                    "POST", url, body=message.body, headers=headers, timeout=timeout, preload_content=False
+                ),
+                time.monotonic() + seconds,
+                max_bytes,
+            )
+        except ReadTimeoutError:
+            return None
+        except ConnectTimeoutError as error:
+            raise DependencyUnavailable(f"{name} could not be reached: {error}") from error
+        except HTTPError as error:
+            raise InvocationInterrupted(f"the function's response was interrupted: {error}") from error
+        if response:
+            raise_for_gateway_error(name, response)
+        return response
+
+    def unreachable_reason(self, name: str, path: str = HEALTH) -> str:
+        url, host = _resolve_localhost(self._settings.url_of(name))
+        try:
+            response = self._http.request(
+                "GET", f"{url}{path}", headers={"host": host}, timeout=_PROBE_TIMEOUT
+            )
+        except ReadTimeoutError:
+            return ""  # connected: the function is busy or in a cold start
+        except HTTPError as error:
+            return str(error.args[-1])
+        if response.status == 404 or b"upstream" in response.data:
+            return (
+                f"{url} returned {response.status}: "
+                f"{response.data[:_MAX_ERROR_BYTES].decode(errors='replace')}"
+            )
+        return ""
+
+    def probe(self, name: str, headers: Mapping[str, str]) -> int:
+        url, host = _resolve_localhost(self._settings.url_of(name))
+        try:
+            response = self._http.request(
+                "GET", url, headers={**headers, "host": host}, timeout=_PROBE_TIMEOUT, preload_content=False
+            )
+            # An unknown server may send a body of any length.
+            with contextlib.closing(response):
+                is_unrouted = response.status == 404 and not response.read1(1)
+        except HTTPError as error:
+            raise DependencyUnavailable(f"{name} could not be reached: {error}") from error
+        if is_unrouted or response.status in _PROXY_ERRORS:
+            raise DependencyUnavailable(
+                f"{name} could not be reached: the gateway returned {response.status}"
+            )
+        return response.status
+
+    def close(self) -> None:
+        self._http.clear()
+
+
+def _read_response(response: BaseHTTPResponse, deadline: float, max_bytes: int) -> FunctionResponse | None:
+    headers = {name.lower(): value for name, value in response.headers.items()}
+    body = b""
+    while len(body) <= max_bytes and (chunk := response.read1(64 * 1024)):
+        body += chunk
+        if time.monotonic() > deadline:
+            response.close()
+            return None
+    if len(body) <= max_bytes:
+        return FunctionResponse(status=response.status, headers=headers, body=body)
+    response.close()
+    raise ResponseWithheld(
+        f"the function's response exceeds the limit of {max_bytes} bytes for synchronous invocations; "
+        "write large results to storage and return their location"
+    )
+
+
+def _resolve_localhost(url: str) -> tuple[str, str]:
+    """Return a URL and its Host header, with `*.localhost` resolved to this machine.
+
+    See RFC 6761, section 6.3. Functions on the local platform have such names, and not every system resolves
+    them.
+    """
+    parts = urlsplit(url)
+    if not (parts.hostname or "").endswith(".localhost"):
+        return url, parts.netloc
+    port = f":{parts.port}" if parts.port else ""
+    return parts._replace(netloc=f"127.0.0.1{port}").geturl(), parts.netloc

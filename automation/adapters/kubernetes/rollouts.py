@@ -1,0 +1,70 @@
+"""Reads the Knative objects and pods of functions, and the control plane's own replicas."""
+
+from collections.abc import Collection
+from typing import Any
+
+from automation.adapters.kubernetes.client import PAGE_SIZE, NamespaceClient, translate_errors
+from automation.compat.replicas import Replica
+from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from components.manifests import public_address
+from components.manifests.function import MIN_SCALE, NUMBER, PENDING, ROLLOUT
+from components.manifests.metadata import platform_labels
+from components.manifests.service import VERSION_LABEL
+from kn_common.kubernetes_client.selectors import selector_text
+
+
+class KubernetesRollouts(NamespaceClient):
+    """See ServiceObserver and AddressReader."""
+
+    def list_pending_rollouts(self) -> list[dict[str, Any]]:
+        return self._list(self._services, f"{ROLLOUT}={PENDING},{HAS_FUNCTION_LABELS}")
+
+    def list_functions(self) -> list[FunctionId]:
+        # Services from users' own Pulumi programs have no deployment number.
+        with translate_errors(self._ERROR_PREFIX):
+            return [
+                FunctionId.from_labels(service)
+                for service in self._client.pages(self._services, labels=HAS_FUNCTION_LABELS, limit=PAGE_SIZE)
+                if NUMBER in (service["metadata"].get("annotations") or {})
+            ]
+
+    def service(self, function: FunctionId) -> dict[str, Any] | None:
+        return self._find(f"{self._services}/{function.name}")
+
+    def pods(self, revision: str) -> list[dict[str, Any]]:
+        return self._list(self._pods, f"serving.knative.dev/revision={revision}")
+
+    def allow_scale_to_zero(self, function: FunctionId, revisions: Collection[str]) -> None:
+        path = self._path("/apis/serving.knative.dev/v1", "revisions")
+        for revision in self._list(path, function.selector):
+            name, annotations = revision["metadata"]["name"], revision["metadata"].get("annotations") or {}
+            if name in revisions and annotations.get(MIN_SCALE, "0") != "0":
+                self._patch(f"{path}/{name}", {"metadata": {"annotations": {MIN_SCALE: "0"}}})
+
+    def trigger(self, name: str) -> dict[str, Any] | None:
+        return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))
+
+    def list_domain_mappings(self, functions: Collection[FunctionId]) -> list[dict[str, Any]]:
+        path = self._path(f"/apis/{public_address.API_VERSION}", "domainmappings")
+        # A selector cannot express pairs of labels, so it may match functions of other tenants, too.
+        names = ",".join(sorted({function.parser_id for function in functions}))
+        mappings = self._list(path, f"{HAS_FUNCTION_LABELS},parser-id in ({names})", limit=PAGE_SIZE)
+        return [mapping for mapping in mappings if FunctionId.from_labels(mapping) in functions]
+
+    def list_objects(self, api_version: str, kind: str) -> list[dict[str, Any]]:
+        return self._list(self._path(f"/apis/{api_version}", f"{kind.lower()}s"), "", limit=PAGE_SIZE)
+
+    def list_replicas(self) -> list[Replica]:
+        return [
+            Replica(
+                pod=pod["metadata"]["name"],
+                version=pod["metadata"]["labels"].get(VERSION_LABEL, ""),
+                port_names=frozenset(
+                    port.get("name", "")
+                    for container in pod["spec"]["containers"]
+                    for port in container.get("ports", ())
+                ),
+            )
+            for pod in self._list(self._pods, selector_text(platform_labels("service")))
+            if pod.get("status", {}).get("phase") not in ("Succeeded", "Failed")
+        ]
