@@ -12,6 +12,7 @@ from automation.calls import messages
 from automation.calls.custom_events import HOLDS_EVENTS, are_events
 from automation.calls.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
 from automation.calls.messages import FunctionResponse, InvocationInterrupted, ResponseWithheld
+from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import Journal, OpenRun, OpenRuns
 from automation.durable.operations import (
     CALLBACK,
@@ -21,7 +22,7 @@ from automation.durable.operations import (
     Json,
     RequestRejected,
 )
-from automation.durable.orchestrator import InvocationOutcome, Orchestrator
+from automation.durable.orchestrator import Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED, Execution
 from automation.durable.runs import find_step_id
 from automation.errors import DependencyUnavailable

@@ -8,8 +8,8 @@ import base64
 import json
 from contextlib import suppress
 
+from automation.durable.environment import InvocationOutcome
 from automation.durable.operations import CALLBACK, CHAINED_INVOKE, STEP, WAIT, RequestRejected
-from automation.durable.orchestrator import InvocationOutcome
 from automation.errors import DependencyUnavailable
 from runtimes.python.wrapper.durable_calls import (
     LONG_INVOCATION_SECONDS,

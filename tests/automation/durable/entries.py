@@ -6,7 +6,7 @@ import time
 from aws_durable_execution_sdk_python import durable_execution
 
 from automation.durable import compatibility, run_state
-from automation.durable.orchestrator import checkpoint_response, invocation_payload
+from automation.durable.handler_messages import checkpoint_response, invocation_payload
 from runtimes.python.wrapper.durable_checks import CHECKS, DurableHandler
 from tests.automation.durable.handlers import CONTEXT, begin_data, waiting_callbacks, with_times
 

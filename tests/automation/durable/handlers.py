@@ -8,8 +8,8 @@ import types
 from aws_durable_execution_sdk_python import durable_execution, state
 from botocore.exceptions import ClientError
 
+from automation.durable.environment import InvocationOutcome
 from automation.durable.operations import CALLBACK, RequestRejected
-from automation.durable.orchestrator import InvocationOutcome
 from automation.errors import PlatformError
 
 state._STOP_SIGNAL_POLL_SECONDS = 0.01  # else the end of each call takes a tenth of a second

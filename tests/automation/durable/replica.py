@@ -19,8 +19,9 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse
 
 from automation.adapters.s3 import S3Objects
-from automation.durable import journal, orchestrator
-from automation.durable.orchestrator import InvocationOutcome, Orchestrator
+from automation.durable import journal, leases, orchestrator
+from automation.durable.environment import InvocationOutcome
+from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from service import durable_sdk_api
@@ -94,7 +95,8 @@ async def main(storage, function, silent, ahead):
     clock = time.time
     time.time = lambda: clock() + ahead
     journal.HEARTBEAT_SECONDS = silent / 3
-    journal.HEARTBEAT_TIMEOUT_SECONDS = orchestrator.HEARTBEAT_TIMEOUT_SECONDS = silent
+    for module in (journal, leases, orchestrator):
+        module.HEARTBEAT_TIMEOUT_SECONDS = silent
     orchestrator.CLOCK_SKEW_SECONDS = 2 * silent
     functions = Functions(function, MAX_INVOCATION_LEASES * silent)
     executions = Orchestrator(journal.Journal(S3Objects(s3_settings(storage))), functions)

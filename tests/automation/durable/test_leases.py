@@ -6,9 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
+from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import DUE, HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, Journal, ReplicaLiveness
 from automation.durable.operations import RequestRejected
-from automation.durable.orchestrator import DURABLE_SECONDS, InvocationOutcome, Orchestrator
+from automation.durable.orchestrator import DURABLE_SECONDS, Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.entries import step

@@ -10,11 +10,13 @@ import pytest
 from aws_durable_execution_sdk_python.config import CallbackConfig, Duration, InvokeConfig
 from aws_durable_execution_sdk_python.serdes import PassThroughSerDes
 
-from automation.durable import orchestrator, run_state
+from automation.durable import handler_messages, invocation_slots, orchestrator, run_state, timer_scanner
+from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import DUE, Journal, Timer
 from automation.durable.operations import RequestRejected, Update
-from automation.durable.orchestrator import InvocationOutcome, Orchestrator, Wakeups
+from automation.durable.orchestrator import Orchestrator
 from automation.durable.run_state import ANSWERED, BEGUN, CALLED, Entry
+from automation.durable.wakeups import Wakeups
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
@@ -31,7 +33,7 @@ def short_seconds(monkeypatch):
     monkeypatch.setattr(Update, "seconds", lambda *arguments: seconds(*arguments) / 10)
     monkeypatch.setattr(orchestrator, "WAIT_POLL_SECONDS", 0.02)
     monkeypatch.setattr(
-        orchestrator, "TAKEOVER_JITTER_SECONDS", 0.0
+        timer_scanner, "TAKEOVER_JITTER_SECONDS", 0.0
     )  # replicas pick up a run at the same time
     monkeypatch.setattr(run_state, "MAX_RETRY_DELAY_SECONDS", 0.05)
 
@@ -145,8 +147,8 @@ def raw_call(event, context):
     ),  # the SDK records it
 )
 def test_run_ends_with_result_or_error(handler, payload, status, said, replica, monkeypatch):
-    monkeypatch.setattr(orchestrator, "PAGE_BYTES", 1000)
-    monkeypatch.setattr(orchestrator, "PAGE_ITEMS", 10)
+    monkeypatch.setattr(handler_messages, "PAGE_BYTES", 1000)
+    monkeypatch.setattr(handler_messages, "PAGE_ITEMS", 10)
     platform = Platform(["plain"], f=handler, g=lambda event, context: event)
     platform.functions["plain"] = lambda event: event * 2
     run = run_on(replica(platform), payload=payload)
@@ -272,8 +274,8 @@ def test_storage_timeouts_do_not_repeat_invocation(replica, bucket, kind, takes)
 
 
 def test_one_tenant_cannot_use_all_slots(replica, bucket, goes_on, monkeypatch):
-    monkeypatch.setattr(orchestrator, "MAX_CONCURRENT_INVOCATIONS", 4)
-    monkeypatch.setattr(orchestrator, "MAX_SCHEDULED_TIMERS", 5)
+    monkeypatch.setattr(invocation_slots, "MAX_CONCURRENT_INVOCATIONS", 4)
+    monkeypatch.setattr(timer_scanner, "MAX_SCHEDULED_TIMERS", 5)
     platform = Platform(slow=lambda event, context: goes_on.wait(60), quick=lambda event, context: event)
     for number in range(12):
         add_orphaned_run(bucket, f"s{number}", 60, by="", function="slow")
@@ -288,7 +290,7 @@ def test_one_tenant_cannot_use_all_slots(replica, bucket, goes_on, monkeypatch):
 
 
 def test_full_replica_leaves_runs_to_others(replica, held, monkeypatch):
-    monkeypatch.setattr(orchestrator, "MAX_CONCURRENT_INVOCATIONS", 2)
+    monkeypatch.setattr(invocation_slots, "MAX_CONCURRENT_INVOCATIONS", 2)
     full, _ = replica(held, 0.5), replica(free := Platform(f=lambda event, context: 1))
     start_invocation(full, held)
     assert (run_on(full, "r2").result, held.calls, free.calls) == ("1", ["r1"], ["r2"])

@@ -1,0 +1,44 @@
+"""Builds the journal data of chained invocations, in which one run starts another and awaits its result."""
+
+import json
+from collections.abc import Sequence
+from typing import Any
+
+from automation.durable.environment import RunEnvironment
+from automation.durable.operations import (
+    CHAINED_INVOKE,
+    RequestRejected,
+)
+from automation.durable.run_state import (
+    Execution,
+)
+
+
+def resolve_targets(
+    environment: RunEnvironment, execution: Execution, updates: Sequence[Any]
+) -> dict[str, Any]:
+    """Return the functions that the updates invoke, if any."""
+    targets = {}
+    for update in updates:
+        if update["Type"] == CHAINED_INVOKE:
+            operation, name = update["Id"], update["ChainedInvokeOptions"]["FunctionName"]
+            _require_json(update.get("Payload"), f"The payload for {name}")
+            targets[operation] = environment.child_run_origin(execution, name, operation)
+    return {"targets": targets} if targets else {}
+
+
+def result_for_parent(execution: Execution) -> dict[str, Any]:
+    """Return an ended run's result, as data for its parent's INVOKED entry."""
+    status, error = execution.status, execution.error
+    if status == "TIMED_OUT":
+        error = {"ErrorType": "ChainedInvoke.Timeout", "ErrorMessage": "CHAINED_INVOKE timed out"}
+    return {"status": status, "payload": execution.result, "error": error}
+
+
+def _require_json(text: str | None, subject: str) -> None:
+    """Raise RequestRejected if a function cannot be invoked with this string."""
+    try:
+        json.loads(text or "null")
+    except (ValueError, RecursionError) as error:
+        kind = "InvalidRequestContentException"
+        raise RequestRejected(f"{subject} is not JSON: {error}. Serialize it as JSON.", kind) from error
