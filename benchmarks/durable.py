@@ -16,7 +16,8 @@ import psutil
 
 from automation.adapters.s3 import S3Objects
 from automation.durable.journal import JOURNALS, Journal, Timer
-from automation.durable.run_state import BEGUN, CALLED, Entry, Execution
+from automation.durable.journal_entries import BEGUN, CALLED, Entry
+from automation.durable.run_state import Execution
 from benchmarks.measure import Measured, options, percentiles, publish
 from tests.automation.durable.handlers import begin_data, until
 from tests.automation.durable.injected_faults import injected_faults

@@ -12,7 +12,7 @@ import sys
 from contextvars import ContextVar
 from typing import Any, Final, TextIO
 
-from automation.durable.run_state import redact_keys
+from automation.durable.capability_keys import redact_keys
 from service.request_context import RequestContext
 
 PREFIX: Final = "kl_"

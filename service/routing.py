@@ -11,7 +11,7 @@ from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
 from starlette.types import Scope
 
-from automation.durable.run_state import redact_keys
+from automation.durable.capability_keys import redact_keys
 from automation.errors import PlatformError
 from service.errors import AccessDenied, NotFound
 from service.route_policy import ANONYMOUS, Port, RoutePolicy

@@ -21,8 +21,9 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
+from automation.durable.journal_entries import Entry
 from automation.durable.operations import RequestRejected
-from automation.durable.run_state import Entry, Execution
+from automation.durable.run_state import Execution
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
 from automation.ports import ObjectStore

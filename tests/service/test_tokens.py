@@ -11,7 +11,7 @@ import pytest
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from automation.durable.run_state import redact_keys
+from automation.durable.capability_keys import redact_keys
 from automation.errors import DeployFailed, PlatformError
 from automation.events.model import Sender
 from service import VERSION, openapi, request_context, routing

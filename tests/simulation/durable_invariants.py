@@ -6,8 +6,9 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, REPLICAS
+from automation.durable.journal_entries import BEGUN, CALLED, Entry
 from automation.durable.operations import MAX_FAILURES, RequestRejected
-from automation.durable.run_state import BEGUN, CALLED, Entry, Execution
+from automation.durable.run_state import Execution
 from runtimes.python.wrapper.durable_calls import LONG_INVOCATION_SECONDS
 from tests.simulation.scheduler import Process
 

@@ -5,7 +5,7 @@ import time
 
 from aws_durable_execution_sdk_python import durable_execution
 
-from automation.durable import compatibility, run_state
+from automation.durable import compatibility, journal_entries, run_state
 from automation.durable.handler_messages import checkpoint_response, invocation_payload
 from runtimes.python.wrapper.durable_checks import CHECKS, DurableHandler
 from tests.automation.durable.handlers import CONTEXT, begin_data, waiting_callbacks, with_times
@@ -38,12 +38,14 @@ class Journal:
 
     def __init__(self, run="r1", now=1000.0, **more):
         self.now, self.events, self.told = now, [], {}
-        self.entries = [run_state.Entry(run_state.BEGUN, now, {"secret": "s", **begin_data(**more)})]
+        self.entries = [
+            journal_entries.Entry(journal_entries.BEGUN, now, {"secret": "s", **begin_data(**more)})
+        ]
         self.run = run_state.Execution(run, self.entries[0], self.events)
 
     def add(self, kind, **data):
         """Adds an entry after a serialization round trip. `told` holds the updates for the handler."""
-        self.entries.append(run_state.Entry.loads(run_state.Entry(kind, self.now, data).dumps()))
+        self.entries.append(journal_entries.Entry.loads(journal_entries.Entry(kind, self.now, data).dumps()))
         self.told = {operation.id: operation for operation in self.run.apply(self.entries[-1])}
         return self
 
@@ -52,25 +54,27 @@ class Journal:
         return self
 
     def call(self, id="c1"):
-        return self.add(run_state.CALLED, call=id, by="a")
+        return self.add(journal_entries.CALLED, call=id, by="a")
 
     def checkpoint(self, *updates, token=None, **more):
-        return self.add(run_state.CHECKPOINT, token=token or self.run.token, updates=list(updates), **more)
+        return self.add(
+            journal_entries.CHECKPOINT, token=token or self.run.token, updates=list(updates), **more
+        )
 
     def end_call(self, status="PENDING", **more):
-        return self.add(run_state.ANSWERED, call=self.run.call.id, output={"Status": status, **more})
+        return self.add(journal_entries.ANSWERED, call=self.run.call.id, output={"Status": status, **more})
 
     def fail_call(self):
-        return self.add(run_state.ANSWERED, call=self.run.call.id, error={"ErrorType": "Oops"})
+        return self.add(journal_entries.ANSWERED, call=self.run.call.id, error={"ErrorType": "Oops"})
 
     def answer(self, outcome="succeed", id="1", **more):
-        return self.add(run_state.CALLBACK_ANSWERED, operation=id, outcome=outcome, **more)
+        return self.add(journal_entries.CALLBACK_ANSWERED, operation=id, outcome=outcome, **more)
 
     def detach(self, seconds):
-        return self.add(run_state.DETACHED, call=self.run.call.id, until=self.now + seconds)
+        return self.add(journal_entries.DETACHED, call=self.run.call.id, until=self.now + seconds)
 
     def move(self, revision):
-        return self.add(run_state.MOVED, revision=revision)
+        return self.add(journal_entries.MOVED, revision=revision)
 
     def __getitem__(self, id):
         return self.run.operations[id]
@@ -100,7 +104,7 @@ class LocalRun(Journal):
         """Call a handler once, up to where it waits."""
         self.call()
         output = durable_execution(code, boto3_client=self)(json.loads(invocation_payload(self.run)), CONTEXT)
-        return self.add(run_state.ANSWERED, call="c1", output=output)
+        return self.add(journal_entries.ANSWERED, call="c1", output=output)
 
     def end(self, code):
         """Invokes a handler until the run ends, advancing the clock and completing every callback."""

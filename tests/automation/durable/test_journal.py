@@ -6,7 +6,7 @@ import pytest
 
 from automation.durable import journal as journals
 from automation.durable.journal import JOURNALS, Journal, OpenRun, OpenRuns, Timer
-from automation.durable.run_state import STOPPED_BY
+from automation.durable.journal_entries import STOPPED_BY
 from automation.errors import DependencyUnavailable, Saturated
 from automation.events.model import FunctionId
 from tests.automation.durable import entries

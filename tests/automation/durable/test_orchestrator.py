@@ -10,12 +10,19 @@ import pytest
 from aws_durable_execution_sdk_python.config import CallbackConfig, Duration, InvokeConfig
 from aws_durable_execution_sdk_python.serdes import PassThroughSerDes
 
-from automation.durable import handler_messages, invocation_slots, orchestrator, run_state, timer_scanner
+from automation.durable import (
+    capability_keys,
+    handler_messages,
+    invocation_slots,
+    orchestrator,
+    run_state,
+    timer_scanner,
+)
 from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import DUE, Journal, Timer
+from automation.durable.journal_entries import ANSWERED, BEGUN, CALLED, Entry
 from automation.durable.operations import RequestRejected, Update
 from automation.durable.orchestrator import Orchestrator
-from automation.durable.run_state import ANSWERED, BEGUN, CALLED, Entry
 from automation.durable.wakeups import Wakeups
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.buckets import Bucket
@@ -162,7 +169,9 @@ def test_callback_times_out_after_last_heartbeat(replica):
     executions.start("r1", begin_data())
     (callback,) = until(lambda: executions.load("r1", waiting_callbacks))
     with pytest.raises(RequestRejected, match="Invalid callback id"):
-        executions.complete_callback(run_state.callback_id("r2", callback.id, "s"), "heartbeat", None, None)
+        executions.complete_callback(
+            capability_keys.callback_id("r2", callback.id, "s"), "heartbeat", None, None
+        )
     executions.complete_callback(callback.callback_id, "heartbeat", None, None)
     assert "Callback timed out" in executions.wait("r1", 60).error["ErrorMessage"]
     with pytest.raises(RequestRejected) as late:

@@ -13,14 +13,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from automation.durable import runs
-from automation.durable.operations import RequestRejected
-from automation.durable.run_state import (
+from automation.durable.capability_keys import (
     callback_id,
     checkpoint_token,
     invocation_id,
     parse_callback_id,
     redact_keys,
 )
+from automation.durable.operations import RequestRejected
 from tests.automation.durable.entries import (
     callback,
     retry,

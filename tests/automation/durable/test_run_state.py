@@ -5,9 +5,10 @@ from dataclasses import asdict
 
 import pytest
 
-from automation.durable import run_state
+from automation.durable import capability_keys, journal_entries, run_state
+from automation.durable.journal_entries import ANSWERED, STOPPED_BY, UNREACHED
 from automation.durable.operations import RequestRejected, decode_payload
-from automation.durable.run_state import ANSWERED, STOPPED_BY, UNREACHED, Execution
+from automation.durable.run_state import Execution
 from tests.automation.durable.entries import (
     Journal,
     callback,
@@ -167,9 +168,9 @@ def test_callback_completes_once_with_own_id():
         journal.run.check_callback(second[: len(second) // 2] + first[len(first) // 2 :])
     for text in ("", "äöü", "c29tZXRoaW5n", "not base64", "YS5iLmMuZA=="):
         with pytest.raises(RequestRejected, match="Invalid callback id"):
-            run_state.parse_callback_id(text)
+            capability_keys.parse_callback_id(text)
     assert (journal["1"].status, journal["1"].payload) == ("SUCCEEDED", "first")
-    assert run_state.parse_callback_id(first) == ("r1", "1")
+    assert capability_keys.parse_callback_id(first) == ("r1", "1")
 
 
 def test_chained_invoke_result_is_idempotent():
@@ -177,7 +178,7 @@ def test_chained_invoke_result_is_idempotent():
     target = {"function_arn": "arn:g:1", "name": "child", "durable": True}
     journal = Journal().call().checkpoint(invoke, targets={"1": target}).end_call()
     for _ in range(2):
-        journal.add(run_state.INVOKED, operation="1", status="SUCCEEDED", payload="25")
+        journal.add(journal_entries.INVOKED, operation="1", status="SUCCEEDED", payload="25")
     assert (journal["1"].payload, journal.run.is_due(1000.0)) == ("25", True)
 
 
@@ -251,7 +252,7 @@ def test_history_lists_events_with_invocation_ids(call):
         "ExecutionStarted StepStarted StepSucceeded WaitStarted InvocationCompleted "
         "WaitSucceeded InvocationCompleted ExecutionSucceeded"
     )
-    assert events[-2]["InvocationCompletedDetails"]["RequestId"] == run_state.invocation_id(call)
+    assert events[-2]["InvocationCompletedDetails"]["RequestId"] == capability_keys.invocation_id(call)
 
 
 def seen(run, entry=None):
@@ -271,7 +272,7 @@ def test_snapshot_is_equivalent_to_entries():
         step("START"), step()
     ).end_call()
     journal.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
-    first, *later = journal.end_call("FAILED", Result="1", Error={}).add(run_state.REPORTED).entries
+    first, *later = journal.end_call("FAILED", Result="1", Error={}).add(journal_entries.REPORTED).entries
     full, restored = Execution("r1", first), []
     for entry in later:
         expected = seen(full, entry)
