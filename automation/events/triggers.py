@@ -6,6 +6,7 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.events import cron
+from automation.events.cesql import Attributes
 from automation.events.configuration import Schedule
 from automation.events.field_readers import (
     ATTRIBUTE,
@@ -15,7 +16,7 @@ from automation.events.field_readers import (
     matching,
     reject_unknown_fields,
 )
-from automation.events.filters import Attributes, Filter, InvalidFilter, all_of, parse_filter
+from automation.events.filters import Filter, InvalidFilter, all_of, parse_filter
 from components.manifests.function import START_EVENT
 
 # Parses `spec.schedules`: the times at which a function is invoked.

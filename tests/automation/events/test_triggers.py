@@ -9,14 +9,8 @@ import pytest
 import yaml
 
 from automation.events import cron
-from automation.events.filters import (
-    EvaluationError,
-    InvalidExpression,
-    InvalidFilter,
-    compile_expression,
-    evaluates_true,
-    parse_filter,
-)
+from automation.events.cesql import EvaluationError, InvalidExpression, compile_expression, evaluates_true
+from automation.events.filters import InvalidFilter, parse_filter
 from automation.events.triggers import is_schedule, matcher, types_of
 from kn_common.textfiles.yaml import loader
 from tests.automation.tables import cases, expect_error

@@ -1,0 +1,433 @@
+"""CloudEvents SQL 1.0: expressions over an event's attributes.
+
+An expression is compiled once into a function of the event. In the specification, every expression returns
+a value even if it has errors. Here, an error is an exception that carries that value. As in the
+specification's grammar, `NOT` binds tighter than comparisons, so `NOT (a = b)` needs its parentheses.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Any, Final, NamedTuple
+
+Value = bool | int | str
+Attributes = Mapping[str, Any]
+Expression = Callable[[Attributes], Value]
+"""Returns the value for an event. Raises EvaluationError."""
+
+MAX_INTEGER: Final = 2**31 - 1
+"""Largest integer."""
+_MAX_DEPTH: Final = 100
+"""Maximum nesting of parentheses and operators."""
+
+
+class InvalidExpression(ValueError):
+    """The text is not a valid expression, or names an unknown function."""
+
+
+class EvaluationError(Exception):
+    """The expression failed for this event: `kind` is the specification's name of the error."""
+
+    def __init__(self, kind: str, value: Value) -> None:
+        super().__init__(kind)
+        self.kind = kind
+        self.value = value
+        """The value that the expression returns despite the error."""
+
+
+class _Token(NamedTuple):
+    kind: str
+    text: str
+    at: int
+
+
+_TOKENS: Final = re.compile(
+    r"""\s+
+    | (?P<integer>[0-9]+)(?![A-Za-z0-9_])
+    | (?P<text>'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")
+    | (?P<name>[A-Za-z0-9_]+)
+    | (?P<sign>!=|<>|>=|<=|[-+*/%=<>(),])""",
+    re.VERBOSE | re.DOTALL,
+)
+_KEYWORDS: Final = frozenset({"AND", "OR", "XOR", "NOT", "LIKE", "IN", "EXISTS"})
+_ZERO_VALUES: Final[Mapping[type, Value]] = {bool: False, int: 0, str: ""}
+"""The zero value of each type."""
+
+
+def compile_expression(text: str) -> Expression:
+    """Compile an expression. Raises InvalidExpression with the position of the error."""
+    parser = _Parser(text)
+    expression = parser.expression(0)
+    if parser.current.kind != "end":
+        raise parser.syntax_error("an operator")
+    return expression
+
+
+def evaluates_true(expression: Expression, event: Attributes) -> bool:
+    """Return whether an event passes: the value is true, without any error."""
+    try:
+        return expression(event) is True
+    except EvaluationError:
+        return False
+
+
+def _tokenize(text: str) -> list[_Token]:
+    tokens, position = [], 0
+    while position < len(text):
+        match = _TOKENS.match(text, position)
+        if match is None:
+            raise InvalidExpression(
+                f"unexpected {text[position : position + 20]!r} at character {position + 1}"
+            )
+        if kind := match.lastgroup:
+            lexeme = match[0]
+            if kind == "name" and lexeme.upper() in _KEYWORDS:
+                kind, lexeme = "sign", lexeme.upper()
+            tokens.append(_Token(kind, lexeme, position))
+        position = match.end()
+    return [*tokens, _Token("end", "", position)]
+
+
+_LOGIC, _COMPARISON, _SUM, _PRODUCT, _TEST, _UNARY = 1, 2, 3, 4, 5, 6
+_PRECEDENCE: Final[Mapping[str, int]] = {
+    **dict.fromkeys(("AND", "OR", "XOR"), _LOGIC),
+    **dict.fromkeys(("=", "!=", "<>", ">=", "<=", "<", ">"), _COMPARISON),
+    **dict.fromkeys("+-", _SUM),
+    **dict.fromkeys("*/%", _PRODUCT),
+    **dict.fromkeys(("LIKE", "IN", "NOT"), _TEST),
+}
+"""Precedence of the binary operators. `NOT` is the prefix of NOT LIKE and NOT IN."""
+
+
+class _Parser:
+    def __init__(self, text: str) -> None:
+        self._tokens = _tokenize(text)
+        self._next = 0
+        self._depth = 0
+
+    @property
+    def current(self) -> _Token:
+        return self._tokens[self._next]
+
+    def syntax_error(self, expected: str) -> InvalidExpression:
+        actual = repr(self.current.text) if self.current.text else "the end of the expression"
+        return InvalidExpression(f"expected {expected} at character {self.current.at + 1}, found {actual}")
+
+    def expression(self, min_precedence: int) -> Expression:
+        self._depth += 1
+        if self._depth > _MAX_DEPTH:
+            raise InvalidExpression("the expression is nested too deeply")
+        left = self._parse_prefix()
+        while (
+            self.current.kind == "sign"
+            and (precedence := _PRECEDENCE.get(self.current.text, 0))
+            and precedence >= min_precedence
+        ):
+            left = self._parse_infix(left, self._consume().text, precedence)
+        self._depth -= 1
+        return left
+
+    def _consume(self, *texts: str) -> _Token:
+        token = self.current
+        if texts and (token.kind != "sign" or token.text not in texts):
+            raise self.syntax_error(" or ".join(texts))
+        self._next += 1
+        return token
+
+    def _at_sign(self, text: str) -> bool:
+        return self.current.kind == "sign" and self.current.text == text
+
+    def _parse_prefix(self) -> Expression:
+        token = self.current
+        if token.kind == "sign" and token.text in ("NOT", "-"):
+            self._consume()
+            operand = self.expression(_UNARY)
+            if token.text == "-":
+                return _apply(lambda value: _check_int32(-value), (int,), 0, operand)
+            return _apply(lambda value: not value, (bool,), False, operand)
+        if self._at_sign("("):
+            self._consume()
+            inner = self.expression(0)
+            self._consume(")")
+            return inner
+        if self._at_sign("EXISTS"):
+            self._consume()
+            name = self._parse_attribute()
+            return lambda event: event.get(name) is not None
+        if token.kind == "name":
+            return self._parse_name()
+        if token.kind not in ("integer", "text"):
+            raise self.syntax_error("a value")
+        self._consume()
+        value: Value = int(token.text) if token.kind == "integer" else _unquote(token.text)
+        if isinstance(value, int) and value > MAX_INTEGER + 1:
+            raise InvalidExpression(f"{token.text} is too large for a 32-bit integer")
+        return lambda _: value
+
+    def _parse_name(self) -> Expression:
+        """Parse true, false, an attribute or a function call."""
+        name = self.current.text
+        if self._tokens[self._next + 1][:2] == ("sign", "("):
+            return self._parse_call()
+        if name.upper() in ("TRUE", "FALSE"):
+            self._consume()
+            return lambda _: name.upper() == "TRUE"
+        attribute = self._parse_attribute()
+
+        def value(event: Attributes) -> Value:
+            raw = event.get(attribute)
+            if raw is None:
+                raise EvaluationError("missingAttribute", False)
+            return raw if isinstance(raw, bool | int) else str(raw)
+
+        return value
+
+    def _parse_attribute(self) -> str:
+        token = self.current
+        if token.kind not in ("name", "integer") or "_" in token.text:
+            raise self.syntax_error("an attribute name")
+        self._consume()
+        return token.text.lower()
+
+    def _parse_call(self) -> Expression:
+        name = self._consume().text.upper()
+        arguments = self._parse_list(may_be_empty=True)
+        for function in _FUNCTIONS.get(name, ()):
+            types = function.types
+            if function.repeats_last and len(arguments) >= len(types) - 1:
+                types = (*types[:-1], *[types[-1]] * (len(arguments) - len(types) + 1))
+            if len(types) == len(arguments):
+                return _apply(function.run, types, function.zero, *arguments, explicit=True)
+        hint = f"; available functions: {', '.join(sorted(_FUNCTIONS))}" if name not in _FUNCTIONS else ""
+        raise InvalidExpression(f"unknown function {name} with {len(arguments)} argument(s){hint}")
+
+    def _parse_list(self, *, may_be_empty: bool) -> list[Expression]:
+        self._consume("(")
+        items = [] if may_be_empty and self._at_sign(")") else [self.expression(0)]
+        while items and self._at_sign(","):
+            self._consume()
+            items.append(self.expression(0))
+        self._consume(")")
+        return items
+
+    def _parse_infix(self, left: Expression, sign: str, precedence: int) -> Expression:
+        if sign == "NOT":
+            test = self._parse_infix(left, self._consume("LIKE", "IN").text, precedence)
+            return _apply(lambda value: not value, (bool,), False, test)
+        if sign == "LIKE":
+            if self.current.kind != "text":
+                raise self.syntax_error("a quoted string")
+            pattern = _like_pattern(_unquote(self._consume().text))
+            return _apply(lambda text: pattern.fullmatch(text) is not None, (str,), False, left)
+        if sign == "IN":
+            return _in(left, self._parse_list(may_be_empty=False))
+        # Logical operators are right-associative, as in the grammar.
+        right = self.expression(precedence if precedence == _LOGIC else precedence + 1)
+        if precedence == _LOGIC:
+            return _logic(sign, left, right)
+        if precedence == _COMPARISON:
+            return _comparison(sign, left, right)
+        return _apply(_ARITHMETIC[sign], (int, int), 0, left, right)
+
+
+def _apply(
+    run: Callable[..., Value],
+    types: tuple[type, ...],
+    zero: Value,
+    *operands: Expression,
+    explicit: bool = False,
+) -> Expression:
+    """Return an expression that casts its operands and calls `run`. `zero` is its value on error.
+
+    `explicit` is for functions, which also cast integers to booleans.
+    """
+
+    def value(event: Attributes) -> Value:
+        try:
+            values = [operand(event) for operand in operands]
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, zero) from None
+        try:
+            arguments = [
+                cast(argument, kind, explicit=explicit) for argument, kind in zip(values, types, strict=True)
+            ]
+        except EvaluationError as failure:
+            if explicit or types != (bool,):
+                raise EvaluationError(failure.kind, zero) from None
+            raise EvaluationError(failure.kind, run(False)) from None
+        return run(*arguments)
+
+    return value
+
+
+def cast(value: Value, kind: type, *, explicit: bool = False) -> Value:
+    """Cast a value to a type, where `object` means any. Raises EvaluationError."""
+    if kind is object or type(value) is kind:
+        return value
+    if kind is str:
+        return str(value).lower() if isinstance(value, bool) else str(value)
+    if kind is int:
+        if isinstance(value, bool):
+            return int(value)
+        if isinstance(value, str) and re.fullmatch(r"[-+]?[0-9]{1,10}", value, re.ASCII):
+            return _check_int32(int(value))
+    elif isinstance(value, str) and value.lower() in ("true", "false"):
+        return value.lower() == "true"
+    elif isinstance(value, int) and explicit:
+        return value != 0
+    raise EvaluationError("cast", _ZERO_VALUES[kind])
+
+
+def _check_int32(number: int) -> int:
+    if not -MAX_INTEGER - 1 <= number <= MAX_INTEGER:
+        raise EvaluationError("math", 0)
+    return number
+
+
+def _logic(sign: str, left: Expression, right: Expression) -> Expression:
+    def value(event: Attributes) -> Value:
+        try:
+            first = cast(left(event), bool)
+            if (sign, first) in (("AND", False), ("OR", True)):
+                return first
+            second = cast(right(event), bool)
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, False) from None
+        return first != second if sign == "XOR" else second
+
+    return value
+
+
+_COMPARISONS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
+    "=": lambda x, y: x == y,
+    "!=": lambda x, y: x != y,
+    "<>": lambda x, y: x != y,
+    "<": lambda x, y: x < y,
+    "<=": lambda x, y: x <= y,
+    ">": lambda x, y: x > y,
+    ">=": lambda x, y: x >= y,
+}
+
+
+def _comparison(sign: str, left: Expression, right: Expression) -> Expression:
+    compare, is_equality = _COMPARISONS[sign], sign in ("=", "!=", "<>")
+
+    def value(event: Attributes) -> Value:
+        try:
+            first, second = left(event), right(event)
+            kind = type(second) if is_equality else int
+            return compare(cast(first, kind), cast(second, kind))
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, False) from None
+
+    return value
+
+
+def _in(left: Expression, candidates: list[Expression]) -> Expression:
+    def value(event: Attributes) -> Value:
+        try:
+            needle = left(event)
+            return any(cast(candidate(event), type(needle)) == needle for candidate in candidates)
+        except EvaluationError as failure:
+            raise EvaluationError(failure.kind, False) from None
+
+    return value
+
+
+def _divide(x: int, y: int) -> int:
+    if y == 0:
+        raise EvaluationError("math", 0)
+    return _check_int32(abs(x) // abs(y) * (1 if (x < 0) == (y < 0) else -1))
+
+
+_ARITHMETIC: Final[Mapping[str, Callable[[Any, Any], Value]]] = {
+    "+": lambda x, y: _check_int32(x + y),
+    "-": lambda x, y: _check_int32(x - y),
+    "*": lambda x, y: _check_int32(x * y),
+    "/": _divide,
+    "%": lambda x, y: x - _divide(x, y) * y,
+}
+
+
+def _like_pattern(text: str) -> re.Pattern[str]:
+    """Compile a LIKE pattern. Atomic groups prevent backtracking between two `%` wildcards."""
+    pieces = re.findall(r"\\[%_]|%+|_|[^%_\\]+|\\", text)
+    segments = [""]
+    for piece in pieces:
+        if piece[0] == "%":
+            segments.append("")
+        else:
+            segments[-1] += (
+                "." if piece == "_" else re.escape(piece[-1] if piece in (r"\%", r"\_") else piece)
+            )
+    first, *others = segments
+    if not others:
+        return re.compile(first, re.DOTALL)
+    *middle, last = others
+    return re.compile(first + "".join(f"(?>.*?{segment})" for segment in middle) + f".*{last}", re.DOTALL)
+
+
+def _unquote(text: str) -> str:
+    return text[1:-1].replace(f"\\{text[0]}", text[0])
+
+
+class _Function(NamedTuple):
+    types: tuple[type, ...]
+    zero: Value
+    run: Callable[..., Value]
+    repeats_last: bool = False
+    """Whether the last argument may be repeated any number of times."""
+
+
+def _absolute(number: int) -> int:
+    if -number > MAX_INTEGER:
+        raise EvaluationError("math", MAX_INTEGER)
+    return abs(number)
+
+
+def _left(text: str, length: int) -> str:
+    if length < 0:
+        raise EvaluationError("functionEvaluation", text)
+    return text[:length]
+
+
+def _right(text: str, length: int) -> str:
+    if length < 0:
+        raise EvaluationError("functionEvaluation", text)
+    return text[-length:] if length else ""
+
+
+def _substring(text: str, begin: int, length: int = MAX_INTEGER) -> str:
+    """Return a substring. The first character is 1 and the last is -1. Position 0 is empty."""
+    if length < 0 or abs(begin) > len(text):
+        raise EvaluationError("functionEvaluation", "")
+    if begin == 0:
+        return ""
+    start = begin - 1 if begin > 0 else len(text) + begin
+    return text[start : start + length]
+
+
+_FUNCTIONS: Final[Mapping[str, tuple[_Function, ...]]] = {
+    "INT": (_Function((int,), 0, lambda value: value),),
+    "BOOL": (_Function((bool,), False, lambda value: value),),
+    "STRING": (_Function((str,), "", lambda value: value),),
+    "IS_INT": (_Function((object,), False, lambda value: _can_cast(value, int)),),
+    "IS_BOOL": (_Function((object,), False, lambda value: _can_cast(value, bool)),),
+    "ABS": (_Function((int,), 0, _absolute),),
+    "LENGTH": (_Function((str,), 0, len),),
+    "CONCAT": (_Function((str,), "", lambda *texts: "".join(texts), repeats_last=True),),
+    "CONCAT_WS": (_Function((str, str), "", lambda between, *texts: between.join(texts), repeats_last=True),),
+    "LOWER": (_Function((str,), "", str.lower),),
+    "UPPER": (_Function((str,), "", str.upper),),
+    "TRIM": (_Function((str,), "", str.strip),),
+    "LEFT": (_Function((str, int), "", _left),),
+    "RIGHT": (_Function((str, int), "", _right),),
+    "SUBSTRING": (_Function((str, int), "", _substring), _Function((str, int, int), "", _substring)),
+}
+
+
+def _can_cast(value: Value, kind: type) -> bool:
+    try:
+        cast(value, kind, explicit=True)
+    except EvaluationError:
+        return False
+    return True
