@@ -114,7 +114,7 @@ def report(name: str, function: dict[str, Any], output: Output, seconds: float, 
 
     `sample` is shell-quoted data for a first invocation.
     """
-    from automation.events.configuration import describe_authentication, describe_handler, is_web
+    from automation.events.configuration_summary import describe_authentication, describe_handler, is_web
     from automation.functions.status import ADDRESS_REASONS
     from automation.functions.texts import describe_rollout_traffic
 

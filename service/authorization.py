@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from starlette.requests import Request
 from starlette.types import Scope
 
-from automation.events.configuration import JobChanges
+from automation.events.job_limits import JobChanges
 from automation.events.model import (
     BuildCancel,
     BuildFailed,

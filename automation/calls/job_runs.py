@@ -10,8 +10,9 @@ from automation import untrusted_json
 from automation.calls.invoker import require_deployment
 from automation.calls.messages import MIN_ERROR_STATUS, direct_request
 from automation.errors import FunctionNotReady, InvalidEvent, Saturated
-from automation.events.configuration import JobChanges, JobLimits, parse_cpu, parse_memory
+from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.model import FunctionId, Invocation, JobStart, Reply, to_json_text
+from automation.events.quantities import parse_cpu, parse_memory
 from automation.events.types import NEWER
 from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.pod_status import (

@@ -15,24 +15,16 @@ from automation.events import field_readers
 from automation.events.configuration import (
     ALL_FIELDS,
     ENV_PREFIX,
-    GPU,
     HANDLER_EVENT,
     HANDLER_EVENTS,
-    MAX_JOB_ATTEMPTS,
-    MAX_JOB_SECONDS,
-    MAX_PAYLOAD_BYTES,
     SCALE_FIELDS,
     Configuration,
     Durable,
     FailureLimit,
-    JobChanges,
-    JobLimits,
     Layers,
     Public,
     RolloutPolicy,
     SecretVariable,
-    parse_cpu,
-    parse_memory,
 )
 from automation.events.field_readers import (
     LABEL,
@@ -45,6 +37,14 @@ from automation.events.field_readers import (
     reject_unknown_fields,
     section,
     without_none,
+)
+from automation.events.job_limits import (
+    GPU,
+    MAX_JOB_ATTEMPTS,
+    MAX_JOB_SECONDS,
+    MAX_PAYLOAD_BYTES,
+    JobChanges,
+    JobLimits,
 )
 from automation.events.model import (
     Commit,
@@ -59,6 +59,7 @@ from automation.events.model import (
     ServiceDelete,
     to_json_text,
 )
+from automation.events.quantities import parse_cpu, parse_memory
 from automation.events.triggers import returned_event_types, schedules, subscriptions
 from automation.source.languages import LANGUAGES
 from components.manifests.function import MAX_TIMEOUT_SECONDS, FunctionArgs

@@ -9,14 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Self
 
-from automation.events.configuration import (
-    ALL_FIELDS,
-    EMPTY_CONFIGURATION,
-    Configuration,
-    JobChanges,
-    JobLimits,
-    Layers,
-)
+from automation.events.configuration import ALL_FIELDS, EMPTY_CONFIGURATION, Configuration, Layers
+from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.scan_policy import Scan
 from components import naming
 from components.manifests.metadata import THIRD_PARTY

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
-from automation.events import configuration
+from automation.events import configuration_diff
 from automation.events.configuration import NEW_FUNCTION_CONFIGURATION, Configuration
 from automation.functions.plan_model import CHANGED, CodeChange, FileChange, Plan, job_demand
 from automation.functions.state import ABORTED_STATUSES, Author, Deployment, FunctionState, Rollout
@@ -19,10 +19,10 @@ _MAX_NAMES: Final = 5
 """Maximum number of files, values or objects that one line names."""
 
 _CHANGE_DESCRIBERS: Final = {
-    "variables": configuration.changed_variables,
-    "settings": configuration.changed_settings,
-    "schedules": configuration.changed_schedules,
-    "events": configuration.changed_events,
+    "variables": configuration_diff.changed_variables,
+    "settings": configuration_diff.changed_settings,
+    "schedules": configuration_diff.changed_schedules,
+    "events": configuration_diff.changed_events,
 }
 """The functions that describe configuration changes, by topic."""
 
@@ -74,7 +74,7 @@ def summarize_plan(
             ]
         lines += [
             SummaryLine(about="jobs", text=text)
-            for text in configuration.changed_jobs(before.jobs, after_build.jobs)
+            for text in configuration_diff.changed_jobs(before.jobs, after_build.jobs)
         ]
     lines += [
         *_permission_lines(plan),

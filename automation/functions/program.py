@@ -7,8 +7,9 @@ never records a state that was not reached.
 from dataclasses import replace
 from typing import Any, Final
 
-from automation.events.configuration import SCALE_FIELDS, Configuration, parse_cpu, parse_memory
+from automation.events.configuration import SCALE_FIELDS, Configuration
 from automation.events.model import Reply
+from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions import public_access, reused_images, serialization
 from automation.functions.serialization import RECORD
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState

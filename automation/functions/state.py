@@ -13,13 +13,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from automation.events.configuration import (
-    AT_ONCE,
-    EMPTY_CONFIGURATION,
-    Configuration,
-    JobLimits,
-    RolloutPolicy,
-)
+from automation.events.configuration import AT_ONCE, EMPTY_CONFIGURATION, Configuration, RolloutPolicy
+from automation.events.job_limits import JobLimits
 from automation.events.model import (
     BuildRequest,
     Commit,

@@ -108,7 +108,11 @@ def _watch_function(service: Service, name: str) -> Iterator[dict[str, Any]]:
 
 
 def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str, Any], output: Output) -> str:
-    from automation.events.configuration import describe_handler, describe_settings, describe_subscription
+    from automation.events.configuration_summary import (
+        describe_handler,
+        describe_settings,
+        describe_subscription,
+    )
 
     newest, ended = next(iter(function["revisions"]), None), function.get("ended")
     author, action = texts.describe_revision_change(function["revisions"], 0) if newest else ("", "")

@@ -17,7 +17,7 @@ from automation.app import Automation
 from automation.calls.statistics import HOURS
 from automation.calls.subscribers import EventRoute
 from automation.errors import PlatformError
-from automation.events.configuration import describe_settings
+from automation.events.configuration_summary import describe_settings
 from automation.events.model import FunctionId
 from automation.functions import texts
 from automation.functions.failure_groups import group_failures

@@ -7,7 +7,8 @@ import pytest
 
 from automation.durable.journal import OpenRun
 from automation.errors import DependencyUnavailable, DeployFailed, ReplicaOutdated, SourceNotFound, StackBusy
-from automation.events.configuration import Configuration, Durable, JobLimits
+from automation.events.configuration import Configuration, Durable
+from automation.events.job_limits import JobLimits
 from automation.events.model import BuildComplete, Notice
 from automation.functions.state import DriftHeal
 from automation.ports import NULL_REGISTRY

@@ -9,7 +9,7 @@ import pytest
 from automation.calls import job_runs
 from automation.calls.job_runs import JobRuns, JobRunWatcher
 from automation.errors import DependencyUnavailable, FunctionNotReady, InvalidEvent, Saturated
-from automation.events.configuration import JobLimits
+from automation.events.job_limits import JobLimits
 from automation.events.parser import parse
 from automation.runs.record import run_id
 from automation.runs.store import Query, RunStore

@@ -8,13 +8,12 @@ from automation.events.configuration import (
     Configuration,
     Durable,
     FailureLimit,
-    JobLimits,
     RolloutPolicy,
     Schedule,
     SecretVariable,
-    parse_cpu,
-    parse_memory,
 )
+from automation.events.job_limits import JobLimits
+from automation.events.quantities import parse_cpu, parse_memory
 from automation.functions.plan_model import Plan
 from automation.functions.plan_summary import summarize_plan
 from tests.automation import factories

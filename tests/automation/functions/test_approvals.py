@@ -2,7 +2,8 @@
 
 from dataclasses import replace
 
-from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
+from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
+from automation.events.job_limits import JobLimits
 from automation.events.model import FunctionId
 from automation.functions import plan_model
 from automation.functions.approval_policy import is_same_person, matching_rules, plan_ids

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from automation.events.configuration import JobLimits
+from automation.events.job_limits import JobLimits
 from automation.events.parser import ACCEPTED_TYPES, parse, parse_custom_event
 from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies

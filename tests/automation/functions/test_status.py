@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from automation.events.configuration import describe_settings
+from automation.events.configuration_summary import describe_settings
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions import texts
 from automation.functions.description import describe

@@ -5,7 +5,8 @@ from dataclasses import replace
 import pytest
 
 from automation.errors import DependencyUnavailable, PlanOutdated
-from automation.events.configuration import Configuration, JobLimits
+from automation.events.configuration import Configuration
+from automation.events.job_limits import JobLimits
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE, DIGEST, OTHER_DIGEST
 from tests.automation.factories import approving, dry, with_meta

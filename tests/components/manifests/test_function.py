@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from automation.events.configuration import MAX_PAYLOAD_BYTES
+from automation.events.job_limits import MAX_PAYLOAD_BYTES
 from components.function import FunctionComponent
 from components.manifests import amqp_program, function, function_connections, job_run, kaniko
 from components.manifests.containers import Compute, plain_values

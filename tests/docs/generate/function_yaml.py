@@ -13,7 +13,8 @@ from typing import Any, Final
 
 import yaml
 
-from automation.events.configuration import Durable, FailureLimit, JobLimits, RolloutPolicy
+from automation.events.configuration import Durable, FailureLimit, RolloutPolicy
+from automation.events.job_limits import JobLimits
 from components.manifests.function import FunctionArgs
 
 ROOT: Final = Path(__file__).parents[3]

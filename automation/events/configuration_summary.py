@@ -1,0 +1,106 @@
+"""Describes a configuration for users. Most functions take the JSON that the REST API returns."""
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from components.manifests.function import OWN_SERVER, WEB
+from components.manifests.kept_calls import HistorySettings
+
+
+def is_web(revision: Mapping[str, Any]) -> bool:
+    """Return whether a revision serves HTTP requests."""
+    return bool(revision["handler"].startswith(WEB) or {"http", "public"} & revision["configuration"].keys())
+
+
+def describe_handler(revision: Mapping[str, Any]) -> str:
+    """Describe how a revision handles requests."""
+    if revision["handler"] == "Dockerfile":
+        return "a custom server built from a Dockerfile"
+    if revision["handler"] == WEB + OWN_SERVER:
+        return (
+            "a server started by its Procfile or `start` script: it serves HTTP requests and "
+            "receives events as POST /"
+        )
+    if revision["handler"].startswith(WEB):
+        return "a web application: it serves HTTP requests and receives events as POST /"
+    if "durable" in revision["configuration"]:
+        return "a durable event handler: it rejects HTTP requests"
+    if is_web(revision):
+        return "a handler for HTTP requests and events"
+    return "a handler: JSON sent to POST / is an event; GET, forms and other paths are HTTP requests"
+
+
+def describe_settings(configuration: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield a label and a value for each explicit setting. Others use the environment's default."""
+    min_scale, max_scale = configuration.get("min_scale"), configuration.get("max_scale")
+    if min_scale is not None or max_scale is not None:
+        yield (
+            "Replicas",
+            f"minimum {min_scale or 0}" + (f", maximum {max_scale}" if max_scale is not None else ""),
+        )
+    if limit := configuration.get("container_concurrency"):
+        yield "Concurrency limit", f"{limit} per replica"
+    sizes = [
+        configuration.get("cpu_limit") or configuration.get("cpu_request"),
+        configuration.get("memory_limit") or configuration.get("memory_request"),
+    ]
+    if any(sizes):
+        resources = [f"{sizes[0]} CPU" if sizes[0] else "", f"{sizes[1]} of memory" if sizes[1] else ""]
+        yield "Resources per replica", ", ".join(filter(None, resources))
+    if timeout := configuration.get("timeout_seconds"):
+        yield "Timeout", f"{timeout} s"
+    if connections := configuration.get("connections"):
+        yield "Connections", ", ".join(connections)
+    if calls := configuration.get("calls"):
+        history = HistorySettings(off=calls["off"], mask=calls["mask"], requests=calls["requests"])
+        yield "Invocation history", describe_history_settings(history)
+    if "public" in configuration:
+        yield "Public", describe_authentication(configuration["public"])
+    for entry in configuration.get("schedules", ()):
+        yield f"Schedule {entry['name']}", f"{entry['schedule']} ({entry['time_zone'] or 'UTC'})"
+    for name, text in configuration.get("env", {}).items():
+        if name != "HANDLER_EVENT":
+            yield name, str(text)
+    for entry in configuration.get("secrets", ()):
+        yield entry["name"], f"from key {entry['key']} of Secret {entry['secret']}"
+    if rollout := configuration.get("rollout"):
+        steps = ", ".join(f"{step}%" for step in (*rollout["steps"], 100))
+        pause = (
+            f"advancing every {rollout['pause_seconds']} s"
+            if rollout["pause_seconds"]
+            else "promoted manually"
+        )
+        shares = f"{steps} of traffic, {pause}" if rollout["steps"] else "all traffic at once"
+        yield "Rollout", shares
+
+
+def describe_history_settings(history: HistorySettings) -> str:
+    """Describe which of a function's invocations are recorded."""
+    if history.off:
+        return "only failed invocations are recorded"
+    requests = ", including outgoing HTTP requests" if history.requests else ""
+    return f"recent invocations are recorded{requests}" + (
+        f", masking {', '.join(history.mask)}" if history.mask else ""
+    )
+
+
+def describe_authentication(public: Mapping[str, str]) -> str:
+    """Describe who may invoke a function from the internet, from the fields of its Public."""
+    methods = {"token_from": "a token from", "signature_from": "a signature made with a key from"}
+    needed = [f"{method} {public[name]}" for name, method in methods.items() if public.get(name)]
+    return f"for callers with {' or '.join(needed)}" if needed else "without authentication"
+
+
+def describe_subscription(entry: Mapping[str, Any]) -> str:
+    """Describe an entry of `on`, such as `order.paid from shop`."""
+    conditions = {
+        name: " or ".join([value] if isinstance(value, str) else value)
+        for name, value in entry.items()
+        if name != "filters"
+    }
+    text = conditions.get("type", "any event")
+    text += f" from {conditions['source']}" if "source" in conditions else ""
+    text += f" with subject {conditions['subject']}" if "subject" in conditions else ""
+    filters = [json.dumps(condition) for condition in entry.get("filters", ())]
+    return text + (f" matching {' and '.join(filters)}" if filters else "")

@@ -1,0 +1,61 @@
+"""The limits of a function's runs as Jobs."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from automation.events.quantities import parse_cpu, parse_memory
+
+GPU: Final = "nvidia.com/gpu"
+MAX_JOB_SECONDS: Final = 7 * 24 * 3600
+MAX_JOB_ATTEMPTS: Final = 10
+MAX_PAYLOAD_BYTES: Final = 64 * 1024
+"""Maximum data size of an event that starts a Job, because the Job object contains it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class JobLimits:
+    """The resource limits and placement of one run."""
+
+    timeout_seconds: int = 3600
+    cpu: str = "1"
+    memory: str = "1Gi"
+    """Kubernetes quantities for both request and limit, so that a long run is isolated from other pods."""
+    devices: tuple[tuple[str, int], ...] = ()
+    """Extended resources of nodes with their number, sorted."""
+    node_selector: tuple[tuple[str, str], ...] = ()
+    """Labels of the nodes that it may run on, sorted."""
+    tries: int = 3
+    """Maximum number of attempts after a lost pod or a retryable error. 1 means no retry."""
+    schedules: tuple[str, ...] = ()
+    """Names of the function's schedules that run it as a Job."""
+
+    @property
+    def _sizes(self) -> dict[str, tuple[float, object]]:
+        """Each limit by name, as a number and as it is written."""
+        counts = {"timeoutSeconds": self.timeout_seconds, "tries": self.tries, **dict(self.devices)}
+        return {
+            "cpu": (parse_cpu(self.cpu), self.cpu),
+            "memory": (parse_memory(self.memory), self.memory),
+            **{name: (number, number) for name, number in counts.items()},
+        }
+
+    def exceeded_by(self, requested: "JobLimits") -> list[str]:
+        """Describe each requested value that exceeds these limits."""
+        limits = self._sizes
+        return [
+            f"{name} {text} is not allowed; allowed: at most {limits[name][1] if name in limits else 0}"
+            for name, (size, text) in requested._sizes.items()
+            if size > (limits[name][0] if name in limits else 0)
+        ]
+
+
+@dataclass(frozen=True, kw_only=True)
+class JobChanges:
+    """Limits that one event sets for its run; None: those of the function."""
+
+    timeout_seconds: int | None = None
+    cpu: str | None = None
+    memory: str | None = None
+    devices: tuple[tuple[str, int], ...] | None = None
+    node_selector: tuple[tuple[str, str], ...] | None = None
+    tries: int | None = None
