@@ -23,7 +23,7 @@ from automation.events.configuration import (
     Configuration,
 )
 from automation.events.field_readers import Fields
-from automation.events.function_spec import http_settings
+from automation.events.function_spec.settings import http_settings
 from automation.logs.lines import parse_message
 from automation.source import go, language_versions, languages, monorepos, nodejs, python
 from automation.source.code import in_memory

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
-from automation.events import field_readers, function_spec, types
+from automation.events import field_readers, function_commands, types
 from automation.events.field_readers import (
     PRINTABLE,
     Fields,
@@ -26,7 +26,8 @@ from automation.events.field_readers import (
     section,
     validation_error,
 )
-from automation.events.function_spec import MAX_REASON_CHARACTERS
+from automation.events.function_commands import MAX_REASON_CHARACTERS
+from automation.events.function_spec import jobs
 from automation.events.model import (
     EMPTY_LIST,
     MAX_POD_EVENTS,
@@ -284,7 +285,7 @@ def _notice(kind: str, *, succeeded: bool | None = None) -> Rule:
 
 
 _NOTICES: Final[Mapping[str, Rule]] = {
-    LEGACY + "job.start": Rule(from_ids, function_spec.job_start, any_data=True),
+    LEGACY + "job.start": Rule(from_ids, jobs.job_start, any_data=True),
     LEGACY + "parser.start": _notice("parser.start"),
     LEGACY + "parser.complete": _notice("parser.complete"),
     NEWER + "response.success": _notice("parser.complete", succeeded=True),
@@ -486,16 +487,16 @@ _RULES: Final[Mapping[str, Rule]] = {
     LEGACY + "build.start": Rule(from_ids, versioned_build_start),
     LEGACY + "build.complete": Rule(from_ids, successful_build),
     LEGACY + "build.failed": Rule(from_ids, build_failed),
-    LEGACY + "service.delete": Rule(from_ids, function_spec.service_delete),
-    NEWER + "command.function.deploy": Rule(function_spec.identify, function_spec.deploy),
-    NEWER + "command.service.create": Rule(function_spec.identify, function_spec.deploy),
-    NEWER + "command.service.update": Rule(function_spec.identify, function_spec.update),
-    NEWER + "command.function.promote": Rule(from_name, function_spec.promote),
+    LEGACY + "service.delete": Rule(from_ids, function_commands.service_delete),
+    NEWER + "command.function.deploy": Rule(function_commands.identify, function_commands.deploy),
+    NEWER + "command.service.create": Rule(function_commands.identify, function_commands.deploy),
+    NEWER + "command.service.update": Rule(function_commands.identify, function_commands.update),
+    NEWER + "command.function.promote": Rule(from_name, function_commands.promote),
     NEWER + "command.build.start": Rule(from_name, build_start),
     NEWER + "command.build.retry": Rule(from_name, build_retry),
     NEWER + "command.build.cancel": Rule(from_name, build_cancel),
-    NEWER + "command.function.rollback": Rule(from_name, function_spec.rollback),
-    NEWER + "command.service.delete": Rule(from_name, function_spec.service_delete),
+    NEWER + "command.function.rollback": Rule(from_name, function_commands.rollback),
+    NEWER + "command.service.delete": Rule(from_name, function_commands.service_delete),
     NEWER + "lifecycle.build.completed": Rule(from_name, build_complete),
     NEWER + "lifecycle.build.failed": Rule(from_name, build_failed),
     NEWER + "lifecycle.build.timeout": Rule(from_name, build_failed),

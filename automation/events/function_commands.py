@@ -1,0 +1,167 @@
+"""Parses the commands that deploy, update, promote, roll back and delete functions. Pure.
+
+`deploy` takes a complete spec, and omitted fields get the environment's defaults. `update` replaces each
+section of `spec` that it contains. `function_spec` parses the sections.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from automation.events import field_readers
+from automation.events.configuration import (
+    ALL_FIELDS,
+    SCALE_FIELDS,
+)
+from automation.events.field_readers import (
+    Fields,
+    ParseContext,
+    as_integer,
+    matching,
+    section,
+)
+from automation.events.function_spec.jobs import job_limits
+from automation.events.function_spec.layers import parse_layers
+from automation.events.function_spec.rollout import traffic_steps
+from automation.events.function_spec.settings import parse_configuration
+from automation.events.function_spec.source import HANDLER_NAME, SOURCE_TYPES, parse_runtime, parse_source
+from automation.events.model import (
+    Commit,
+    EventMeta,
+    FunctionDeploy,
+    FunctionId,
+    FunctionPromote,
+    FunctionRestart,
+    FunctionRollback,
+    ServiceDelete,
+)
+
+_SECTIONS: Final = (
+    *("source", "runtime", "scaling", "resources", "timeout_seconds", "env", "schedules", "on", "answers"),
+    *("connections", "eventing", "build", "calls", "try", "rollout", "canary", "jobs", "durable", "http"),
+)
+_FIELDS_BY_SECTION: Final[Mapping[str, tuple[str, ...]]] = {
+    **{name: (name,) for name in _SECTIONS if name in ALL_FIELDS},
+    "scaling": SCALE_FIELDS,
+    "resources": ("cpu_request", "memory_request", "cpu_limit", "memory_limit"),
+    "env": ("env", "secrets"),
+    "http": ("http", "public"),
+    "rollout": ("rollout", "failures"),
+}
+"""Fields of the configuration that each section of `spec` sets."""
+
+_TRIAL: Final = matching(r"[0-9a-f]{8}", "a replay test ID of 8 hexadecimal digits")
+_COMMIT: Final = matching(r"[0-9a-f]{7,64}", "7 to 64 hexadecimal digits")
+_COMMIT_CHARACTERS: Final = 256
+MAX_REASON_CHARACTERS: Final = 2048
+_ID_FIELDS: Final = ("name", "namespace", "third_party_id", "organization_id", "parser_id")
+
+
+def identify(meta: EventMeta, fields: Fields) -> FunctionId:
+    """Read the function from `metadata`, or from the top level as in other commands."""
+    metadata = section(fields, "metadata")
+    id_fields = metadata if metadata.has(*_ID_FIELDS) else fields
+    return field_readers.from_name(meta, id_fields)
+
+
+def deploy(context: ParseContext) -> FunctionDeploy | FunctionRestart:
+    """Parse a restart, or a complete specification, whose omitted fields get the environment's defaults."""
+    fields = context.fields
+    if not fields.flag("restart"):
+        return _deploy(context, is_complete=True)
+    if fields.value("spec") not in (None, {}):
+        fields.add_problem("spec", "a restart cannot change settings; omit either spec or restart")
+    reason = fields.free_text("reason", limit=MAX_REASON_CHARACTERS)
+    return FunctionRestart(meta=context.meta, function=context.required_function, reason=reason)
+
+
+def update(context: ParseContext) -> FunctionDeploy:
+    """Parse the sections to change; the others stay as they are."""
+    return _deploy(context, is_complete=False)
+
+
+def promote(context: ParseContext) -> FunctionPromote:
+    """Parse the percentage of traffic for the newest revision."""
+    return FunctionPromote(
+        meta=context.meta,
+        function=context.required_function,
+        percent=context.fields.integer("percent", minimum=1, maximum=100) or 100,
+        trial=context.fields.text("trial", syntax=_TRIAL) or "",
+        reason=context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
+    )
+
+
+def rollback(context: ParseContext) -> FunctionRollback:
+    """Parse a request to roll back to an earlier revision; `revision` may be a number or a text."""
+    revision = context.fields.value("revision")
+    number = as_integer(revision)
+    fields = Fields({"revision": revision if number is None else str(number)}, context.fields.problems)
+    return FunctionRollback(
+        meta=context.meta,
+        function=context.required_function,
+        revision=fields.text("revision", syntax=field_readers.PRINTABLE),
+        reason=context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
+    )
+
+
+def service_delete(context: ParseContext) -> ServiceDelete:
+    """Parse a request to delete a function."""
+    reason = context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS)
+    return ServiceDelete(meta=context.meta, function=context.required_function, reason=reason)
+
+
+def _deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy:
+    fields = context.fields
+    if not fields.has("spec"):
+        fields.add_problem(
+            "spec", "missing; send an object with source, runtime and any non-default settings"
+        )
+    spec = section(fields, "spec", *_SECTIONS)
+    source, runtime = section(spec, "source"), section(spec, "runtime")
+    if is_complete and not spec.has("source"):
+        spec.add_problem(
+            "spec.source",
+            f"missing; send an object with a type ({', '.join(SOURCE_TYPES)}) and the block for that type",
+        )
+    set_fields = frozenset(
+        field for name, field_names in _FIELDS_BY_SECTION.items() if spec.has(name) for field in field_names
+    )
+    language, version = parse_runtime(runtime, required=source.value("type") == "inline")
+    build = section(spec, "build", "force_rebuild", "force")
+    source_fields = parse_source(source, spec.has("source"), language)
+    layers = parse_layers(fields) if fields.has("layers") else None
+    configured = (
+        layers.file.with_settings_from(layers.flags, layers.by_flags) if layers else parse_configuration(spec)
+    )
+    if configured.on:  # it may come from `spec.eventing`
+        set_fields |= {"on"}
+    return FunctionDeploy(
+        meta=context.meta,
+        function=context.required_function,
+        **source_fields,
+        has_source=spec.has("source"),
+        language=language,
+        runtime=version,
+        # Without a handler in a complete specification, the build finds it in the code.
+        handler=runtime.text("handler", syntax=HANDLER_NAME)
+        or ("" if is_complete and not source_fields.get("image") else None),
+        configuration=configured,
+        said=ALL_FIELDS if is_complete else set_fields,
+        layers=layers,
+        canary=traffic_steps(spec, "canary"),
+        tries=spec.flag("try"),
+        jobs=job_limits(spec),
+        keeps_jobs=not is_complete and not spec.has("jobs"),
+        force=build.flag("force_rebuild", "force"),
+        reason=fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
+        commit=_commit(section(fields, "commit")) if fields.has("commit") else None,
+    )
+
+
+def _commit(fields: Fields) -> Commit:
+    return Commit(
+        id=fields.required("id", syntax=_COMMIT),
+        author=" ".join(fields.free_text("author", limit=_COMMIT_CHARACTERS).split()),
+        subject=" ".join(fields.free_text("subject", limit=_COMMIT_CHARACTERS).split()),
+        files=fields.integer("files", minimum=0, maximum=1_000_000) or 0,
+        edited=fields.flag("edited"),
+    )

@@ -1,0 +1,103 @@
+"""Parses `spec.env`: environment variables with literal values or from Secrets."""
+
+from typing import Final
+
+from automation.events import field_readers
+from automation.events.configuration import (
+    HANDLER_EVENT,
+    HANDLER_EVENTS,
+    SecretVariable,
+)
+from automation.events.field_readers import (
+    Fields,
+    Syntax,
+    format_value,
+    matching,
+    reject_unknown_fields,
+    section,
+)
+from components.manifests.function_variables import RESERVED, reserved_name_message
+
+SECRET_PREFIX: Final = "function-"  # noqa: S105 - of a name
+"""Prefix of Secrets for functions. It keeps events from using the platform's own Secrets."""
+
+MAX_VARIABLES: Final = 100
+
+MAX_ENV_BYTES: Final = 64 * 1024
+"""The state stores variables with every revision that it keeps. Linux starts no process that has a variable
+of over 128 KiB."""
+
+VARIABLE_NAME: Final = matching(
+    r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not start with a digit"
+)
+
+_SECRET: Final = Syntax(
+    f"the name of a function Secret, which starts with {SECRET_PREFIX}",
+    lambda text: text.startswith(SECRET_PREFIX) and field_readers.OBJECT_NAME.accepts(text),
+)
+
+_SECRET_KEY: Final = matching(r"[A-Za-z0-9._-]{1,253}", "1 to 253 letters, digits, '.', '-' and '_'")
+
+
+def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVariable, ...]]:
+    """Return plain variables, and those from Secrets; `env` is an object, or a list as in a container."""
+    value = spec.value("env")
+    entries = (
+        [{"name": name, "value": text} for name, text in value.items()] if isinstance(value, dict) else value
+    )
+    if entries is not None and not isinstance(entries, list):
+        spec.reject("spec.env", value, "a list of objects with name and value")
+    plain: dict[str, str] = {}
+    secrets: dict[str, SecretVariable] = {}
+    for number, entry in enumerate(entries if isinstance(entries, list) else ()):
+        fields = Fields(entry if isinstance(entry, dict) else {}, spec.problems, f"spec.env[{number}]")
+        reject_unknown_fields(fields, "spec.env", "name", "value", "value_from")
+        name = fields.required("name", syntax=VARIABLE_NAME)
+        if name in RESERVED:
+            fields.add_problem("spec.env", reserved_name_message(name))
+        if name in plain or name in secrets:
+            fields.add_problem("spec.env", f"duplicate variable {name}; send it only once")
+        if fields.has("value_from"):
+            secrets[name] = _secret(fields, name)
+        else:
+            plain[name] = _variable_value(fields, name)
+    count, size = len(plain) + len(secrets), sum(len(text.encode()) for text in plain.values())
+    if count > MAX_VARIABLES:
+        spec.add_problem("spec.env", f"{count} variables exceed the limit of {MAX_VARIABLES}")
+    if size > MAX_ENV_BYTES:
+        problem = f"the values total {size} bytes in UTF-8, which exceeds the limit of {MAX_ENV_BYTES}"
+        spec.add_problem("spec.env", f"{problem}; move larger data to a file that is deployed with the code")
+    return tuple(sorted(plain.items())), tuple(secrets[name] for name in sorted(secrets))
+
+
+def _variable_value(fields: Fields, name: str) -> str:
+    value = fields.value("value")
+    if name == HANDLER_EVENT and value not in HANDLER_EVENTS:
+        fields.reject(f"spec.env.{name}", value, ", ".join(HANDLER_EVENTS))
+        return ""
+    if value is None:
+        return ""
+    if not isinstance(value, str) or "\x00" in value:
+        quoted = (
+            f'; quote the value: "{format_value(value)}"' if isinstance(value, bool | int | float) else ""
+        )
+        fields.reject(f"spec.env.{name}", value, f"a string without NUL characters{quoted}")
+        return ""
+    return value.encode("utf-8", "replace").decode()
+
+
+def _secret(fields: Fields, name: str) -> SecretVariable:
+    """Read `valueFrom.secretKeyRef`, the only supported kind of reference."""
+    reference = section(fields, "value_from")
+    reject_unknown_fields(reference, f"spec.env.{name}.valueFrom", "secret_key_ref")
+    key = section(reference, "secret_key_ref")
+    reject_unknown_fields(key, f"spec.env.{name}.valueFrom.secretKeyRef", "name", "key")
+    if fields.has("value"):
+        fields.add_problem(
+            f"spec.env.{name}", "value and valueFrom are mutually exclusive; send only one of them"
+        )
+    return SecretVariable(
+        name=name,
+        secret=key.required("name", syntax=_SECRET),
+        key=key.required("key", syntax=_SECRET_KEY),
+    )

@@ -1,0 +1,119 @@
+"""Parses `spec.source` and `spec.runtime`."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from automation.events import field_readers
+from automation.events.field_readers import (
+    Fields,
+    format_value,
+    matching,
+    reject_unknown_fields,
+    section,
+)
+from automation.source.languages import LANGUAGES
+
+SOURCE_TYPES: Final = ("s3", "minio", "inline", "image")
+_UNSUPPORTED_SOURCES: Final = {
+    "git": "send the code inline, or have CI upload it to the source bucket and use type s3",
+    "gcs": "upload the code to the source bucket and use type s3",
+}
+
+HANDLER_NAME: Final = matching(
+    r"(?=.{1,128}\Z)"
+    r"((?:[A-Za-z0-9_][A-Za-z0-9_.-]*/)*(?:[A-Za-z0-9_][A-Za-z0-9_-]*\.)+)?[A-Za-z_][A-Za-z0-9_-]*",
+    "a function name or `module.function`, where the module is a dotted name or a path",
+)
+_TAG: Final = matching(
+    r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}",
+    "1 to 128 letters, digits, '_', '.' and '-', not starting with '.' or '-'",
+)
+
+
+def parse_runtime(runtime: Fields, *, required: bool) -> tuple[str | None, str | None]:
+    """Return language and runtime; the runtime is None without a version: the environment's default.
+
+    Versions are those of `languages`, as `3.11` or `python3.11`.
+    """
+    reject_unknown_fields(runtime, "spec.runtime", "language", "version", "handler")
+    language = runtime.choice("language", allowed=tuple(LANGUAGES))
+    version = runtime.value("version")
+    if (required or version is not None) and not runtime.has("language"):
+        runtime.add_problem("spec.runtime.language", f"missing; send one of {', '.join(LANGUAGES)}")
+    if language is None or version is None:
+        return language, None
+    language_info = LANGUAGES[language]
+    name = f"{language}{str(version).removeprefix(language)}"
+    if isinstance(version, bool | dict | list) or name not in language_info.runtimes:
+        allowed = ", ".join((*language_info.outdated, *language_info.versions))
+        quoted = (
+            "; quote the version, because a number loses its trailing zero"
+            if isinstance(version, float)
+            else ""
+        )
+        runtime.reject("spec.runtime.version", version, f"{allowed}{quoted}")
+    return language, name
+
+
+def parse_source(source: Fields, present: bool, language: str | None) -> dict[str, Any]:
+    """Return the fields of FunctionDeploy that describe the source."""
+    kind = source.value("type")
+    if not present:
+        return {}
+    if isinstance(kind, str) and kind in _UNSUPPORTED_SOURCES:
+        source.add_problem("spec.source.type", f"{kind} is not supported; {_UNSUPPORTED_SOURCES[kind]}")
+        return {}
+    if not isinstance(kind, str) or kind not in SOURCE_TYPES:
+        source.reject("spec.source.type", kind, ", ".join(SOURCE_TYPES))
+        return {}
+    reject_unknown_fields(source, "spec.source", "type", kind)
+    if not source.has(kind):
+        source.add_problem(f"spec.source.{kind}", f"missing; required for type {kind}")
+    block = section(source, kind)
+    if kind == "image":
+        return {"image": _image(block)}
+    if kind == "inline":
+        return {"code": _inline(block, language)}
+    reject_unknown_fields(block, f"spec.source.{kind}", "bucket", "key", "prefix", "region", "endpoint")
+    return {
+        "source_bucket": block.text("bucket", syntax=field_readers.BUCKET),
+        "source_prefix": block.required("key", "prefix", syntax=field_readers.OBJECT_KEY),
+        "source_endpoint": block.text("endpoint", syntax=field_readers.PRINTABLE) or "",
+    }
+
+
+def _image(block: Fields) -> str:
+    reject_unknown_fields(block, "spec.source.image", "repository", "tag", "digest", "pull_policy")
+    repository = block.required("repository", syntax=field_readers.IMAGE)
+    tag = block.text("tag", syntax=_TAG)
+    digest = block.text("digest", syntax=field_readers.DIGEST)
+    reference = repository + (f":{tag}" if tag and not digest else "") + (f"@{digest}" if digest else "")
+    if repository and not field_readers.IMAGE.accepts(reference):
+        block.reject("spec.source.image", reference, field_readers.IMAGE.allowed)
+    return reference
+
+
+def _inline(block: Fields, language: str | None) -> Mapping[str, bytes]:
+    """Return the files: the code as the language's entry file, the dependencies as its manifest."""
+    reject_unknown_fields(block, "spec.source.inline", "code", "dependencies")
+    language_info = LANGUAGES.get(language or "")
+    code, dependencies = block.value("code"), block.value("dependencies")
+    if not isinstance(code, str) or not code:
+        block.reject("spec.source.inline.code", code, "the handler's source code")
+        return {}
+    if isinstance(dependencies, list) and all(isinstance(line, str) for line in dependencies):
+        dependencies = "".join(f"{line}\n" for line in dependencies)
+    if dependencies is not None and not isinstance(dependencies, str):
+        allowed = (
+            "the contents of requirements.txt, package.json or go.mod, or a list of requirements.txt lines"
+        )
+        block.add_problem(
+            "spec.source.inline.dependencies", f"{format_value(dependencies)} is not allowed; {allowed}"
+        )
+        return {}
+    if language_info is None:
+        return {}
+    files = {language_info.entries[0]: code.encode("utf-8", "replace")}
+    return (
+        {**files, language_info.manifest: dependencies.encode("utf-8", "replace")} if dependencies else files
+    )
