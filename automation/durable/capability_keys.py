@@ -11,9 +11,7 @@ import re
 import uuid
 from typing import Final
 
-from automation.durable.operations import (
-    RequestRejected,
-)
+from automation.durable.operations import RequestRejected
 
 _PLACEHOLDER_PREFIX: Final = "hidden-"
 _DIGITS: Final = "[MNOYZ][2DGTWjmz][ABEFIJMNQRUVYZcdghkl][0-5h-mw-z]"

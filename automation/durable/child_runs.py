@@ -5,13 +5,8 @@ from collections.abc import Sequence
 from typing import Any
 
 from automation.durable.environment import RunEnvironment
-from automation.durable.operations import (
-    CHAINED_INVOKE,
-    RequestRejected,
-)
-from automation.durable.run_state import (
-    Execution,
-)
+from automation.durable.operations import CHAINED_INVOKE, RequestRejected
+from automation.durable.run_state import Execution
 
 
 def resolve_targets(

@@ -3,12 +3,8 @@
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol
 
-from automation.durable.operations import (
-    Json,
-)
-from automation.durable.run_state import (
-    Execution,
-)
+from automation.durable.operations import Json
+from automation.durable.run_state import Execution
 
 
 class InvocationOutcome(NamedTuple):

@@ -4,13 +4,8 @@ import json
 from collections.abc import Sequence
 from typing import Any, Final
 
-from automation.durable.operations import (
-    MILLISECONDS,
-    Operation,
-)
-from automation.durable.run_state import (
-    Execution,
-)
+from automation.durable.operations import MILLISECONDS, Operation
+from automation.durable.run_state import Execution
 
 PAGE_BYTES: Final = 5 * 1024 * 1024
 """Maximum size of the operations in one message. The handler requests the rest."""

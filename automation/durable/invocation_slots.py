@@ -2,10 +2,7 @@
 
 from typing import Final
 
-from automation.durable.run_state import (
-    CurrentInvocation,
-    Execution,
-)
+from automation.durable.run_state import CurrentInvocation, Execution
 from automation.threads import FairSemaphore
 from kn_common.state_storage.system import REAL, System
 

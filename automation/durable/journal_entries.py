@@ -3,9 +3,7 @@
 import json
 from typing import Any, Final, NamedTuple
 
-from automation.durable.operations import (
-    Json,
-)
+from automation.durable.operations import Json
 
 BEGUN: Final = "begun"
 CALLED: Final = "called"

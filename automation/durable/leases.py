@@ -1,9 +1,7 @@
 """Decides when an invocation's lease must be renewed, and when another replica may take over its run."""
 
 from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS, ReplicaLiveness
-from automation.durable.run_state import (
-    Execution,
-)
+from automation.durable.run_state import Execution
 
 
 def is_lost(execution: Execution, replicas: ReplicaLiveness, now: float) -> bool:

@@ -7,11 +7,7 @@ from typing import Any, Final
 from automation.durable.invocation_slots import InvocationSlots
 from automation.durable.journal import Journal, Timer
 from automation.durable.journal_entries import Entry
-from automation.durable.operations import (
-    Json,
-    Operation,
-    RequestRejected,
-)
+from automation.durable.operations import Json, Operation, RequestRejected
 from automation.durable.run_state import CurrentInvocation, Execution
 from automation.errors import PlatformError
 from kn_common.state_storage.system import REAL, Lock, System

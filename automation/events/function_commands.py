@@ -8,17 +8,8 @@ from collections.abc import Mapping
 from typing import Final
 
 from automation.events import field_readers
-from automation.events.configuration import (
-    ALL_FIELDS,
-    SCALE_FIELDS,
-)
-from automation.events.field_readers import (
-    Fields,
-    ParseContext,
-    as_integer,
-    matching,
-    section,
-)
+from automation.events.configuration import ALL_FIELDS, SCALE_FIELDS
+from automation.events.field_readers import Fields, ParseContext, as_integer, matching, section
 from automation.events.function_spec.jobs import job_limits
 from automation.events.function_spec.layers import parse_layers
 from automation.events.function_spec.rollout import traffic_steps

@@ -26,15 +26,7 @@ from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
 from tests.service.clients import Clock, error_text
 from tests.service.durable_helpers import REFUNDS, begin, start_waiting_run
-from tests.service.messages import (
-    NEWER,
-    PLAN,
-    batch,
-    binary,
-    event,
-    structured,
-    with_headers,
-)
+from tests.service.messages import NEWER, PLAN, batch, binary, event, structured, with_headers
 from tests.service.rest_harness import GATES, OTHER, TOKEN, bearer, client_of
 
 AWS = "/2025-12-01"

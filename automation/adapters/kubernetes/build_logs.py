@@ -14,9 +14,7 @@ from automation.adapters.kubernetes.client import (
     translate_errors,
 )
 from automation.errors import DependencyUnavailable
-from automation.functions.pod_status import (
-    scheduling_wait_message,
-)
+from automation.functions.pod_status import scheduling_wait_message
 from automation.ports import ByteStream, LiveLog
 from components.manifests import kaniko, scan
 

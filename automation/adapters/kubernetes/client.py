@@ -7,20 +7,11 @@ from typing import Any, Final
 from urllib3.exceptions import HTTPError
 
 from automation.errors import DependencyUnavailable
-from automation.functions.pod_status import (
-    rejection_event_selector,
-    rejection_message,
-)
+from automation.functions.pod_status import rejection_event_selector, rejection_message
 from automation.ports import Json
 from automation.settings import AutomationSettings
 from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
-from kn_common.kubernetes_client.rest import (
-    ApiError,
-    Client,
-    Conflict,
-    NotFound,
-    Unreachable,
-)
+from kn_common.kubernetes_client.rest import ApiError, Client, Conflict, NotFound, Unreachable
 
 TASK_CONFIG_MAP_NAME: Final = "knative-lambda-{task}"
 """ConfigMap with a task's state, shared by all replicas. Writes are conditional on its version."""

@@ -14,10 +14,7 @@ from automation.adapters.kubernetes.client import (
 from automation.events.model import HAS_FUNCTION_LABELS
 from automation.ports import Json
 from components.manifests import job_run, trial
-from kn_common.kubernetes_client.rest import (
-    AlreadyExists,
-    NotFound,
-)
+from kn_common.kubernetes_client.rest import AlreadyExists, NotFound
 from monitor.caller import RESPONSE_LOG_MESSAGE
 from monitor.trial.caller import REPORT_LOG_MESSAGE
 

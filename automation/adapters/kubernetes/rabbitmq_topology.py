@@ -5,14 +5,10 @@ import datetime
 from typing import Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
-from automation.functions.pod_status import (
-    condition,
-)
+from automation.functions.pod_status import condition
 from components.manifests.metadata import platform_labels
 from components.manifests.rabbitmq_topology import KINDS
-from kn_common.kubernetes_client.rest import (
-    NotFound,
-)
+from kn_common.kubernetes_client.rest import NotFound
 from kn_common.kubernetes_client.selectors import selector_text
 
 _RETRIED_AT_ANNOTATION: Final = "build.notifi.network/tried-again-at"

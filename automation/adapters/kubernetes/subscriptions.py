@@ -8,9 +8,7 @@ from automation.adapters.kubernetes.client import NamespaceClient, translate_err
 from automation.calls.subscribers import Subscription
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
 from components.manifests.function import ANSWERS, ON
-from kn_common.kubernetes_client.rest import (
-    Gone,
-)
+from kn_common.kubernetes_client.rest import Gone
 
 _SUBSCRIBER_SELECTOR: Final = f"{ON},{HAS_FUNCTION_LABELS}"
 

@@ -3,11 +3,7 @@
 from typing import Final
 
 from automation.events import field_readers
-from automation.events.configuration import (
-    HANDLER_EVENT,
-    HANDLER_EVENTS,
-    SecretVariable,
-)
+from automation.events.configuration import HANDLER_EVENT, HANDLER_EVENTS, SecretVariable
 from automation.events.field_readers import (
     Fields,
     Syntax,

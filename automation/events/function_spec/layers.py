@@ -2,14 +2,8 @@
 
 from typing import Final
 
-from automation.events.configuration import (
-    ENV_PREFIX,
-    Layers,
-)
-from automation.events.field_readers import (
-    Fields,
-    section,
-)
+from automation.events.configuration import ENV_PREFIX, Layers
+from automation.events.field_readers import Fields, section
 from automation.events.function_spec.settings import parse_configuration
 
 _UNSETTABLE: Final = {

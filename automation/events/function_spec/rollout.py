@@ -2,10 +2,7 @@
 
 from itertools import pairwise
 
-from automation.events.configuration import (
-    FailureLimit,
-    RolloutPolicy,
-)
+from automation.events.configuration import FailureLimit, RolloutPolicy
 from automation.events.field_readers import (
     Fields,
     as_integer,

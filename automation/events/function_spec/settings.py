@@ -7,17 +7,8 @@ their own modules.
 import re
 from typing import Any, Final
 
-from automation.events.configuration import (
-    Configuration,
-    Durable,
-    Public,
-)
-from automation.events.field_readers import (
-    Fields,
-    reject_unknown_fields,
-    section,
-    without_none,
-)
+from automation.events.configuration import Configuration, Durable, Public
+from automation.events.field_readers import Fields, reject_unknown_fields, section, without_none
 from automation.events.function_spec.env import VARIABLE_NAME, variables
 from automation.events.function_spec.resources import requests_and_limits
 from automation.events.function_spec.rollout import failure_limit, rollout_policy

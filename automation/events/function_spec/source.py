@@ -4,13 +4,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from automation.events import field_readers
-from automation.events.field_readers import (
-    Fields,
-    format_value,
-    matching,
-    reject_unknown_fields,
-    section,
-)
+from automation.events.field_readers import Fields, format_value, matching, reject_unknown_fields, section
 from automation.source.languages import LANGUAGES
 
 SOURCE_TYPES: Final = ("s3", "minio", "inline", "image")
