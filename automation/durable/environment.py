@@ -34,11 +34,11 @@ class RunEnvironment(Protocol):
     def on_started(self, execution: Execution) -> None:
         """Add a new run to the lists. Raises DependencyUnavailable."""
 
-    def rests(self, execution: Execution) -> None:
+    def on_suspended(self, execution: Execution) -> None:
         """Record whether a suspended run waits for a callback. Raises DependencyUnavailable."""
 
-    def ended(self, execution: Execution) -> None:
+    def on_ended(self, execution: Execution) -> None:
         """Report the end of a run. Raises DependencyUnavailable."""
 
-    def forgotten(self, execution: Execution) -> None:
+    def on_expired(self, execution: Execution) -> None:
         """Remove a run from the lists after its retention period. Raises DependencyUnavailable."""

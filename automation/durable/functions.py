@@ -261,7 +261,7 @@ class DurableFunctions:
         self._store.add([_entry(execution, STARTED, execution.started_at)])
         self.outcomes[OUTCOMES[0]] += 1
 
-    def rests(self, execution: Execution) -> None:
+    def on_suspended(self, execution: Execution) -> None:
         """Record whether a run waits for a callback. A run without callbacks costs no request."""
         if callbacks := [
             operation for operation in execution.operations.values() if operation.type == CALLBACK
@@ -271,7 +271,7 @@ class DurableFunctions:
                 FunctionId(*execution.origin["function"]), execution.id, asks=asks
             )
 
-    def ended(self, execution: Execution) -> None:
+    def on_ended(self, execution: Execution) -> None:
         """See RunEnvironment. The result is recorded and published like that of any invocation."""
         kind = {SUCCEEDED: ENDED_WELL, "STOPPED": CANCELLED}.get(execution.status, FAILURE_RESPONSE)
         error = execution.error or {}
@@ -284,7 +284,7 @@ class DurableFunctions:
             by="",
         )
         self._store.add([entry])
-        self.rests(execution)
+        self.on_suspended(execution)
         if "parent" not in execution.origin:
             self._publish_result(execution, self.result_event(execution))
         for revision in execution.revisions:
@@ -305,7 +305,7 @@ class DurableFunctions:
         """Stop the runs of a function that was deleted."""
         self.executions.stop_all((one.run for one in self.open_runs.list_for(function)), FUNCTION_DELETED)
 
-    def forgotten(self, execution: Execution) -> None:
+    def on_expired(self, execution: Execution) -> None:
         for key in list(self._objects.keys(f"{ROOTS[1]}{entries_prefix(execution.id)}")):
             if body := self._objects.get(key):
                 for index_key in Entry.loads(body).index_keys:

@@ -58,14 +58,14 @@ class Platform:
     def child_run_origin(self, execution, name, operation):
         return describe_run(f"{execution.id}c{operation}", None)
 
-    def ended(self, execution):
+    def on_ended(self, execution):
         self._world.inject_fault(self._process, "before", "report", execution.id)
         self._world.invariants.reported_ends.add(execution.id)
 
     def on_started(self, execution):
         """Lists of runs are not simulated."""
 
-    rests = forgotten = on_started
+    on_suspended = on_expired = on_started
 
 
 class Handler:

@@ -72,13 +72,13 @@ class Platform:
             return None
         return {**begin_data(name, name=f"{execution.id}{operation}"[:40]), "durable": name not in self.plain}
 
-    def ended(self, execution):
+    def on_ended(self, execution):
         self.ended_runs.append(execution.id)
 
     def on_started(self, execution):
         """There are no lists of runs here."""
 
-    rests = forgotten = on_started
+    on_suspended = on_expired = on_started
 
 
 def waiting_callbacks(run):

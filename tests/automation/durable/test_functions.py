@@ -62,7 +62,7 @@ def test_result_is_emitted_and_listed_until_expiry(result, body, shop):
         False,
     )
     assert (listed.id, listed.state, shop.functions.open_runs.list_for(SHIP)) == (run.id, "succeeded", [])
-    shop.functions.forgotten(run)
+    shop.functions.on_expired(run)
     assert shop.store.page(Query()).runs == ()
     assert [*shop.objects.keys("durable/latest"), *shop.objects.keys("durable/functions")] == []
     assert shop.store.find(run.id) is None
