@@ -117,11 +117,11 @@ def test_run_jobs_are_idempotent_and_listed_until_settled(cluster):
     created = [
         jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"
     ]
-    jobs.create("a")
-    jobs.settle("b")
-    for act in (jobs.begin, jobs.settle, jobs.delete):
+    jobs.resume("a")
+    jobs.mark_recorded("b")
+    for act in (jobs.resume, jobs.mark_recorded, jobs.delete):
         act("gone")
-    assert (created, jobs.pod("gone"), jobs.refusal("gone")) == ([True, False, True], None, "")
+    assert (created, jobs.pod("gone"), jobs.rejection_reason("gone")) == ([True, False, True], None, "")
     assert [(job["metadata"]["name"], job["spec"]["suspend"]) for job in jobs.jobs()] == [("a", False)]
 
 

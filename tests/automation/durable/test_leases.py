@@ -30,7 +30,9 @@ class Node(Process):
         self.journal = Journal(
             BucketClient(bucket, self, lambda _, *request: self.on_request(*request)), self
         )
-        self.runs = Orchestrator(self.journal, Mock(invoke=self._invoke, longest_call=lambda _: 600), self)
+        self.runs = Orchestrator(
+            self.journal, Mock(invoke=self._invoke, invocation_timeout=lambda _: 600), self
+        )
 
     def call(self, work, *arguments):
         """Run a request in this replica, and return its result."""

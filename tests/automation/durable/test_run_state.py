@@ -209,8 +209,8 @@ def test_accepts_maximum_size_results():
 
 
 @cases(
-    ("MOST_OPERATIONS", 20, [step(id=str(number)) for number in range(20)], "at most 20 operations"),
-    ("MOST_BYTES", 100, [step(Payload="x" * 90)], "at most 100 bytes"),
+    ("MAX_OPERATIONS", 20, [step(id=str(number)) for number in range(20)], "at most 20 operations"),
+    ("MAX_RUN_BYTES", 100, [step(Payload="x" * 90)], "at most 100 bytes"),
 )
 def test_a_run_records_up_to_its_limits(limit, value, updates, message, monkeypatch):
     monkeypatch.setattr(run_state, limit, value)
@@ -258,7 +258,7 @@ def test_history_lists_events_with_invocation_ids(call):
 def seen(run, entry=None):
     """Applies an entry. Returns the updates for the handler and the run's full state."""
     updates = entry and [operation.to_wire() for operation in run.apply(entry)]
-    fields = vars(run) | {"_moments": run.next_at}  # of that heap only the first counts
+    fields = vars(run) | {"_due_heap": run.next_at}  # of that heap only the first counts
     return updates, json.dumps(fields, default=asdict, sort_keys=True)
 
 
