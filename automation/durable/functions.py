@@ -12,6 +12,7 @@ from automation.calls import messages
 from automation.calls.custom_events import HOLDS_EVENTS, are_events
 from automation.calls.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
 from automation.calls.messages import FunctionResponse, InvocationInterrupted, ResponseWithheld
+from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import Journal, OpenRun, OpenRuns
 from automation.durable.operations import (
     CALLBACK,
@@ -21,7 +22,7 @@ from automation.durable.operations import (
     Json,
     RequestRejected,
 )
-from automation.durable.orchestrator import InvocationOutcome, Orchestrator
+from automation.durable.orchestrator import Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED, Execution
 from automation.durable.runs import find_step_id
 from automation.errors import DependencyUnavailable
@@ -260,7 +261,7 @@ class DurableFunctions:
         self._store.add([_entry(execution, STARTED, execution.started_at)])
         self.outcomes[OUTCOMES[0]] += 1
 
-    def rests(self, execution: Execution) -> None:
+    def on_suspended(self, execution: Execution) -> None:
         """Record whether a run waits for a callback. A run without callbacks costs no request."""
         if callbacks := [
             operation for operation in execution.operations.values() if operation.type == CALLBACK
@@ -270,7 +271,7 @@ class DurableFunctions:
                 FunctionId(*execution.origin["function"]), execution.id, asks=asks
             )
 
-    def ended(self, execution: Execution) -> None:
+    def on_ended(self, execution: Execution) -> None:
         """See RunEnvironment. The result is recorded and published like that of any invocation."""
         kind = {SUCCEEDED: ENDED_WELL, "STOPPED": CANCELLED}.get(execution.status, FAILURE_RESPONSE)
         error = execution.error or {}
@@ -283,7 +284,7 @@ class DurableFunctions:
             by="",
         )
         self._store.add([entry])
-        self.rests(execution)
+        self.on_suspended(execution)
         if "parent" not in execution.origin:
             self._publish_result(execution, self.result_event(execution))
         for revision in execution.revisions:
@@ -304,7 +305,7 @@ class DurableFunctions:
         """Stop the runs of a function that was deleted."""
         self.executions.stop_all((one.run for one in self.open_runs.list_for(function)), FUNCTION_DELETED)
 
-    def forgotten(self, execution: Execution) -> None:
+    def on_expired(self, execution: Execution) -> None:
         for key in list(self._objects.keys(f"{ROOTS[1]}{entries_prefix(execution.id)}")):
             if body := self._objects.get(key):
                 for index_key in Entry.loads(body).index_keys:

@@ -8,8 +8,8 @@ import types
 from aws_durable_execution_sdk_python import durable_execution, state
 from botocore.exceptions import ClientError
 
+from automation.durable.environment import InvocationOutcome
 from automation.durable.operations import CALLBACK, RequestRejected
-from automation.durable.orchestrator import InvocationOutcome
 from automation.errors import PlatformError
 
 state._STOP_SIGNAL_POLL_SECONDS = 0.01  # else the end of each call takes a tenth of a second
@@ -72,13 +72,13 @@ class Platform:
             return None
         return {**begin_data(name, name=f"{execution.id}{operation}"[:40]), "durable": name not in self.plain}
 
-    def ended(self, execution):
+    def on_ended(self, execution):
         self.ended_runs.append(execution.id)
 
     def on_started(self, execution):
         """There are no lists of runs here."""
 
-    rests = forgotten = on_started
+    on_suspended = on_expired = on_started
 
 
 def waiting_callbacks(run):

@@ -6,9 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
+from automation.durable.environment import InvocationOutcome
 from automation.durable.journal import DUE, HEARTBEAT_TIMEOUT_SECONDS, JOURNALS, Journal, ReplicaLiveness
 from automation.durable.operations import RequestRejected
-from automation.durable.orchestrator import DURABLE_SECONDS, InvocationOutcome, Orchestrator
+from automation.durable.orchestrator import DURABLE_SECONDS, Orchestrator
 from automation.durable.run_state import FUNCTION_DELETED
 from automation.errors import DependencyUnavailable
 from tests.automation.durable.entries import step
@@ -29,7 +30,9 @@ class Node(Process):
         self.journal = Journal(
             BucketClient(bucket, self, lambda _, *request: self.on_request(*request)), self
         )
-        self.runs = Orchestrator(self.journal, Mock(invoke=self._invoke, longest_call=lambda _: 600), self)
+        self.runs = Orchestrator(
+            self.journal, Mock(invoke=self._invoke, invocation_timeout=lambda _: 600), self
+        )
 
     def call(self, work, *arguments):
         """Run a request in this replica, and return its result."""
