@@ -51,9 +51,10 @@ from automation.functions import replies
 from automation.functions.admission import admit, validate_build_image
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.build_queue import BuildQueue
+from automation.functions.inputs import BuildAdmitted, Observation, TrialEnded
 from automation.functions.plan_model import PendingApproval
 from automation.functions.plan_summary import SummaryLine
-from automation.functions.state import BuildAdmitted, FunctionState, Observation, TrialEnded
+from automation.functions.state import FunctionState
 from automation.functions.status import Status
 from automation.live_status import LiveStatus
 from automation.logs.queries import CorrelatedLogs, FunctionLogs

@@ -45,23 +45,25 @@ from automation.functions import (
     rollouts,
     state_machine,
 )
-from automation.functions.program import ADDRESS_TYPE, function_program, outputs, replay_test_job, with_url
-from automation.functions.replies import Decision
-from automation.functions.state import (
+from automation.functions.commands import (
     ApplyStack,
-    CodeRequest,
     Command,
-    EventInput,
-    FunctionState,
-    Observation,
-    Reconcile,
     RemoveContexts,
     RemoveStack,
-    RolloutObserved,
     SendReply,
-    ServiceLost,
     StoreContext,
 )
+from automation.functions.inputs import (
+    CodeRequest,
+    EventInput,
+    Observation,
+    Reconcile,
+    RolloutObserved,
+    ServiceLost,
+)
+from automation.functions.program import ADDRESS_TYPE, function_program, outputs, replay_test_job, with_url
+from automation.functions.replies import Decision
+from automation.functions.state import FunctionState
 from automation.functions.state_machine import with_build_completed
 from automation.ports import ObjectLocation, ResourceGone
 from automation.source.image_layers import NotReplaceable, PushedImage

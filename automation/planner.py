@@ -31,7 +31,9 @@ from automation.events.model import (
 from automation.function_stacks import records
 from automation.functions import access, approval_policy, replies, rollouts
 from automation.functions.approval_policy import EXPIRED, REJECTED, ApprovalOutcome
+from automation.functions.commands import ApplyStack, SendReply
 from automation.functions.description import describe_rollout
+from automation.functions.inputs import EventInput
 from automation.functions.plan_model import (
     CHANGED,
     NEW,
@@ -48,7 +50,7 @@ from automation.functions.plan_model import (
 from automation.functions.plan_summary import SummaryLine, is_upgrade_only, summarize_plan
 from automation.functions.program import function_args, function_program, history_settings_of, with_url
 from automation.functions.replies import Decision
-from automation.functions.state import ApplyStack, Deployment, EventInput, FunctionState, SendReply
+from automation.functions.state import Deployment, FunctionState
 from automation.functions.state_machine import after_build, decide
 from automation.settings import AutomationSettings
 from automation.source import build_context

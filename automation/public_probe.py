@@ -15,7 +15,8 @@ from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Public
 from automation.functions import access
-from automation.functions.state import FunctionState, RolloutObserved
+from automation.functions.inputs import RolloutObserved
+from automation.functions.state import FunctionState
 from components.manifests.function import CANARY_TAG
 from components.manifests.public_address import ORIGINAL_HOST
 

@@ -13,8 +13,9 @@ from typing import Final
 from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
 from automation.function_stacks.objects import JOB
+from automation.functions.inputs import Observation, Reconcile
 from automation.functions.program import function_program, replay_test_job
-from automation.functions.state import FunctionState, Observation, Reconcile
+from automation.functions.state import FunctionState
 from automation.periodic_tasks import Isolated
 from automation.ports import Snapshot, StackEntry
 from components.declarations import Program

@@ -18,9 +18,10 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import pod_status
 from automation.functions.error_texts import NOT_RUN_PREFIX
+from automation.functions.inputs import TrialEnded
 from automation.functions.program import history_settings_of, replay_test_job_name
 from automation.functions.replay_verdicts import Verdict, group_findings, summarize_failure
-from automation.functions.state import FunctionState, TrialEnded
+from automation.functions.state import FunctionState
 from automation.functions.texts import subject_of
 from automation.periodic_tasks import Isolated
 from automation.runs.invocation_history import InvocationRecord, select_samples

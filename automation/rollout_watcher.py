@@ -17,13 +17,13 @@ from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId
+from automation.functions.inputs import BlockedRoute, RolloutObserved
 from automation.functions.pod_status import (
     DeliveryProblem,
     pod_failure,
     trigger_problem,
     unschedulable_reason,
 )
-from automation.functions.state import BlockedRoute, RolloutObserved
 from automation.periodic_tasks import Isolated
 from components import naming
 from components.manifests.function import NUMBER, ON, ROLLOUT

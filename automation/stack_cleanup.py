@@ -20,8 +20,9 @@ from automation.builds.unreported import lost_build_event
 from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
 from automation.functions import access, approval_policy, deployment_transitions
+from automation.functions.inputs import DriftHeal, Observation, TombstoneExpired
 from automation.functions.program import START_EVENTS, start_events_url
-from automation.functions.state import DriftHeal, FunctionState, Observation, Phase, TombstoneExpired
+from automation.functions.state import FunctionState, Phase
 from automation.periodic_tasks import Isolated
 from automation.ports import StackEntry
 

@@ -18,8 +18,8 @@ from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
 from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, blocking_findings
 from automation.function_stacks.function_list import read_state
+from automation.functions.inputs import ImageScanned
 from automation.functions.pod_status import container_start_error
-from automation.functions.state import ImageScanned
 from automation.periodic_tasks import SCANS, Isolated
 from components.manifests import rescan
 from components.manifests.kaniko import in_cluster_reference

@@ -17,7 +17,8 @@ from semantic_version import NpmSpec, Version
 from automation.builds import revision_code
 from automation.errors import InvalidEvent, SourceNotFound
 from automation.events.model import BuildRequest, FunctionDeploy, FunctionId
-from automation.functions.state import Build, CodeRequest, PreparedBuild
+from automation.functions.inputs import CodeRequest, PreparedBuild
+from automation.functions.state import Build
 from automation.ports import NULL_REGISTRY, ImageRegistry, ObjectLocation, SourceStore, free_tag
 from automation.settings import AutomationSettings
 from automation.source import (

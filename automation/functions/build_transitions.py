@@ -21,22 +21,18 @@ from automation.events.model import (
 )
 from automation.events.scan_policy import Exposure
 from automation.functions import replies, reused_images, rollouts, setting_layers
+from automation.functions.commands import ApplyStack, StoreContext
+from automation.functions.inputs import BuildAdmitted, CodeRequest, ImageScanned, PreparedBuild
 from automation.functions.replies import Decision
 from automation.functions.state import (
     ABORTED_STATUSES,
-    ApplyStack,
     Build,
-    BuildAdmitted,
     BuildStatus,
     Cancellation,
-    CodeRequest,
     Deployment,
     FunctionState,
     ImageReuse,
-    ImageScanned,
     Origin,
-    PreparedBuild,
-    StoreContext,
 )
 from automation.functions.transition import Transition
 from automation.source.image_layers import EXIT_COMPILE_ERROR, EXIT_NOT_REPLACEABLE

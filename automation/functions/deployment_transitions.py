@@ -14,20 +14,11 @@ from automation.functions.build_transitions import (
     start_build,
     supersede,
 )
+from automation.functions.commands import ApplyStack, RemoveContexts, RemoveStack
 from automation.functions.drift import GONE, Drift
+from automation.functions.inputs import DriftHeal, DriftObserved
 from automation.functions.replies import Decision
-from automation.functions.state import (
-    ApplyStack,
-    Build,
-    DeletedFunction,
-    Deployment,
-    DriftHeal,
-    DriftObserved,
-    FunctionState,
-    Phase,
-    RemoveContexts,
-    RemoveStack,
-)
+from automation.functions.state import Build, DeletedFunction, Deployment, FunctionState, Phase
 from automation.functions.transition import InvalidTransition, Transition
 from components.manifests.function import WEB
 

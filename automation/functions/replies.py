@@ -10,16 +10,11 @@ from typing import Any, Final, NamedTuple
 from automation.events.configuration import HANDLER_EVENT, MIXED_EVENT_CONFIGURATION, Configuration
 from automation.events.model import EventMeta, FunctionId, Notice, Reply
 from automation.functions import texts
+from automation.functions.commands import Command, SendReply
 from automation.functions.description import describe_configuration, describe_rollout
+from automation.functions.inputs import PreparedBuild
 from automation.functions.plan_model import Plan
-from automation.functions.state import (
-    Build,
-    Command,
-    FunctionState,
-    PreparedBuild,
-    SendReply,
-    Trial,
-)
+from automation.functions.state import Build, FunctionState, Trial
 from automation.source.languages import DOCKERFILE
 
 

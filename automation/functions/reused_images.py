@@ -15,7 +15,8 @@ from dataclasses import replace
 from typing import Final
 
 from automation.events.model import BuildStart
-from automation.functions.state import Build, BuiltImage, FunctionState, ImageReuse, PreparedBuild
+from automation.functions.inputs import PreparedBuild
+from automation.functions.state import Build, BuiltImage, FunctionState, ImageReuse
 from automation.source.image_layers import COMPILED_HASH_PREFIX, MAX_REUSE_AGE
 from components import naming
 

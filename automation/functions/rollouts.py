@@ -15,20 +15,12 @@ from automation.events.model import (
     Reply,
 )
 from automation.functions import access, replies, untested_settings
+from automation.functions.commands import ApplyStack
+from automation.functions.inputs import BlockedRoute, RolloutObserved, TrialEnded
 from automation.functions.replay_verdicts import Verdict
 from automation.functions.replies import Decision
 from automation.functions.revisions import prune_history, with_configuration_of
-from automation.functions.state import (
-    TOO_MANY_FAILED_CALLS,
-    ApplyStack,
-    BlockedRoute,
-    Deployment,
-    FunctionState,
-    Rollout,
-    RolloutObserved,
-    Trial,
-    TrialEnded,
-)
+from automation.functions.state import TOO_MANY_FAILED_CALLS, Deployment, FunctionState, Rollout, Trial
 from automation.functions.transition import Transition, author_of, with_author
 from automation.source.languages import DOCKERFILE
 from components import naming

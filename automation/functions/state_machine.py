@@ -50,23 +50,22 @@ from automation.functions import (
     transition,
     untested_settings,
 )
-from automation.functions.replies import Decision
-from automation.functions.state import (
+from automation.functions.inputs import (
     BuildAdmitted,
     CodeRequest,
     DriftHeal,
     DriftObserved,
     EventInput,
-    FunctionState,
     ImageScanned,
     Input,
-    Phase,
     Reconcile,
     RolloutObserved,
     ServiceLost,
     TombstoneExpired,
     TrialEnded,
 )
+from automation.functions.replies import Decision
+from automation.functions.state import FunctionState, Phase
 from automation.functions.transition import InvalidTransition, Transition, input_type
 from automation.source.image_layers import PushedImage
 

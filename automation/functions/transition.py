@@ -20,21 +20,16 @@ from automation.events.model import (
     Reply,
 )
 from automation.functions import access, setting_layers
+from automation.functions.commands import ApplyStack, Command, RemoveContexts
+from automation.functions.inputs import EventInput, Input, RolloutObserved, TrialEnded
 from automation.functions.replies import DELETED, STARTED, Decision, reply_command
 from automation.functions.state import (
     ABORTED_STATUSES,
-    ApplyStack,
     Author,
-    Command,
     EventDigests,
-    EventInput,
     FunctionState,
     HandledEvent,
-    Input,
     Phase,
-    RemoveContexts,
-    RolloutObserved,
-    TrialEnded,
 )
 from components import naming
 

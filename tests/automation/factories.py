@@ -6,14 +6,8 @@ from dataclasses import replace
 
 from automation.events import model
 from automation.events.model import EventMeta, FunctionId
-from automation.functions.state import (
-    Build,
-    BuildStatus,
-    Deployment,
-    EventInput,
-    FunctionState,
-    PreparedBuild,
-)
+from automation.functions.inputs import EventInput, PreparedBuild
+from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 
 FUNCTION = FunctionId("tp1", "parser1")
 NOW = datetime.datetime(2026, 1, 31, 12, tzinfo=datetime.UTC)

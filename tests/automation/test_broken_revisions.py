@@ -9,7 +9,7 @@ import pytest
 
 from automation.events.configuration import Configuration, Durable, RolloutPolicy
 from automation.events.model import FunctionPromote
-from automation.functions.state import ServiceLost
+from automation.functions.inputs import ServiceLost
 from automation.rollout_watcher import service_observation
 from components.settings.functions import FunctionSettings
 from local.emulator.serving.statuses import resolve_targets, route_status, service_status

@@ -14,7 +14,7 @@ from automation.events.configuration import Configuration
 from automation.events.model import Kind
 from automation.function_stacks.objects import UPDATE_ID
 from automation.functions import serialization
-from automation.functions.state import RolloutObserved
+from automation.functions.inputs import RolloutObserved
 from components.settings.approval_rules import GateSettings
 from tests.automation.conftest import CODE, OTHER_DIGEST
 from tests.automation.factories import dry, with_meta

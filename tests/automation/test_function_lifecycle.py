@@ -9,7 +9,7 @@ from automation.durable.journal import OpenRun
 from automation.errors import DependencyUnavailable, DeployFailed, ReplicaOutdated, SourceNotFound, StackBusy
 from automation.events.configuration import Configuration, Durable, JobLimits
 from automation.events.model import BuildComplete, Notice
-from automation.functions.state import DriftHeal
+from automation.functions.inputs import DriftHeal
 from automation.ports import NULL_REGISTRY
 from components.declarations import Program
 from components.settings.builds import BuildSettings

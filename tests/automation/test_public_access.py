@@ -8,7 +8,8 @@ from automation.errors import DependencyUnavailable, DeployFailed
 from automation.events.configuration import Configuration, Public, RolloutPolicy, SecretVariable
 from automation.events.model import FunctionPromote
 from automation.functions import public_access
-from automation.functions.state import Rollout, RolloutObserved
+from automation.functions.inputs import RolloutObserved
+from automation.functions.state import Rollout
 from components.settings.approval_rules import GateSettings
 from components.settings.functions import FunctionSettings
 from tests.automation.conftest import World

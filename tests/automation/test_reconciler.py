@@ -7,7 +7,7 @@ import pytest
 from automation.errors import DependencyUnavailable, DeployFailed, StackBusy
 from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import FunctionId
-from automation.functions.state import RolloutObserved
+from automation.functions.inputs import RolloutObserved
 from automation.reconciler import Reconciler
 from components.settings.functions import FunctionSettings
 from kn_common.kubernetes_client.rest import ApiError, Unreachable

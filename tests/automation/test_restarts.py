@@ -4,7 +4,7 @@ import pytest
 
 from automation.events.configuration import Configuration, RolloutPolicy
 from automation.events.parser import parse
-from automation.functions.state import RolloutObserved
+from automation.functions.inputs import RolloutObserved
 from tests.automation.tables import cases, expect_error
 
 IMAGE, OTHER_IMAGE = "registry.test/other:1", "registry.test/other:2"

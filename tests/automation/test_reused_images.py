@@ -11,7 +11,7 @@ from automation.builds.unreported import overdue_result
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.events.scan_policy import Finding
-from automation.functions.state import ImageScanned
+from automation.functions.inputs import ImageScanned
 from automation.ports import BuildObjects
 from automation.source.image_layers import (
     EXIT_COMPILE_ERROR,

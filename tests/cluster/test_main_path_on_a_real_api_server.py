@@ -29,7 +29,7 @@ from automation.events.model import (
     FunctionRollback,
     ServiceDelete,
 )
-from automation.functions.state import RolloutObserved
+from automation.functions.inputs import RolloutObserved
 from automation.ports import BuildObjects
 from automation.settings import AutomationSettings
 from components import naming

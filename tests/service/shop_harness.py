@@ -14,7 +14,7 @@ from automation.calls.statistics import DailyCounts, History, HourlyCounts
 from automation.calls.subscribers import Subscription
 from automation.events.model import Commit, FunctionId, Sender
 from automation.events.types import NEWER
-from automation.functions.state import RolloutObserved
+from automation.functions.inputs import RolloutObserved
 from automation.runs.record import FAILED, Entry, TriggeringEvent
 from tests.automation.fakes import KNATIVE, START_EPOCH
 from tests.service.rest_harness import RestHarness

@@ -10,7 +10,7 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, RolloutPolicy
-from automation.functions.state import RolloutObserved
+from automation.functions.inputs import RolloutObserved
 from automation.runs import store as run_list
 from automation.runs.record import REQUESTED, STARTED, Entry, TriggeringEvent
 from service.console_pages import responses

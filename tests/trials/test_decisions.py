@@ -8,8 +8,8 @@ import pytest
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionPromote, Sender
+from automation.functions.inputs import TrialEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
-from automation.functions.state import TrialEnded
 from automation.functions.status import status_of
 from automation.replay_test_watcher import ReplayTestWatcher
 from automation.runs.invocation_history import InvocationRecord

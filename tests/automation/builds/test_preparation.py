@@ -10,7 +10,7 @@ import runtimes
 from automation.builds.preparation import prepare, read_wrappers, source_locations
 from automation.errors import ReplicaOutdated, SourceNotFound
 from automation.events.configuration import Configuration, Durable
-from automation.functions.state import CodeRequest
+from automation.functions.inputs import CodeRequest
 from components.manifests.function import METRICS_PATH
 from components.settings.builds import BuildSettings
 from components.settings.functions import FunctionSettings

@@ -13,8 +13,10 @@ from itertools import pairwise
 from automation.events.configuration import Configuration
 from automation.events.model import FunctionPromote
 from automation.functions import serialization
+from automation.functions.commands import ApplyStack
 from automation.functions.description import describe
-from automation.functions.state import ApplyStack, BuildStatus, EventInput, FunctionState, RolloutObserved
+from automation.functions.inputs import EventInput, RolloutObserved
+from automation.functions.state import BuildStatus, FunctionState
 from automation.functions.state_machine import code_request, decide
 from tests.automation import factories
 from tests.automation.factories import at

@@ -6,7 +6,8 @@ from automation.events.configuration import Configuration
 from automation.events.model import FunctionId
 from automation.events.scan_policy import Finding
 from automation.functions.build_queue import BuildJob, BuildQueue
-from automation.functions.state import BuildStatus, EventInput, ImageScanned
+from automation.functions.inputs import EventInput, ImageScanned
+from automation.functions.state import BuildStatus
 from automation.functions.state_machine import after_build, decide
 from automation.settings import BuildLimits
 from components.settings.scan import ScanSettings

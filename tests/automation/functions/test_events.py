@@ -10,7 +10,9 @@ from automation.events.configuration import JobLimits
 from automation.events.parser import ACCEPTED_TYPES, parse, parse_custom_event
 from automation.events.types import LEGACY, NEWER, PING
 from automation.functions import replies
-from automation.functions.state import BuildStatus, Phase, RemoveStack, TombstoneExpired
+from automation.functions.commands import RemoveStack
+from automation.functions.inputs import TombstoneExpired
+from automation.functions.state import BuildStatus, Phase
 from automation.functions.state_machine import InvalidTransition
 from service.authorization import required_permission
 from tests.automation import factories

@@ -7,8 +7,8 @@ from automation.background import drift_checker
 from automation.background.drift_checker import Action, SurvivingResources
 from automation.events.configuration import RolloutPolicy, SecretVariable
 from automation.functions.drift import CHANGED, GONE, MASKED, DriftedResource, drifted_resources
+from automation.functions.inputs import RolloutObserved
 from automation.functions.plan_model import Difference, Step
-from automation.functions.state import RolloutObserved
 from tests.automation.factories import content_hash
 from tests.automation.functions import scenarios
 from tests.automation.functions.scenarios import Function, built, crashing, failed, image, ready, start

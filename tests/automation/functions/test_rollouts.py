@@ -6,8 +6,9 @@ from hypothesis import strategies as st
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, FailureLimit, RolloutPolicy
 from automation.functions.drift import CHANGED, GONE, DriftedResource
+from automation.functions.inputs import DriftHeal, DriftObserved, RolloutObserved
 from automation.functions.rollouts import RESTARTED_REASON
-from automation.functions.state import DriftHeal, DriftObserved, Phase, RolloutObserved
+from automation.functions.state import Phase
 from tests.automation import factories
 from tests.automation.factories import at
 from tests.automation.functions import scenarios

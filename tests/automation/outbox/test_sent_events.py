@@ -12,13 +12,8 @@ from automation.events.configuration import RolloutPolicy
 from automation.events.model import Kind, Sender
 from automation.events.parser import parse
 from automation.events.types import TYPES
-from automation.functions.state import (
-    BuildAdmitted,
-    BuildStatus,
-    EventInput,
-    Rollout,
-    RolloutObserved,
-)
+from automation.functions.inputs import BuildAdmitted, EventInput, RolloutObserved
+from automation.functions.state import BuildStatus, Rollout
 from automation.functions.state_machine import code_request, decide
 from automation.outbox.cloudevents import duration, message, source
 from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events

@@ -7,8 +7,8 @@ import pytest
 
 from automation.events.configuration import Configuration, Durable
 from automation.events.parser import parse
+from automation.functions.inputs import TrialEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
-from automation.functions.state import TrialEnded
 from components.manifests.kept_calls import HistorySettings
 from components.settings.approval_rules import GateSettings
 from tests.automation.tables import cases

@@ -12,7 +12,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
 from automation.functions.drift import drifted_resources
-from automation.functions.state import DriftHeal
+from automation.functions.inputs import DriftHeal
 from automation.rollout_watcher import (
     FunctionTriggers,
     InvocationCounts,

@@ -10,7 +10,7 @@ import pytest
 
 from automation.events.model import FunctionId, Reply
 from automation.function_stacks import function_list
-from automation.functions.state import RolloutObserved
+from automation.functions.inputs import RolloutObserved
 from components import naming
 from service.rest import functions
 from tests.automation.calls.terminated_pods import terminated_pod
