@@ -37,7 +37,8 @@ def wait(
 
     Raises CommandError on timeout, or if the revision fails, is blocked by its replay test, or is superseded.
     """
-    from automation.functions.status import Level, Reason, deployment_outcome, matching_replay_test
+    from automation.functions.conditions import Level, Reason
+    from automation.functions.status import deployment_outcome, matching_replay_test
 
     path = function_path(name)
     previous: Response | None = None
@@ -115,7 +116,7 @@ def report(name: str, function: dict[str, Any], output: Output, seconds: float, 
     `sample` is shell-quoted data for a first invocation.
     """
     from automation.events.configuration import describe_authentication, describe_handler, is_web
-    from automation.functions.status import ADDRESS_REASONS
+    from automation.functions.conditions import ADDRESS_REASONS
     from automation.functions.texts import describe_rollout_traffic
 
     output.info(

@@ -14,12 +14,14 @@ from automation.calls.invoker import require_known
 from automation.dependencies import Dependencies
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
+from automation.functions.conditions import Reason
 from automation.functions.description import describe
 from automation.functions.drift import GONE, DriftedResource, drifted_resources
 from automation.functions.inputs import DriftHeal, DriftObserved, RolloutObserved
 from automation.functions.plan_model import Step
+from automation.functions.remedies import is_trigger_missing
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
-from automation.functions.status import Observed, Reason, is_trigger_missing, status_of
+from automation.functions.status import Observed, status_of
 from automation.periodic_tasks import Isolated, Position, TaskCursor
 from automation.rollout_watcher import FunctionTriggers, GetObservation
 from automation.threads import ThreadSafeCounter

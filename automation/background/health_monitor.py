@@ -13,9 +13,9 @@ from typing import Any, Final, NamedTuple, Self
 from automation.calls.invoker import ProcessExits
 from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
+from automation.functions.conditions import Reason
 from automation.functions.failure_groups import may_recur
 from automation.functions.state import Phase
-from automation.functions.status import Reason
 from automation.periodic_tasks import Isolated
 from automation.runs.record import FAILED
 from automation.runs.store import Failures

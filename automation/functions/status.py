@@ -1,141 +1,46 @@
-"""The status of a function or an environment: its conditions, their causes and their remedies. Pure.
+"""The status of a function: its conditions and their causes. Pure.
 
-No other module decides the status. The REST API, CLI, console, `deploy`, restores and `doctor` all show what
-`status_of` returns. Its input is a function's description, plus live observations.
+No other module decides a function's status. The REST API, CLI, console, `deploy`, restores and `doctor` all
+show what `status_of` returns. Its input is a function's description, plus live observations.
 """
 
 import datetime
-import enum
 import re
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from shlex import quote
 from typing import Any, Final
 
 from automation.functions import failure_groups, texts
+from automation.functions.conditions import (
+    ADDRESS_REASONS,
+    Condition,
+    Json,
+    Level,
+    Reason,
+    Remedy,
+)
 from automation.functions.error_texts import NOT_RUN_PREFIXES
-
-Json = Mapping[str, Any]
+from automation.functions.remedies import (
+    build_log_remedy,
+    edit_code_remedy,
+    function_name,
+    promotions,
+    revision_entry,
+    rollback_remedies,
+    rollback_remedy,
+    secret_remedies,
+    trigger_remedies,
+)
 
 FAILING: Final = "failing"
 """State of a running function whose invocations fail, whose events are not delivered, or whose address is
 down.
 """
-
-_MAX_HEADLINE_CHARACTERS: Final = 200
 _ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
 """Where Python and Node.js say that a function's code cannot be loaded."""
-_MISSING_SECRET: Final = re.compile(
-    r'secret "(?P<secret>[^"]+)" not found'
-    r"|couldn't find key (?P<key>\S+) in Secret [^/\s]+/(?P<of_key>[a-z0-9.-]+)"
-)
-
-
-class Level(enum.StrEnum):
-    """The severity of a condition."""
-
-    FAILED = "failed"
-    ASKS = "asks"
-    """Nothing is broken, but a user has to decide."""
-    WAITS = "waits"
-    """The platform continues by itself."""
-
-
-class Reason(enum.StrEnum):
-    """Kinds of conditions, in display order."""
-
-    REVISION_FAILED = "RevisionFailed"
-    UNDELIVERED = "EventsUndelivered"
-    CERTIFICATE_PENDING = "CertificatePending"
-    ADDRESS_NOT_READY = "AddressNotReady"
-    CALLS_FAILED = "CallsFailed"
-    BUILD_FAILED = "BuildFailed"
-    GIVEN_UP = "RevisionGivenUp"
-    APPROVAL = "ApprovalNeeded"
-    TRIED = "TrialNotPassed"
-    QUESTION = "AnswerNeeded"
-    CANARY = "PromotionNeeded"
-    VULNERABLE = "ImageVulnerable"
-    DRIFT = "Drifted"
-    DECEIVABLE = "RebuildNeeded"
-    OUTDATED_WRAPPER = "WrapperOutdated"
-    BUILDING = "Building"
-    TRYING = "Trying"
-    STARTING = "Starting"
-    DELETED = "Deleted"
-    OVERTAKEN = "Overtaken"
-    """Applies to a single deployment. See `deployment_outcome`."""
-    DEPENDENCY = "DependencyAway"
-    UNKNOWN = "FunctionsUnknown"
-    BACKLOG = "EventsWaiting"
-    DEAD_LETTERS = "DeadLetters"
-    TASK_FAILING = "BackgroundTaskFailing"
-    """These five apply to an environment."""
-
-
-ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)
 _UNAVAILABLE: Final = (Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS)
 """Reasons that make a ready function FAILING, at the level FAILED."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class Remedy:
-    """A suggested next action, in the form that each client can offer."""
-
-    label: str
-    command: str = ""
-    """Arguments of `kn-lambda`; empty: there is no such command."""
-    page: str = ""
-    """A path in the console, or empty."""
-    event: str = ""
-    """Type of the event that does it, without the platform's prefix; empty: none does."""
-    data: Json = field(default_factory=dict)
-
-    @property
-    def is_typed(self) -> bool:
-        """Whether it is available only in the CLI."""
-        return not (self.page or self.event)
-
-
-@dataclass(frozen=True, kw_only=True)
-class Condition:
-    """One thing that is wrong, waits for a user, or is in progress."""
-
-    reason: Reason
-    level: Level = Level.FAILED
-    title: str
-    cause: str = ""
-    """The error, the question, or what it waits for; it may have several lines."""
-    note: str = ""
-    """A sentence that helps to decide."""
-    since: str | None = None
-    revision: int | None = None
-    """The revision that it began with."""
-    by: str | None = None
-    """Who made the change that it began with."""
-    place: Json | None = None
-    """`revision`, `file` and `line` of the code that failed."""
-    remedies: tuple[Remedy, ...] = ()
-    """The most likely one first."""
-
-    @property
-    def headline(self) -> str:
-        """The cause in a few words. In a compiler's output, the last line says what is wrong."""
-        first, *others = self.cause.strip().splitlines() or [""]
-        if self.place and others:
-            first = f"{others[-1].strip()} in {self.place['file']}, line {self.place['line']}"
-        first = first.removeprefix("the build failed with ")
-        return first if len(first) <= _MAX_HEADLINE_CHARACTERS else f"{first[:_MAX_HEADLINE_CHARACTERS]}…"
-
-    @property
-    def line(self) -> str:
-        """Title and cause in one line."""
-        return ": ".join(filter(None, (self.title[:1].lower() + self.title[1:], self.headline)))
-
-    def as_json(self) -> dict[str, Any]:
-        """Return it as JSON for the REST API."""
-        remedies = list(map(asdict, self.remedies))
-        return {**asdict(self), "headline": self.headline, "line": self.line, "remedies": remedies}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -191,7 +96,7 @@ def status_of(description: Json, observed: Observed | None = None) -> Status:
     )
     conditions = [condition for group in groups for condition in group]
     if problem := description.get("address_problem"):
-        conditions.append(_address_condition(_name(description), problem))
+        conditions.append(_address_condition(function_name(description), problem))
     conditions.sort(key=lambda condition: [*Level].index(condition.level))
     return Status(_state(description["phase"], conditions), tuple(conditions))
 
@@ -239,7 +144,7 @@ def deployment_outcome(
 
     The deployment is identified by its revision, its build or its replay test. The default is the newest one.
     """
-    status, name, latest = status_of(description), _name(description), description["build"] or {}
+    status, name, latest = status_of(description), function_name(description), description["build"] or {}
     test = matching_replay_test(description, build, trial)
     if (test or trial) and not (revision := test.get("revision")):
         test_condition = status.first(Reason.TRYING, Reason.TRIED) if test else None
@@ -281,7 +186,7 @@ def matching_replay_test(description: Json, build: str, trial: str) -> Json:
 
 
 def _replay_test_conditions(description: Json) -> Iterator[Condition]:
-    trial, name = description.get("trial") or {}, _name(description)
+    trial, name = description.get("trial") or {}, function_name(description)
     if trial.get("status") not in ("running", "waiting"):
         return
     promote = Remedy(
@@ -290,7 +195,7 @@ def _replay_test_conditions(description: Json) -> Iterator[Condition]:
         event="command.function.promote",
         data={"trial": trial["id"]},
     )
-    keep = _rollback(description, description["revision"], f"Keep revision {description['revision']}")
+    keep = rollback_remedy(description, description["revision"], f"Keep revision {description['revision']}")
     view = Remedy(label="View test results", command=f"trial {name}", page=f"functions/{name}/trial")
     verdict = trial["verdict"]
     was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIXES)
@@ -316,7 +221,7 @@ def _deleted_conditions(description: Json) -> Iterator[Condition]:
             level=Level.WAITS,
             title="The function can be restored",
             note="Its code and settings are retained for one day.",
-            remedies=(_rollback(description, number, "Restore"),),
+            remedies=(rollback_remedy(description, number, "Restore"),),
         )
 
 
@@ -334,20 +239,20 @@ def _superseded_condition(by: str | None, cause: str, command: str) -> Condition
 def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condition]:
     rollout, build = description["rollout"] or {}, description["build"] or {}
     if rollout.get("failure"):
-        title, rollback = f"Revision {description['revision']} failed", _rollback_remedies(description)
+        title, rollback = f"Revision {description['revision']} failed", rollback_remedies(description)
         failed = _revision_failure(
             description, description["revision"], Reason.REVISION_FAILED, title, rollout["failure"]
         )
         # A missing secret is the cause, so storing it comes before a rollback.
-        secret_remedies = _secret_remedies(description, description["revision"], rollout["failure"])
+        set_secrets = secret_remedies(description, description["revision"], rollout["failure"])
         yield replace(
             failed,
-            remedies=(*secret_remedies, *rollback) if secret_remedies else (*rollback, *failed.remedies),
+            remedies=(*set_secrets, *rollback) if set_secrets else (*rollback, *failed.remedies),
         )
     if observed.undelivered:
         check = Remedy(label="Check the environment", command="doctor", page="platform")
         title = "The function is running but receives no events"
-        remedies = _trigger_remedies(observed.undelivered, check)
+        remedies = trigger_remedies(observed.undelivered, check)
         yield Condition(reason=Reason.UNDELIVERED, title=title, cause=observed.undelivered, remedies=remedies)
     yield from _failed_invocation_conditions(description, observed)
     if build.get("status") == "failed":
@@ -360,7 +265,7 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
             else "No revision is running yet.",
             since=build["completed_at"],
             by=build.get("by"),
-            remedies=(_build_log(build), _edit_code_remedy(description)),
+            remedies=(build_log_remedy(build), edit_code_remedy(description)),
         )
     if aborted := description["given_up"]:
         title = (
@@ -371,9 +276,9 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
 
 def _revision_failure(description: Json, number: int, reason: Reason, title: str, failure: str) -> Condition:
     """Return the condition for a revision that did not start."""
-    revision, locations = _revision(description, number), _ERROR_LOCATION.findall(failure)
+    revision, locations = revision_entry(description, number), _ERROR_LOCATION.findall(failure)
     was_started = "cannot be pulled" not in failure and "cannot be started" not in failure
-    log = Remedy(label="View logs", command=f"logs {_name(description)}")
+    log = Remedy(label="View logs", command=f"logs {function_name(description)}")
     return Condition(
         reason=reason,
         title=title,
@@ -384,29 +289,8 @@ def _revision_failure(description: Json, number: int, reason: Reason, title: str
         place={"revision": number, "file": locations[0][0], "line": int(locations[0][1])}
         if locations
         else None,
-        remedies=_secret_remedies(description, number, failure)
-        or (*([log] if was_started else []), _edit_code_remedy(description)),
-    )
-
-
-def _secret_remedies(description: Json, number: int, failure: str) -> tuple[Remedy, ...]:
-    """Return the commands that store what the kubelet reports as missing.
-
-    The control plane cannot read Secrets itself.
-    """
-    missing = _MISSING_SECRET.search(failure)
-    if missing is None:
-        return ()
-    secret, key = missing["secret"] or missing["of_key"], missing["key"]
-    variables = _revision(description, number).get("configuration", {}).get("secrets", ())
-    keys = (
-        [key]
-        if key
-        else dict.fromkeys(variable["key"] for variable in variables if variable["secret"] == secret)
-    )
-    commands = {key: texts.secret_set_command(_name(description), secret, key) for key in keys}
-    return tuple(
-        Remedy(label=f"Set secret {key}", command=command) for key, command in commands.items() if command
+        remedies=secret_remedies(description, number, failure)
+        or (*([log] if was_started else []), edit_code_remedy(description)),
     )
 
 
@@ -437,7 +321,7 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
     all_groups = failure_groups.group_failures(observed.failed, states=("failed", "sent-again", "succeeded"))
     first_revisions = [entry.began_with for entry in all_groups if entry.kind in kinds]
     since = None if None in first_revisions else min(filter(None, first_revisions))
-    rollback = _rollback_remedies(description) if final and since == description["revision"] else ()
+    rollback = rollback_remedies(description) if final and since == description["revision"] else ()
     run, frame = most_frequent.typical, failure_groups.frame_of(most_frequent.typical)
     show = f"runs show {run['id'][: texts.RUN_CHARACTERS]}"
     view_last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
@@ -452,9 +336,9 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
         note=f"Revision {earlier} did not have this failure." if rollback else "",
         since=min(failed_run["began_at"] for entry in errors for failed_run in entry.runs),
         revision=since,
-        by=_revision(description, since).get("by"),
+        by=revision_entry(description, since).get("by"),
         place={"revision": run["revision"], "file": frame["file"], "line": frame["line"]} if frame else None,
-        remedies=(*rollback, view_last) if rollback else (view_last, _edit_code_remedy(description)),
+        remedies=(*rollback, view_last) if rollback else (view_last, edit_code_remedy(description)),
     )
 
 
@@ -491,12 +375,12 @@ def _decision_conditions(description: Json, observed: Observed) -> Iterator[Cond
             since=rollout["ready_at"],
             revision=description["revision"],
             by=description["revisions"][0].get("by"),
-            remedies=(*promotions(description), *_rollback_remedies(description)),
+            remedies=(*promotions(description), *rollback_remedies(description)),
         )
 
 
 def _risk_conditions(description: Json) -> Iterator[Condition]:
-    name = _name(description)
+    name = function_name(description)
     rebuild = Remedy(
         label="Rebuild", command=f"deploy FOLDER --name {name} --force", event="command.build.retry"
     )
@@ -548,7 +432,7 @@ def _progress_conditions(description: Json) -> Iterator[Condition]:
             cause=position or build.get("waits") or "",
             since=build["requested_at"],
             by=build.get("by"),
-            remedies=(_build_log(build),),
+            remedies=(build_log_remedy(build),),
         )
     newest = next(iter(description["revisions"]), None)
     if rollout and newest and not (rollout["ready_at"] and newest["ready_at"]) and not rollout["failure"]:
@@ -561,154 +445,5 @@ def _progress_conditions(description: Json) -> Iterator[Condition]:
             since=rollout["began_at"],
             revision=description["revision"],
             by=newest.get("by"),
-            remedies=_secret_remedies(description, description["revision"], rollout.get("waits") or ""),
+            remedies=secret_remedies(description, description["revision"], rollout.get("waits") or ""),
         )
-
-
-def promotions(description: Json) -> list[Remedy]:
-    """Return the remedies that promote the newest revision to its next step and to all traffic."""
-    shares = {texts.next_traffic_percent(description["rollout"]): ("", ""), 100: ("all", " --all")}
-    return [
-        Remedy(
-            label=f"Send {amount or f'{percent}% of'} traffic to revision {description['revision']}",
-            command=f"promote {_name(description)}{flag if len(shares) > 1 else ''}",
-            event="command.function.promote",
-            data={"percent": percent},
-        )
-        for percent, (amount, flag) in shares.items()
-    ]
-
-
-def _rollback_remedies(description: Json) -> tuple[Remedy, ...]:
-    """Return the remedy that rolls back to the last healthy revision, if there is one."""
-    number = texts.rollback_revision(description)
-    return (_rollback(description, number, f"Roll back to revision {number}"),) if number else ()
-
-
-def _rollback(description: Json, number: int, label: str) -> Remedy:
-    command = f"rollback {_name(description)} {number}"
-    return Remedy(label=label, command=command, event="command.function.rollback", data={"revision": number})
-
-
-def _build_log(build: Json) -> Remedy:
-    build_id = build["build_id"]
-    return Remedy(label="View the build log", command=f"build logs {build_id}", page=f"builds/{build_id}")
-
-
-def _edit_code_remedy(description: Json) -> Remedy:
-    return Remedy(label="Edit the code", page=f"functions/{_name(description)}/code")
-
-
-def _revision(description: Json, number: int | None) -> Json:
-    return next((entry for entry in description["revisions"] if entry["revision"] == number), {})
-
-
-def _name(description: Json) -> str:
-    return f"{description['third_party_id']}/{description['parser_id']}"
-
-
-# Problems of the dependencies that all functions share.
-
-_DEPENDENCY_NAMES: Final = {
-    "storage": "The code storage",
-    "state": "The state backend",
-    "rabbitmq": "The RabbitMQ server",
-    "dead letters": "The dead-letter service",
-}
-
-
-@dataclass(frozen=True, kw_only=True)
-class EnvironmentObservations:
-    """Observations of the dependencies that all functions share."""
-
-    away: Mapping[str, str] = field(default_factory=dict)
-    """Why dependencies are unavailable, by name."""
-    broker: str = ""
-    """Why the Broker does not accept events."""
-    unready_triggers: Sequence[str] = ()
-    """What is wrong with each of the platform's own Triggers that is missing or not ready."""
-    backlog: Mapping[str, int] = field(default_factory=dict)
-    """Large event backlogs, by function, or by Trigger if it belongs to no function."""
-    unknown: Sequence[str] = ()
-    """Functions that are in the cluster, and not in the state."""
-    failing_tasks: Sequence[Json] = ()
-    """Background tasks that keep failing, each with `task`, `since` and `error`."""
-    dead_letters: int = 0
-    poison: int = 0
-    """Dead letters that are not replayed automatically."""
-
-
-def is_trigger_missing(reason: str) -> bool:
-    """Return whether events are not delivered because a Trigger does not exist."""
-    return reason.endswith("does not exist") and "is not ready" not in reason
-
-
-def _trigger_remedies(reason: str, check: Remedy) -> tuple[Remedy, ...]:
-    restore = Remedy(label="Create the missing Trigger", command="env restore")
-    return (restore, check) if is_trigger_missing(reason) else (check,)
-
-
-def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition, ...]:
-    """Return an environment's problems, with causes before their consequences."""
-    doctor = (Remedy(label="Diagnose the problem", command="doctor"),)
-    conditions = [
-        Condition(
-            reason=Reason.DEPENDENCY,
-            title=f"{_DEPENDENCY_NAMES.get(name, name)} is unavailable",
-            cause=reason,
-            remedies=doctor,
-        )
-        for name, reason in observed.away.items()
-    ]
-    if observed.broker:
-        title, note = (
-            "The Broker is not accepting events",
-            "Functions receive no events, and builds are not rolled out.",
-        )
-        conditions += [
-            Condition(
-                reason=Reason.DEPENDENCY, title=title, cause=observed.broker, note=note, remedies=doctor
-            )
-        ]
-    if observed.unready_triggers:
-        conditions += [
-            Condition(
-                reason=Reason.UNDELIVERED,
-                title="The Broker is dropping events",
-                cause="\n".join(observed.unready_triggers),
-                remedies=_trigger_remedies(observed.unready_triggers[0], doctor[0]),
-            )
-        ]
-    if observed.unknown:
-        title = f"The state backend is missing {texts.pluralize(len(observed.unknown), 'function')}"
-        conditions += [
-            Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(observed.unknown), remedies=doctor)
-        ]
-    conditions += [
-        Condition(
-            reason=Reason.TASK_FAILING,
-            title=f'The background task "{failure["task"]}" keeps failing',
-            cause=failure["error"],
-            note="See the control plane's log for details.",
-            since=failure["since"],
-            remedies=doctor,
-        )
-        for failure in observed.failing_tasks
-    ]
-    for name, count in sorted(observed.backlog.items(), key=lambda item: -item[1]):
-        view_function = (Remedy(label="View the function", command=f"get {name}", page=f"functions/{name}"),)
-        title = f"{texts.pluralize(count, 'event')} queued for {name}"
-        conditions += [
-            Condition(reason=Reason.BACKLOG, title=title, remedies=view_function if "/" in name else doctor)
-        ]
-    for count, title, flag, query in (
-        (observed.dead_letters, "could not be delivered", "", ""),
-        (observed.poison, "failed too many replays", " --poison", "?place=poison"),
-    ):
-        view = Remedy(label="View dead letters", command=f"dlq ls{flag}", page=f"dead-letters{query}")
-        full_title = f"{texts.pluralize(count, 'event')} {title}"
-        if count:
-            conditions += [
-                Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=full_title, remedies=(view,))
-            ]
-    return tuple(conditions)

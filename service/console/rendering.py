@@ -13,7 +13,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 
 from automation.dead_letters import views as letter_texts
-from automation.functions import failure_groups, status, texts
+from automation.functions import failure_groups, remedies, texts
 from service.console import diff_lines, graphs, run_steps, times
 from service.console.command_lines import format_command
 
@@ -149,7 +149,7 @@ _ENVIRONMENT.globals.update(
     intention=texts.describe_intent,
     of_letter=letter_texts,
     program="kn-lambda",
-    promotions=status.promotions,
+    promotions=remedies.promotions,
     standing=texts.describe_revision_traffic,
     traffic=texts.traffic_percent,
     wanted=texts.describe_pending_intent,

@@ -20,8 +20,9 @@ from automation.errors import PlatformError
 from automation.events.configuration import describe_settings
 from automation.events.model import FunctionId
 from automation.functions import texts
+from automation.functions.conditions import Reason
 from automation.functions.failure_groups import group_failures
-from automation.functions.status import Reason, status_of
+from automation.functions.status import status_of
 from automation.runs.record import DURABLE, JOB
 from service.console.graphs import InvocationChart, Pin, format_count, pins_of
 from service.console_pages.function_list import load_day_statistics

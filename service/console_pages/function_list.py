@@ -13,7 +13,7 @@ from automation.app import Automation
 from automation.calls.statistics import DailyCounts, HourlyCounts
 from automation.errors import PlatformError
 from automation.function_stacks.function_list import Query
-from automation.functions.status import Level
+from automation.functions.conditions import Level
 from components import naming
 from service.console_pages.responses import Console, SharedQuery, page_after, without_empty
 from service.data_access import DataAccess

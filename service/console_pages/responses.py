@@ -12,7 +12,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 
 from automation.errors import PlatformError
-from automation.functions.status import Condition
+from automation.functions.conditions import Condition
 from service.console.rendering import render
 from service.dependencies import ServiceDependencies
 from service.errors import NotIdentified, Unauthorized, error_headers

@@ -14,7 +14,8 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import PlatformError
-from automation.functions.status import Condition, EnvironmentObservations, environment_conditions
+from automation.functions.conditions import Condition
+from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from service import VERSION
 from service.dependencies import ServiceDependencies
 from service.responses import JSONResponse

@@ -1,9 +1,10 @@
 """Tests for a replay test whose pod cannot be scheduled."""
 
+from automation.functions.conditions import Reason
 from automation.functions.error_texts import NOT_RUN_PREFIX
 from automation.functions.inputs import TrialEnded
 from automation.functions.replay_verdicts import Verdict
-from automation.functions.status import Reason, status_of
+from automation.functions.status import status_of
 
 WHY = "waiting for a node: 1 Insufficient cpu"
 

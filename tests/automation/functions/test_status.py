@@ -6,14 +6,9 @@ from automation.events.configuration import describe_settings
 from automation.events.scan_policy import Exposure, Finding
 from automation.functions import texts
 from automation.functions.description import describe
+from automation.functions.environment_status import EnvironmentObservations, environment_conditions
 from automation.functions.failure_groups import group_failures
-from automation.functions.status import (
-    EnvironmentObservations,
-    Observed,
-    deployment_outcome,
-    environment_conditions,
-    status_of,
-)
+from automation.functions.status import Observed, deployment_outcome, status_of
 from tests.automation import factories
 from tests.automation.factories import NOW, at
 from tests.automation.functions import scenarios

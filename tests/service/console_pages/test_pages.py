@@ -9,7 +9,7 @@ import pytest
 
 from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
-from automation.functions.status import Condition, Reason
+from automation.functions.conditions import Condition, Reason
 from automation.logs.lines import PodLine
 from service import health
 from service.console_pages.function_list import FunctionGroups

@@ -1,0 +1,115 @@
+"""The types of a status condition, for functions and environments. Pure."""
+
+import enum
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+from typing import Any, Final
+
+Json = Mapping[str, Any]
+
+_MAX_HEADLINE_CHARACTERS: Final = 200
+
+
+class Level(enum.StrEnum):
+    """The severity of a condition."""
+
+    FAILED = "failed"
+    ASKS = "asks"
+    """Nothing is broken, but a user has to decide."""
+    WAITS = "waits"
+    """The platform continues by itself."""
+
+
+class Reason(enum.StrEnum):
+    """Kinds of conditions, in display order."""
+
+    REVISION_FAILED = "RevisionFailed"
+    UNDELIVERED = "EventsUndelivered"
+    CERTIFICATE_PENDING = "CertificatePending"
+    ADDRESS_NOT_READY = "AddressNotReady"
+    CALLS_FAILED = "CallsFailed"
+    BUILD_FAILED = "BuildFailed"
+    GIVEN_UP = "RevisionGivenUp"
+    APPROVAL = "ApprovalNeeded"
+    TRIED = "TrialNotPassed"
+    QUESTION = "AnswerNeeded"
+    CANARY = "PromotionNeeded"
+    VULNERABLE = "ImageVulnerable"
+    DRIFT = "Drifted"
+    DECEIVABLE = "RebuildNeeded"
+    OUTDATED_WRAPPER = "WrapperOutdated"
+    BUILDING = "Building"
+    TRYING = "Trying"
+    STARTING = "Starting"
+    DELETED = "Deleted"
+    OVERTAKEN = "Overtaken"
+    """Applies to a single deployment. See `deployment_outcome`."""
+    DEPENDENCY = "DependencyAway"
+    UNKNOWN = "FunctionsUnknown"
+    BACKLOG = "EventsWaiting"
+    DEAD_LETTERS = "DeadLetters"
+    TASK_FAILING = "BackgroundTaskFailing"
+    """These five apply to an environment."""
+
+
+ADDRESS_REASONS: Final = (Reason.CERTIFICATE_PENDING, Reason.ADDRESS_NOT_READY)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Remedy:
+    """A suggested next action, in the form that each client can offer."""
+
+    label: str
+    command: str = ""
+    """Arguments of `kn-lambda`; empty: there is no such command."""
+    page: str = ""
+    """A path in the console, or empty."""
+    event: str = ""
+    """Type of the event that does it, without the platform's prefix; empty: none does."""
+    data: Json = field(default_factory=dict)
+
+    @property
+    def is_typed(self) -> bool:
+        """Whether it is available only in the CLI."""
+        return not (self.page or self.event)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Condition:
+    """One thing that is wrong, waits for a user, or is in progress."""
+
+    reason: Reason
+    level: Level = Level.FAILED
+    title: str
+    cause: str = ""
+    """The error, the question, or what it waits for; it may have several lines."""
+    note: str = ""
+    """A sentence that helps to decide."""
+    since: str | None = None
+    revision: int | None = None
+    """The revision that it began with."""
+    by: str | None = None
+    """Who made the change that it began with."""
+    place: Json | None = None
+    """`revision`, `file` and `line` of the code that failed."""
+    remedies: tuple[Remedy, ...] = ()
+    """The most likely one first."""
+
+    @property
+    def headline(self) -> str:
+        """The cause in a few words. In a compiler's output, the last line says what is wrong."""
+        first, *others = self.cause.strip().splitlines() or [""]
+        if self.place and others:
+            first = f"{others[-1].strip()} in {self.place['file']}, line {self.place['line']}"
+        first = first.removeprefix("the build failed with ")
+        return first if len(first) <= _MAX_HEADLINE_CHARACTERS else f"{first[:_MAX_HEADLINE_CHARACTERS]}…"
+
+    @property
+    def line(self) -> str:
+        """Title and cause in one line."""
+        return ": ".join(filter(None, (self.title[:1].lower() + self.title[1:], self.headline)))
+
+    def as_json(self) -> dict[str, Any]:
+        """Return it as JSON for the REST API."""
+        remedies = list(map(asdict, self.remedies))
+        return {**asdict(self), "headline": self.headline, "line": self.line, "remedies": remedies}

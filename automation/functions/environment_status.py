@@ -1,0 +1,103 @@
+"""The status of an environment: problems of the dependencies that all functions share. Pure."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+from automation.functions import texts
+from automation.functions.conditions import Condition, Json, Level, Reason, Remedy
+from automation.functions.remedies import trigger_remedies
+
+_DEPENDENCY_NAMES: Final = {
+    "storage": "The code storage",
+    "state": "The state backend",
+    "rabbitmq": "The RabbitMQ server",
+    "dead letters": "The dead-letter service",
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class EnvironmentObservations:
+    """Observations of the dependencies that all functions share."""
+
+    away: Mapping[str, str] = field(default_factory=dict)
+    """Why dependencies are unavailable, by name."""
+    broker: str = ""
+    """Why the Broker does not accept events."""
+    unready_triggers: Sequence[str] = ()
+    """What is wrong with each of the platform's own Triggers that is missing or not ready."""
+    backlog: Mapping[str, int] = field(default_factory=dict)
+    """Large event backlogs, by function, or by Trigger if it belongs to no function."""
+    unknown: Sequence[str] = ()
+    """Functions that are in the cluster, and not in the state."""
+    failing_tasks: Sequence[Json] = ()
+    """Background tasks that keep failing, each with `task`, `since` and `error`."""
+    dead_letters: int = 0
+    poison: int = 0
+    """Dead letters that are not replayed automatically."""
+
+
+def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition, ...]:
+    """Return an environment's problems, with causes before their consequences."""
+    doctor = (Remedy(label="Diagnose the problem", command="doctor"),)
+    conditions = [
+        Condition(
+            reason=Reason.DEPENDENCY,
+            title=f"{_DEPENDENCY_NAMES.get(name, name)} is unavailable",
+            cause=reason,
+            remedies=doctor,
+        )
+        for name, reason in observed.away.items()
+    ]
+    if observed.broker:
+        title, note = (
+            "The Broker is not accepting events",
+            "Functions receive no events, and builds are not rolled out.",
+        )
+        conditions += [
+            Condition(
+                reason=Reason.DEPENDENCY, title=title, cause=observed.broker, note=note, remedies=doctor
+            )
+        ]
+    if observed.unready_triggers:
+        conditions += [
+            Condition(
+                reason=Reason.UNDELIVERED,
+                title="The Broker is dropping events",
+                cause="\n".join(observed.unready_triggers),
+                remedies=trigger_remedies(observed.unready_triggers[0], doctor[0]),
+            )
+        ]
+    if observed.unknown:
+        title = f"The state backend is missing {texts.pluralize(len(observed.unknown), 'function')}"
+        conditions += [
+            Condition(reason=Reason.UNKNOWN, title=title, cause=", ".join(observed.unknown), remedies=doctor)
+        ]
+    conditions += [
+        Condition(
+            reason=Reason.TASK_FAILING,
+            title=f'The background task "{failure["task"]}" keeps failing',
+            cause=failure["error"],
+            note="See the control plane's log for details.",
+            since=failure["since"],
+            remedies=doctor,
+        )
+        for failure in observed.failing_tasks
+    ]
+    for name, count in sorted(observed.backlog.items(), key=lambda item: -item[1]):
+        view_function = (Remedy(label="View the function", command=f"get {name}", page=f"functions/{name}"),)
+        title = f"{texts.pluralize(count, 'event')} queued for {name}"
+        conditions += [
+            Condition(reason=Reason.BACKLOG, title=title, remedies=view_function if "/" in name else doctor)
+        ]
+    for count, title, flag, query in (
+        (observed.dead_letters, "could not be delivered", "", ""),
+        (observed.poison, "failed too many replays", " --poison", "?place=poison"),
+    ):
+        view = Remedy(label="View dead letters", command=f"dlq ls{flag}", page=f"dead-letters{query}")
+        full_title = f"{texts.pluralize(count, 'event')} {title}"
+        if count:
+            conditions += [
+                Condition(reason=Reason.DEAD_LETTERS, level=Level.ASKS, title=full_title, remedies=(view,))
+            ]
+    return tuple(conditions)

@@ -1,0 +1,91 @@
+"""The remedies that status conditions suggest, derived from a function's description. Pure."""
+
+import re
+from typing import Final
+
+from automation.functions import texts
+from automation.functions.conditions import Json, Remedy
+
+_MISSING_SECRET: Final = re.compile(
+    r'secret "(?P<secret>[^"]+)" not found'
+    r"|couldn't find key (?P<key>\S+) in Secret [^/\s]+/(?P<of_key>[a-z0-9.-]+)"
+)
+
+
+def secret_remedies(description: Json, number: int, failure: str) -> tuple[Remedy, ...]:
+    """Return the commands that store what the kubelet reports as missing.
+
+    The control plane cannot read Secrets itself.
+    """
+    missing = _MISSING_SECRET.search(failure)
+    if missing is None:
+        return ()
+    secret, key = missing["secret"] or missing["of_key"], missing["key"]
+    variables = revision_entry(description, number).get("configuration", {}).get("secrets", ())
+    keys = (
+        [key]
+        if key
+        else dict.fromkeys(variable["key"] for variable in variables if variable["secret"] == secret)
+    )
+    commands = {key: texts.secret_set_command(function_name(description), secret, key) for key in keys}
+    return tuple(
+        Remedy(label=f"Set secret {key}", command=command) for key, command in commands.items() if command
+    )
+
+
+def promotions(description: Json) -> list[Remedy]:
+    """Return the remedies that promote the newest revision to its next step and to all traffic."""
+    shares = {texts.next_traffic_percent(description["rollout"]): ("", ""), 100: ("all", " --all")}
+    return [
+        Remedy(
+            label=f"Send {amount or f'{percent}% of'} traffic to revision {description['revision']}",
+            command=f"promote {function_name(description)}{flag if len(shares) > 1 else ''}",
+            event="command.function.promote",
+            data={"percent": percent},
+        )
+        for percent, (amount, flag) in shares.items()
+    ]
+
+
+def rollback_remedies(description: Json) -> tuple[Remedy, ...]:
+    """Return the remedy that rolls back to the last healthy revision, if there is one."""
+    number = texts.rollback_revision(description)
+    return (rollback_remedy(description, number, f"Roll back to revision {number}"),) if number else ()
+
+
+def rollback_remedy(description: Json, number: int, label: str) -> Remedy:
+    """Return the remedy that rolls back to this revision."""
+    command = f"rollback {function_name(description)} {number}"
+    return Remedy(label=label, command=command, event="command.function.rollback", data={"revision": number})
+
+
+def build_log_remedy(build: Json) -> Remedy:
+    """Return the remedy that shows a build's log."""
+    build_id = build["build_id"]
+    return Remedy(label="View the build log", command=f"build logs {build_id}", page=f"builds/{build_id}")
+
+
+def edit_code_remedy(description: Json) -> Remedy:
+    """Return the remedy that opens the function's code in the console."""
+    return Remedy(label="Edit the code", page=f"functions/{function_name(description)}/code")
+
+
+def revision_entry(description: Json, number: int | None) -> Json:
+    """Return a revision's entry in the description, or an empty one."""
+    return next((entry for entry in description["revisions"] if entry["revision"] == number), {})
+
+
+def function_name(description: Json) -> str:
+    """Return the function's name as `tenant/function`."""
+    return f"{description['third_party_id']}/{description['parser_id']}"
+
+
+def is_trigger_missing(reason: str) -> bool:
+    """Return whether events are not delivered because a Trigger does not exist."""
+    return reason.endswith("does not exist") and "is not ready" not in reason
+
+
+def trigger_remedies(reason: str, check: Remedy) -> tuple[Remedy, ...]:
+    """Return the remedies for undelivered events. `check` is the general one."""
+    restore = Remedy(label="Create the missing Trigger", command="env restore")
+    return (restore, check) if is_trigger_missing(reason) else (check,)
