@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import event_processor, pending_plan_index, planner
+from automation import event_processor, pending_plan_index
 from automation.adapters.kubernetes import DRIFT
 from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
 from automation.background.environment_checks import ReadinessChecks
@@ -111,7 +111,14 @@ class Automation:
         self.provenance = ProvenanceQueries(deps.objects, self.state, system)
         self.function_logs = FunctionLogs(deps.pod_logs, self.state, log_store, system)
         self.runs = Runs(deps.runs, system)
-        self.health_monitor = HealthMonitor(deps, self.process_exits)
+        self.health_monitor = HealthMonitor(
+            stacks=deps.stacks,
+            services=deps.services,
+            function_list=deps.function_list,
+            runs=deps.runs,
+            clock=clock,
+            process_exits=self.process_exits,
+        )
         self._statistics = InvocationStatistics(deps.calls, system) if deps.calls else None
 
         self.subscribers = Subscribers(settings.functions.shared_sources)
@@ -132,7 +139,22 @@ class Automation:
         )
         self._signed_calls = SignedInvocations(deps.objects, clock, seconds=2 * seconds, system=system)
         self.job_runs = JobRuns(deps.jobs, deps.runs, self.state, settings, clock)
-        self.observations = LiveStatus(deps, self.runs, self.durable_runs, self.job_runs, self.process_exits)
+        self.observations = LiveStatus(
+            settings=settings,
+            stacks=deps.stacks,
+            function_list=deps.function_list,
+            build_queue=deps.build_queue,
+            addresses=deps.addresses,
+            rollouts=deps.rollouts,
+            triggers=deps.triggers,
+            call_counts=deps.call_counts,
+            clock=clock,
+            system=system,
+            runs=self.runs,
+            durable=self.durable_runs,
+            job_runs=self.job_runs,
+            process_exits=self.process_exits,
+        )
 
         collector_ports = (
             deps.runs.add,
@@ -145,7 +167,14 @@ class Automation:
         if deps.outbox:
             deps.outbox.start(self._flush_outbox)
 
-        self.drift = DriftChecker(deps, deps.task_cursor(DRIFT), self.process_observation)
+        self.drift = DriftChecker(
+            settings=settings.drift,
+            stacks=deps.stacks,
+            clock=clock,
+            system=system,
+            cursor=deps.task_cursor(DRIFT),
+            apply=self.process_observation,
+        )
         self._restorer = Restorer(
             self.state,
             deps.revision_code,
@@ -179,7 +208,7 @@ class Automation:
 
     def expire_approval(self, function: FunctionId) -> bool:
         """Record that an approval has expired; return False if none has. Raises PlatformError."""
-        return planner.expire(function, self.deps)
+        return self.deps.planner.expire(function)
 
     def state(self, function: FunctionId) -> FunctionState:
         """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
@@ -418,7 +447,7 @@ class Automation:
 
         def reject() -> tuple[FunctionId, PendingApproval] | None:
             function = self.deps.plans.function_of(plan_id)
-            parked = planner.reject(function, plan_id, ending, self.deps) if function else None
+            parked = self.deps.planner.reject(function, plan_id, ending) if function else None
             return (function, parked) if function and parked else None
 
         return await self._readers.run(reject)

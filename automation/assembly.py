@@ -18,6 +18,8 @@ minutes after their deadline, stores missing revision code, and finds unsent eve
 stacks. Later sweeps read those that have changed.
 """
 
+from collections.abc import Callable
+
 from automation.app import Automation
 from automation.background.drift_checker import DRIFT_SECONDS
 from automation.background.environment_checks import (
@@ -42,7 +44,9 @@ from automation.calls.statistics import POLL_SECONDS as SAMPLE_SECONDS
 from automation.calls.statistics import InvocationCounter, StatisticsSource
 from automation.dependencies import Dependencies
 from automation.durable.orchestrator import DURABLE_SECONDS
+from automation.events.model import FunctionId
 from automation.function_stacks import records
+from automation.functions.inputs import ImageScanned, Observation, TrialEnded
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
@@ -134,27 +138,93 @@ def _call_history(settings: AutomationSettings) -> StatisticsSource | None:
     return None
 
 
+def create_stack_cleanup(
+    deps: Dependencies, apply: Callable[[FunctionId, Observation], bool]
+) -> StackCleanup:
+    """Return the task that maintains all function stacks."""
+    return StackCleanup(
+        settings=deps.settings,
+        stacks=deps.stacks,
+        builds=deps.builds,
+        plans=deps.plans,
+        revision_code=deps.revision_code,
+        function_list=deps.function_list,
+        rollouts=deps.rollouts,
+        outbox=deps.outbox,
+        clock=deps.clock,
+        apply=apply,
+        expire=deps.planner.expire,
+    )
+
+
+def create_reconciler(
+    deps: Dependencies, apply: Callable[[FunctionId, Observation, str], bool]
+) -> Reconciler:
+    """Return the task that finishes interrupted updates."""
+    return Reconciler(
+        settings=deps.settings,
+        stacks=deps.stacks,
+        jobs=deps.jobs,
+        outbox=deps.outbox,
+        clock=deps.clock,
+        apply=apply,
+    )
+
+
+def create_replay_test_watcher(
+    deps: Dependencies, apply: Callable[[FunctionId, TrialEnded], bool]
+) -> ReplayTestWatcher:
+    """Return the task that runs replay tests."""
+    return ReplayTestWatcher(
+        settings=deps.settings,
+        jobs=deps.jobs,
+        invocation_history=deps.invocation_history,
+        clock=deps.clock,
+        get_state=deps.state,
+        apply=apply,
+    )
+
+
+def create_image_scanner(
+    deps: Dependencies, apply: Callable[[FunctionId, ImageScanned], bool]
+) -> ImageScanner:
+    """Return the task that rescans deployed images."""
+    return ImageScanner(
+        settings=deps.settings,
+        stacks=deps.stacks,
+        jobs=deps.jobs,
+        build_logs=deps.build_logs,
+        clock=deps.clock,
+        system=deps.system,
+        cursor=deps.task_cursor(SCANS),
+        new_image_cursor=deps.task_cursor(f"new-{SCANS}"),
+        apply=apply,
+    )
+
+
 def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[PeriodicTask]:
     """Return the tasks that run without an event."""
     settings, clock = deps.settings, deps.clock
-    cleanup = StackCleanup(deps, automation.process_observation, automation.expire_approval)
-    reconciler = UnreportedBuilds(deps.builds, lambda function: automation.state(function).build, clock)
+    cleanup = create_stack_cleanup(deps, automation.process_observation)
+    unreported_builds = UnreportedBuilds(
+        deps.builds, lambda function: automation.state(function).build, clock
+    )
     watcher = RolloutWatcher(
         deps.rollouts, automation.process_observation, clock, deps.call_counts, deps.system
     )
     starter = BuildStarter(deps.builds, deps.build_queue, automation.admit_build, clock)
     cluster = deps.jobs, deps.runs, automation.state, automation.job_runs.limits
     jobs = JobRunWatcher(*cluster, deps.task_cursor(RUNS), clock)
-    trials = ReplayTestWatcher(deps, automation.state, automation.end_trial)
+    trials = create_replay_test_watcher(deps, automation.end_trial)
     log_seconds = LOCAL_LOG_SECONDS if settings.environment == "local" else LOG_SECONDS
     tasks = [
         PeriodicTask("sweep", cleanup.run_once, CLEANUP_SECONDS),
         PeriodicTask(
             "interrupted updates",
-            Reconciler(deps, automation.process_observation).run_once,
+            create_reconciler(deps, automation.process_observation).run_once,
             RECONCILER_SECONDS,
         ),
-        PeriodicTask("reconciliation", reconciler.run_once, RECONCILE_SECONDS),
+        PeriodicTask("reconciliation", unreported_builds.run_once, RECONCILE_SECONDS),
         PeriodicTask(ROLLOUTS, watcher.run_once, ROLLOUT_SECONDS, watcher.next_interval),
         PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
         PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
@@ -176,7 +246,9 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
     ]
     if settings.scans.image:
         tasks.append(
-            PeriodicTask(SCANS, ImageScanner(deps, automation.process_observation).run_once, SCAN_SECONDS)
+            PeriodicTask(
+                SCANS, create_image_scanner(deps, automation.process_observation).run_once, SCAN_SECONDS
+            )
         )
     if isinstance(deps.calls, InvocationCounter):
         tasks.append(PeriodicTask("calls", deps.calls.run_once, SAMPLE_SECONDS))

@@ -1,6 +1,7 @@
 """The dependencies of the automation: a client for each external system, and the stores built on them.
 
-A process has one `Dependencies`, which `assembly` creates.
+A process has one `Dependencies`, which `assembly` creates. Only `assembly`, `app` and `event_processor`
+use it. Every other module takes the clients that it needs as arguments.
 """
 
 import datetime
@@ -30,6 +31,7 @@ from automation.logs.sources import CollectedLogs, PodLogs
 from automation.outbox.outbox import EventSink, Outbox
 from automation.pending_plan_index import PendingPlanIndex
 from automation.periodic_tasks import TaskCursor
+from automation.planner import Planner
 from automation.ports import (
     NULL_TRACER,
     BuildObserver,
@@ -130,6 +132,16 @@ class Dependencies:
         self.gates = ApprovalGates(settings.gates, self.plans)
         self.revision_code = RevisionCodeStore(self.store, settings)
         self.open_runs = OpenRuns(objects, system)
+        self.planner = Planner(
+            settings=settings,
+            stacks=self.stacks,
+            store=self.store,
+            gates=self.gates,
+            plans=self.plans,
+            open_runs=self.open_runs,
+            clock=clock,
+            system=system,
+        )
         self.runs = RunStore(objects, clock, system)
         self.invocation_history = InvocationHistory(
             objects, self.pod_logs, self.runs, self.state, settings, clock, system

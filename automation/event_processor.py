@@ -9,7 +9,7 @@ import contextlib
 import datetime
 import io
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
@@ -65,7 +65,16 @@ from automation.functions.program import ADDRESS_TYPE, function_program, outputs
 from automation.functions.replies import Decision
 from automation.functions.state import FunctionState
 from automation.functions.state_machine import with_build_completed
-from automation.ports import ObjectLocation, ResourceGone
+from automation.outbox.outbox import Outbox
+from automation.ports import (
+    BuildObserver,
+    DeploymentEngine,
+    ImageRegistry,
+    ObjectLocation,
+    ResourceGone,
+    SourceStore,
+)
+from automation.settings import AutomationSettings
 from automation.source.image_layers import NotReplaceable, PushedImage
 from components import naming
 from components.manifests.function import WEB
@@ -118,7 +127,9 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
 
         # Create a plan for a dry run or an approval gate.
         if meta.dry_run or (is_new and (meta.plan_id or deps.gates.rules_for(before.function))):
-            plan = planner.PlannedEvent(request, before, decision, context, pending_approval, deps, now)
+            plan = planner.PlannedEvent(
+                request, before, decision, context, pending_approval, deps.planner, now
+            )
             if meta.dry_run:
                 return plan.dry_run_reply()
             decision, approved = planner.apply_gates(plan, decision, now)
@@ -132,11 +143,11 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         state = approval_policy.update_pending_approval(
             before, approval_policy.with_approval(decision.state, approved), now
         )
-        state = _enqueue_lifecycle_events(before, state, event, now, deps)
+        state = _enqueue_lifecycle_events(before, state, event, now, deps.outbox)
         if pushed:
             finished_state, result = with_build_completed(state, request, pushed_at := deps.clock(), pushed)
             state = _enqueue_lifecycle_events(
-                state, approval_policy.with_approval(finished_state, ""), result, pushed_at, deps
+                state, approval_policy.with_approval(finished_state, ""), result, pushed_at, deps.outbox
             )
         reply = _execute_commands(decision.commands, _Change(record, state, event, now, context), deps)
 
@@ -167,7 +178,9 @@ def _apply_observation(
         return False
     before = _current_state(record, now)
     if isinstance(observation, RolloutObserved):
-        observation = public_probe.apply_public_probe(observation, before, deps)
+        observation = public_probe.apply_public_probe(
+            observation, before, deps.settings, deps.functions, deps.clock
+        )
     state, commands = state_machine.decide(before, observation, now)
     if record.is_behind and not commands and isinstance(observation, RolloutObserved):
         # The Service may have a revision that is not in the record. Observations of it are ignored.
@@ -179,7 +192,7 @@ def _apply_observation(
     ):
         return False
     state = approval_policy.update_pending_approval(before, approval_policy.with_approval(state, ""), now)
-    state = _enqueue_lifecycle_events(before, state, None, now, deps)
+    state = _enqueue_lifecycle_events(before, state, None, now, deps.outbox)
     _execute_commands(commands, _Change(record, state, None, now, None), deps)
     # Removing sent events from the outbox is no change.
     return replace(state, outbox=before.outbox) != before
@@ -227,15 +240,15 @@ def _enrich_request(
     event, settings, pending_approval = request.event, deps.settings, state.parked
     meta = event.meta
     if isinstance(event, BuildFailed):
-        event = _with_pod_events(event, deps)
+        event = _with_pod_events(event, deps.builds)
     if isinstance(event, FunctionDeploy) and not meta.dry_run:
         replicas.require_spec_support(event, deps.services)
     if isinstance(event, FunctionRollback):
-        event = _rebuild_if_image_missing(event, state, deps)
+        event = _rebuild_if_image_missing(event, state, deps.images)
     if deps.gates.rules_for(state.function):
-        event = _pin_image_digest(event, deps)
+        event = _pin_image_digest(event, deps.images)
     if isinstance(event, BuildComplete):
-        state, event = _verify_build_result(state, event, deps)
+        state, event = _verify_build_result(state, event, deps.images, settings)
     if meta.plan_id:  # the approved plan is no longer pending
         state = replace(state, parked=None)
     queue = (
@@ -262,7 +275,7 @@ def _enrich_request(
     )
 
 
-def _with_pod_events(event: BuildFailed, deps: Dependencies) -> BuildFailed:
+def _with_pod_events(event: BuildFailed, builds: BuildObserver) -> BuildFailed:
     """Add the pod's Kubernetes events, unless the API server is unavailable.
 
     The build monitor may not read them. A Role cannot be limited to one pod's events, so each build would see
@@ -271,7 +284,7 @@ def _with_pod_events(event: BuildFailed, deps: Dependencies) -> BuildFailed:
     if not event.pod_name or event.pod_events:
         return event
     try:
-        return replace(event, pod_events=deps.builds.pod_events(event.pod_name))
+        return replace(event, pod_events=builds.pod_events(event.pod_name))
     except PlatformError as error:
         log_fields = {"kl_event_id": event.meta.id, "kl_function": str(event.function)}
         _LOG.info(
@@ -281,10 +294,10 @@ def _with_pod_events(event: BuildFailed, deps: Dependencies) -> BuildFailed:
 
 
 def _rebuild_if_image_missing(
-    event: FunctionRollback, state: FunctionState, deps: Dependencies
+    event: FunctionRollback, state: FunctionState, images: ImageRegistry
 ) -> FunctionRollback | BuildStart:
     """Turn a rollback into a rebuild if the target image is missing from the registry."""
-    if state.removed and state.deleted_at and _image_is_missing(state.removed.deployment.image, deps):
+    if state.removed and state.deleted_at and _image_is_missing(state.removed.deployment.image, images):
         raise InvalidEvent(f"{state.function} was deleted and its image no longer exists: deploy it again")
     if state.deployment is None:
         return event
@@ -293,26 +306,26 @@ def _rebuild_if_image_missing(
         if (
             target.content_hash
             and target.image != state.deployment.image
-            and _image_is_missing(target.image, deps)
+            and _image_is_missing(target.image, images)
         ):
             reason = event.reason or f"the image of revision {target.number} no longer exists"
             return BuildStart.rebuild(event.meta, event.function, target.number, reason)
     return event
 
 
-def _image_is_missing(image: str, deps: Dependencies) -> bool:
+def _image_is_missing(image: str, images: ImageRegistry) -> bool:
     """True only if the registry confirms it. An unreachable registry must not block a rollback."""
     try:
-        return deps.images.has_image(image) is False
+        return images.has_image(image) is False
     except PlatformError:
         return False
 
 
-def _pin_image_digest(event: FunctionEvent, deps: Dependencies) -> FunctionEvent:
+def _pin_image_digest(event: FunctionEvent, images: ImageRegistry) -> FunctionEvent:
     """Resolve the image tag to a digest if possible, so that an approval covers exactly one image."""
 
     def digest_of(image: str) -> str:
-        pushed = deps.images.find(image)
+        pushed = images.find(image)
         return pushed.digest if pushed else ""
 
     if isinstance(event, FunctionDeploy) and event.image and "@" not in event.image:
@@ -324,7 +337,7 @@ def _pin_image_digest(event: FunctionEvent, deps: Dependencies) -> FunctionEvent
 
 
 def _verify_build_result(
-    state: FunctionState, event: BuildComplete, deps: Dependencies
+    state: FunctionState, event: BuildComplete, images: ImageRegistry, settings: AutomationSettings
 ) -> tuple[FunctionState, BuildComplete]:
     """Take the digest from the registry, because build results are not authenticated.
 
@@ -334,9 +347,9 @@ def _verify_build_result(
     build = build_transitions.awaited_build(state, event)
     if build is None:
         return state, event
-    pushed = deps.images.find(build.image)
+    pushed = images.find(build.image)
     if pushed is None:  # the local platform has no registry
-        return (state if deps.settings.environment == "local" else replace(state, approved="")), event
+        return (state if settings.environment == "local" else replace(state, approved="")), event
     if not pushed.digest:
         raise DependencyUnavailable(f"image {build.image} is not in the registry yet; resend the result")
     size = pushed.image_bytes or event.image_bytes
@@ -378,7 +391,7 @@ def _schedule_build(
     if deps.settings.pushes_images and reused_images.is_small(state, _archive_size(context)):
         try:
             with deps.tracer.span("push image"):
-                pushed = _push_code_layer(state, context, deps)
+                pushed = _push_code_layer(state, context, deps.images)
             return Decision(reused_images.mark_pushed_in_process(state), commands), pushed
         except (NotReplaceable, PlatformError) as error:
             extra = {"kl_function": str(state.function), "kl_error": str(error)}
@@ -396,11 +409,11 @@ def _schedule_build(
     return Decision(state, commands), None
 
 
-def _push_code_layer(state: FunctionState, context: PreparedContext, deps: Dependencies) -> PushedImage:
+def _push_code_layer(state: FunctionState, context: PreparedContext, images: ImageRegistry) -> PushedImage:
     assert state.build
     assert state.reuse
-    deps.images.ensure_repositories()
-    return deps.images.push_code(state.build.image, state.reuse.image, context.archive)
+    images.ensure_repositories()
+    return images.push_code(state.build.image, state.reuse.image, context.archive)
 
 
 def _archive_size(context: PreparedContext) -> int:
@@ -414,10 +427,10 @@ def _enqueue_lifecycle_events(
     after: FunctionState,
     event: FunctionEvent | None,
     now: datetime.datetime,
-    deps: Dependencies,
+    outbox: Outbox | None,
 ) -> FunctionState:
     """Add this change's lifecycle events to the outbox. They are sent once it is recorded."""
-    return deps.outbox.add_events(before, after, event, now) if deps.outbox else after
+    return outbox.add_events(before, after, event, now) if outbox else after
 
 
 def _execute_commands(commands: Sequence[Command], change: _Change, deps: Dependencies) -> Reply | None:
@@ -439,11 +452,13 @@ def _execute_commands(commands: Sequence[Command], change: _Change, deps: Depend
             elif command.key:
                 deps.store.remove_context(command.key)
             else:
-                _remove_contexts(change.record.state, deps)
+                _remove_contexts(change.record.state, deps.store, deps.settings.context_bucket, deps.state)
     return reply
 
 
-def _remove_contexts(deleted: FunctionState, deps: Dependencies) -> None:
+def _remove_contexts(
+    deleted: FunctionState, store: SourceStore, bucket: str, get_state: Callable[[FunctionId], FunctionState]
+) -> None:
     """Remove the uploaded code and the build contexts that a function had when it was deleted.
 
     Another replica may already have stored the context of the next build, so other contexts stay.
@@ -453,44 +468,45 @@ def _remove_contexts(deleted: FunctionState, deps: Dependencies) -> None:
     hashes = deleted.content_hashes | {str(handled.fields.get("content_hash")) for handled in deleted.handled}
     known_keys = {naming.context_key(*ids, content_hash) for content_hash in hashes}
     known_keys |= {deleted.build.context_key} if deleted.build else set()
-    folder = ObjectLocation(bucket=deps.settings.context_bucket, key=naming.context_folder(*ids))
-    for key in sorted(deps.store.keys(folder)):
+    folder = ObjectLocation(bucket=bucket, key=naming.context_folder(*ids))
+    for key in sorted(store.keys(folder)):
         if naming.is_context_key(key) and key not in known_keys:
             continue
-        build = deps.state(function).build
+        build = get_state(function).build
         if build is None or build.context_key != key:  # else the same code is being built again
-            deps.store.remove_context(key)
+            store.remove_context(key)
 
 
-def _close_address_first(change: _Change, message: str, deps: Dependencies) -> str:
+def _close_address_first(
+    change: _Change, message: str, stacks: DeploymentEngine, settings: AutomationSettings
+) -> str:
     """Delete the DomainMapping if the change closes the public address. Return the stack's version.
 
     The next revision may not protect the address, so no other object changes while the mapping exists. If
     the function becomes private, that is recorded here: an interrupted update leaves the address closed.
     """
-    record, settings = change.record, deps.settings
+    record = change.record
     if not record.has_address or public_access.public_url(change.state, settings):
         return record.version
     stays_public = change.state.configuration.public is not None
     recorded = outputs(record.state if stays_public else access.made_private(record.state), settings)
     write_options = {"expect": record.version, "message": f"{message}; removing the public address first"}
-    return deps.stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **write_options).version
+    return stacks.withdraw(record.stack, ADDRESS_TYPE, recorded, **write_options).version
 
 
 def _update_stack(command: ApplyStack, change: _Change, deps: Dependencies) -> None:
     """Update the function's stack to the next state, and notify the observers."""
     record, state, settings = change.record, change.state, deps.settings
     if state.trial and state.trial.is_running and state.trial != record.state.trial:
-        deps.jobs.create(
-            replay_test_job(state, settings)
-        )  # first, so that a recorded replay test has its Job
+        # The Job is created first, so that a recorded replay test always has one.
+        deps.jobs.create(replay_test_job(state, settings))
     for observer in deps.observers:
         observer.before(record.state, state)
     write_options = {"expect": record.version, "message": command.message}
     if command.records:
         deps.stacks.record(record.stack, outputs(state, settings), **write_options)
     else:
-        write_options["expect"] = _close_address_first(change, command.message, deps)
+        write_options["expect"] = _close_address_first(change, command.message, deps.stacks, settings)
         program = function_program(state, settings, record.state)
         try:
             deps.stacks.up(record.stack, program, **write_options, restore=command.restore)

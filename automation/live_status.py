@@ -3,20 +3,20 @@
 import asyncio
 import contextlib
 import datetime
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import islice
 from typing import Any, Final, TypeVar
 
+from automation.builds.queue import BuildQueueReader
 from automation.calls.invoker import ProcessExits
 from automation.calls.job_runs import JobRuns
-from automation.dependencies import Dependencies
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
-from automation.function_stacks.function_list import Page, Query
+from automation.function_stacks.function_list import FunctionList, Page, Query
 from automation.functions import approval_policy, public_access
 from automation.functions.address_status import AddressProblem
 from automation.functions.description import describe
@@ -25,11 +25,16 @@ from automation.functions.program import replay_test_job_name
 from automation.functions.rollouts import TYPICAL_START_TIME
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, status_of
+from automation.ports import DeploymentEngine
+from automation.public_addresses import PublicAddresses
+from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver
 from automation.runs.record import DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
 from automation.runs.store import MAX_LIMIT, Failures, Runs
+from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
 from components import naming
 from components.settings.delivery import EVENT_TYPES
+from kn_common.state_storage.system import System
 
 Json = Mapping[str, Any]
 _T = TypeVar("_T")
@@ -46,14 +51,38 @@ class LiveStatus:
     """Combines records with live data, and omits what cannot be observed. For one event loop."""
 
     def __init__(
-        self, deps: Dependencies, runs: Runs, durable: DurableRuns, jobs: JobRuns, process_exits: ProcessExits
+        self,
+        *,
+        settings: AutomationSettings,
+        stacks: DeploymentEngine,
+        function_list: FunctionList,
+        build_queue: BuildQueueReader,
+        addresses: PublicAddresses,
+        rollouts: RolloutObserver,
+        triggers: FunctionTriggers,
+        call_counts: InvocationMetrics | None,
+        clock: Callable[[], datetime.datetime],
+        system: System,
+        runs: Runs,
+        durable: DurableRuns,
+        job_runs: JobRuns,
+        process_exits: ProcessExits,
     ) -> None:
-        self._deps = deps
+        self._settings = settings
+        self._stacks = stacks
+        self._function_list = function_list
+        self._build_queue = build_queue
+        self._addresses = addresses
+        self._rollouts = rollouts
+        self._triggers = triggers
+        self._call_counts = call_counts
+        self._clock = clock
+        self._system = system
         self._runs = runs
         self._durable = durable
-        self._jobs = jobs
+        self._job_runs = job_runs
         self._process_exits = process_exits
-        self._readers = BoundedExecutor(system=deps.system)
+        self._readers = BoundedExecutor(system=system)
 
     async def describe(self, function: FunctionId) -> Json | None:
         """Return a function's record as JSON with what it waits for, or None. Raises PlatformError."""
@@ -65,31 +94,30 @@ class LiveStatus:
         if description is None or "public_url" not in description:
             return description
         with contextlib.suppress(PlatformError):
-            problems = self._deps.addresses.find_problems({function}, self._deps.clock())
+            problems = self._addresses.find_problems({function}, self._clock())
             if function in problems:
                 problem = problems[function]
                 description["address_problem"] = problem.as_json() if problem else None
         return description
 
     def _describe_without_address(self, function: FunctionId) -> dict[str, Any] | None:
-        deps = self._deps
-        record, now = records.read(deps.stacks, function), deps.clock()
+        record, now = records.read(self._stacks, function), self._clock()
         if not record.is_known:
             return None
         state = approval_policy.with_expiry(record.state, now)
         name = function.name
-        description = {**describe(state), "url": deps.settings.url_of(name) if state.deployment else None}
-        if address := public_access.public_url(state, deps.settings):
+        description = {**describe(state), "url": self._settings.url_of(name) if state.deployment else None}
+        if address := public_access.public_url(state, self._settings):
             description["public_url"] = address
         build = description["build"]
-        if build and build["status"] == BuildStatus.QUEUED and (queue := deps.build_queue.read_if_limited()):
+        if build and build["status"] == BuildStatus.QUEUED and (queue := self._build_queue.read_if_limited()):
             build["queue"] = queue.position(build["job_name"])
         with contextlib.suppress(PlatformError):
             self._add_waits(description, state, now)
         # Knative keeps the pods of a replaced revision that never started for minutes.
         newest: Json = {} if description["rollout"] else next(iter(description["revisions"]), {})
         last_exit = self._process_exits.last_before(
-            name, self._deps.system.now(), newest.get("knative_revision") or ""
+            name, self._system.now(), newest.get("knative_revision") or ""
         )
         # A later change may have fixed the cause of the exit.
         if last_exit and last_exit.at.isoformat() > (description["desired_at"] or ""):
@@ -110,7 +138,7 @@ class LiveStatus:
 
     async def page(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
-        page = await self._readers.run(lambda: self._deps.function_list.page(query))
+        page = await self._readers.run(lambda: self._function_list.page(query))
         failures, asking = await asyncio.gather(
             _or_default(self._runs.failures(), {}), _or_default(self._durable.awaiting_callback(), {})
         )
@@ -123,9 +151,9 @@ class LiveStatus:
         }
         ready = [name for name, summary in summaries.items() if summary["phase"] == Phase.READY]
         with contextlib.suppress(PlatformError, TimeoutError):
-            survey = self._readers.run(partial(self._deps.triggers.refresh, ready, MAX_INSPECTED))
+            survey = self._readers.run(partial(self._triggers.refresh, ready, MAX_INSPECTED))
             await asyncio.wait_for(survey, _SURVEY_SECONDS)
-        suspect, semaphore = self._deps.triggers.unreachable, asyncio.Semaphore(_INSPECT_CONCURRENCY)
+        suspect, semaphore = self._triggers.unreachable, asyncio.Semaphore(_INSPECT_CONCURRENCY)
 
         async def inspect(name: FunctionId) -> None:
             async with semaphore:
@@ -154,7 +182,7 @@ class LiveStatus:
         functions = {
             function for function, summary in summaries.items() if public_access.INSTANCES in summary
         }
-        find = partial(self._deps.addresses.find_problems, functions, self._deps.clock())
+        find = partial(self._addresses.find_problems, functions, self._clock())
         return await _or_default(self._readers.run(find), {}) if functions else {}
 
     async def runs(self, runs: Sequence[Run], max_inspected: int = MAX_LIMIT) -> list[dict[str, Any]]:
@@ -165,7 +193,7 @@ class LiveStatus:
         )
         for run in (run for run in running if run.kind == JOB):
             if reason := await _or_default(
-                self._readers.run(partial(self._jobs.pending_reason, run.entry.pod)), ""
+                self._readers.run(partial(self._job_runs.pending_reason, run.entry.pod)), ""
             ):
                 progress[run.id] = {"state": WAITING, "obstacle": reason}
         return [{**run.as_json(), **progress.get(run.id, {})} for run in runs]
@@ -174,7 +202,7 @@ class LiveStatus:
         """Return the large event backlogs, by function or else by Trigger."""
 
         def count() -> dict[str, int]:
-            counts, find_by_name = self._deps.call_counts, self._deps.function_list.find_by_name
+            counts, find_by_name = self._call_counts, self._function_list.find_by_name
             depths = counts.backlog() if counts else {}
             return {str(find_by_name(trigger) or trigger): events for trigger, events in depths.items()}
 
@@ -184,7 +212,7 @@ class LiveStatus:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
         # Triggers for responses are optional, because a scheduler may be configured outside the stack.
         names = [naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, EVENT_TYPES)]
-        return await _or_default(self._readers.run(partial(self._deps.triggers.find_unready, names)), [])
+        return await _or_default(self._readers.run(partial(self._triggers.find_unready, names)), [])
 
     def close(self) -> None:
         """Accept no more requests."""
@@ -201,7 +229,7 @@ class LiveStatus:
         """Return a function's status, optionally after checking its Triggers."""
         function = FunctionId(description["third_party_id"], description["parser_id"])
         observed = Observed(
-            now=self._deps.system.now(),
+            now=self._system.now(),
             failed=[run.as_json() for run in failed],
             has_more=failures is not None and failures.has_more,
             asking=await self._durable.pending_callbacks(function, asking),
@@ -217,14 +245,14 @@ class LiveStatus:
             return ""
         function = FunctionId(description["third_party_id"], description["parser_id"])
         has_subscriptions = bool(description["revisions"][0]["configuration"].get("on"))
-        problem = self._deps.triggers.check_delivery(function, takes_others=has_subscriptions)
+        problem = self._triggers.check_delivery(function, takes_others=has_subscriptions)
         return problem.why if problem else ""
 
     def _add_waits(self, description: dict[str, Any], state: FunctionState, now: datetime.datetime) -> None:
         """Add what the newest revision and the build wait for, such as a node, if that takes long."""
         rollout, build = state.rollout, state.build
         if rollout and rollout.is_starting and now - rollout.began_at >= TYPICAL_START_TIME:
-            observation = self._deps.rollouts.observe_function(state.function)
+            observation = self._rollouts.observe_function(state.function)
             if (
                 observation
                 and observation.message
@@ -237,12 +265,12 @@ class LiveStatus:
             and build.status is BuildStatus.RUNNING
             and now - (build.started_at or now) >= TYPICAL_START_TIME
         )
-        if build and is_slow and state.has_job and (reason := self._jobs.pending_reason(build.job_name)):
+        if build and is_slow and state.has_job and (reason := self._job_runs.pending_reason(build.job_name)):
             description["build"]["waits"] = reason
         is_waiting = (
             state.trial and state.trial.is_running and now - state.trial.began_at >= TYPICAL_START_TIME
         )
-        if is_waiting and (reason := self._jobs.pending_reason(replay_test_job_name(state))):
+        if is_waiting and (reason := self._job_runs.pending_reason(replay_test_job_name(state))):
             description["trial"]["waits"] = reason
 
 

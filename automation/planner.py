@@ -12,10 +12,11 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import IO, Final
 
+from automation.approval_gate_tracker import ApprovalGates
 from automation.builds import revision_code
 from automation.builds.preparation import PreparedContext
 from automation.calls.job_runs import max_concurrent_jobs
-from automation.dependencies import Dependencies
+from automation.durable.journal import OpenRuns
 from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
 from automation.events.model import (
     BuildComplete,
@@ -52,10 +53,13 @@ from automation.functions.program import function_args, function_program, histor
 from automation.functions.replies import Decision
 from automation.functions.state import Deployment, FunctionState
 from automation.functions.state_machine import after_build, decide
+from automation.pending_plan_index import PendingPlanIndex
+from automation.ports import DeploymentEngine, SourceStore
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from components.manifests import function as manifests
 from kn_common import textfiles
+from kn_common.state_storage.system import System
 
 # Compares the function's files in two build contexts.
 
@@ -127,6 +131,60 @@ def _text(data: bytes, path: str) -> str | None:
         return None
 
 
+@dataclass(frozen=True, kw_only=True)
+class Planner:
+    """Previews stack updates, and closes pending approvals whose events are not applied."""
+
+    settings: AutomationSettings
+    stacks: DeploymentEngine
+    store: SourceStore
+    gates: ApprovalGates
+    plans: PendingPlanIndex
+    open_runs: OpenRuns
+    clock: Callable[[], datetime.datetime]
+    system: System
+
+    def preview(self, before: FunctionState, after: FunctionState) -> tuple[Step, ...]:
+        """Return the steps of the stack update between two states. Raises PlatformError."""
+        return self.stacks.preview(after.function.stack, function_program(after, self.settings, before))
+
+    def expire(self, function: FunctionId) -> bool:
+        """Record that an approval has expired; return False if none has. Raises PlatformError."""
+        now = self.clock()
+        expired = self._close_pending(
+            function, lambda state: approval_policy.with_expiry(state, now), EXPIRED
+        )
+        return expired is not None
+
+    def reject(self, function: FunctionId, plan_id: str, outcome: ApprovalOutcome) -> PendingApproval | None:
+        """Record that a plan is rejected, and return it; None if it does not wait for approval.
+
+        Raises PlatformError.
+        """
+        now = self.clock()
+
+        def apply_rejection(state: FunctionState) -> FunctionState:
+            current = approval_policy.with_expiry(state, now)
+            after = approval_policy.with_rejection(current, plan_id, outcome, now)
+            return state if after is current else after
+
+        return self._close_pending(function, apply_rejection, REJECTED)
+
+    def _close_pending(
+        self, function: FunctionId, transform: Callable[[FunctionState], FunctionState], outcome: str
+    ) -> PendingApproval | None:
+        """Record that a plan is no longer pending, and return it. None if `transform` changes nothing."""
+
+        def message(state: FunctionState) -> str:
+            return f"{state.parked.type} {state.parked.id}: {outcome}" if state.parked else outcome
+
+        states = records.rewrite(self.stacks, self.settings, function.stack, transform, message, self.system)
+        if states is None:
+            return None
+        self.gates.after(*states, None)
+        return states[0].parked
+
+
 class PlannedEvent:
     """What a decided event would change. Creating it changes nothing and may raise PlatformError.
 
@@ -140,14 +198,14 @@ class PlannedEvent:
         decision: Decision,
         context: PreparedContext | None,
         pending: PendingApproval | None,
-        deps: Dependencies,
+        planner: Planner,
         now: datetime.datetime,
     ) -> None:
         self.request, self.before, self.context = request, before, context
-        self.pending, self.deps = pending, deps
+        self.pending, self.planner = pending, planner
         state, commands = decision
         reply = next(command.reply for command in commands if isinstance(command, SendReply))
-        self.reply = with_url(reply, state, deps.settings)
+        self.reply = with_url(reply, state, planner.settings)
         """The reply that the event would get."""
         if reply.status == replies.HELD:
             state = decide(before, replace(request, passes_trial=True), now)[0]
@@ -156,18 +214,20 @@ class PlannedEvent:
         updates = any(isinstance(command, ApplyStack) for command in commands)
         self.final_state = after_build(state, request, now) if updates and not reply.repeated else state
         """The state after the build that the event starts, or else after the event."""
-        steps = _preview(before, replace(self.final_state, build=state.build), deps) if updates else ()
+        steps = planner.preview(before, replace(self.final_state, build=state.build)) if updates else ()
         self.why_tests_end = rollouts.replay_test_loss_reason(
-            before, self.final_state, deps.settings.functions.keeping
+            before, self.final_state, planner.settings.functions.keeping
         )
         """Why replay tests cannot judge the function after the event; empty if that does not change."""
         self.plan = Plan(
             version=approval_policy.basis_digest(before),
             steps=steps,
-            runs=deps.open_runs.counts(before.function) if steps and before.may_have_runs else {},
+            runs=planner.open_runs.counts(before.function) if steps and before.may_have_runs else {},
             jobs=(before.jobs, self.final_state.jobs),
-            jobs_at_once=max_concurrent_jobs(deps.settings),
-            running=None if before.jobs == self.final_state.jobs else _current_demand(before, deps.settings),
+            jobs_at_once=max_concurrent_jobs(planner.settings),
+            running=None
+            if before.jobs == self.final_state.jobs
+            else _current_demand(before, planner.settings),
             harmed=math.inf if self.why_tests_end else _count_regressions(before, state),
             restored_rights=_restored_permissions(request, before, self.final_state),
         )
@@ -210,7 +270,7 @@ class PlannedEvent:
             self.before.function, old, new
         ):
             return False
-        return not history_settings_of(old, self.deps.settings).off
+        return not history_settings_of(old, self.planner.settings).off
 
     def _replay_test_lines(self) -> list[SummaryLine]:
         event, trial = self.request.event, self.before.trial
@@ -227,7 +287,9 @@ class PlannedEvent:
     @cached_property
     def code(self) -> CodeChange | None:
         """Difference of the code to that of the running revision; None: there is none."""
-        return _code_change(self.before, self.final_state, self.context, self.deps)
+        return _code_change(
+            self.before, self.final_state, self.context, self.planner.store, self.planner.settings
+        )
 
     @property
     def gates(self) -> tuple[str, ...]:
@@ -237,7 +299,7 @@ class PlannedEvent:
     @cached_property
     def rules(self) -> tuple[str, ...]:
         """Names of the rules that the plan trips."""
-        return approval_policy.matching_rules(self.deps.gates.rules_for(self.before.function), self.plan)
+        return approval_policy.matching_rules(self.planner.gates.rules_for(self.before.function), self.plan)
 
     @property
     def is_approved(self) -> bool:
@@ -276,7 +338,7 @@ class PlannedEvent:
         """Whether an earlier release recorded this plan ID for the event, and the plan is unchanged."""
         if self.pending is None or self.pending.plan_id != meta.plan_id:
             return False
-        steps = _preview(self.before, self.state, self.deps)
+        steps = self.planner.preview(self.before, self.state)
         return approval_policy.matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
 
     def _code_identity(self) -> list[object] | None:
@@ -311,50 +373,6 @@ def apply_gates(planned: PlannedEvent, decision: Decision, now: datetime.datetim
     return _await_approval(planned, now), ""
 
 
-def expire(function: FunctionId, deps: Dependencies) -> bool:
-    """Record that an approval has expired; return False if none has. Raises PlatformError."""
-    now = deps.clock()
-    return (
-        _close_pending(function, lambda state: approval_policy.with_expiry(state, now), EXPIRED, deps)
-        is not None
-    )
-
-
-def reject(
-    function: FunctionId, plan_id: str, outcome: ApprovalOutcome, deps: Dependencies
-) -> PendingApproval | None:
-    """Record that a plan is rejected, and return it; None if it does not wait for approval.
-
-    Raises PlatformError.
-    """
-    now = deps.clock()
-
-    def apply_rejection(state: FunctionState) -> FunctionState:
-        current = approval_policy.with_expiry(state, now)
-        after = approval_policy.with_rejection(current, plan_id, outcome, now)
-        return state if after is current else after
-
-    return _close_pending(function, apply_rejection, REJECTED, deps)
-
-
-def _close_pending(
-    function: FunctionId,
-    transform: Callable[[FunctionState], FunctionState],
-    outcome: str,
-    deps: Dependencies,
-) -> PendingApproval | None:
-    """Record that a plan is no longer pending, and return it. None if `transform` changes nothing."""
-
-    def message(state: FunctionState) -> str:
-        return f"{state.parked.type} {state.parked.id}: {outcome}" if state.parked else outcome
-
-    states = records.rewrite(deps.stacks, deps.settings, function.stack, transform, message, deps.system)
-    if states is None:
-        return None
-    deps.gates.after(*states, None)
-    return states[0].parked
-
-
 def _require_approval(planned: PlannedEvent) -> None:
     """Raise PlanOutdated or ApprovalDenied if the event does not approve its plan."""
     meta, pending = planned.request.event.meta, planned.pending
@@ -375,7 +393,7 @@ def _require_approval(planned: PlannedEvent) -> None:
 
 def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
     """Decide that an event waits for approval; nothing else changes."""
-    meta, before, seconds = planned.request.event.meta, planned.before, planned.deps.gates.expiry_seconds
+    meta, before, seconds = planned.request.event.meta, planned.before, planned.planner.gates.expiry_seconds
     pending = approval_policy.new_pending_approval(
         meta, planned.plan, planned.plan_id, planned.rules, now, seconds, planned.summary
     )
@@ -388,14 +406,10 @@ def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
         pending = approval_policy.merge_senders(pending, existing)
     send_reply = SendReply(reply=approval_policy.pending_reply(planned.dry_run_reply(), pending))
     if pending is existing:
-        planned.deps.plans.add(before.function, existing)
+        planned.planner.plans.add(before.function, existing)
         return Decision(before, (send_reply,))
     message = f"{pending.type} {pending.id}: pending approval"
     return Decision(replace(before, parked=pending), (ApplyStack(message=message, records=True), send_reply))
-
-
-def _preview(before: FunctionState, after: FunctionState, deps: Dependencies) -> tuple[Step, ...]:
-    return deps.stacks.preview(after.function.stack, function_program(after, deps.settings, before))
 
 
 def _count_regressions(before: FunctionState, after: FunctionState) -> float:
@@ -427,7 +441,11 @@ def _current_demand(before: FunctionState, settings: AutomationSettings) -> Dema
 
 
 def _code_change(
-    before: FunctionState, after: FunctionState, prepared: PreparedContext | None, deps: Dependencies
+    before: FunctionState,
+    after: FunctionState,
+    prepared: PreparedContext | None,
+    store: SourceStore,
+    settings: AutomationSettings,
 ) -> CodeChange | None:
     """Return what differs between the code of two states.
 
@@ -446,7 +464,7 @@ def _code_change(
         if prepared and prepared.build.content_hash == deployment.content_hash:
             return read_files(prepared.archive, deployment.handler)
         try:
-            code = revision_code.read_code(deps.store, deps.settings, after.function, deployment.content_hash)
+            code = revision_code.read_code(store, settings, after.function, deployment.content_hash)
         except SourceNotFound:
             raise SourceNotFound(f"the code of revision {deployment.number} is no longer stored") from None
         with revision_code.spool_to_file(code) as context:

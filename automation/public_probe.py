@@ -5,18 +5,20 @@ wrapper. The probe sends the revision requests that a wrapper rejects. They carr
 on requests to the public address.
 """
 
-from collections.abc import Iterator, Mapping
+import datetime
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from http import HTTPStatus
 from typing import Final
 from urllib.parse import urlsplit
 
-from automation.dependencies import Dependencies
+from automation.calls.invoker import FunctionClient
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Public
 from automation.functions import access
 from automation.functions.inputs import RolloutObserved
 from automation.functions.state import FunctionState
+from automation.settings import AutomationSettings
 from components.manifests.function import CANARY_TAG
 from components.manifests.public_address import ORIGINAL_HOST
 
@@ -26,7 +28,11 @@ _EVENT: Final = {"ce-type": "io.knative.lambda.probe"}
 
 
 def apply_public_probe(
-    observation: RolloutObserved, state: FunctionState, deps: Dependencies
+    observation: RolloutObserved,
+    state: FunctionState,
+    settings: AutomationSettings,
+    functions: FunctionClient,
+    clock: Callable[[], datetime.datetime],
 ) -> RolloutObserved:
     """Return the status of a revision, corrected by the probe if the revision needs one."""
     newest, rollout = state.deployment, state.rollout
@@ -34,11 +40,11 @@ def apply_public_probe(
         observation.ready and observation.number == newest.number and access.needs_probe(state)
     ):
         return observation
-    host = urlsplit(deps.settings.public_url_of(state.function.name)).netloc
+    host = urlsplit(settings.public_url_of(state.function.name)).netloc
     if not host:
         return observation
     unready = replace(observation, ready=False, revision="")
-    rejected = replace(unready, failed_since=observation.at or deps.clock(), final=True, unprotected=True)
+    rejected = replace(unready, failed_since=observation.at or clock(), final=True, unprotected=True)
     if rollout and rollout.failure.startswith(_NO_WRAPPER):  # another probe would keep an instance running
         return replace(rejected, message=rollout.failure)
     is_split = rollout is not None and rollout.percent < 100
@@ -46,7 +52,7 @@ def apply_public_probe(
     assert newest.configuration.public is not None
     for request, headers, expected in _probes(newest.configuration.public):
         try:
-            status = deps.functions.probe(name, {ORIGINAL_HOST: host, **headers})
+            status = functions.probe(name, {ORIGINAL_HOST: host, **headers})
         except DependencyUnavailable as error:
             return replace(unready, message=f"its authentication could not be probed: {error.message}")
         if status != expected:

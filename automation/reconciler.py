@@ -7,17 +7,24 @@ Every replica lists all stacks twice a minute and reads those that have changed.
 stack only if the stack is unchanged for two runs, so it does not interfere with a client that is retrying.
 """
 
+import datetime
 from collections.abc import Callable
 from typing import Final
 
-from automation.dependencies import Dependencies
+from automation.calls.job_runs import JobCluster
 from automation.events.model import FunctionId
 from automation.function_stacks.objects import JOB
 from automation.functions.inputs import Observation, Reconcile
 from automation.functions.program import function_program, replay_test_job
 from automation.functions.state import FunctionState
+from automation.outbox.outbox import Outbox
 from automation.periodic_tasks import Isolated
-from automation.ports import Snapshot, StackEntry
+from automation.ports import (
+    DeploymentEngine,
+    Snapshot,
+    StackEntry,
+)
+from automation.settings import AutomationSettings
 from components.declarations import Program
 
 RECONCILER_SECONDS: Final = 30.0
@@ -27,8 +34,21 @@ RECONCILER_SECONDS: Final = 30.0
 class Reconciler:
     """Runs in one thread, one run at a time."""
 
-    def __init__(self, deps: Dependencies, apply: Callable[[FunctionId, Observation, str], bool]) -> None:
-        self._deps = deps
+    def __init__(
+        self,
+        *,
+        settings: AutomationSettings,
+        stacks: DeploymentEngine,
+        jobs: JobCluster,
+        outbox: Outbox | None,
+        clock: Callable[[], datetime.datetime],
+        apply: Callable[[FunctionId, Observation, str], bool],
+    ) -> None:
+        self._settings = settings
+        self._stacks = stacks
+        self._jobs = jobs
+        self._outbox = outbox
+        self._clock = clock
         self._apply = apply
         self._up_to_date: dict[str, str] = {}
         """Stacks that needed no update, with their change markers at that time."""
@@ -40,7 +60,7 @@ class Reconciler:
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Return the number of reconciled stacks. Raises DependencyUnavailable if listing fails."""
         up_to_date, out_of_date = dict[str, str](), dict[str, str]()
-        for stack in self._deps.stacks.list_stacks():
+        for stack in self._stacks.list_stacks():
             if should_stop():
                 return 0
             if stack.mark and self._up_to_date.get(stack.name) == stack.mark:
@@ -57,12 +77,11 @@ class Reconciler:
 
     def _reconcile_stack(self, stack: StackEntry) -> str:
         """Return the version of an out-of-date stack, or "". Update it if it has waited for one run."""
-        deps = self._deps
-        snapshot = deps.stacks.outputs(stack.name)
+        snapshot = self._stacks.outputs(stack.name)
         state = snapshot.state()
         # the replica that recorded the events may have crashed before sending them
-        if state and deps.outbox:
-            deps.outbox.schedule_abandoned(stack.name, state, deps.clock())
+        if state and self._outbox:
+            self._outbox.schedule_abandoned(stack.name, state, self._clock())
         needs_update = snapshot.is_unfinished or self._has_resource_mismatch(state, snapshot)
         is_testing = state is not None and state.trial is not None and state.trial.is_running
         has_waited = self._out_of_date.get(stack.name) == snapshot.version or stack.name in self._failed
@@ -78,19 +97,18 @@ class Reconciler:
     def _repair(
         self, stack: StackEntry, snapshot: Snapshot, state: FunctionState | None, *, needs_update: bool
     ) -> None:
-        deps = self._deps
         if state and state.trial and state.trial.is_running:
             # The Job is created before it is recorded, and is deleted if recording takes minutes.
-            deps.jobs.create(replay_test_job(state, deps.settings))
+            self._jobs.create(replay_test_job(state, self._settings))
         if state and needs_update:
             self._apply(state.function, Reconcile(), snapshot.version)
         elif needs_update:
             message = "deleted the objects of an unfinished first update"
-            deps.stacks.up(stack.name, Program(), expect=snapshot.version, message=message)
+            self._stacks.up(stack.name, Program(), expect=snapshot.version, message=message)
 
     def _has_resource_mismatch(self, state: FunctionState | None, snapshot: Snapshot) -> bool:
         """Whether the stack lacks a required object or has an extra one."""
-        program = function_program(state, self._deps.settings) if state else Program()
+        program = function_program(state, self._settings) if state else Program()
         needed = {
             resource.name: resource.type
             for component in program.components

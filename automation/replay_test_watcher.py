@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
-from automation.dependencies import Dependencies
+from automation.calls.job_runs import JobCluster
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions import pod_status
@@ -24,8 +24,9 @@ from automation.functions.replay_verdicts import Verdict, group_findings, summar
 from automation.functions.state import FunctionState
 from automation.functions.texts import subject_of
 from automation.periodic_tasks import Isolated
-from automation.runs.invocation_history import InvocationRecord, select_samples
+from automation.runs.invocation_history import InvocationHistory, InvocationRecord, select_samples
 from automation.runs.record import user_frames
+from automation.settings import AutomationSettings
 from components.manifests import trial as manifests
 from components.manifests.trial import CALLER, GUARD, NEW, OLD
 from components.settings.approval_rules import TRIED_CALLS
@@ -49,12 +50,18 @@ class ReplayTestWatcher:
 
     def __init__(
         self,
-        deps: Dependencies,
+        *,
+        settings: AutomationSettings,
+        jobs: JobCluster,
+        invocation_history: InvocationHistory,
+        clock: Callable[[], datetime.datetime],
         get_state: Callable[[FunctionId], FunctionState],
         apply: Callable[[FunctionId, TrialEnded], bool],
     ) -> None:
-        self._deps = deps
-        self._cluster = deps.jobs
+        self._settings = settings
+        self._invocation_history = invocation_history
+        self._clock = clock
+        self._cluster = jobs
         self._get_state = get_state
         self._apply = apply
         self._is_busy = False
@@ -90,7 +97,7 @@ class ReplayTestWatcher:
             if verdict is None:
                 return
             self._apply(
-                state.function, TrialEnded(id=trial.id, verdict=verdict, policy=self._deps.settings.rollout)
+                state.function, TrialEnded(id=trial.id, verdict=verdict, policy=self._settings.rollout)
             )
         self._cluster.delete(name)
 
@@ -108,11 +115,11 @@ class ReplayTestWatcher:
         """Start a Job with its invocations. Return a verdict if there are none."""
         replayable = [
             invocation
-            for invocation in self._deps.invocation_history.list_invocations(state.function)
+            for invocation in self._invocation_history.list_invocations(state.function)
             if "body" in (invocation.sample or ())
         ]
         if not replayable:
-            is_off = history_settings_of(state.deployment, self._deps.settings).off
+            is_off = history_settings_of(state.deployment, self._settings).off
             return Verdict(
                 unjudged="invocation history is disabled"
                 if is_off
@@ -182,16 +189,14 @@ class ReplayTestWatcher:
             frames = user_frames(result.pop("stack"))
             if frames and result["kind"] == FAILS:
                 result["what"] += f" in {frames[-1].file}, line {frames[-1].line}"
-        self._deps.invocation_history.save_report(state.function, {"id": state.trial.id, "calls": results})
+        self._invocation_history.save_report(state.function, {"id": state.trial.id, "calls": results})
         return Verdict(
             groups=group_findings((result["kind"], result["what"]) for result in results),
             slower=report["slower"],
         )
 
     def _is_overdue(self, since: str | None) -> bool:
-        return (
-            since is not None and datetime.datetime.fromisoformat(since) + _START_TIMEOUT < self._deps.clock()
-        )
+        return since is not None and datetime.datetime.fromisoformat(since) + _START_TIMEOUT < self._clock()
 
 
 def _is_suspended(job: Json) -> bool:

@@ -16,15 +16,20 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
+from automation.builds.revision_code import RevisionCodeStore
 from automation.builds.unreported import lost_build_event
-from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList
 from automation.functions import access, approval_policy, deployment_transitions
 from automation.functions.inputs import DriftHeal, Observation, TombstoneExpired
 from automation.functions.program import START_EVENTS, start_events_url
 from automation.functions.state import FunctionState, Phase
+from automation.outbox.outbox import Outbox
+from automation.pending_plan_index import PendingPlanIndex
 from automation.periodic_tasks import Isolated
-from automation.ports import StackEntry
+from automation.ports import BuildObserver, DeploymentEngine, StackEntry
+from automation.rollout_watcher import RolloutObserver
+from automation.settings import AutomationSettings
 
 EXPIRY_SECONDS: Final = 30.0
 """Interval of the checks for expired approvals, if there are approval rules."""
@@ -43,14 +48,31 @@ class StackCleanup:
 
     def __init__(
         self,
-        deps: Dependencies,
+        *,
+        settings: AutomationSettings,
+        stacks: DeploymentEngine,
+        builds: BuildObserver,
+        plans: PendingPlanIndex,
+        revision_code: RevisionCodeStore,
+        function_list: FunctionList,
+        rollouts: RolloutObserver,
+        outbox: Outbox | None,
+        clock: Callable[[], datetime.datetime],
         apply: Callable[[FunctionId, Observation], bool],
         expire: Callable[[FunctionId], bool],
     ) -> None:
-        self._deps = deps
+        self._settings = settings
+        self._stacks = stacks
+        self._builds = builds
+        self._plans = plans
+        self._revision_code = revision_code
+        self._function_list = function_list
+        self._rollouts = rollouts
+        self._outbox = outbox
+        self._clock = clock
         self._apply = apply
         self._expire = expire
-        self._expired_until = deps.clock() - _EXPIRY_LOOKBACK
+        self._expired_until = clock() - _EXPIRY_LOOKBACK
         self._up_to_date: dict[str, str] = {}
         """Stacks that need no further work, with their change markers at that time."""
 
@@ -60,11 +82,11 @@ class StackCleanup:
         A stack that cannot be changed waits for the next run. So do the remaining ones once `should_stop`
         returns true. Raises PlatformError if stacks or Jobs cannot be listed.
         """
-        now = self._deps.clock()
-        jobs = self._deps.builds.job_names()
+        now = self._clock()
+        jobs = self._builds.job_names()
         previous, self._up_to_date = self._up_to_date, {}
         swept = 0
-        for stack in itertools.takewhile(lambda _: not should_stop(), self._deps.stacks.list_stacks()):
+        for stack in itertools.takewhile(lambda _: not should_stop(), self._stacks.list_stacks()):
             if stack.mark and previous.get(stack.name) == stack.mark:
                 self._up_to_date[stack.name] = stack.mark
             else:
@@ -77,8 +99,8 @@ class StackCleanup:
         One that cannot be recorded waits for the next run. Raises DependencyUnavailable if they cannot be
         listed.
         """
-        now = self._deps.clock()
-        functions = self._deps.plans.expired(max(self._expired_until, now - _EXPIRY_LOOKBACK), now)
+        now = self._clock()
+        functions = self._plans.expired(max(self._expired_until, now - _EXPIRY_LOOKBACK), now)
         self._expired_until = now
         expire = self._expire
         return sum(
@@ -93,18 +115,20 @@ class StackCleanup:
         return False
 
     def _sweep(self, stack: StackEntry, now: datetime.datetime, jobs: frozenset[str]) -> bool:
-        deps, retained_hashes = self._deps, self._deps.revision_code.hashes(stack.name)
-        snapshot = deps.stacks.outputs(stack.name)
+        retained_hashes = self._revision_code.hashes(stack.name)
+        snapshot = self._stacks.outputs(stack.name)
         if (state := snapshot.state()) is None:
             return False
         is_forgotten = state.parked is None and deployment_transitions.is_tombstone_expired(state, now)
-        deps.function_list.cache_summary(stack, state)  # so that lists do not have to read it
-        deps.revision_code.reconcile(state, retained_hashes, forgotten=is_forgotten)
-        if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, deps.settings):
+        self._function_list.cache_summary(stack, state)  # so that lists do not have to read it
+        self._revision_code.reconcile(state, retained_hashes, forgotten=is_forgotten)
+        if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, self._settings):
             self._apply(state.function, DriftHeal(renew=True))
         if state.rollout or access.needs_probe(state):
-            deps.rollouts.needs_recheck.add(state.function)
-        has_unsent_events = deps.outbox is not None and deps.outbox.schedule_abandoned(stack.name, state, now)
+            self._rollouts.needs_recheck.add(state.function)
+        has_unsent_events = self._outbox is not None and self._outbox.schedule_abandoned(
+            stack.name, state, now
+        )
         if not has_unsent_events and _is_settled(state):
             self._up_to_date[stack.name] = stack.mark
             return False
@@ -112,9 +136,9 @@ class StackCleanup:
         if current is not state and self._expire(state.function):
             return True
         if current.parked:
-            deps.plans.add(state.function, current.parked)
+            self._plans.add(state.function, current.parked)
         if report := lost_build_event(state, now, jobs):
-            deps.builds.report(report)
+            self._builds.report(report)
             _LOG.warning(
                 "reported the result of an unreported build", extra={"kl_function": str(state.function)}
             )

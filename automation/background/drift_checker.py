@@ -11,7 +11,6 @@ from typing import Any, Final
 
 from automation.builds.revision_code import RevisionCodeStore
 from automation.calls.invoker import require_known
-from automation.dependencies import Dependencies
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.conditions import Reason
@@ -23,9 +22,14 @@ from automation.functions.remedies import is_trigger_missing
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from automation.functions.status import Observed, status_of
 from automation.periodic_tasks import Isolated, Position, TaskCursor
-from automation.rollout_watcher import FunctionTriggers, GetObservation
+from automation.ports import DeploymentEngine
+from automation.rollout_watcher import (
+    FunctionTriggers,
+    GetObservation,
+)
 from automation.threads import ThreadSafeCounter
-from components.settings.drift import ALL_KINDS
+from components.settings.drift import ALL_KINDS, DriftSettings
+from kn_common.state_storage.system import System
 
 # Checks functions' objects for drift, at one rate for the whole environment, and heals them by policy.
 #
@@ -53,11 +57,22 @@ class DriftChecker:
     A function is healed if the settings name the kinds of all its drifted objects.
     """
 
-    def __init__(self, deps: Dependencies, cursor: TaskCursor, apply: Apply) -> None:
-        self._deps = deps
+    def __init__(
+        self,
+        *,
+        settings: DriftSettings,
+        stacks: DeploymentEngine,
+        clock: Callable[[], datetime.datetime],
+        system: System,
+        cursor: TaskCursor,
+        apply: Apply,
+    ) -> None:
+        self._settings = settings
+        self._stacks = stacks
+        self._clock = clock
         self._cursor = cursor
         self._apply = apply
-        self.counts = ThreadSafeCounter(OUTCOMES, deps.system)
+        self.counts = ThreadSafeCounter(OUTCOMES, system)
         """Number of checks of this process by outcome."""
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
@@ -66,17 +81,17 @@ class DriftChecker:
         A stack that cannot be checked waits for the next pass. So do the remaining stacks once `should_stop`
         returns true. Raises DependencyUnavailable if the position cannot be read.
         """
-        if not (per_minute := self._deps.settings.drift.checks_per_minute):
+        if not (per_minute := self._settings.checks_per_minute):
             return 0
         next_position, due = select_due_stacks(
-            self._cursor.position(), self._stack_names, per_minute, self._deps.clock()
+            self._cursor.position(), self._stack_names, per_minute, self._clock()
         )
         if not due or not self._cursor.advance(next_position):
             return 0
         return sum(self._try_check_stack(stack) for stack in due if not should_stop())
 
     def _stack_names(self, after: str) -> Iterator[str]:
-        return (stack.name for stack in self._deps.stacks.list_stacks(after=after))
+        return (stack.name for stack in self._stacks.list_stacks(after=after))
 
     def check(self, function: FunctionId) -> None:
         """Check one function now, and heal it by policy. Raises PlatformError."""
@@ -90,11 +105,11 @@ class DriftChecker:
 
     def _check_stack(self, stack: str) -> bool:
         """Check one stack; return whether it has drifted."""
-        snapshot = self._deps.stacks.outputs(stack)
+        snapshot = self._stacks.outputs(stack)
         state = snapshot.state()
         if state is None or state.deployment is None:
             return False
-        resources = drifted_resources(self._deps.stacks.drift(stack))
+        resources = drifted_resources(self._stacks.drift(stack))
         if not resources and state.drift and self._may_heal(state.drift.resources):
             # An earlier repair was interrupted. Complete it.
             self._heal(state.function)
@@ -114,7 +129,7 @@ class DriftChecker:
         return bool(resources)
 
     def _may_heal(self, resources: tuple[DriftedResource, ...]) -> bool:
-        healed_kinds = self._deps.settings.drift.heal
+        healed_kinds = self._settings.heal
         return ALL_KINDS in healed_kinds or all(resource.kind in healed_kinds for resource in resources)
 
     def _heal(self, function: FunctionId) -> None:

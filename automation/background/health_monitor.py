@@ -11,14 +11,16 @@ from itertools import takewhile
 from typing import Any, Final, NamedTuple, Self
 
 from automation.calls.invoker import ProcessExits
-from automation.dependencies import Dependencies
 from automation.events.model import FunctionId
+from automation.function_stacks.function_list import FunctionList
 from automation.functions.conditions import Reason
 from automation.functions.failure_groups import may_recur
 from automation.functions.state import Phase
 from automation.periodic_tasks import Isolated
+from automation.ports import DeploymentEngine
+from automation.rollout_watcher import ServiceObserver
 from automation.runs.record import FAILED
-from automation.runs.store import Failures
+from automation.runs.store import Failures, RunStore
 from components.declarations import Program
 
 FAILURE_CHECK_SECONDS: Final = 30.0
@@ -62,8 +64,21 @@ class HealthMonitor:
     Any thread may read the attributes. The checks raise DependencyUnavailable.
     """
 
-    def __init__(self, deps: Dependencies, process_exits: ProcessExits) -> None:
-        self._deps = deps
+    def __init__(
+        self,
+        *,
+        stacks: DeploymentEngine,
+        services: ServiceObserver,
+        function_list: FunctionList,
+        runs: RunStore,
+        clock: Callable[[], datetime.datetime],
+        process_exits: ProcessExits,
+    ) -> None:
+        self._stacks = stacks
+        self._services = services
+        self._function_list = function_list
+        self._runs = runs
+        self._clock = clock
         self._process_exits = process_exits
         self._summaries: Mapping[FunctionId, _FunctionSummary] = {}
         self._orphan_candidates: frozenset[FunctionId] | None = None
@@ -76,9 +91,7 @@ class HealthMonitor:
 
     def count_failed_invocations(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Count failed invocations, and return the number of affected functions."""
-        ranked = sorted(
-            self._deps.runs.failures(within=FAILURE_WINDOW).items(), key=lambda item: -item[1].count
-        )
+        ranked = sorted(self._runs.failures(within=FAILURE_WINDOW).items(), key=lambda item: -item[1].count)
         counts = {function: failures.count for function, failures in ranked}
         for function, failures in takewhile(lambda _: not should_stop(), ranked[:_MAX_INSPECTED_FUNCTIONS]):
             with Isolated("failed to read failed invocations", kl_function=str(function)):
@@ -95,15 +108,14 @@ class HealthMonitor:
 
     def survey(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Compare the cluster's functions with the state, and return how many are broken or orphaned."""
-        if (
-            self._orphan_candidates is None
-        ):  # A starting replica reads all stacks anyway, so wait for the next run.
+        if self._orphan_candidates is None:
+            # A starting replica reads all stacks anyway, so wait for the next run.
             self._orphan_candidates = frozenset()
             return 0
-        deployed = list(self._deps.services.list_functions())
+        deployed = list(self._services.list_functions())
         self._summaries = {
             FunctionId(entry["third_party_id"], entry["parser_id"]): _FunctionSummary.from_json(entry)
-            for entry in self._deps.function_list.summaries()
+            for entry in self._function_list.summaries()
         }
         self.broken = frozenset(
             function for function, summary in self._summaries.items() if summary.is_broken
@@ -123,18 +135,18 @@ class HealthMonitor:
 
         After a failed update, the Service is in the stack although there is no revision.
         """
-        stacks = {entry.name for entry in self._deps.stacks.list_stacks()} if functions else set()
+        stacks = {entry.name for entry in self._stacks.list_stacks()} if functions else set()
         return frozenset(
             function
             for function in functions
             if function.stack not in stacks
-            or all(step.kind != "Service" for step in self._deps.stacks.preview(function.stack, Program()))
+            or all(step.kind != "Service" for step in self._stacks.preview(function.stack, Program()))
         )
 
     def _count_unresolved(self, function: FunctionId, failures: Failures) -> int:
         """Count the failures since a function's last change. Return 0 if the latest need no action."""
-        summary, now = self._summaries.get(function, _FunctionSummary()), self._deps.clock()
-        latest_runs = () if summary.is_deleted else self._deps.runs.find_all(failures.runs[:_INSPECTED_RUNS])
+        summary, now = self._summaries.get(function, _FunctionSummary()), self._clock()
+        latest_runs = () if summary.is_deleted else self._runs.find_all(failures.runs[:_INSPECTED_RUNS])
         serving = range(summary.revision, sys.maxsize)  # includes revisions that are newer than the survey
         if not any(run.state == FAILED and may_recur(run.as_json(), serving, now) for run in latest_runs):
             return 0
@@ -145,7 +157,7 @@ class HealthMonitor:
         )
         age = age if datetime.timedelta() < age < FAILURE_WINDOW else FAILURE_WINDOW
         recent_failures = (
-            failures if age == FAILURE_WINDOW else self._deps.runs.failures(function, age).get(function)
+            failures if age == FAILURE_WINDOW else self._runs.failures(function, age).get(function)
         )
         # Invocations during a process restart are not logged, so each process exit counts as one.
         return (

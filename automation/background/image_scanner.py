@@ -14,15 +14,18 @@ from dataclasses import replace
 from typing import Final
 
 from automation import provenance
-from automation.dependencies import Dependencies
+from automation.calls.job_runs import JobCluster
 from automation.events.model import FunctionId
 from automation.events.scan_policy import COMPLETE, FAILED, Finding, Scan, blocking_findings
 from automation.function_stacks.function_list import read_state
 from automation.functions.inputs import ImageScanned
 from automation.functions.pod_status import container_start_error
-from automation.periodic_tasks import SCANS, Isolated
+from automation.periodic_tasks import Isolated, TaskCursor
+from automation.ports import DeploymentEngine, LiveLogs
+from automation.settings import AutomationSettings
 from components.manifests import rescan
 from components.manifests.kaniko import in_cluster_reference
+from kn_common.state_storage.system import System
 from monitor import trivy
 
 SCAN_SECONDS: Final = 60.0
@@ -44,43 +47,60 @@ _LOG: Final = logging.getLogger(__name__)
 class ImageScanner:
     """Runs the image scans. Not thread-safe."""
 
-    def __init__(self, deps: Dependencies, apply: Callable[[FunctionId, ImageScanned], bool]) -> None:
-        self._deps = deps
+    def __init__(
+        self,
+        *,
+        settings: AutomationSettings,
+        stacks: DeploymentEngine,
+        jobs: JobCluster,
+        build_logs: LiveLogs,
+        clock: Callable[[], datetime.datetime],
+        system: System,
+        cursor: TaskCursor,
+        new_image_cursor: TaskCursor,
+        apply: Callable[[FunctionId, ImageScanned], bool],
+    ) -> None:
+        self._settings = settings
+        self._stacks = stacks
+        self._jobs = jobs
+        self._build_logs = build_logs
+        self._clock = clock
+        self._system = system
         self._apply = apply
-        self._cursor = deps.task_cursor(SCANS)
+        self._cursor = cursor
         """Stores the last function scanned in this pass, and the time of the next pass."""
-        self._new_image_cursor = deps.task_cursor(f"new-{SCANS}")
+        self._new_image_cursor = new_image_cursor
         """Stores the time of the last check for new images."""
         self._marks: dict[str, str] = {}
         """The change marker of each stack at the last check for new images."""
-        self._policy = deps.settings.scans.of_running
+        self._policy = settings.scans.of_running
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Record the last Job's results, or start the next Job. Return its number of functions.
 
         Raises DependencyUnavailable.
         """
-        pod = self._deps.jobs.pod(rescan.NAME)
+        pod = self._jobs.pod(rescan.NAME)
         if pod is None:
             return self._start_job()
         if pod["status"].get("phase") not in _TERMINAL_PHASES:
             if reason := container_start_error(pod["status"]):
                 _LOG.warning("daily scan of deployed images skipped", extra={"kl_error": reason})
-                self._deps.jobs.delete(rescan.NAME)
+                self._jobs.delete(rescan.NAME)
             return 0
         stacks = pod["metadata"]["annotations"][rescan.STACKS].split()
         scans = self._read_reports()
         for stack in stacks:
             with Isolated("failed to record a scan result", kl_stack=stack):
                 self._record(stack, scans)
-        self._deps.jobs.delete(rescan.NAME)
+        self._jobs.delete(rescan.NAME)
         return len(stacks)
 
     def _read_reports(self) -> Mapping[str, Scan]:
-        log = self._deps.build_logs.open_scanner_log(rescan.NAME)
+        log = self._build_logs.open_scanner_log(rescan.NAME)
         try:
             return (
-                parse_reports(provenance.read_scanner_log(log, self._deps.system).decode("utf-8", "replace"))
+                parse_reports(provenance.read_scanner_log(log, self._system).decode("utf-8", "replace"))
                 if log
                 else {}
             )
@@ -89,17 +109,17 @@ class ImageScanner:
             return {}
 
     def _start_job(self) -> int:
-        position, now = self._cursor.position(), self._deps.clock()
+        position, now = self._cursor.position(), self._clock()
         if not position.last and position.at and now < position.at:
-            return 0 if self._deps.settings.scans.builds else self._start_job_for_new_images(now)
+            return 0 if self._settings.scans.builds else self._start_job_for_new_images(now)
         names = [
             entry.name
             for entry in itertools.islice(
-                self._deps.stacks.list_stacks(after=position.last), MAX_FUNCTIONS_PER_JOB
+                self._stacks.list_stacks(after=position.last), MAX_FUNCTIONS_PER_JOB
             )
         ]
         running = self._running_images(names)
-        if running and not self._deps.jobs.create(self._job(running)):
+        if running and not self._jobs.create(self._job(running)):
             return 0  # the previous Job is still being deleted, or is waiting for a node
         next_pass = position.at if position.last else now + FULL_SCAN_INTERVAL
         last = names[-1] if len(names) == MAX_FUNCTIONS_PER_JOB else ""
@@ -114,7 +134,7 @@ class ImageScanner:
             return 0
         previous_marks, self._marks = (
             self._marks,
-            {entry.name: entry.mark for entry in self._deps.stacks.list_stacks()},
+            {entry.name: entry.mark for entry in self._stacks.list_stacks()},
         )
         changed = [name for name, mark in self._marks.items() if not mark or previous_marks.get(name) != mark]
         running = dict(
@@ -122,7 +142,7 @@ class ImageScanner:
                 self._running_images(changed, since - _ROLLOUT_ALLOWANCE).items(), MAX_FUNCTIONS_PER_JOB
             )
         )
-        if running and not self._deps.jobs.create(self._job(running)):
+        if running and not self._jobs.create(self._job(running)):
             self._marks = previous_marks
             return 0
         self._new_image_cursor.advance(replace(position, at=now))
@@ -132,7 +152,7 @@ class ImageScanner:
         self, stacks: Iterable[str], since: datetime.datetime | None = None
     ) -> dict[str, str]:
         """Return the images that functions run, by stack; with `since` those deployed after that time."""
-        states = ((stack, read_state(self._deps.stacks, stack)) for stack in stacks)
+        states = ((stack, read_state(self._stacks, stack)) for stack in stacks)
         return {
             stack: state.running_image
             for stack, state in states
@@ -141,7 +161,7 @@ class ImageScanner:
         }
 
     def _job(self, running: Mapping[str, str]) -> dict[str, object]:
-        settings = self._deps.settings
+        settings = self._settings
         assert settings.scanner is not None
         return rescan.job(
             rescan.RescanArgs(
@@ -160,12 +180,12 @@ class ImageScanner:
 
     def _record(self, stack: str, scans: Mapping[str, Scan]) -> None:
         """Record the findings of a function's image; one that was not scanned is logged."""
-        state = read_state(self._deps.stacks, stack)
+        state = read_state(self._stacks, stack)
         image = state.running_image if state else ""
         if state is None or not image:
             return
         scan = scans.get(
-            in_cluster_reference(image, self._deps.settings.registry_options.push_address), _NO_RESULT
+            in_cluster_reference(image, self._settings.registry_options.push_address), _NO_RESULT
         )
         extra = {"kl_function": str(state.function), "kl_image": image}
         if scan.status != COMPLETE:
