@@ -16,6 +16,7 @@ from automation.approval_gate_tracker import ApprovalGates
 from automation.builds import revision_code
 from automation.builds.preparation import PreparedContext
 from automation.calls.job_runs import max_concurrent_jobs
+from automation.compat.plan_ids import legacy_plan_id, matches_legacy_approval
 from automation.durable.journal import OpenRuns
 from automation.errors import ApprovalDenied, PlanOutdated, PlatformError, SourceNotFound
 from automation.events.model import (
@@ -242,7 +243,10 @@ class PlannedEvent:
         """The ids by which this event or an equal one approves the plan."""
         event = self.request.event
         canary = event.canary if isinstance(event, FunctionDeploy) else ()
-        return approval_policy.plan_ids(self.before, self.state, self.plan, self._code_identity(), canary)
+        contents = approval_policy.plan_contents(
+            self.before, self.state, self.plan, self._code_identity(), canary
+        )
+        return approval_policy.plan_id(self.before.function, contents), legacy_plan_id(contents)
 
     @property
     def outcome_digest(self) -> str:
@@ -339,7 +343,7 @@ class PlannedEvent:
         if self.pending is None or self.pending.plan_id != meta.plan_id:
             return False
         steps = self.planner.preview(self.before, self.state)
-        return approval_policy.matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
+        return matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
 
     def _code_identity(self) -> list[object] | None:
         """Return what the event builds, in the event's own terms."""

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
+from automation.compat.checkpoints import is_created_from
 from automation.functions.plan_model import Difference, Step
 from components.declarations import Component, Resource
 from kn_common.kubernetes_client.kubeconfig import ConfigError
@@ -216,7 +217,7 @@ def is_written_by(live: Json, pending: Json) -> bool:
         return bool((live["metadata"].get("annotations") or {}).get(UPDATE_ID) == update_id)
     if creation_id := pending["inputs"].get("__creationId"):  # recorded by `engine`
         return bool((live["metadata"].get("annotations") or {}).get(_ENGINE_ID) == creation_id)
-    return _is_made_from(live["metadata"], pending["inputs"]["metadata"])  # recorded by an earlier release
+    return is_created_from(live["metadata"], pending["inputs"]["metadata"], _MANAGER)
 
 
 def uid_of(recorded: Json) -> str:
@@ -365,15 +366,6 @@ def _translate_errors(verb: str, manifest: Mapping[str, Any]) -> Iterator[None]:
 def _precondition(recorded: Json) -> Json:
     uid = (recorded["outputs"].get("metadata") or {}).get("uid")
     return {"uid": uid} if uid else {}
-
-
-def _is_made_from(live: Json, declared: Json) -> bool:
-    """Whether an object was created by this platform, from this declaration."""
-    has_our_manager = any(
-        entry.get("manager") == _MANAGER and entry.get("operation") == "Update"
-        for entry in live.get("managedFields") or ()
-    )
-    return has_our_manager and (declared.get("labels") or {}).items() <= (live.get("labels") or {}).items()
 
 
 def _collection_path(manifest: Mapping[str, Any]) -> str:

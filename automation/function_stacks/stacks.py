@@ -22,6 +22,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Final
 
+from automation.compat.checkpoints import lease_seconds
 from automation.errors import DependencyUnavailable, DeployFailed, PlatformError, StackBusy
 from automation.function_stacks.checkpoint import Checkpoint, Json
 from automation.function_stacks.objects import (
@@ -43,8 +44,6 @@ from kn_common.state_storage.stack_names import StackRef
 
 _LOG: Final = logging.getLogger(__name__)
 
-_LEGACY_LEASE_SECONDS: Final = 120
-"""Duration of a lease that names none. Version 0.2.0 did not renew its leases."""
 ABANDONED_LOCK_SECONDS: Final = 900.0
 """Age at which a Pulumi lock counts as abandoned. Locks are not renewed, and updates take seconds."""
 
@@ -154,7 +153,7 @@ class FunctionStacks:
         # `_stack_mutexes` excludes this process's threads
         if state.worker and state.worker["host"] != self._holder:
             age = self._storage.age(ref)
-            if age is not None and age < state.worker.get("leaseSeconds", _LEGACY_LEASE_SECONDS):
+            if age is not None and age < lease_seconds(state.worker):
                 raise StackBusy(f"stack {ref.name} is being updated by another process")
         state.worker = None
         return state

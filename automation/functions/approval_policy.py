@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from automation.events.model import EventMeta, Reply, Sender
+from automation.events.model import EventMeta, FunctionId, Reply, Sender
 from automation.functions.description import describe_configuration
 from automation.functions.plan_model import Demand, PendingApproval, Plan
 from automation.functions.plan_summary import SummaryLine
@@ -40,12 +40,12 @@ DECLINED_STATUSES: Final = frozenset({EXPIRED, REJECTED})
 """After such an event, its plan ID is invalid. An identical event needs a new approval."""
 
 _BASIS_PREFIX: Final = "function-"
-"""Prefix of `basis_digest`. Earlier releases recorded the stack's version instead."""
+"""Prefix of `basis_digest`. The first two 0.1.0 releases recorded the stack's version instead."""
 
 
 def basis_digest(state: FunctionState) -> str:
     """Return a digest of the function that a plan starts from."""
-    return _BASIS_PREFIX + _digest(_approver_view(state))
+    return _BASIS_PREFIX + json_digest(_approver_view(state))
 
 
 def is_basis_digest(text: str) -> bool:
@@ -53,21 +53,24 @@ def is_basis_digest(text: str) -> bool:
     return text.startswith(_BASIS_PREFIX)
 
 
-def plan_ids(
-    before: FunctionState, after: FunctionState, plan: Plan, code: object, canary: Sequence[int] = ()
-) -> tuple[str, str]:
-    """Return the ID of the plan between two states, and the ID that 0.1.0 gave it.
+def plan_id(function: FunctionId, contents: Sequence[object]) -> str:
+    """Return the ID of a function's plan. `contents` is the result of `plan_contents`."""
+    return ID_PREFIX + json_digest([str(function), *contents])
 
-    The 0.1.0 ID is the same for similar functions, so nothing new is stored under it. `code` is what the
-    event builds, as JSON, or None. The hash of its context is not used, because the context also contains the
-    platform's own files. `canary` are the traffic steps that the event sets.
+
+def plan_contents(
+    before: FunctionState, after: FunctionState, plan: Plan, code: object, canary: Sequence[int] = ()
+) -> list[object]:
+    """Return what the ID of the plan between two states covers, as JSON.
+
+    `code` is what the event builds, as JSON, or None. The hash of its context is not used, because the
+    context also contains the platform's own files. `canary` are the traffic steps that the event sets.
     """
     desired = _approver_view(after)
     if code is not None:
         desired = {**desired, "image": None, "building": code}
     shares = _traffic_percent(after) if _promotes(before, after) else list(canary)
-    contents = [_approver_view(before), desired, shares, *_permission_and_demand_changes(plan)]
-    return ID_PREFIX + _digest([str(before.function), *contents]), ID_PREFIX + _digest(contents)
+    return [_approver_view(before), desired, shares, *_permission_and_demand_changes(plan)]
 
 
 def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan) -> str:
@@ -76,7 +79,7 @@ def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan
     `ended` is the state after the build, to which `plan` leads. `canary` are the traffic steps of its
     deployment.
     """
-    return _digest(
+    return json_digest(
         [
             ended.deployment.content_hash if ended.deployment else None,
             describe_configuration(ended.configuration),
@@ -118,14 +121,15 @@ def _traffic_percent(state: FunctionState) -> int:
     return state.rollout.percent if state.rollout else 100
 
 
-def _digest(contents: object) -> str:
+def json_digest(contents: object) -> str:
+    """Return a digest of a JSON value, in the length of a plan ID."""
     return hashlib.sha256(json.dumps(contents, sort_keys=True).encode()).hexdigest()[:_DIGITS]
 
 
 PARKED: Final = "parked"
 """The reply status of an event that waits for approval."""
 
-_MAX_RECORDED_ITEMS: Final = 20
+MAX_RECORDED_ITEMS: Final = 20
 """Maximum number of a plan's steps, permissions and summary lines to record. The reply lists all."""
 
 
@@ -197,11 +201,11 @@ def new_pending_approval(
         plan_id=plan_id,
         base_version=plan.version,
         changes=plan.counts,
-        steps=_steps(plan),
-        rights_gained=tuple(map(str, plan.rights[0][:_MAX_RECORDED_ITEMS])),
+        steps=recorded_steps(plan),
+        rights_gained=tuple(map(str, plan.rights[0][:MAX_RECORDED_ITEMS])),
         by=meta.sender.name if meta.sender else "",
         senders=meta.sender.also if meta.sender else (),
-        summary=tuple(f"{line.about}: {line.text}" for line in summary)[:_MAX_RECORDED_ITEMS],
+        summary=tuple(f"{line.about}: {line.text}" for line in summary)[:MAX_RECORDED_ITEMS],
     )
 
 
@@ -211,25 +215,9 @@ def merge_senders(pending: PendingApproval, other: PendingApproval) -> PendingAp
     return replace(pending, senders=(*pending.senders, *sorted(new_senders))) if new_senders else pending
 
 
-def _steps(plan: Plan) -> tuple[str, ...]:
-    return tuple(f"{step.op} {step.type} {step.name}" for step in plan.steps[:_MAX_RECORDED_ITEMS])
-
-
-def matches_legacy_approval(pending: PendingApproval, meta: EventMeta, plan: Plan) -> bool:
-    """Whether an event has the plan that an earlier release recorded for approval.
-
-    Those releases derived IDs from the rendered objects, which can no longer be reproduced. They planned no
-    further than the event itself, so `plan` must not either. They did not count Secrets in variables as
-    permissions.
-    """
-    if is_basis_digest(pending.base_version) or pending.outdated:
-        return False
-    event = (meta.plan_id, meta.source, meta.id, meta.type)
-    is_same_event = event == (pending.plan_id, pending.source, pending.id, pending.type)
-    rights = [str(right) for right in plan.rights[0] if not right.configured]
-    # Recording a state may reorder the stack's resources, and with them the steps.
-    recorded = (dict(pending.changes), sorted(pending.steps), list(pending.rights_gained))
-    return is_same_event and recorded == (plan.counts, sorted(_steps(plan)), rights[:_MAX_RECORDED_ITEMS])
+def recorded_steps(plan: Plan) -> tuple[str, ...]:
+    """Return a plan's first steps, as a pending approval records them."""
+    return tuple(f"{step.op} {step.type} {step.name}" for step in plan.steps[:MAX_RECORDED_ITEMS])
 
 
 def denial_reason(

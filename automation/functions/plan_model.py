@@ -12,7 +12,7 @@ from itertools import product
 from typing import Any, Final
 
 from automation.events.configuration import JobLimits, parse_cpu, parse_memory
-from automation.functions.replay_verdicts import summarize_plan_line
+from automation.functions.compat_plan_lines import summarize_plan_line
 from components.manifests import function_connections, public_address
 from components.prices import CORE_HOUR, GIB_HOUR, HOURS_IN_A_MONTH
 

@@ -29,11 +29,6 @@ _ERROR_LOCATION: Final = re.compile(r" in (?P<file>[\w./@-]{1,200}\.(?:py|go|[cm
 _URL_PATH: Final = re.compile(r"(://)(?:[^/\s@]*+@)?([^/?\s]*+).*", re.DOTALL)
 _FIELD: Final = re.compile(r"(?:[A-Za-z_$][A-Za-z_$-]{0,40}+\d{0,3}+[A-Za-z_]{0,20}+|\[\])(?:\[\])*+")
 """A key that looks like a field name. Addresses, ids and numbers that a response uses as keys do not."""
-_SECTION: Final = re.compile(
-    r"(\b(?:\d+|invocation|call) (?:differs? \(|fails?: |(?:is|are) (?:inconclusive|not judged): ))"
-)
-"""Start of a section of a verdict. Stored plans of version 0.2.0 have `call` and `not judged`."""
-_SECTION_END: Final = re.compile(r"\)?(?:, and others)?(?:, |; it is slower: \d+ ms instead of \d+ ms)?\Z")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -143,22 +138,6 @@ def summarize_failure(failure: str) -> str:
             cause = failure.removeprefix(prefix)
             return NOT_RUN_PREFIX + (error_class(cause) or cause)
     return failure
-
-
-def summarize_plan_line(line: str) -> str:
-    """Return a line of a pending plan without error texts: 0.2.0 stored whole verdicts in these lines."""
-    topic, separator, verdict = line.partition(": ")
-    if topic != "calls":
-        return line
-    start, *sections = _SECTION.split(verdict)
-    parts = [topic, separator, summarize_failure(start)]
-    for heading, text in zip(sections[::2], sections[1::2], strict=True):
-        kind = DIFFERS if heading.endswith("(") else FAILS if " fail" in heading else UNJUDGED
-        end = _SECTION_END.search(text)
-        assert end is not None  # the pattern also matches nothing
-        ending = end[0] if kind == DIFFERS else end[0].removeprefix(")")
-        parts += [heading, summarize(kind, text[: len(text) - len(ending)]), ending]
-    return "".join(parts)
 
 
 def _summarize_field(path: str) -> str:

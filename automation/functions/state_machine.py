@@ -44,11 +44,11 @@ from automation.events.model import (
 from automation.events.scan_policy import ALLOW_ALL
 from automation.functions import (
     build_transitions,
+    compat,
     deployment_transitions,
     replies,
     rollouts,
     transition,
-    untested_settings,
 )
 from automation.functions.inputs import (
     BuildAdmitted,
@@ -81,9 +81,7 @@ def code_request(state: FunctionState, request: EventInput, now: datetime.dateti
     )
     if not needs_code or state.has_handled(event.meta):
         return None
-    return build_transitions.code_request(
-        Transition(untested_settings.migrate_legacy_state(state), request, now)
-    )
+    return build_transitions.code_request(Transition(compat.remove_untested_settings(state), request, now))
 
 
 def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -> Decision:
@@ -96,7 +94,7 @@ def decide(state: FunctionState, machine_input: Input, now: datetime.datetime) -
             machine_input.event, BuildComplete | BuildFailed | FunctionRestart
         ):
             return replies.outdated(state, step.meta)
-        step = replace(step, state=untested_settings.migrate_legacy_state(state))
+        step = replace(step, state=compat.remove_untested_settings(state))
     handler = TRANSITIONS.get((state.phase, input_type(machine_input)))
     if handler is None:
         raise InvalidTransition(state, machine_input)

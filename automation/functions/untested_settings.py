@@ -25,12 +25,3 @@ def without_candidate_settings(state: FunctionState, before: Configuration | Non
         configuration = replace(configuration, public=None)
     handler = state.handler if candidate.handler == running.handler else None
     return replace(state, configuration=configuration, handler=handler)
-
-
-def migrate_legacy_state(state: FunctionState) -> FunctionState:
-    """Return the state without the untested settings that version 0.2.0 recorded as the function's own."""
-    trial, running = state.trial, state.deployment
-    if trial is None or running is None or trial.revision or (state.build and state.build.is_live):
-        return state
-    has_untested_settings = state.configuration == trial.candidate.configuration != running.configuration
-    return without_candidate_settings(state) if has_untested_settings and trial.is_open else state

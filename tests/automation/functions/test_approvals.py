@@ -5,7 +5,7 @@ from dataclasses import replace
 from automation.events.configuration import Configuration, FailureLimit, JobLimits, RolloutPolicy
 from automation.events.model import FunctionId
 from automation.functions import plan_model
-from automation.functions.approval_policy import is_same_person, matching_rules, plan_ids
+from automation.functions.approval_policy import is_same_person, matching_rules, plan_contents, plan_id
 from automation.functions.plan_model import CodeChange, Demand, FileChange, Plan, Step
 from automation.functions.plan_summary import summarize_plan
 from automation.functions.state import Author, BuildStatus, HandledEvent, Rollout
@@ -136,7 +136,7 @@ REFUSED = HandledEvent(source="s", id="e", type="t", at=NOW, status="rejected")
 
 
 def id_of(before=GROWN, after=GROWN, planned=NOTHING, code=None, canary=()):
-    return plan_ids(before, after, planned, code, canary)[0]
+    return plan_id(before.function, plan_contents(before, after, planned, code, canary))
 
 
 def test_plan_id_depends_only_on_visible_changes():

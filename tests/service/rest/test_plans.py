@@ -6,6 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from automation.compat.plan_ids import legacy_plan_id
 from automation.errors import DependencyUnavailable
 from automation.function_stacks import function_list
 from automation.functions import approval_policy
@@ -78,9 +79,9 @@ async def test_lists_plans_until_approved_or_expired(client, world, monkeypatch)
 async def test_approval_affects_only_its_function(
     by_0_1_0, names, status, waiting, client, world, monkeypatch
 ):
-    ids = approval_policy.plan_ids
     with monkeypatch.context() as earlier:
-        earlier.setattr(approval_policy, "plan_ids", lambda *given: ids(*given)[by_0_1_0:])
+        if by_0_1_0:
+            earlier.setattr(approval_policy, "plan_id", lambda _, contents: legacy_plan_id(contents))
         for name in names:
             await deploy(world, name)
         paths = [await ask_to_delete(client, subject=name) for name in names]

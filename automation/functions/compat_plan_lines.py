@@ -1,0 +1,29 @@
+"""Removes error texts from the summary lines that version 0.2.0 stored with pending plans. Pure."""
+
+import re
+from typing import Final
+
+from automation.functions.replay_verdicts import summarize, summarize_failure
+from monitor.trial.comparison import DIFFERS, FAILS, UNJUDGED
+
+_SECTION: Final = re.compile(
+    r"(\b(?:\d+|invocation|call) (?:differs? \(|fails?: |(?:is|are) (?:inconclusive|not judged): ))"
+)
+"""Start of a section of a verdict. Stored plans of version 0.2.0 have `call` and `not judged`."""
+_SECTION_END: Final = re.compile(r"\)?(?:, and others)?(?:, |; it is slower: \d+ ms instead of \d+ ms)?\Z")
+
+
+def summarize_plan_line(line: str) -> str:
+    """Return a line of a pending plan without error texts: 0.2.0 stored whole verdicts in these lines."""
+    topic, separator, verdict = line.partition(": ")
+    if topic != "calls":
+        return line
+    start, *sections = _SECTION.split(verdict)
+    parts = [topic, separator, summarize_failure(start)]
+    for heading, text in zip(sections[::2], sections[1::2], strict=True):
+        kind = DIFFERS if heading.endswith("(") else FAILS if " fail" in heading else UNJUDGED
+        end = _SECTION_END.search(text)
+        assert end is not None  # the pattern also matches nothing
+        ending = end[0] if kind == DIFFERS else end[0].removeprefix(")")
+        parts += [heading, summarize(kind, text[: len(text) - len(ending)]), ending]
+    return "".join(parts)
