@@ -206,10 +206,6 @@ class Automation:
         self.periodic_tasks.trigger_from_thread(ROLLOUTS)
         return changed
 
-    def expire_approval(self, function: FunctionId) -> bool:
-        """Record that an approval has expired; return False if none has. Raises PlatformError."""
-        return self.deps.planner.expire(function)
-
     def state(self, function: FunctionId) -> FunctionState:
         """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
         return self.deps.state(function)

@@ -4,11 +4,11 @@ from unittest.mock import Mock
 
 import pytest
 
+from automation.assembly import create_reconciler
 from automation.errors import DependencyUnavailable, DeployFailed, StackBusy
 from automation.events.configuration import Configuration, Public, Schedule
 from automation.events.model import FunctionId
 from automation.functions.inputs import RolloutObserved
-from automation.reconciler import Reconciler
 from components.settings.functions import FunctionSettings
 from kn_common.kubernetes_client.rest import ApiError, Unreachable
 from tests.automation.fakes import Killed
@@ -21,7 +21,7 @@ RUNNING = ["ConfigMap", "Service", "ServiceAccount", "Trigger"]
 
 def reconcile(world):
     """Run the two passes that trigger a stack update and return the number of updated stacks."""
-    reconciler = Reconciler(world.parts, world.automation.process_observation)
+    reconciler = create_reconciler(world.parts, world.automation.process_observation)
     assert reconciler.run_once() == 0, "a sender that retries goes first"
     return reconciler.run_once()
 
@@ -142,7 +142,7 @@ def test_failed_recovery_is_retried_and_logged(running, caplog):
     running.cluster.reject("delete", "Trigger")
     with pytest.raises(DeployFailed):
         running.do(running.delete())
-    reconciler = Reconciler(running.parts, running.automation.process_observation)
+    reconciler = create_reconciler(running.parts, running.automation.process_observation)
     for _ in range(4):
         reconciler.run_once()
     reasons = [one.kl_error for one in caplog.records if one.message == "failed to reconcile a function"]
@@ -153,7 +153,7 @@ def test_failed_recovery_is_retried_and_logged(running, caplog):
 
 
 def test_reads_only_changed_stacks(running):
-    reconciler = Reconciler(running.parts, running.automation.process_observation)
+    reconciler = create_reconciler(running.parts, running.automation.process_observation)
     reconciler.run_once()
     running.specify(image=IMAGE, function=FunctionId("tp1", "p2"))
     running.engine.outputs = reads = Mock(wraps=running.engine.outputs)

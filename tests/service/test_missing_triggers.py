@@ -5,10 +5,10 @@ The Broker would drop these events.
 
 import pytest
 
+from automation.assembly import create_reconciler
 from automation.background.drift_checker import Action
 from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
-from automation.reconciler import Reconciler
 from automation.rollout_watcher import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from components import naming
 from kn_common.state_storage.system import System
@@ -82,7 +82,7 @@ async def test_rejects_invocations_after_amqp_switch_until_reconciled(switched):
     event = structured(f"{NEWER}invoke.async", {"payload": 1}, subject=str(switched.function))
     assert (await client_of(switched).post_event(event)).status_code == 503
 
-    reconciler = Reconciler(switched.parts, switched.automation.process_observation)
+    reconciler = create_reconciler(switched.parts, switched.automation.process_observation)
     assert [reconciler.run_once() for _ in range(3)] == [0, 1, 0]
     assert (await client_of(switched).post_event(event)).status_code == 202
 

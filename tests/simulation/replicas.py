@@ -6,6 +6,7 @@ import json
 from collections import defaultdict
 
 from automation.app import Automation
+from automation.assembly import create_reconciler, create_replay_test_watcher
 from automation.dependencies import Dependencies
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.events.model import FunctionId, Kind
@@ -15,8 +16,8 @@ from automation.function_stacks.stacks import FunctionStacks
 from automation.functions.state import FunctionState
 from automation.outbox.derived_events import OutboxConfig
 from automation.outbox.outbox import BROKER_POLICY, CircuitBreaker, GuardedSink, Outbox, Sinks
-from automation.reconciler import RECONCILER_SECONDS, Reconciler
-from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
+from automation.reconciler import RECONCILER_SECONDS
+from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
 from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
@@ -93,10 +94,10 @@ class Replica:
         self._queue = process.lock()
         self.automation = automation = Automation(parts := _connect(platform, process))
         rollouts = RolloutWatcher(parts.rollouts, automation.process_observation, parts.clock, system=process)
-        replay_tests = ReplayTestWatcher(parts, automation.state, automation.process_observation)
+        replay_tests = create_replay_test_watcher(parts, automation.process_observation)
         self._repeat(rollouts.run_once, ROLLOUT_SECONDS)
         self._repeat(replay_tests.run_once, REPLAY_TEST_POLL_SECONDS)
-        self._repeat(Reconciler(parts, automation.process_observation).run_once, RECONCILER_SECONDS)
+        self._repeat(create_reconciler(parts, automation.process_observation).run_once, RECONCILER_SECONDS)
 
     def _repeat(self, run_once, seconds):
         def run():

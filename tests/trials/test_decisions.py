@@ -5,13 +5,13 @@ import json
 
 import pytest
 
+from automation.assembly import create_replay_test_watcher
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, Durable
 from automation.events.model import FunctionPromote, Sender
 from automation.functions.inputs import TrialEnded
 from automation.functions.replay_verdicts import Verdict, group_findings
 from automation.functions.status import status_of
-from automation.replay_test_watcher import ReplayTestWatcher
 from automation.runs.invocation_history import InvocationRecord
 from automation.runs.record import TriggeringEvent, milliseconds
 from components.settings.approval_rules import GateSettings
@@ -193,7 +193,7 @@ async def test_new_change_discards_replay_test_and_job(other, world):
 
 
 def watcher(world):
-    return ReplayTestWatcher(world.parts, world.automation.state, world.automation.process_observation)
+    return create_replay_test_watcher(world.parts, world.automation.process_observation)
 
 
 def terminated_status(code, message=""):

@@ -75,8 +75,9 @@ def run_survey(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
     runs.add(entries)
     ends.wait(FUNCTION, NOW, 0)
     seen = SimpleNamespace(summaries=lambda: summaries, listed=list, functions=lambda: deployed)
-    parts = SimpleNamespace(runs=runs, directory=seen, stacks=seen, services=seen, clock=lambda: NOW)
-    troubles = HealthMonitor(parts, ends)
+    troubles = HealthMonitor(
+        runs=runs, function_list=seen, stacks=seen, services=seen, clock=lambda: NOW, process_exits=ends
+    )
     for _ in range(rounds):
         troubles.survey()
     troubles.count_failed_invocations()

@@ -3,7 +3,6 @@
 import copy
 import datetime
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
 
 import pytest
 
@@ -11,6 +10,7 @@ from automation.background.drift_checker import MINUTE, Action, DriftChecker, se
 from automation.events.model import Kind
 from automation.periodic_tasks import Position
 from components.settings.drift import DriftSettings
+from kn_common.state_storage.system import REAL
 from tests.automation import factories
 from tests.automation.fakes import raise_unavailable
 from tests.automation.memory_stores import MemoryScanCursor
@@ -25,9 +25,14 @@ async def world(make_world):
 
 
 def checker(world, *heals):
-    settings = replace(world.settings, drift=DriftSettings(checks_per_minute=1, heal=heals))
-    parts = world.connect(settings=settings)
-    return DriftChecker(parts, MemoryScanCursor(), world.automation.process_observation)
+    return DriftChecker(
+        settings=DriftSettings(checks_per_minute=1, heal=heals),
+        stacks=world.engine,
+        clock=world.clock,
+        system=REAL,
+        cursor=MemoryScanCursor(),
+        apply=world.automation.process_observation,
+    )
 
 
 def nonzero_counts(checking):

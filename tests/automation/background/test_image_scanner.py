@@ -6,8 +6,9 @@ import subprocess
 
 import pytest
 
+from automation.assembly import create_image_scanner
 from automation.background import image_scanner
-from automation.background.image_scanner import ImageScanner, parse_reports
+from automation.background.image_scanner import parse_reports
 from automation.events.model import FunctionId, Kind
 from components.manifests import rescan
 from components.manifests.containers import plain_values
@@ -46,7 +47,7 @@ class ScannerHarness(EmittingWorld):
 
     def round(self, hours=0):
         self.clock.forward(hours=hours)
-        return ImageScanner(self.connect(), self.automation.process_observation).run_once()
+        return create_image_scanner(self.connect(), self.automation.process_observation).run_once()
 
     @property
     def scanner(self):

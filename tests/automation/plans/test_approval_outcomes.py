@@ -15,7 +15,6 @@ from automation.events.model import Kind, Sender
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.outbox.derived_events import OutboxConfig, StateChange, outbox_events
 from automation.pending_plan_index import Query
-from automation.planner import reject
 from components.settings.approval_rules import GateSettings, InvalidRules, parse
 from tests.automation.conftest import CODE, OTHER_DIGEST, WRAPPERS, World
 from tests.automation.factories import NOW, approving, dry, with_meta
@@ -82,7 +81,7 @@ def test_gated_event_is_pending_until_rejected(gated, caplog):
     assert sorted(map(str, again.fields["steps"])) == sorted(map(str, parked.fields["steps"]))
     assert gated.do(dry(gated.deletion)).fields["plan_id"] == shown["plan_id"] in parked.message
     assert gated.parts.gates.counts() == {"parked": 1, "approved": 0, "expired": 0, "rejected": 0}
-    assert reject(gated.function, shown["plan_id"], ApprovalOutcome(), gated.parts)
+    assert gated.parts.planner.reject(gated.function, shown["plan_id"], ApprovalOutcome())
     assert (outcomes(gated)[0][0], gated.cluster.objects) == ("rejected", gated.before)
 
 

@@ -8,6 +8,7 @@ from unittest.mock import patch
 import pytest
 
 from automation import rollout_watcher
+from automation.assembly import create_stack_cleanup
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Configuration, Durable, FailureLimit, RolloutPolicy
 from automation.events.model import FunctionId
@@ -43,6 +44,7 @@ class Knative(Services):
         self.is_fixed = False
         triggers = FunctionTriggers(self.trigger)
         world.parts.rollouts = RolloutObserver(self, triggers, lambda *arguments: self.obstacle(*arguments))
+        world.cleanup = create_stack_cleanup(world.parts, world.automation.process_observation)
         self.watch = RolloutWatcher(
             world.parts.rollouts, world.automation.process_observation, world.clock, self
         )
