@@ -10,7 +10,7 @@ from automation.errors import DependencyUnavailable, DeployFailed, ReplicaOutdat
 from automation.events.configuration import Configuration, Durable
 from automation.events.job_limits import JobLimits
 from automation.events.model import BuildComplete, Notice
-from automation.functions.state import DriftHeal
+from automation.functions.inputs import DriftHeal
 from automation.ports import NULL_REGISTRY
 from components.declarations import Program
 from components.settings.builds import BuildSettings
