@@ -59,7 +59,7 @@ def guards(engine: Engine, real_kubeconfig: str, server: Server, mesh: Mesh | No
     ):
         bad = changed(made, lambda spec: spec.update(hostPID=True))
         eventually(
-            lambda bad=bad, component=component: f"{component} pod: namespaces" in refusal(server, bad)
+            lambda bad=bad, component=component: f"{component} pod: host namespaces" in refusal(server, bad)
         )
     wrong = relabelled(build_objects(namespace)[0], "none-of-ours")
     eventually(lambda: "object: pods labelled" in refusal(server, wrong, token))
