@@ -17,9 +17,9 @@ from typing import Final
 from automation.events.configuration import (
     EMPTY_CONFIGURATION,
     Configuration,
-    JobLimits,
     RolloutPolicy,
 )
+from automation.events.job_limits import JobLimits
 from automation.events.model import (
     Commit,
     EventMeta,
