@@ -324,7 +324,7 @@ def _changed_drift(before: FunctionState, after: FunctionState) -> Drift | None:
     return after.drift or (before.drift if after.deployment else None)
 
 
-# Alerts and audit events: contract, section 1.4.
+# Alerts and audit events. docs/reference/event-types.md lists when each one is sent.
 
 
 class _Alert(NamedTuple):
