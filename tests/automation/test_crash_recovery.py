@@ -92,12 +92,14 @@ class KillableWorld(EmittingWorld):
 def observe_ready(world, number):
     """Report a revision as ready."""
     revision = f"lambda-tp1-p1-0000{number}"
-    world.automation.apply(world.function, RolloutObserved(number=number, ready=True, revision=revision))
+    world.automation.process_observation(
+        world.function, RolloutObserved(number=number, ready=True, revision=revision)
+    )
 
 
 def approve(world, asking):
     """Request a deletion plan. If one is returned, resend the event with the plan ID."""
-    if plan := world.automation.carry_out(asking).fields.get("plan_id"):
+    if plan := world.automation.process_event(asking).fields.get("plan_id"):
         world.do(with_meta(asking, plan_id=plan, dry_run=False))
 
 
@@ -125,7 +127,7 @@ STEPS = {
     ),
     "plan": lambda world: approve(world, dry(world.delete("delete"))),
     "park": lambda world: approve(world, world.delete("delete")),
-    "turn": lambda world: world.build_starter.round(),
+    "turn": lambda world: world.build_starter.run_once(),
 }
 UPDATE = "start complete edit start-2 complete-2"
 
@@ -138,8 +140,8 @@ def final_state(folder, flow, **settings):
     world.outbox.send(STACK, state)
     world.outbox.close(30)
     world.build_starter.run_once()
-    code = world.parts.kept_code
-    code.settle(state, code.hashes(STACK), forgotten=False)  # as the hourly sweep does
+    code = world.parts.revision_code
+    code.reconcile(state, code.hashes(STACK), forgotten=False)  # as the hourly sweep does
     for one in world.cluster.objects.values():
         del (
             one["metadata"]["uid"],

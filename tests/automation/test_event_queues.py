@@ -99,8 +99,8 @@ OTHERS = ({"dry_run": True}, {"plan_id": "p"}, {"source": "x"}, {"sender": Sende
     the_newest_fails=([A, B, start("wrong")], "wrong<a<b b<a", "superseded done SourceNotFound"),
     a_defect_ends_one_event=([delete("defect"), A], "defect a", "DeployFailed done"),
     a_batch_goes_on_after_a_mistake=(batch(delete("wrong"), A), "wrong a", "SourceNotFound done"),
-    a_batch_waits_for_a_retry=([*batch(AWAY, delete("a")), B], "away b", f"{DOWN} OutOfTurn done"),
-    also_that_of_a_repetition=([AWAY, *batch(AWAY, delete("a"))], "away", f"{DOWN} {DOWN} OutOfTurn"),
+    a_batch_waits_for_a_retry=([*batch(AWAY, delete("a")), B], "away b", f"{DOWN} OutOfOrder done"),
+    also_that_of_a_repetition=([AWAY, *batch(AWAY, delete("a"))], "away", f"{DOWN} {DOWN} OutOfOrder"),
     repetitions_share_the_reply=([A, redelivered(A), redelivered(A)], "a", "done again again"),
     and_the_error=([AWAY] * 3, "away", f"{DOWN} {DOWN} {DOWN}"),
 )
@@ -112,7 +112,7 @@ async def test_queued_event_order_and_results(events, handled, answers, queues):
 
 async def test_failed_batch_blocks_only_its_function(queues):
     fails, newer, other = batch(AWAY, B, for_function("another", C))
-    assert await queues.drain(await queues.put(fails, A, newer, other)) == f"{DOWN} done OutOfTurn done"
+    assert await queues.drain(await queues.put(fails, A, newer, other)) == f"{DOWN} done OutOfOrder done"
 
 
 async def test_superseded_build_references_successor(queues):

@@ -127,7 +127,9 @@ async def test_rejects_concurrent_work_over_memory_limit():
 
 
 def test_workers_exit_when_parent_is_killed():
-    program = f"import os, automation.large_payloads as it; print(it.wait_for({LONG}, os.getpid), flush=True)"
+    program = (
+        f"import os, automation.large_payloads as it; print(it.run_blocking({LONG}, os.getpid), flush=True)"
+    )
     command = [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"]
     done = subprocess.run(command, capture_output=True, check=False)
     assert done.returncode == -signal.SIGKILL

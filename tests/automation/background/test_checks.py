@@ -59,7 +59,7 @@ def test_redeclares_own_topology_first(rounds, done):
         did.extend([] if ours else ["all?"])
         return [name for name in missing.split() if (name == "ours") == ours]
 
-    retries = TopologyRetries(SimpleNamespace(undeclared=undeclared, declare=(did := []).append))
+    retries = TopologyRetries(SimpleNamespace(undeclared=undeclared, retry_declaration=(did := []).append))
     for missing in rounds:  # noqa: B007 - `undeclared` reads it
         retries.run_once()
     assert " ".join(did) == done
@@ -74,7 +74,7 @@ def run_survey(summary, entries=(), pods=(), deployed=(FUNCTION,), rounds=3):
     runs, ends = RunStore(MemoryObjects(), lambda: NOW), ProcessExits(lambda function: pods)
     runs.add(entries)
     ends.wait(FUNCTION, NOW, 0)
-    seen = SimpleNamespace(summaries=lambda: summaries, listed=list, functions=lambda: deployed)
+    seen = SimpleNamespace(summaries=lambda: summaries, list_stacks=list, list_functions=lambda: deployed)
     troubles = HealthMonitor(
         runs=runs, function_list=seen, stacks=seen, services=seen, clock=lambda: NOW, process_exits=ends
     )

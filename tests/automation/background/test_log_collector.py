@@ -139,7 +139,7 @@ def test_unexpected_error_is_isolated_to_function(broken, world):
     parts[broken] = fail_for_other
     logs, store = (
         Mock(pods=world.pods, read=parts["read"]),
-        Mock(ends=world.kept.last_line_times, put=parts["put"]),
+        Mock(last_line_times=world.kept.last_line_times, put=parts["put"]),
     )
     collector = FunctionLogCollector(
         logs, store, parts["add"], parts["find"], world.cursor, world.clock, parts["keep"]

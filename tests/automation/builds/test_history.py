@@ -156,7 +156,7 @@ def test_build_span_is_recorded_at_end(end, status, failure):
     tracer, before = Mock(), replace(factories.building(), build=RUNNING)
     for build in (RUNNING, end):
         history.record_spans(tracer, before, replace(before, build=build), None, NOW)
-    (span,) = (call.kwargs for call in tracer.past.call_args_list)
+    (span,) = (call.kwargs for call in tracer.record_span.call_args_list)
     assert (span["attributes"]["build.status"], span["failure"]) == (status, failure)
     assert span["attributes"].get("error.type") == ("oom" if failure else None)
 

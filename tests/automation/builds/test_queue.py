@@ -74,7 +74,7 @@ async def test_queue_reports_position_and_rejects_when_full(world):
     assert error.value.retry_after
     assert not world.describe(FunctionId("tp1", "p9"))
     await world.send(world.build_failed(first))
-    assert (world.build_starter.round(), running(world)) == (1, ["tp1/p2"])
+    assert (world.build_starter.run_once(), running(world)) == (1, ["tp1/p2"])
     assert start(world, "tp1/p9", id="again").status == "queued"
 
 
@@ -83,9 +83,9 @@ def test_unschedulable_builds_block_admission(world):
     world.build_starter.run_once()
     start(world, "tp2/p1")
     world.observer.full = True
-    assert (world.build_starter.round(), bool(world.build_starter.pace())) == (0, True)
+    assert (world.build_starter.run_once(), bool(world.build_starter.next_interval())) == (0, True)
     world.observer.full = False
-    assert world.build_starter.round() == 1
+    assert world.build_starter.run_once() == 1
 
 
 @cases(World.cancel, World.delete)
@@ -115,7 +115,7 @@ def test_admissions_of_killed_replica_count(world):
     last = start(world, "tp1/p1", "tp2/p1", "tp3/p1")
     world.observer.record_admissions(Admissions(frozenset({last.fields["job_name"]})))
     assert (world.build_starter.run_once(), running(world)) == (2, ["tp1/p1", "tp3/p1"])
-    assert world.replica(build_limit=0, third_party_build_limit=0).build_starter.round() == 1
+    assert world.replica(build_limit=0, third_party_build_limit=0).build_starter.run_once() == 1
 
 
 @cases("jobs", "admissions")
@@ -197,18 +197,18 @@ def test_free_slot_starts_build_immediately(one_slot):
 def test_reservation_is_visible_to_all_replicas(one_slot):
     one_slot.parts.build_queue.read()
     other = one_slot.replica()
-    with other.parts.build_slots.reserved(OTHER, "job-of-another") as queue:
+    with other.parts.build_slots.reserve(OTHER, "job-of-another") as queue:
         assert (queue, one_slot.start().status) == (None, "queued")
-        assert (one_slot.build_starter.round(), other.build_starter.round()) == (0, 0)
+        assert (one_slot.build_starter.run_once(), other.build_starter.run_once()) == (0, 0)
         assert one_slot.parts.build_queue.read().running == {"tp2": 1}
-    assert other.build_starter.round() == 1, "its own replica knows at once that no Job came of it"
+    assert other.build_starter.run_once() == 1, "its own replica knows at once that no Job came of it"
 
 
 def test_dead_replica_reservation_expires(one_slot):
-    (_never_left := one_slot.replica().parts.build_slots.reserved(OTHER, "job-of-another")).__enter__()
-    assert (start(one_slot, "tp1/p1").status, one_slot.build_starter.round()) == ("queued", 0)
+    (_never_left := one_slot.replica().parts.build_slots.reserve(OTHER, "job-of-another")).__enter__()
+    assert (start(one_slot, "tp1/p1").status, one_slot.build_starter.run_once()) == ("queued", 0)
     one_slot.clock.forward(seconds=5)
-    assert one_slot.build_starter.round() == 1
+    assert one_slot.build_starter.run_once() == 1
 
 
 def test_rejected_job_frees_slot(one_slot):

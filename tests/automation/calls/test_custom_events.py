@@ -40,7 +40,7 @@ def binary(body=b"", kind="application/json", usual=ORDER, **attributes):
 
 async def route(message, refusal=None, unknown=None, trigger=None, letters=None):
     """Routes an event with two subscribers. Returns the started functions and the published events."""
-    subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require.side_effect": unknown})
+    subscribers, broker, watcher = Subscribers(), Broker(), Mock(**{"require_loaded.side_effect": unknown})
     subscribers.replace(dict.fromkeys([MAIL, BILLING], Subscription('[{"type": "order.paid"}]')))
     broker.error = refusal
     events = CustomEventRouter(subscribers, broker, watcher, FunctionTriggers(trigger), letters)
@@ -95,7 +95,7 @@ async def test_waits_for_triggers_or_dead_letters(mail, billing, has_letters, se
     with expect_error("" if sent else "the Trigger", DependencyUnavailable):
         _, events = await route(binary(), trigger=lambda name: triggers[name](), letters=sink)
         assert [event["subject"] for event in events] == sent
-    dead = [json.loads(call.args[1]) for call in letters.keep.call_args_list]
+    dead = [json.loads(call.args[1]) for call in letters.store.call_args_list]
     assert [dead_letter["subject"] for dead_letter in dead] == ["mail"] * (sent == ["billing"])
     for dead_letter in dead:
         assert b"kn-lambda env doctor" in base64.b64decode(dead_letter["knativeerrordata"])

@@ -88,7 +88,7 @@ def world(idle):
 
 
 def test_run_starts_once_and_records_result(world):
-    assert (world.start().status, world.run_once(), world.replica().run_once()) == ("accepted", 1, 0)
+    assert (world.start().status, world.round(), world.replica().run_once()) == ("accepted", 1, 0)
     assert (bool(world.start()), world.run.state, list(world.cluster.all)) == (True, "running", [FIRST])
     world.cluster.end(FIRST, 200, result={"statusCode": 200, "body": [1, 2]})
     world.round()
@@ -179,10 +179,10 @@ def test_cancelled_run_can_be_retried(world):
     assert (world.run.state, list(world.cluster.all)) == ("running", [SECOND])
 
 
-@cases("begin", "pod", "create")
+@cases("resume", "pod", "create")
 def test_cancel_during_round_stops_run(moment, world):
     """Covers cancellation as the run starts, and while its next attempt is created."""
-    if moment != "begin":
+    if moment != "resume":
         world.round()
         world.cluster.end(FIRST)
 

@@ -33,9 +33,9 @@ class Cluster:
             metrics.end(0.2, error)
         return self
 
-    def look(self):
+    def scrape(self):
         return [
-            Instance(of, pod, parse_durations(metrics.text())) for pod, (of, metrics) in self.pods.items()
+            Instance(of, pod, parse_durations(metrics.render())) for pod, (of, metrics) in self.pods.items()
         ]
 
     def later(self, seconds=10.0):

@@ -119,7 +119,7 @@ def test_watcher_syncs_before_routing(monkeypatch):
     monkeypatch.setattr(chains, "_INITIAL_BACKOFF_SECONDS", 0.01)
     outage, changes, index = DependencyUnavailable("the API server is away"), queue.Queue(), Subscribers()
     lists = [outage, outage, ({A: Subscription(json.dumps([PAID]))}, "1"), ({}, "2")]
-    cluster = Mock(all=Mock(side_effect=lists), changes=lambda *_: iter(changes.get, None))
+    cluster = Mock(list_all=Mock(side_effect=lists), watch=lambda *_: iter(changes.get, None))
     cluster.close = lambda: changes.put(None)
     with contextlib.closing(SubscriptionWatcher(cluster, index)) as watcher:
         with pytest.raises(DependencyUnavailable):

@@ -78,10 +78,10 @@ async def test_publishes_by_type_or_asks_for_resend():
     event = parse_dead_letter(EVENT.items(), b"{}")
     await Ingress(link, "events").publish(event)
     sent, *route = link.publish.await_args.args
-    assert (sent.body, route, link.drop.await_count) == (b"{}", ["events", "order.paid"], 0)
+    assert (sent.body, route, link.disconnect.await_count) == (b"{}", ["events", "order.paid"], 0)
     with pytest.raises(DependencyUnavailable, match="resend it"):
         await Ingress(link, "events").publish(event)
-    assert link.drop.await_count == 1, "the next event gets a new connection"
+    assert link.disconnect.await_count == 1, "the next event gets a new connection"
 
 
 @cases(

@@ -140,12 +140,12 @@ def test_cause_comes_from_error_response(status, answer, cause):
 def manager_of(waiting):
     """Return a manager of these messages, from which those that it replays are removed."""
 
-    async def look(wish):
+    async def scan(wish):
         selected = [message for message in waiting if wish(message) is Visit.HOLD]
         return [model.SelectedMessage(message=message, receipt=message) for message in selected], True
 
-    session = Mock(look=look, target=AsyncMock(return_value=model.ReplayTarget(waiting=0, takers=1)))
-    session.send = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
+    session = Mock(scan=scan, target=AsyncMock(return_value=model.ReplayTarget(waiting=0, takers=1)))
+    session.replay = AsyncMock(side_effect=lambda held, message: waiting.remove(held.receipt))
     sessions = Mock(open=lambda place: contextlib.nullcontext(session))
     return DeadLetterManager(sessions, ReplayPolicy(gap_seconds=0), Mock())
 

@@ -238,7 +238,7 @@ def processes(folder, replicas=3, silent=HEARTBEAT_TIMEOUT_SECONDS, storage=""):
 def anomalies(running, runs):
     """Returns the problems of runs by kind: unfinished runs, lost results and repeated steps."""
     steps = {}
-    for at, run, number, value in running.told("step"):
+    for at, run, number, value in running.logged("step"):
         steps.setdefault((run, number), []).append((at, value))
     problems = defaultdict(list)
     for run in runs:

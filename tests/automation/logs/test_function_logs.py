@@ -236,7 +236,7 @@ async def test_search_deduplicates_and_respects_period(find, kept, pods):
         await find(4 * HOUR, HOUR)
 
 
-@cases(("SECONDS", 0, ""), ("MAX_LINES", 2, "34"))
+@cases(("SEARCH_TIMEOUT_SECONDS", 0, ""), ("MAX_LINES", 2, "34"))
 async def test_search_over_limit_is_incomplete(limit, value, numbers, find, kept, monkeypatch):
     kept.put(ORDERS, [line(MINUTE - number * SECOND, f"order-42 {number}") for number in range(5)])
     monkeypatch.setattr(queries, limit, value)

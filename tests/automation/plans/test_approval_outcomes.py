@@ -197,12 +197,12 @@ async def test_deletion_that_stops_runs_needs_approval(make_world):
     assert (fields["gates"], world.do(world.delete()).status) == (["runs"], "deleted")
 
 
-@cases("round", "expire", "next event", "approval")
+@cases("run_once", "expire_approvals", "next event", "approval")
 def test_unapproved_plan_expires_once(finder, gated):
     rounds = [getattr(one.cleanup, finder, int) for one in (gated, gated.replica(), gated)]
     gated.clock.forward(seconds=HOUR - 1)
     assert [one() for one in rounds] == [0, 0, 0]
-    gated.clock.forward(seconds=1 + (finder == "expire"))
+    gated.clock.forward(seconds=1 + (finder == "expire_approvals"))
     gated.do(dry(gated.build_start()))
     assert gated.parts.gates.counts()["expired"] == 0, "a dry run records nothing"
     assert [one() for one in rounds] == [rounds[0] is not int, 0, 0]

@@ -102,7 +102,7 @@ class Knative(Services):
     def allow_scale_to_zero(self, function, revisions):
         self.rested.append(set(revisions))
 
-    def calls(self, revision):
+    def invocation_counts(self, revision):
         return InvocationCounts(total=0, failed=0)
 
     def trigger(self, name):
@@ -222,9 +222,9 @@ def test_retained_durable_revisions_scale_to_zero(knative):
 def test_high_error_rate_triggers_rollback(make_world):
     knative = Knative(make_world(rollout=RolloutPolicy(failures=FailureLimit(percent=5))))
     knative.run("a", "b")
-    knative.calls = raise_unavailable
+    knative.invocation_counts = raise_unavailable
     assert knative.round() == 1
-    knative.calls = {"fn-2": InvocationCounts(total=30, failed=3)}.get
+    knative.invocation_counts = {"fn-2": InvocationCounts(total=30, failed=3)}.get
     assert knative.round() == 1
     assert (knative.tag, knative.failures) == ("a", [None, "3 of 30 calls failed, more than 5 %", None])
 
@@ -383,7 +383,7 @@ def test_rollout_ends_despite_lost_record(tags, dies, changes, knative):
     world.expire_leases()
     assert [knative.round(after=10) for _ in changes] == changes
     assert (world.recorded.rollout, world.engine.drift(world.function.stack)) == (None, ())
-    assert (knative.tag, knative.pending(), world.parts.rollouts.doubted) == ("a", [], set())
+    assert (knative.tag, knative.pending(), world.parts.rollouts.needs_recheck) == ("a", [], set())
 
 
 def test_revision_regains_traffic_after_unrecorded_rollback(knative):
