@@ -12,8 +12,10 @@ pytestmark = MARKS
 
 async def test_retries_dead_letters_by_keyboard_on_phone(browser, tmp_path):
     async with running_dead_letter_service(tmp_path / "letters", tmp_path / "tokens") as program:
-        program.keep("e-1", knativeerrordata=base64.b64encode(HOSTILE.encode()).decode())
-        program.keep("e-2", code="504", subject="acme/a-function-with-quite-a-long-name", type="t" * 99)
+        program.store_dead_letter("e-1", knativeerrordata=base64.b64encode(HOSTILE.encode()).decode())
+        program.store_dead_letter(
+            "e-2", code="504", subject="acme/a-function-with-quite-a-long-name", type="t" * 99
+        )
         world = RestHarness(tmp_path, console=True, dead_letters_url=program.url)
         async with serving(world) as server:
             page, complaints = await signed_in(browser, server, viewport={"width": 390, "height": 844})

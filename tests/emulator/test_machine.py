@@ -28,7 +28,7 @@ def test_detects_languages_and_explains_missing(tmp_path, monkeypatch):
 def test_uses_requested_port_only_if_free():
     reserved, other = ports.free_port(0), load_fresh(ports)
     assert ports.free_port(reserved) == ports.preferred_or_any(reserved) == reserved
-    assert (other["or_any"](reserved), other["free_port"](reserved) in (0, reserved)) == (0, False)
+    assert (other["preferred_or_any"](reserved), other["free_port"](reserved) in (0, reserved)) == (0, False)
     with socket.create_server(("127.0.0.1", 0)) as server:
         used = server.getsockname()[1]
         assert (ports.preferred_or_any(used), ports.free_port(used) in (0, used)) == (0, False)

@@ -87,7 +87,7 @@ def test_escapes_hostile_text_in_progress_and_report(is_terminal):
     with renderer(during) as show:
         show(both[0])
     named = SimpleNamespace(parser_id=HOSTILE)
-    commands._report([SimpleNamespace(example=named, timeline=item, answer=HOSTILE) for item in both], report)
+    commands._report([SimpleNamespace(example=named, timeline=item, result=HOSTILE) for item in both], report)
     assert screen_text(during).count(SHOWN) >= 2, "the name and the error"
     assert screen_text(report).count(SHOWN) == 5, "two rows, a failure with its error, and who answered"
 

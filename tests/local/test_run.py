@@ -136,6 +136,6 @@ async def test_exited_process_is_reported_and_restarted(name, label, starts):
     with pytest.raises(EOFError if starts else PlatformEnded):
         await supervise(session, name, messages.append, Backoff(0.001))
     assert messages[0] == f"the {label} exited (signal SIGKILL); the last lines of /a.log:\nlast words"
-    assert session.start_again.mock_calls == [mock.call(name)] * starts
+    assert session.restart.mock_calls == [mock.call(name)] * starts
     assert messages[1::3] == [f"restarting the {label} in {wait} s" for wait in (0.001, 0.002)][:starts]
     assert not starts or "(exit status 3)" in messages[3]

@@ -117,7 +117,7 @@ class Sink:
 
 def list_dead_letters(sink, **query):
     """Return a page of dead letters."""
-    response = sink.ask("GET", "/api/dlq/letters", params=query)
+    response = sink.api_request("GET", "/api/dlq/letters", params=query)
     assert response.status_code == 200, response.text
     return response.json()
 

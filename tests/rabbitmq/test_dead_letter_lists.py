@@ -8,7 +8,7 @@ from tests.rabbitmq.sinks import ids, list_dead_letters
 def test_listing_paginates_without_consuming(start):
     sink = start()
     for number in range(5):
-        sink.keep(id=f"e-{number}")
+        sink.store(id=f"e-{number}")
 
     first = list_dead_letters(sink, count=3)
     rest = list_dead_letters(sink, count=3, after=first["next"])
@@ -20,9 +20,9 @@ def test_listing_paginates_without_consuming(start):
 
 def test_filters_select_dead_letters(start):
     sink = start()
-    sink.keep(id="later")
-    sink.keep(id="bad", knativeerrorcode="400")
-    sink.keep(id="other", source="network.notifi.globex", type="network.notifi.lambda.service.delete")
+    sink.store(id="later")
+    sink.store(id="bad", knativeerrorcode="400")
+    sink.store(id="other", source="network.notifi.globex", type="network.notifi.lambda.service.delete")
     for query, expected in [
         ({"filter": "category=transient"}, ["later", "other"]),
         ({"filter": "class=permanent"}, ["bad"]),
@@ -35,7 +35,7 @@ def test_filters_select_dead_letters(start):
     ]:
         assert sorted(ids(list_dead_letters(sink, **query))) == expected, query
 
-    wrong = sink.ask("GET", "/api/dlq/letters", params={"filter": "colour=red", "maxAge": "long"})
+    wrong = sink.api_request("GET", "/api/dlq/letters", params={"filter": "colour=red", "maxAge": "long"})
     assert wrong.status_code == 400
     assert [line.split(":")[0] for line in wrong.json()["details"]] == ["filter", "maxAge"]
 
@@ -43,24 +43,24 @@ def test_filters_select_dead_letters(start):
 def test_shows_reason_category_and_body(start):
     sink = start()
     error_data = base64.b64encode(b"no such parser").decode()
-    sink.keep(b'{"a": 1}', id="e-9", knativeerrorcode="400", knativeerrordata=error_data)
+    sink.store(b'{"a": 1}', id="e-9", knativeerrorcode="400", knativeerrordata=error_data)
     (listed,) = list_dead_letters(sink)["letters"]
 
-    shown = sink.ask("GET", f"/api/dlq/letters/{listed['id']}").json()
+    shown = sink.api_request("GET", f"/api/dlq/letters/{listed['id']}").json()
 
     assert (shown["reason"], shown["category"], shown["replays"]) == ("rejected", "permanent", 0)
     assert (shown["data"], shown["error_data"]) == ('{"a": 1}', "no such parser")
     assert shown["attributes"]["subject"] == "café"
-    assert sink.ask("GET", "/api/dlq/letters/nothing").status_code == 404
+    assert sink.api_request("GET", "/api/dlq/letters/nothing").status_code == 404
 
 
 def test_purge_requires_confirmation_and_honors_filter(start):
     sink = start()
-    sink.keep(id="keep-me")
-    sink.keep(id="away", knativeerrorcode="400")
+    sink.store(id="keep-me")
+    sink.store(id="away", knativeerrorcode="400")
 
-    unconfirmed = sink.ask("POST", "/api/dlq/purge", json={"filter": "category=permanent"})
-    done = sink.ask("POST", "/api/dlq/purge", json={"filter": "category=permanent", "confirm": True})
+    unconfirmed = sink.api_request("POST", "/api/dlq/purge", json={"filter": "category=permanent"})
+    done = sink.api_request("POST", "/api/dlq/purge", json={"filter": "category=permanent", "confirm": True})
 
     assert (unconfirmed.status_code, done.json()["purged"]) == (400, 1)
     assert ids(list_dead_letters(sink)) == ["keep-me"]
@@ -68,9 +68,9 @@ def test_purge_requires_confirmation_and_honors_filter(start):
 
 def test_reports_queue_summary(start, taker):
     sink = start()
-    sink.keep()
+    sink.store()
 
-    summary = sink.ask("GET", "/api/dlq").json()
+    summary = sink.api_request("GET", "/api/dlq").json()
 
     (cause,) = summary.pop("causes")
     assert (cause["cause"], cause["count"], cause["subjects"]) == ("dependency_error", 1, ["café"])

@@ -16,9 +16,9 @@ ADDED = ("knativeerrorcode", "knativeerrordest", "knativeerrordata")
 
 def test_replay_changes_only_replay_count(start, taker):
     sink = start()
-    sink.keep(id="e-1")
+    sink.store(id="e-1")
 
-    report = sink.ask(
+    report = sink.api_request(
         "POST", "/api/dlq/replay", json={"filter": "category=transient", "maxAge": "24h"}
     ).json()
 
@@ -41,7 +41,7 @@ def test_structured_event_is_replayed_structured(start, taker):
     body = json.dumps({**event, "data": {"é": 1.5}, "knativeerrorcode": "503"}).encode()
     assert sink.post({"content-type": "application/cloudevents+json"}, body).status_code == 202
 
-    sink.ask("POST", "/api/dlq/replay")
+    sink.api_request("POST", "/api/dlq/replay")
 
     (replayed,) = eventually(lambda: list(taker))
     document = json.loads(replayed.body)
@@ -52,23 +52,23 @@ def test_structured_event_is_replayed_structured(start, taker):
 def test_replays_single_dead_letter(start, taker):
     sink = start()
     for number in range(3):
-        sink.keep(id=f"e-{number}")
+        sink.store(id=f"e-{number}")
     wanted = next(entry["id"] for entry in list_dead_letters(sink)["letters"] if entry["event_id"] == "e-1")
 
-    report = sink.ask("POST", f"/api/dlq/letters/{wanted}/replay").json()
+    report = sink.api_request("POST", f"/api/dlq/letters/{wanted}/replay").json()
 
     assert [entry["event_id"] for entry in report["letters"]] == ["e-1"]
     assert sorted(ids(list_dead_letters(sink))) == ["e-0", "e-2"]
-    assert sink.ask("POST", f"/api/dlq/letters/{wanted}/replay").status_code == 404
+    assert sink.api_request("POST", f"/api/dlq/letters/{wanted}/replay").status_code == 404
 
 
 def test_unroutable_dead_letter_stays_with_reason(start, taker, rabbit, vhost):
     sink = start()
     # the binding for all types
     rabbit.call("DELETE", f"bindings/{vhost}/e/cloud-events/q/{ARGS.events_queue}/%23")
-    sink.keep(type="com.example.other")
+    sink.store(type="com.example.other")
 
-    report = sink.ask("POST", "/api/dlq/replay").json()
+    report = sink.api_request("POST", "/api/dlq/replay").json()
 
     assert (report["replayed"], report["failed"]) == (0, 1)
     assert "no queue is bound to event type 'com.example.other'" in report["failures"][0]["error"]
@@ -77,10 +77,10 @@ def test_unroutable_dead_letter_stays_with_reason(start, taker, rabbit, vhost):
 
 def test_replay_without_consumer_requires_force(start, depth):
     sink = start()
-    sink.keep()
+    sink.store()
 
-    blocked = sink.ask("POST", "/api/dlq/replay").json()
-    forced = sink.ask("POST", "/api/dlq/replay", json={"force": True}).json()
+    blocked = sink.api_request("POST", "/api/dlq/replay").json()
+    forced = sink.api_request("POST", "/api/dlq/replay", json={"force": True}).json()
 
     assert (blocked["replayed"], blocked["stopped"]) == (0, "the target queue has no consumers")
     assert forced["replayed"] == 1
@@ -90,9 +90,9 @@ def test_replay_without_consumer_requires_force(start, depth):
 def test_replay_stops_on_target_backlog(start, idler, depth):
     sink = start(REPLAY_MAX_WAITING="2")
     for number in range(9):
-        sink.keep(id=f"e-{number}")
+        sink.store(id=f"e-{number}")
 
-    report = sink.ask("POST", "/api/dlq/replay").json()
+    report = sink.api_request("POST", "/api/dlq/replay").json()
 
     assert 0 < report["replayed"] < 9
     assert "events; the limit is 2" in report["stopped"]
@@ -101,7 +101,7 @@ def test_replay_stops_on_target_backlog(start, idler, depth):
 
 def test_too_many_replays_go_to_poison_queue(start, depth):
     sink = start()
-    sink.keep(id="e-1", replaycount="3")
+    sink.store(id="e-1", replaycount="3")
 
     assert list_dead_letters(sink)["total"] == 0
     (dead_letter,) = list_dead_letters(sink, place="poison")["letters"]
@@ -114,10 +114,12 @@ def test_too_many_replays_go_to_poison_queue(start, depth):
 def test_concurrent_replays_do_not_duplicate(start, taker):
     sinks = [start() for _ in range(2)]
     for number in range(20):
-        sinks[0].keep(id=f"e-{number}")
+        sinks[0].store(id=f"e-{number}")
 
     threads = [
-        threading.Thread(target=sink.ask, args=("POST", "/api/dlq/replay"), kwargs={"json": {"count": 20}})
+        threading.Thread(
+            target=sink.api_request, args=("POST", "/api/dlq/replay"), kwargs={"json": {"count": 20}}
+        )
         for sink in sinks
     ]
     for thread in threads:
@@ -131,11 +133,11 @@ def test_concurrent_replays_do_not_duplicate(start, taker):
 def test_crash_during_replay_loses_nothing(start, taker):
     sink = start(REPLAY_DELAY_MS="60000")
     for number in range(5):
-        sink.keep(id=f"e-{number}")
+        sink.store(id=f"e-{number}")
 
     def request_replay():
         with contextlib.suppress(httpx.HTTPError):  # the process dies during the request
-            sink.ask("POST", "/api/dlq/replay")
+            sink.api_request("POST", "/api/dlq/replay")
 
     thread = threading.Thread(target=request_replay)
     thread.start()
@@ -174,5 +176,5 @@ def test_replays_dead_letters_from_rabbitmq(start, rabbit, vhost, depth, exchang
         "transient",
     )
     assert dead_letter["kept_at"] is not None
-    assert sink.ask("POST", "/api/dlq/replay", json={"force": True}).json()["replayed"] == 1
+    assert sink.api_request("POST", "/api/dlq/replay", json={"force": True}).json()["replayed"] == 1
     eventually(lambda: depth(ARGS.events_queue) == 1)

@@ -214,7 +214,7 @@ async def test_failures_are_dead_lettered_and_rejections_dropped(broker, witness
 
     await send(broker, "build.start", traceparent=TRACE)
     listed = await asyncio.to_thread(
-        eventually, lambda: letters.ask("GET", DEAD_LETTERS_PATH).json()["letters"]
+        eventually, lambda: letters.api_request("GET", DEAD_LETTERS_PATH).json()["letters"]
     )
 
     assert [entry.status for entry in witness.delivered] == [404, 404]
@@ -251,7 +251,7 @@ def test_rejected_event_is_dead_lettered_and_replayed(broker, witness, function,
 
     event = {"ce-specversion": "1.0", "ce-id": "e-1", "ce-source": "network.notifi.acme", "ce-type": kind}
     post(broker.url, {**event, "content-type": "application/json"}, body)
-    (dead_letter,) = eventually(lambda: letters.ask("GET", DEAD_LETTERS_PATH).json()["letters"])
+    (dead_letter,) = eventually(lambda: letters.api_request("GET", DEAD_LETTERS_PATH).json()["letters"])
 
     assert [dead_letter[name] for name in ("event_id", "type", "error_code", "cause", "category")] == [
         "e-1",
@@ -260,12 +260,12 @@ def test_rejected_event_is_dead_lettered_and_replayed(broker, witness, function,
         "validation_error",
         "permanent",
     ]
-    shown = letters.ask("GET", f"{DEAD_LETTERS_PATH}/{dead_letter['id']}").json()
+    shown = letters.api_request("GET", f"{DEAD_LETTERS_PATH}/{dead_letter['id']}").json()
     assert (shown["data"], shown["content_type"]) == (body.decode(), "application/json")
     assert json.loads(shown["error_data"])["error"]["code"] == "VALIDATION_ERROR"
 
     # Do what a RabbitmqSource does: get the event from its queue and send it to the Broker.
-    replayed = letters.ask(
+    replayed = letters.api_request(
         "POST", f"{DEAD_LETTERS_PATH}/{dead_letter['id']}/replay", json={"force": True}
     ).json()
     assert replayed["replayed"] == 1, replayed
@@ -274,7 +274,7 @@ def test_rejected_event_is_dead_lettered_and_replayed(broker, witness, function,
     (message,) = eventually(lambda: rabbit.call("POST", queue, query))
     headers = {name: value for name, value in message["properties"]["headers"].items() if name[:3] == "ce-"}
     post(broker.url, {**headers, "content-type": "application/json"}, message["payload"].encode())
-    (again,) = eventually(lambda: letters.ask("GET", DEAD_LETTERS_PATH).json()["letters"])
+    (again,) = eventually(lambda: letters.api_request("GET", DEAD_LETTERS_PATH).json()["letters"])
 
     assert (again["event_id"], again["replays"], again["id"]) == ("e-1", 1, dead_letter["id"])
     rejections = [record for record in function.records() if record["message"] == "the event was not handled"]

@@ -23,7 +23,7 @@ def deliver():
 
     async def post(sink):
         app = create_app(
-            SimpleNamespace(ends=None), settings_of_app(refused_events_url=str(sink.client.base_url))
+            SimpleNamespace(process_exits=None), settings_of_app(refused_events_url=str(sink.client.base_url))
         )
         return await Client(app).post("/", headers=EVENT, content=b'{"third_party_id": "acme"}')
 
@@ -35,16 +35,16 @@ async def test_rejected_event_is_stored_with_error(start, deliver):
 
     assert (await deliver(sink)).status_code == 400
 
-    (dead_letter,) = sink.ask("GET", "/api/dlq/letters").json()["letters"]
+    (dead_letter,) = sink.api_request("GET", "/api/dlq/letters").json()["letters"]
     assert (dead_letter["event_id"], dead_letter["reason"], dead_letter["category"]) == (
         "e-1",
         "rejected",
         "permanent",
     )
-    shown = sink.ask("GET", f"/api/dlq/letters/{dead_letter['id']}").json()
+    shown = sink.api_request("GET", f"/api/dlq/letters/{dead_letter['id']}").json()
     assert shown["data"] == '{"third_party_id": "acme"}'
     assert "parser_id" in shown["error_data"]
-    assert sink.ask("POST", "/dlq/process").json()["replayed"] == 0
+    assert sink.api_request("POST", "/dlq/process").json()["replayed"] == 0
 
 
 async def test_returns_503_if_dead_letter_cannot_be_stored(start, deliver, rabbit, vhost):
@@ -57,4 +57,4 @@ async def test_returns_503_if_dead_letter_cannot_be_stored(start, deliver, rabbi
 
     rabbit.call("POST", bindings, {"routing_key": "dlq.#"})
     assert (await deliver(sink)).status_code == 400
-    assert len(sink.ask("GET", "/api/dlq/letters").json()["letters"]) == 1
+    assert len(sink.api_request("GET", "/api/dlq/letters").json()["letters"]) == 1

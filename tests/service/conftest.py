@@ -35,7 +35,7 @@ class Recorder:
         self.stats = SimpleNamespace(queue_depth=3, active=2, workers=8, limit=100)
         self.gate = asyncio.Event()
         self.gate.set()
-        self.ends = ProcessExits(lambda function: ())
+        self.process_exits = ProcessExits(lambda function: ())
         self.finished = 0
         self.closed_with = []
 

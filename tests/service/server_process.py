@@ -37,7 +37,7 @@ class Automation:
     """Works on an event for as many seconds as its subject says."""
 
     stats = types.SimpleNamespace(queue_depth=0, active=0)
-    describe = ends = None
+    describe = process_exits = None
 
     async def handle(self, event):
         sys.stderr.write("working\n")

@@ -26,7 +26,7 @@ async def test_event_is_queued_before_response(monkeypatch):
 
 
 async def test_probes_and_metrics_follow_dispatcher(monkeypatch):
-    dispatcher, arguments = SimpleNamespace(consuming=True, under_way=2), []
+    dispatcher, arguments = SimpleNamespace(consuming=True, in_flight=2), []
     monkeypatch.setattr(consumer, "Dispatcher", lambda *parts: arguments.extend(parts) or dispatcher)
     client, metrics = Client(consumer.create_app(read(REQUIRED_VARIABLES))), arguments[-1]
     value, delivered = metrics.registry.get_sample_value, {"receiver": "service", "outcome": "delivered"}
@@ -34,7 +34,7 @@ async def test_probes_and_metrics_follow_dispatcher(monkeypatch):
     assert value("knative_lambda_deliveries_total", delivered) == 0
 
     metrics.count_delivery("service", "delivered", 0.1)
-    dispatcher.consuming, dispatcher.under_way = False, 3
+    dispatcher.consuming, dispatcher.in_flight = False, 3
 
     assert "not consuming events from RabbitMQ" in (await client.get("/ready")).text
     assert (await client.status("/health"), value("knative_lambda_deliveries_under_way")) == (200, 3)

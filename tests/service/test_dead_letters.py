@@ -140,7 +140,7 @@ async def test_scheduled_replays_survive_errors():
     metrics = Metrics()
 
     with pytest.raises(asyncio.CancelledError):
-        await app.run_replay_schedule(AsyncMock(**{"pass_schedule.side_effect": passes}), metrics, 0.001)
+        await app.run_replay_schedule(AsyncMock(**{"replay_due.side_effect": passes}), metrics, 0.001)
 
     value = metrics.registry.get_sample_value
     counts = {outcome: value("dlq_replay_passes_total", {"outcome": outcome}) for outcome in REPLAY_OUTCOMES}

@@ -177,7 +177,7 @@ def test_label_cardinality_is_bounded(client):
         metrics.count_withheld(f"type.{number}", has_tenant=False)
 
     others = {"event_type": "other", "third_party": "none"}
-    assert metrics.named.get_sample_value("knative_lambda_withheld_events_total", others) == 100
+    assert metrics.restricted_registry.get_sample_value("knative_lambda_withheld_events_total", others) == 100
     problems = SimpleNamespace(failed_calls={FUNCTION: 7}, broken=(), unknown=many)
     calls, broken, unknown = collectors.failing_function_metrics(problems)
     assert [sample[1:3] for sample in calls.samples] == [

@@ -89,7 +89,7 @@ def test_draining_process_accepts_events_until_second_signal(start):
 
 def test_closes_rejected_and_idle_connections(start):
     assert _KEEP_ALIVE_SECONDS > 90, "exceeds the limit of load balancers use them"
-    address = start(linger=0.1, kept=0.2).address()
+    address = start(linger=0.1, keep_alive=0.2).address()
     post, chunk = b"POST / HTTP/1.1\r\nHost: s\r\n", b"ffff\r\n" + b" " * 0xFFFF + b"\r\n"
     for sent, status, expected in [
         (

@@ -60,8 +60,8 @@ def test_mark_tracks_state_and_load_skips_lookup(
     kind: str, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for module in (folder, s3):
-        monkeypatch.setattr(module, "FIRST_PAGE", 5)
-        monkeypatch.setattr(module, "PAGE", 4)
+        monkeypatch.setattr(module, "FIRST_PAGE_SIZE", 5)
+        monkeypatch.setattr(module, "PAGE_SIZE", 4)
     backend = open_backend(str(tmp_path) if kind == "folder" else request.getfixturevalue("s3_url"))
     storage = Storage(backend)
     for name in NAMES:

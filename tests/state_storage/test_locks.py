@@ -129,10 +129,10 @@ def test_lock_is_exclusive_across_threads() -> None:
 def test_waits_for_another_process(tmp_path: Path) -> None:
     code = (
         "import sys\n"
-        "from state_storage import locks\n"
+        "from kn_common.state_storage import locks\n"
         "from kn_common.state_storage.folder import FileBackend\n"
         "from kn_common.state_storage.stack_names import StackRef\n"
-        "with locks.held(FileBackend(sys.argv[1]), StackRef('proj', 'dev')):\n"
+        "with locks.acquire_lock(FileBackend(sys.argv[1]), StackRef('proj', 'dev')):\n"
         "    print('held', flush=True)\n"
         "    sys.stdin.readline()\n"
     )

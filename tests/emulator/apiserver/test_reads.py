@@ -140,7 +140,7 @@ def log(local_api, running, monkeypatch):
         400, 'container "web" in pod "a" is waiting to start: ContainerCreating'
     )
     assert log().matches(400, "a container name must be specified for pod a, choose one of: [web side]")
-    statuses, log.stream_blob = [{"name": "web", "state": {"running": {}}}], None
+    statuses, log.pieces = [{"name": "web", "state": {"running": {}}}], None
     local_api.patch("pods/a/status", {"status": {"phase": "Running", "containerStatuses": statuses}})
     notes = {"kubectl.kubernetes.io/default-container": "side"}
     local_api.patch("pods/a", {"metadata": {"annotations": notes}})
@@ -165,7 +165,7 @@ def test_log_honors_query_limits(log, local_api):
 
 def test_log_timestamps_are_stable(log):
     def times(*pieces):
-        log.stream_blob = pieces
+        log.pieces = pieces
         return dict(line.split(" ", 1)[::-1] for line in log(timestamps="true").body.splitlines())
 
     first, again = times(b"one\ntwo\n", b"three\n"), times(b"one\ntwo\nthree\n")
@@ -178,7 +178,7 @@ def test_log_may_start_inside_long_line(log, monkeypatch):
     clock = itertools.count(1_769_860_800 * 10**9, 10**9)
     monkeypatch.setattr(pod_logs, "time", SimpleNamespace(time_ns=lambda: next(clock)))
     start = "x" * pod_logs.RECORD_BYTES
-    log.stream_blob = [f"{start}rest\ndone\n".encode()]
+    log.pieces = [f"{start}rest\ndone\n".encode()]
     done = "2026-01-31T12:00:02.000000000Z done\n"
     for query, text in [
         ({}, f"2026-01-31T12:00:00.000000000Z {start}rest\n{done}"),

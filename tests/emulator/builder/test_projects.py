@@ -69,7 +69,7 @@ def handler(event):
 def test_python_image_supports_editable_packages(shared_builder):
     monorepo = PROJECTS["a folder of a monorepo, with a package beside it"].files
     files = monorepo | {"shop/backend.py": BACKEND, "apps/orders/parser.py": SEES}
-    image = shared_builder.built(context(shared_builder, files), "--cache")
+    image = shared_builder.build_image(context(shared_builder, files), "--cache")
     assert (image.rootfs / f"app/wrapper/__pycache__/main.{sys.implementation.cache_tag}.pyc").exists()
     assert invoke_image(image) == ["hello", 3, "3", "tea", "3", True, None]
 
@@ -102,7 +102,7 @@ WINDOWS = {path: "\ufeff" + text.replace("\n", "\r\n") for path, text in REPLACE
 @pytest.mark.parametrize(("files", "folder"), [(VENDOR, "vendor/example.com/shared"), (WINDOWS, "lib")])
 def test_go_builds_with_vendored_or_replaced_modules(shared_builder, files, folder):
     files = files | {f"{folder}/{name}": text for name, text in SHARED.items()} | {"tables/prices.json": "{}"}
-    image = shared_builder.built(context(shared_builder, files, mirror="off"), "--cache")
+    image = shared_builder.build_image(context(shared_builder, files, mirror="off"), "--cache")
     assert invoke_image(image, [1, 2]) == [2, "{}", "hello"]
 
 
@@ -115,7 +115,7 @@ def test_javascript_runs_scripts_without_dev_dependencies(builder, registry):
         "patch.js": "require('fs').appendFileSync('node_modules/greeting/index.js', 'exports.word += `!`')",
         "node_modules/greeting/index.js": "exports.word = 'from another machine'",
     }
-    image = builder.built(context(builder, files, mirror=registry.mirror("nodejs")))
+    image = builder.build_image(context(builder, files, mirror=registry.mirror("nodejs")))
     assert "The prepare script failed: the function is built without it" in builder.log
     assert invoke_image(image) == ["hello!", "built at home"]
     assert (image.rootfs / "app/code/package.json").read_text() == files["package.json"]
@@ -132,8 +132,8 @@ def test_build_script_must_write_main(builder, registry):
         const handler = `() => ['${word}', ...require('fs').readdirSync('.').sort()]`;
         fs.writeFileSync('dist/main.js', `exports.handler = ${handler}`)"""
     expected_files = ["build.js", "dist", "index.test.js", "package.json", "src"]
-    assert invoke_image(builder.built(context_with_main("dist/main.js"))) == ["hello", *expected_files]
-    builder.failure(context_with_main("lib/main.js"))
+    assert invoke_image(builder.build_image(context_with_main("dist/main.js"))) == ["hello", *expected_files]
+    builder.expect_build_failure(context_with_main("lib/main.js"))
     assert "\nerror: the script build has not written lib/main.js\n" in builder.log
 
 
@@ -149,7 +149,7 @@ def test_typescript_is_compiled(builder, npm_registry):
         "src/index.ts": "import { word } from './word';\nexport const handler = () => word;",
         "src/word.ts": "enum Word { Hello = 'hello' }\nexport const word: Word = Word.Hello;",
     }
-    assert invoke_image(builder.built(context(builder, files))) == "hello"
+    assert invoke_image(builder.build_image(context(builder, files))) == "hello"
 
 
 @pytest.mark.long
@@ -159,7 +159,7 @@ def test_yarn_and_pnpm_installs_are_cached(builder, npm_registry, tool):
     for number, log_text in [(1, "No cached layer found for cmd"), (2, "Using caching version of cmd:")]:
         files = package(packageManager=tool, dependencies={"ms": "2.1.3"})
         files["parser.js"] = f"exports.handler = () => [require('ms')('1s'), {number}]"
-        assert invoke_image(builder.built(context(builder, files), "--cache")) == [1000, number]
+        assert invoke_image(builder.build_image(context(builder, files), "--cache")) == [1000, number]
         assert any(log_text in line and " install " in line for line in builder.log.splitlines())
 
 
@@ -213,7 +213,7 @@ def test_package_layer_has_no_credentials(builder, request, files, name, setting
         for code in (files, changed):
             registry.asked.clear()
             url = context(builder, code, mirror=mirror.format(**placeholders), private=True)
-            image = builder.built(url, "--cache", *flags)
+            image = builder.build_image(url, "--cache", *flags)
             assert bool(registry.asked) == ("Using caching" not in builder.log) == (code is files)
 
     assert not any(

@@ -152,7 +152,7 @@ class Clock:
     def now(self):
         return self.time
 
-    async def reach(self, moment):
+    async def sleep_until(self, moment):
         await until(lambda: self.time >= moment)
 
 

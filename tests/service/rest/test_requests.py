@@ -166,7 +166,9 @@ async def test_dead_letter_explains_process_exit(at, told, forwarding, other_pro
     pod = terminated_pod(
         3, at=f"2026-01-31T{at}Z", labels={"serving.knative.dev/service": "lambda-acme-greeter"}
     )
-    automation.ends._pods = lambda function: [pod]
-    automation.ends.wait(FunctionId("acme", "greeter"), datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC))
+    automation.process_exits._pods = lambda function: [pod]
+    automation.process_exits.wait(
+        FunctionId("acme", "greeter"), datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
+    )
 
     assert (await forwarding.json("/api/dlq/letters/x"))["error_data"] == told

@@ -88,7 +88,7 @@ def application(automation: Recorder) -> Starlette:
     metrics.registry.register(
         CallbackCollector(periodic_task_metrics, lambda: [PeriodicTask("logs", lambda ended: 0, 1)])
     )
-    metrics.named.register(CallbackCollector(failing_function_metrics, lambda: troubles))
+    metrics.restricted_registry.register(CallbackCollector(failing_function_metrics, lambda: troubles))
     metrics.watch_state(lambda: False)
     metrics.count_withheld("order.paid", has_tenant=False)
     return app
