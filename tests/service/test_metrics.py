@@ -39,7 +39,7 @@ def missing_lines(lines, text):
 
 async def test_only_readiness_depends_on_dependencies(client, automation):
     healthy = {"status": "healthy", "healthy": True, "version": VERSION}
-    for automation.deps, status, word, up in [
+    for automation.dependencies, status, word, up in [
         ({"storage": "ok", "state": "ok"}, 200, "ready", [1, 1]),
         ({"storage": "ok", "state": "no answer"}, 503, "not_ready", [1, 0]),
         ({"state": "ok"}, 200, "ready", [None, 1]),

@@ -223,4 +223,4 @@ async def test_suggested_command_restores_deleted_function(places):
 
     after = world.describe()["revisions"][0]
     assert (after["image_uri"], after["configuration"]) == (before["image_uri"], before["configuration"])
-    assert world.kept_code() == {before["content_hash"]}
+    assert world.stored_code_hashes() == {before["content_hash"]}

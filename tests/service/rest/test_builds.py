@@ -155,9 +155,9 @@ async def test_log_explains_unscheduled_build(world, client, monkeypatch):
 
 async def start_following(world, client, path):
     """Return the task of a reader, once it follows a log."""
-    world.logs.open_runs = Mock(wraps=world.logs.open_runs)
+    world.logs.open = Mock(wraps=world.logs.open)
     reading = asyncio.create_task(client.get(f"{path}/logs"))
-    await eventually(lambda: world.logs.open_runs.called)
+    await eventually(lambda: world.logs.open.called)
     return reading
 
 
@@ -190,7 +190,7 @@ async def test_stalled_reader_is_disconnected(world, client, one_follower, monke
     started, path = await start_build(world)
     endless, read, sent = MemoryStream([]), [], []
     endless.read = lambda: read.append(1) or (b"" if endless.closed else b"x" * 1023 + b"\n")
-    world.logs.open_runs = lambda job, *, follow: LiveLog(endless, ended=False)
+    world.logs.open = lambda job, *, follow: LiveLog(endless, ended=False)
 
     async def send(message):
         sent.append(message)
