@@ -87,7 +87,7 @@ def live(*pieces, ended=False, stream=MemoryStream):
 def follower(logs, entries, stored=None, after=0, obstacle=""):
     """Returns a follower that opens these logs and observes these build entries, in order."""
     pods, archive, entries = MemoryLogs(), Archive(MemoryObjects()), list(entries)
-    pods.open_runs = lambda job_name, follow: logs.pop(0) if logs else None
+    pods.open = lambda job_name, follow: logs.pop(0) if logs else None
     pods.pending_reason = lambda job_name: obstacle
     if stored:
         archive.put_log(entries[-1], stored)
