@@ -126,7 +126,7 @@ class ContextBuilder:
 
     def make(self, parser: str) -> int:
         """Assemble and store a function's context. Return the size of its code in bytes."""
-        code = self.store.load(ObjectLocation(bucket=CODE, key=f"{parser}/"))
+        code = self.store.read(ObjectLocation(bucket=CODE, key=f"{parser}/"))
         context = self._assemble(code)
         with context.archive:
             self.store.put_context(f"build-context/{parser}/context.tar.gz", context.archive)
@@ -146,7 +146,7 @@ def measure_large_context(url: str) -> dict[str, float]:
     builder = ContextBuilder(url)
     # Warm up. S3 computes hashes at upload. The local store hashes files in its folder on first use, which
     # takes half a second for 200 MB.
-    builder.store.load(ObjectLocation(bucket=CODE, key="big/"))
+    builder.store.read(ObjectLocation(bucket=CODE, key="big/"))
     before = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
     began, cpu = time.perf_counter(), time.process_time()
     size = builder.make("big")

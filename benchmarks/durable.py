@@ -55,12 +55,12 @@ def measure_faults(seconds: float, pause: float, count: int) -> Measured:
                 pending.append(f"r{len(runs)}")
                 runs.append(pending[-1])
                 running.begin(pending[-1], steps=3, seconds=0.3, people=2)
-            oldest, pending = pending[0], running.left(pending)
+            oldest, pending = pending[0], running.unfinished(pending)
             time.sleep(0.5)
             now = time.time()
             if oldest not in pending:
                 ended_at = now
-        effects = {(run, number) for _, run, number, _ in running.told("step")}
+        effects = {(run, number) for _, run, number, _ in running.logged("step")}
         problems = anomalies(running, runs)
     numbers = {"runs": len(runs), "ended": len(runs) - len(problems["not ended"]), "effects": len(effects)}
     return {
@@ -75,7 +75,7 @@ def measure_contention(count: int) -> Measured:
     runs = [f"r{number}" for number in range(count)]
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
         _store_orphaned_runs(Path(folder), runs)
-        until(lambda: len(running.told("step")) >= count, 600)
+        until(lambda: len(running.logged("step")) >= count, 600)
         until(lambda: all(running.describe(run)["Status"] == "SUCCEEDED" for run in runs[::100]), 60)
         entries = [_entries(Path(folder), run) for run in runs]
     calls = Counter(sum(entry.kind == CALLED for entry in journal) for journal in entries)
@@ -92,7 +92,7 @@ def measure_timer_accuracy(waiting: int, due: int) -> Measured:
         moment = time.time() + 2 * SOON_SECONDS
         for run in runs:
             running.begin(run, steps=1, until=moment)
-        until(lambda: len(running.told("step")) >= due, 120)
+        until(lambda: len(running.logged("step")) >= due, 120)
         late = [_lateness(Path(folder), run) for run in runs]
         journal = Journal(S3Objects(s3_settings(running.storage)))
         began = time.perf_counter()
@@ -108,13 +108,13 @@ def measure_outage_recovery(seconds: float) -> Measured:
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
         for run in runs:
             running.begin(run, steps=3)
-        until(lambda: len(running.told("step")) == 2 * RUNS)
+        until(lambda: len(running.logged("step")) == 2 * RUNS)
         for number in range(REPLICAS):
             running.kill(f"replica-{number}")
         time.sleep(seconds)
         began = time.time()
         running.start("replica-0")
-        until(lambda: len(running.told("step")) == 3 * RUNS, 120)
+        until(lambda: len(running.logged("step")) == 3 * RUNS, 120)
         return {"away_s": round(time.time() - began, 1)}
 
 
@@ -125,7 +125,7 @@ def measure_steps(count: int) -> Measured:
         running.begin("r1", steps=count, waits=False)
         results, before, cpu = Measured(), time.time(), sum(process.cpu_times()[:2])
         for part in (count // 10, count):
-            until(lambda part=part: len(running.told("step")) >= part, 600)
+            until(lambda part=part: len(running.logged("step")) >= part, 600)
             now, used = time.time(), sum(process.cpu_times()[:2])
             number = part - sum(result["steps"] for result in results.values())
             timing = {

@@ -129,26 +129,26 @@ async def test_job_runs_and_failed_runs_are_retried(kn):
 
     run = (await kn("""invoke report '{"month": 11}' --job -o name""")).out.strip()
     long = (await kn("""invoke report '{"month": 1, "seconds": 600}' --job -o name""")).out.strip()
-    record = json.loads((await kn.sees('"state": "succeeded"', f"runs show {run} -o json")).out)
+    record = json.loads((await kn.wait_for_output('"state": "succeeded"', f"runs show {run} -o json")).out)
     assert (record["state"], record["result"], record["kind"]) == ("succeeded", 11, "job")
     assert "half of it" in (await kn(f"runs logs {run}")).out
-    await kn.sees("running…progress: ", f"runs show {long}")
+    await kn.wait_for_output("running…progress: ", f"runs show {long}")
     assert (
         "delete demo/report (1 run will be left to finish): " in (await kn("delete report", Exit.MISUSED)).err
     )
     assert "would be cancelled" in (await kn(f"runs cancel {long} --dry-run")).out
     await kn(f"runs cancel {run} --dry-run", Exit.FAILED)
     await kn(f"runs cancel {long}")
-    await kn.sees(": cancelled", f"runs show {long}")
+    await kn.wait_for_output(": cancelled", f"runs show {long}")
 
     for month in (15, 14, 13):
         output = (await kn(f"""invoke report '{{"month": {month}}}'""", Exit.FAILED)).err
     failed = re.search(r"ValueError: there is no month 13\n.*runs show (\w+)", output)[1]
-    await kn.sees("3 failed invocations", "runs retry --all report --dry-run")
-    output = (await kn.sees("parser.py, line 6", f"runs show {failed}")).out
+    await kn.wait_for_output("3 failed invocations", "runs retry --all report --dry-run")
+    output = (await kn.wait_for_output("parser.py, line 6", f"runs show {failed}")).out
     assert output.startswith("ValueError: there is no month 13")
     assert "there is no month 13" in (await kn("events report")).out
     await kn("deploy report --env MONTHS=15")
     await kn(f"runs retry {failed}")
-    await kn.sees('"state": "succeeded"', f"runs show {failed} -o json")
+    await kn.wait_for_output('"state": "succeeded"', f"runs show {failed} -o json")
     assert (await kn("runs retry --all report --yes")).out.count("succeeded") == 2

@@ -119,7 +119,9 @@ async def test_recovers_from_kill_between_and_during_updates(tmp_path, client, r
     for parser in (between, within):
         await client.put_code(parser.folder, parser.id)
     event_id = await start(between)
-    started = await recorder.first(lambda s: s.type.endswith(".reply") and s.data.get("event_id") == event_id)
+    started = await recorder.wait_for(
+        lambda s: s.type.endswith(".reply") and s.data.get("event_id") == event_id
+    )
     assert started.data["status"] == "started"
     await start(within)
     await eventually(begun, pause=0.001)

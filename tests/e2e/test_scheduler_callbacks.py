@@ -42,7 +42,7 @@ async def test_scheduler_gets_callbacks_despite_outage(function, client, schedul
             LEGACY_TYPE_PREFIX + "parser.start", third_party_id=TENANT, parser_id=function.id, data=data
         )
     async with asyncio.timeout(60):
-        callbacks = [await scheduler.told.get() for _ in range(2)]
+        callbacks = [await scheduler.callbacks.get() for _ in range(2)]
 
     assert sorted(callbacks, key=lambda run: run["contextId"]) == [
         {

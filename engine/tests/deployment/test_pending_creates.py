@@ -179,7 +179,7 @@ def run_interrupted_update(engine: Engine, program: Callable[[], None]) -> None:
         engine.up(STACK, program, options=Options(continue_on_error=True))
     for index, name in enumerate(("a", "b"), 70):
         world.resources[f"{name}-{index}"] = {"name": name}
-    world.heal()
+    world.clear_faults()
     world.calls.clear()
 
 

@@ -189,12 +189,12 @@ def run_lifecycle(world):
         assert world.refresh() == []
         assert world.up(tier="two") == []
         assert by_method(world.up(1, tier="two")) == {"POST": count, "DELETE": count}
-        assert world.left(0) == []
+        assert world.remaining_kinds(0) == []
         assert world.up(1, tier="two") == []
     finally:
         deleted = world.destroy()
     assert by_method(deleted) == {"DELETE": count + shared}
-    assert world.left(1) == []
+    assert world.remaining_kinds(1) == []
 
 
 @pytest.mark.cluster

@@ -79,7 +79,7 @@ class FlakyPlatform:
         """Wait until the Broker has received these lifecycle events of a function."""
         for type_ in types:
             wanted = (f"io.knative.lambda.lifecycle.{type_}", f"{THIRD_PARTY}/{parser}")
-            await self.recorder.first(
+            await self.recorder.wait_for(
                 lambda seen, wanted=wanted: wanted == (seen.type, seen.attributes.get("subject"))
             )
 
@@ -159,7 +159,7 @@ async def world(tmp_path):
 async def run_lifecycle(world, parser):
     """Deploy a function, then update or delete it, and check each acknowledged event's effect."""
     await world.build(parser, 1)
-    await world.told(parser, "build.completed")
+    await world.wait_for_events(parser, "build.completed")
     if parser == "updated":
         await world.build(parser, 2)
         return
@@ -176,7 +176,9 @@ async def test_no_acknowledged_event_is_lost(world):
         async with asyncio.timeout(240):
             await asyncio.gather(*(run_lifecycle(world, parser) for parser in EXPECTED_EVENTS))
             world.fail(0)
-            await asyncio.gather(*(world.told(parser, *types) for parser, types in EXPECTED_EVENTS.items()))
+            await asyncio.gather(
+                *(world.wait_for_events(parser, *types) for parser, types in EXPECTED_EVENTS.items())
+            )
     finally:
         replays.cancel()
 

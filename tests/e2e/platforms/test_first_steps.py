@@ -23,7 +23,7 @@ TUTORIAL, RECIPES = read_page("get-started/tutorial.md"), read_page("guides/reci
 MAKE_RUN = """
 import sys
 from local import __main__, commands
-commands.examples = lambda console: [commands.Example.load(commands.EXAMPLES / "hello")]
+commands.load_examples = lambda console: [commands.Example.load(commands.EXAMPLES / "hello")]
 sys.exit(__main__.main())
 """
 """The program of `make run`, without the examples that these tests do not invoke."""
@@ -125,26 +125,26 @@ def test_tutorial_output_matches_commands(terminal):
     for kind, block in parts:
         if kind == "sh":
             for last in commands(block):
-                output = terminal.types(last)
+                output = terminal.run_command(last)
         elif block not in output:
             assert last.startswith("kn-lambda"), output
-            terminal.sees(block, last)
+            terminal.wait_for_output(block, last)
 
-    assert "unchanged: 3 of 3" in terminal.types("kn-lambda deploy --changed")
-    terminal.types("kn-lambda plan confirm --expect-no-changes")
+    assert "unchanged: 3 of 3" in terminal.run_command("kn-lambda deploy --changed")
+    terminal.run_command("kn-lambda plan confirm --expect-no-changes")
 
 
 def test_startup_hints_work(home, terminal):
     console, call, new, gated, *_ = re.findall(r"^  (\S*kn-lambda .*)$", (home / "run.txt").read_text(), re.M)
 
-    assert "/console#ticket=" in terminal.types(console)
-    assert "Hello, you!" in terminal.types(call)
-    assert "Hello, Ada!" in terminal.types(hint(terminal.types(new).partition("is ready")[2]))
-    approve = hint(terminal.types(gated, status=4))
-    rejected = terminal.types(approve.replace(" --context reviewer", ""), status=3)
+    assert "/console#ticket=" in terminal.run_command(console)
+    assert "Hello, you!" in terminal.run_command(call)
+    assert "Hello, Ada!" in terminal.run_command(hint(terminal.run_command(new).partition("is ready")[2]))
+    approve = hint(terminal.run_command(gated, status=4))
+    rejected = terminal.run_command(approve.replace(" --context reviewer", ""), status=3)
     assert f"see: {approve}" in rejected
-    terminal.types(approve)
-    terminal.sees('"phase": "ready"', ".venv/bin/kn-lambda get four-eyes -o json")
+    terminal.run_command(approve)
+    terminal.wait_for_output('"phase": "ready"', ".venv/bin/kn-lambda get four-eyes -o json")
 
 
 def test_recipes_deploy_and_respond(terminal):
@@ -157,17 +157,17 @@ def test_recipes_deploy_and_respond(terminal):
         (terminal.folder / name / f"{file}.py").write_text(code)
     (terminal.folder / "hook" / "requirements.txt").write_text("flask\n")
     store, deploy = commands(*blocks(section(RECIPES, "## Use a secret"), "sh"))
-    terminal.types("source .venv/bin/activate")
+    terminal.run_command("source .venv/bin/activate")
 
-    assert hint(terminal.types(f"echo key | {store}")) == deploy
-    url = terminal.types(f"{deploy} -q").strip()
-    terminal.types("kn-lambda deploy aws")
+    assert hint(terminal.run_command(f"echo key | {store}")) == deploy
+    url = terminal.run_command(f"{deploy} -q").strip()
+    terminal.run_command("kn-lambda deploy aws")
 
     body = '{"ref": "main"}'
     post = f"curl -s {url}/github --json '{body}' -H 'X-Hub-Signature-256: sha256="
-    assert '"main"' in terminal.types(f"{post}{hmac.digest(b'key', body.encode(), 'sha256').hex()}'")
-    assert "401" in terminal.types(f"{post}0'")
-    assert json.loads(terminal.types("kn-lambda invoke aws")).keys() == {"request", "left"}
+    assert '"main"' in terminal.run_command(f"{post}{hmac.digest(b'key', body.encode(), 'sha256').hex()}'")
+    assert "401" in terminal.run_command(f"{post}0'")
+    assert json.loads(terminal.run_command("kn-lambda invoke aws")).keys() == {"request", "left"}
 
 
 EXPECTED_RESPONSES = {

@@ -72,9 +72,9 @@ def test_demo_succeeds_and_leaves_no_process(tmp_path):
     assert status == 0, output
     assert "duration of each phase" in output
     assert "all results are correct" in output
-    left_out = "".join(line for line in output.splitlines() if "left out:" in line)
+    skipped = "".join(line for line in output.splitlines() if line.startswith("  skipped "))
     assert [
-        name for name in WITH_DEPENDENCIES if f"{name} answered" not in output and name not in left_out
+        name for name in WITH_DEPENDENCIES if f"{name} returned" not in output and name not in skipped
     ] == []
     assert wait_until_gone(children) == []
 

@@ -72,8 +72,8 @@ def test_v1_config_group_applies_options(up, cluster, resources):
 
     up(program)
 
-    assert {item["metadata"]["labels"]["seen"] for item in cluster.made} == {"yes"}
-    assert {item["metadata"]["annotations"]["pulumi.com/skipAwait"] for item in cluster.made} == {"true"}
+    assert {item["metadata"]["labels"]["seen"] for item in cluster.created} == {"yes"}
+    assert {item["metadata"]["annotations"]["pulumi.com/skipAwait"] for item in cluster.created} == {"true"}
     assert any(urn.endswith("ConfigMap::one-space/settings") for urn in resources())
 
 
@@ -115,7 +115,7 @@ def test_v2_honours_prefix_and_skip_await(up, cluster, resources, tmp_path):
     up(program)
 
     assert "kubernetes:yaml/v2:ConfigFile$kubernetes:core/v1:Namespace::space" in resources()
-    assert {item["metadata"]["annotations"]["pulumi.com/skipAwait"] for item in cluster.made} == {"true"}
+    assert {item["metadata"]["annotations"]["pulumi.com/skipAwait"] for item in cluster.created} == {"true"}
 
 
 def test_v2_preview_creates_nothing(up, cluster):
@@ -126,7 +126,7 @@ def test_v2_preview_creates_nothing(up, cluster):
 
     up(program, "preview")
 
-    assert cluster.made == []
+    assert cluster.created == []
 
 
 def test_preview_skips_unknown_manifest(up, cluster):
@@ -138,7 +138,7 @@ def test_preview_skips_unknown_manifest(up, cluster):
         ConfigGroup("app", yaml=first.id.apply(lambda id: MANIFEST.replace("settings", id.partition("/")[2])))
 
     up(program, "preview")
-    assert cluster.made == []
+    assert cluster.created == []
 
     up(program)
     assert sorted(cluster.names()) == ["first", "first", "hidden", "space"]
@@ -172,4 +172,4 @@ def test_rejects_chart_before_any_create(up, cluster):
 
     with pytest.raises(UpdateFailed, match="helm template"):
         up(program)
-    assert cluster.made == []
+    assert cluster.created == []

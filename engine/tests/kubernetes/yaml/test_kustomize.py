@@ -26,7 +26,7 @@ def test_kustomize_folders_are_built(up, cluster, tmp_path):
 
     up(program)
 
-    locations = {(item["metadata"]["name"], item["metadata"]["namespace"]) for item in cluster.made}
+    locations = {(item["metadata"]["name"], item["metadata"]["namespace"]) for item in cluster.created}
     assert locations == {("my-settings", "default"), ("my-settings", "space")}
 
 
