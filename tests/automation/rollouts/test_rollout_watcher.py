@@ -44,6 +44,7 @@ class Knative(Services):
         self.is_fixed = False
         triggers = FunctionTriggers(self.trigger)
         world.parts.rollouts = RolloutObserver(self, triggers, lambda *arguments: self.obstacle(*arguments))
+        world.automation.observations._rollouts = world.parts.rollouts
         world.cleanup = create_stack_cleanup(world.parts, world.automation.process_observation)
         self.watch = RolloutWatcher(
             world.parts.rollouts, world.automation.process_observation, world.clock, self
@@ -383,7 +384,11 @@ def test_rollout_ends_despite_lost_record(tags, dies, changes, knative):
     world.expire_leases()
     assert [knative.round(after=10) for _ in changes] == changes
     assert (world.recorded.rollout, world.engine.drift(world.function.stack)) == (None, ())
-    assert (knative.tag, knative.pending(), world.parts.rollouts.needs_recheck) == ("a", [], set())
+    assert (knative.tag, knative.list_pending_rollouts(), world.parts.rollouts.needs_recheck) == (
+        "a",
+        [],
+        set(),
+    )
 
 
 def test_revision_regains_traffic_after_unrecorded_rollback(knative):
@@ -405,7 +410,7 @@ def test_repair_ends_despite_lost_record(knative, world):
     knative.obstacle = lambda *_: world.clock.forward(seconds=1)  # a probe takes time
     knative.world.expire_leases()
     assert [knative.round(after=10) for _ in range(2)] == [0, 1]
-    assert (knative.tag, knative.pending(), world.recorded.rollout) == ("a", [], None)
+    assert (knative.tag, knative.list_pending_rollouts(), world.recorded.rollout) == ("a", [], None)
 
 
 def test_unowned_service_does_not_break_round(knative, world):
