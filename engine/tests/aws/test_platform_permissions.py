@@ -132,7 +132,7 @@ def test_control_plane_role_suffices_for_storage(
     store = S3Store(settings)
     states = open_backend(f"s3://{STATES}?region={REGION}&endpoint={cloud.address}&s3ForcePathStyle=true")
 
-    assert store.load(ObjectLocation(bucket=CODE, key="global/parser/p1/")) == {"parser.py": b"x"}
+    assert store.read(ObjectLocation(bucket=CODE, key="global/parser/p1/")) == {"parser.py": b"x"}
     store.put_context(CONTEXT_KEY, io.BytesIO(b"archive"))
     states.write("a/b.json", b"{}")
     states.copy("a/b.json", "a/c.json")
