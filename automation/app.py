@@ -207,12 +207,12 @@ class Automation:
         return changed
 
     def state(self, function: FunctionId) -> FunctionState:
-        """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
+        """Return a function's recorded state, which is absent if it is unknown. Raises PlatformError."""
         return self.deps.state(function)
 
     @property
     def stats(self) -> Stats:
-        """Current numbers of the event queues."""
+        """Current statistics of the event queues."""
         return self._events.stats
 
     async def handle(self, event: Event) -> Reply:
@@ -313,7 +313,7 @@ class Automation:
     async def may_invoke(self, address: str, third_party_id: str) -> bool:
         """Return whether a pod is a function that may invoke a tenant's functions.
 
-        The local platform restricts nothing, and its functions have no addresses of their own. Raises
+        The local platform allows all invocations, because its functions share one address. Raises
         PlatformError.
         """
         if self.deps.settings.environment == "local":
@@ -362,15 +362,18 @@ class Automation:
         return ""
 
     async def build_queue(self) -> BuildQueue:
-        """Return all queued and running builds, a few seconds old at most. Raises DependencyUnavailable."""
+        """Return all queued and running builds, cached for a few seconds. Raises DependencyUnavailable."""
         return await self._readers.run(self.deps.build_queue.read)
 
     async def describe(self, function: FunctionId) -> Mapping[str, Any] | None:
-        """Return the recorded state of a function as JSON; None if there is none. Raises PlatformError."""
+        """Return a function's recorded state as JSON, or None if it has none. Raises PlatformError."""
         return await self.observations.describe(function)
 
     async def check_drift(self, function: FunctionId) -> Mapping[str, Any] | None:
-        """Check a function for drift now, heal it by policy, and `describe` it. Raises PlatformError."""
+        """Check a function for drift, repair it if the policy allows, and return its description.
+
+        Raises PlatformError.
+        """
         await self._readers.run(lambda: self.drift.check(function))
         return await self.describe(function)
 
@@ -433,17 +436,17 @@ class Automation:
         await self._readers.run(lambda: self.deps.plans.store_event(plan_id, message))
 
     async def read_plan_event(self, plan_id: str) -> bytes | None:
-        """Return the stored event of a plan; None if there is none. Raises PlatformError."""
+        """Return the stored event of a plan, or None. Raises PlatformError."""
         return await self._readers.run(lambda: self.deps.plans.read_event(plan_id))
 
     async def reject_plan(
-        self, plan_id: str, ending: ApprovalOutcome
+        self, plan_id: str, outcome: ApprovalOutcome
     ) -> tuple[FunctionId, PendingApproval] | None:
-        """Reject a plan, and return it; None if it does not wait for approval. Raises PlatformError."""
+        """Reject a plan and return it, or return None if it is not pending. Raises PlatformError."""
 
         def reject() -> tuple[FunctionId, PendingApproval] | None:
             function = self.deps.plans.function_of(plan_id)
-            parked = self.deps.planner.reject(function, plan_id, ending) if function else None
+            parked = self.deps.planner.reject(function, plan_id, outcome) if function else None
             return (function, parked) if function and parked else None
 
         return await self._readers.run(reject)

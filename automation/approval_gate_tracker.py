@@ -20,7 +20,7 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class ApprovalGates:
-    """Rules and counts of approval gates, thread-safe. Decisions depend on the recorded states only."""
+    """Approval gate rules and counters. Thread-safe. Decisions depend only on recorded state."""
 
     def __init__(self, settings: GateSettings, pending: PendingPlanIndex) -> None:
         self._pending_plans = pending
@@ -28,10 +28,10 @@ class ApprovalGates:
         self.expiry_seconds = settings.expiry_seconds
         """Seconds after which a pending approval expires."""
         self.counts = ThreadSafeCounter(OUTCOMES)
-        """Number of plans of this process by outcome."""
+        """Number of plans that this process handled, by outcome."""
 
     def rules_for(self, function: FunctionId) -> list[approval_rules.Rule]:
-        """Return the rules for a function. Without any its events need no plan."""
+        """Return the rules for a function. If there are none, its events need no plan."""
         return [rule for rule in self.rules if rule.is_for(function)]
 
     def max_differing_invocations(self, function: FunctionId) -> int | None:

@@ -30,7 +30,7 @@ from automation.background.environment_checks import (
     NetworkPolicyCheck,
     TopologyRetries,
 )
-from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SURVEY_SECONDS
+from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.task_failures import SHARE_SECONDS
@@ -119,7 +119,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         else None,
         topology=None if settings.environment == "local" else KubernetesTopology(settings),
         call_counts=PrometheusCalls(prometheus, settings.namespace) if prometheus else None,
-        calls=_call_history(settings),
+        calls=_create_statistics_source(settings),
         collected_logs=Loki(settings, lambda function: records.read(stacks, function).state)
         if loki
         else None,
@@ -127,8 +127,11 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     )
 
 
-def _call_history(settings: AutomationSettings) -> StatisticsSource | None:
-    """Return the source of call statistics: Prometheus, or in `local` without it the functions' pods."""
+def _create_statistics_source(settings: AutomationSettings) -> StatisticsSource | None:
+    """Return the source of invocation statistics.
+
+    This is Prometheus if it is configured. Otherwise, the local platform scrapes the function pods.
+    """
     from automation.adapters.observability import PodMetrics, PrometheusHistory
 
     if settings.functions.prometheus_uri:
@@ -239,7 +242,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(
             "survey",
             automation.health_monitor.survey,
-            MAX_SURVEY_SECONDS,
+            MAX_SCAN_INTERVAL_SECONDS,
             automation.health_monitor.next_interval,
         ),
         PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),

@@ -2,7 +2,7 @@
 
 An event is acknowledged once each receiver has accepted it and its reply is published, or once its dead
 letter is stored. If a failure occurs before that, RabbitMQ redelivers it. A permanently rejected event
-becomes a dead letter at once, whereas eventing-rabbitmq's dispatcher acknowledges and loses it.
+becomes a dead letter immediately, whereas eventing-rabbitmq's dispatcher acknowledges and loses it.
 
 The event stays unacknowledged between retries, for less than a minute in total. That is far below RabbitMQ's
 consumer timeout. Concurrent events may be delivered in any order.
@@ -66,7 +66,7 @@ _TENANT_SOURCE_PREFIX: Final = "network.notifi."
 
 
 def request_headers(message: Message) -> dict[str, str]:
-    """Return the HTTP headers that deliver a message; the body stays that of the message."""
+    """Return the HTTP headers for delivering a message. Its body is sent unchanged."""
     content_type = _content_type(message)
     headers = {"content-type": quote(content_type, safe=UNQUOTED + ' "')} if content_type else {}
     for name, value in message.headers.items():
@@ -89,7 +89,7 @@ def event_attributes(message: Message) -> dict[str, str]:
 
 
 def to_amqp_message(letter: DeadLetter, now: datetime.datetime) -> Message:
-    """Return the message to publish for an event that came over HTTP."""
+    """Return the message to publish for an event received over HTTP."""
     binary_attributes = {} if letter.structured else dict(letter.attributes)
     trace: dict[str, Any] = {name: binary_attributes.pop(name) for name in TRACE if name in binary_attributes}
     return Message(
@@ -120,7 +120,7 @@ def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetim
 
 
 def _content_type(message: Message) -> str:
-    """Return the content type: the header's, which Knative's source reads, else that of the AMQP property."""
+    """Return the content type from the header, which Knative reads, or else the AMQP property."""
     header_values = {
         _attribute_name(name) or name.lower(): _to_string(value) for name, value in message.headers.items()
     }
@@ -148,11 +148,14 @@ def _to_string(value: Any) -> str:
 
 
 class Ingress:
-    """Publishes events to a topic exchange, with their type as routing key. For one event loop."""
+    """Publishes events to a topic exchange, with their type as routing key.
 
-    def __init__(self, link: ReconnectingConnection, exchange: str, system: System = REAL) -> None:
+    Use it from one event loop only.
+    """
+
+    def __init__(self, connection: ReconnectingConnection, exchange: str, system: System = REAL) -> None:
         self._system = system
-        self._link = link
+        self._connection = connection
         self._exchange = exchange
 
     async def publish(self, event: DeadLetter) -> None:
@@ -160,14 +163,14 @@ class Ingress:
         message = to_amqp_message(event, self._system.now())
         key = message.routing_key.encode()[:255].decode(errors="ignore")
         try:
-            await self._link.publish(to_pika_message(message), self._exchange, key, mandatory=False)
+            await self._connection.publish(to_pika_message(message), self._exchange, key, mandatory=False)
         except AMQP_ERRORS as error:
-            await self._link.disconnect()
+            await self._connection.disconnect()
             raise DependencyUnavailable("RabbitMQ did not accept the event; resend it") from error
 
     async def close(self) -> None:
         """Close the connection."""
-        await self._link.disconnect()
+        await self._connection.disconnect()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -196,7 +199,10 @@ class Routes:
     """URL of the control plane for custom events. If empty, it is derived from `service_url`."""
     service_timeout_seconds: float = 30.0
     function_url: str = ""
-    """URL of functions, with `{name}` and `{namespace}` to be filled in; empty: functions get no events."""
+    """URL template for functions, with `{name}` and `{namespace}`.
+
+    If it is empty, functions receive no events.
+    """
     namespace: str = ""
     function_timeout_seconds: float = 330.0
     """Longer than the longest invocation (300 s).
@@ -209,17 +215,17 @@ class Routes:
         event_type = attributes.get("type", "")
         targets = []
         if not event_type or not self.service_types or event_type in self.service_types:
-            targets.append(self._service(self.service_url))
+            targets.append(self._service_destination(self.service_url))
         if event_type not in ("", START_EVENT) and self.service_types:
             default_url = urljoin(self.service_url, FOREIGN_EVENTS_PATH)
-            targets.append(self._service(self.foreign_events_url or default_url))
-        function = self._function(attributes) if event_type == START_EVENT else None
+            targets.append(self._service_destination(self.foreign_events_url or default_url))
+        function = self._function_destination(attributes) if event_type == START_EVENT else None
         return [*targets, function] if function else targets
 
-    def _service(self, url: str) -> Destination:
+    def _service_destination(self, url: str) -> Destination:
         return Destination(receiver=SERVICE, url=url, timeout_seconds=self.service_timeout_seconds)
 
-    def _function(self, attributes: Mapping[str, str]) -> Destination | None:
+    def _function_destination(self, attributes: Mapping[str, str]) -> Destination | None:
         source, subject = attributes.get("source", ""), attributes.get("subject", "")
         tenant = source.removeprefix(_TENANT_SOURCE_PREFIX)
         if not (self.function_url and subject and tenant) or tenant == source:
@@ -241,12 +247,12 @@ retry.
 """
 _UNREADABLE_KEY: Final = "dlq.unreadable"
 _UNSENDABLE: Final = 400
-"""Status in the dead letter of an event that no receiver can get."""
+"""Status recorded in the dead letter of an event that cannot be sent over HTTP."""
 
 DELIVERED: Final = "delivered"
 DEAD_LETTERED: Final = "dead_lettered"
 DROPPED: Final = "dropped"
-"""Accepted by its receiver; stored as a dead letter; without a receiver."""
+"""Delivery outcomes: accepted by the receiver, stored as a dead letter, or had no receiver."""
 
 _T = TypeVar("_T")
 
@@ -260,19 +266,19 @@ class DispatcherConfig:
     queue: str
     routes: Routes
     reply_exchange: str = ""
-    """Exchange for replies, with their type as routing key; empty: replies are dropped."""
+    """Exchange for replies, with their type as routing key. If it is empty, replies are dropped."""
     prefetch: int = 10
     """Maximum number of events in flight, including those that wait for a retry."""
     retries: int = 5
     """Maximum number of retries after the first delivery."""
     first_wait_seconds: float = 1.0
-    """Wait before the first retry; doubled before each further one."""
+    """Delay before the first retry. It doubles with each further retry."""
     most_replays: int = 3
     """An event that fails again after this many replays is poison."""
 
 
 class SubscriberResponse(NamedTuple):
-    """Response of a subscriber; status 0 means none, for the reason in `body`."""
+    """A subscriber's response. Status 0 means no response, and `body` then has the reason."""
 
     status: int
     headers: Mapping[str, str]
@@ -311,7 +317,7 @@ class Dispatcher:
         self._threads = system.executor(config.prefetch, "delivery")
         self._stopping = asyncio.Event()
         self.consuming = False
-        """Whether RabbitMQ sends events at the moment."""
+        """Whether the dispatcher is currently consuming from RabbitMQ."""
         self._in_flight: set[asyncio.Task[None]] = set()
 
     @property
@@ -345,7 +351,8 @@ class Dispatcher:
             channel = await open_channel(connection, publisher_confirms=True)
             underlying = await channel.get_underlay_channel()
             # RabbitMQ may close the connection, close the channel (a delivery took too long), or cancel the
-            # consumer (the queue was deleted). The later ones leave the earlier ones open.
+            # consumer (the queue was deleted). Each case needs its own callback, because closing a channel
+            # leaves the connection open, and cancelling a consumer leaves the channel open.
             for callbacks in (connection.close_callbacks, channel.close_callbacks):
                 callbacks.add(lambda *_: closed.set())
             underlying.on_consumer_cancel_callbacks.add(lambda _: closed.set())
@@ -400,9 +407,9 @@ class Dispatcher:
             await self._publish_reply(response)
         else:
             # The event stays unacknowledged until the dead letter is stored.
-            letter = await self._to_dead_letter(message, destination, response)
+            dead_letter = await self._to_dead_letter(message, destination, response)
             await self._retry_while_unavailable(
-                lambda: self._dead_letters.put(letter),
+                lambda: self._dead_letters.put(dead_letter),
                 lambda reason: logger.warning("failed to store a dead letter; will retry: %s", reason),
             )
         outcome = DELIVERED if is_accepted else DEAD_LETTERED
@@ -463,7 +470,7 @@ class Dispatcher:
     ) -> Message:
         error_attributes = failure_attributes(response.status, destination.url, response.body)
         try:
-            letter = await self._parse(
+            dead_letter = await self._parse(
                 message, parse_dead_letter, [*request_headers(message).items()], message.body
             )
         except InvalidEvent:
@@ -475,10 +482,10 @@ class Dispatcher:
                 headers={**headers, **death_headers},
                 timestamp=self._system.now(),
             )
-        letter = with_failure(letter, error_attributes)
+        dead_letter = with_failure(dead_letter, error_attributes)
         config = self._config
         return to_stored_message(
-            letter, retries=config.retries, most_replays=config.most_replays, now=self._system.now()
+            dead_letter, retries=config.retries, most_replays=config.most_replays, now=self._system.now()
         )
 
     async def _parse(self, message: Message, function: Callable[..., _T], *args: Any) -> _T:

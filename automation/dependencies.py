@@ -52,7 +52,7 @@ from automation.settings import AutomationSettings
 from kn_common.state_storage.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0
-"""Time for running updates to finish their present step, after the grace period of the workers."""
+"""Time for running updates to finish their current step, after the workers' grace period."""
 
 
 def utc_now() -> datetime.datetime:
@@ -64,7 +64,7 @@ class Closeable(Protocol):
     """A dependency that has connections."""
 
     def close(self) -> None:
-        """Close them."""
+        """Close the connections."""
 
 
 class ServingReader(ServiceObserver, AddressReader, ReplicaLister, Protocol):
@@ -96,18 +96,18 @@ class Dependencies:
     turns: Callable[[str], TaskCursor]
     """Creates the cursor that replicas share for a background task. See `task_cursor`."""
     subscriptions: SubscriptionSource
-    """Functions' `on:`."""
+    """The `spec.on` subscriptions of functions."""
     functions: FunctionClient
     broker: EventSink
 
     # Optional dependencies.
     outbox: Outbox | None = None
-    """None: no events are sent."""
+    """None means that no events are sent."""
     scheduler: SchedulerCallbacks | None = None
     dead_letters: DeadLetterSink | None = None
     """Stores events that cannot be delivered to functions."""
     topology: Topology | None = None
-    """What RabbitMQ's operator declares."""
+    """The objects that the RabbitMQ operator declares."""
     call_counts: InvocationMetrics | None = None
     """Counts of failed invocations, by revision."""
     calls: StatisticsSource | None = None
@@ -161,7 +161,7 @@ class Dependencies:
         """Observers that record something about each update."""
 
     def state(self, function: FunctionId) -> FunctionState:
-        """Return the recorded state of a function; an unknown one is absent. Raises PlatformError."""
+        """Return a function's recorded state, which is absent if it is unknown. Raises PlatformError."""
         return records.read(self.stacks, function).state
 
     def task_cursor(self, task: str) -> TaskCursor:

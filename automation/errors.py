@@ -1,7 +1,8 @@
-"""Errors that cross the boundary between automation and its callers.
+"""Errors that the automation raises to its callers.
 
-Each error has a fault (sender, platform or dependency), an HTTP status, and the seconds after which a retry
-makes sense (None: never). The message is for the caller and holds no stack trace and no secret.
+Each error has a fault (sender, platform or dependency), an HTTP status, and a retry delay in seconds. The
+delay is None if the error is not retryable. The message is for the caller and contains no stack trace and no
+secret.
 """
 
 import enum
@@ -9,7 +10,7 @@ from typing import ClassVar
 
 
 class Fault(enum.StrEnum):
-    """Whose fault an error is."""
+    """The party that caused an error."""
 
     SENDER = "sender"
     PLATFORM = "platform"
@@ -23,7 +24,7 @@ class PlatformError(Exception):
     status: ClassVar[int] = 500
     error_type: ClassVar[str] = "system_error"
     retry_after: ClassVar[float | None] = None
-    """Seconds after which a retry makes sense; None: never."""
+    """Seconds to wait before a retry, or None if the error is not retryable."""
 
     def __init__(self, message: str, *, details: tuple[str, ...] = (), public: str | None = None) -> None:
         """`public` is the message for callers without read permission. None means the full message."""
@@ -34,7 +35,7 @@ class PlatformError(Exception):
 
 
 class InvalidEvent(PlatformError):
-    """The event is malformed; `details` lists every problem found."""
+    """The event is malformed. `details` lists every problem found."""
 
     fault = Fault.SENDER
     status = 400
@@ -45,7 +46,7 @@ class SourceNotFound(PlatformError):
     """There is no code at the location that the event names."""
 
     fault = Fault.SENDER
-    status = 422  # not 404: a Trigger would deliver it again
+    status = 422  # not 404, which would make a Trigger redeliver the event
     error_type = "not_found"
 
 
@@ -100,7 +101,7 @@ class PlanOutdated(PlatformError):
     """The event would change something other than the plan that it approves."""
 
     fault = Fault.SENDER
-    status = 412  # not 409: a Trigger would deliver it again, and it would be outdated again
+    status = 412  # not 409, which would make a Trigger redeliver the outdated event
     error_type = "plan_outdated"
 
 
@@ -114,7 +115,7 @@ class InvocationInProgress(PlatformError):
 
 
 class StackBusy(PlatformError):
-    """Another process holds the lock of the function's stack, or changed it meanwhile."""
+    """Another process holds the lock of the function's stack, or modified the stack concurrently."""
 
     status = 409
     error_type = "conflict"
@@ -138,7 +139,7 @@ class OutOfOrder(PlatformError):
 
 
 class Saturated(PlatformError):
-    """A queue or a limit is full; nothing was accepted."""
+    """A queue is full or a limit is reached. Nothing was accepted."""
 
     status = 429
     error_type = "rate_limit_exceeded"

@@ -194,7 +194,7 @@ def _apply_observation(
     state = approval_policy.update_pending_approval(before, approval_policy.with_approval(state, ""), now)
     state = _enqueue_lifecycle_events(before, state, None, now, deps.outbox)
     _execute_commands(commands, _Change(record, state, None, now, None), deps)
-    # Removing sent events from the outbox is no change.
+    # Removing sent events from the outbox does not count as a change.
     return replace(state, outbox=before.outbox) != before
 
 
@@ -218,7 +218,8 @@ class _Change:
 def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:
     """Return the function's record.
 
-    Before a new revision is rolled out, the status of the running one is recorded: a later rollback needs it.
+    Before a new revision is rolled out, the status of the running revision is recorded, because a later
+    rollback needs it.
     """
     record = records.read(deps.stacks, event.function)
     rolls_out = isinstance(event, BuildComplete | FunctionDeploy | FunctionRestart)
@@ -278,8 +279,8 @@ def _enrich_request(
 def _with_pod_events(event: BuildFailed, builds: BuildObserver) -> BuildFailed:
     """Add the pod's Kubernetes events, unless the API server is unavailable.
 
-    The build monitor may not read them. A Role cannot be limited to one pod's events, so each build would see
-    those of all tenants.
+    The build monitor is not allowed to read them. A Role cannot be limited to one pod's events, so each build
+    would see the events of all tenants.
     """
     if not event.pod_name or event.pod_events:
         return event
@@ -461,7 +462,8 @@ def _remove_contexts(
 ) -> None:
     """Remove the uploaded code and the build contexts that a function had when it was deleted.
 
-    Another replica may already have stored the context of the next build, so other contexts stay.
+    Other contexts are retained, because another replica may already have stored the context of the next
+    build.
     """
     function = deleted.function
     ids = function.third_party_id, function.parser_id
@@ -473,7 +475,7 @@ def _remove_contexts(
         if naming.is_context_key(key) and key not in known_keys:
             continue
         build = get_state(function).build
-        if build is None or build.context_key != key:  # else the same code is being built again
+        if build is None or build.context_key != key:  # otherwise the same code is being built again
             store.remove_context(key)
 
 
@@ -482,8 +484,8 @@ def _close_address_first(
 ) -> str:
     """Delete the DomainMapping if the change closes the public address. Return the stack's version.
 
-    The next revision may not protect the address, so no other object changes while the mapping exists. If
-    the function becomes private, that is recorded here: an interrupted update leaves the address closed.
+    The next revision may not protect the address, so no other object changes while the mapping exists. If the
+    function becomes private, that is recorded here, so that an interrupted update leaves the address closed.
     """
     record = change.record
     if not record.has_address or public_access.public_url(change.state, settings):

@@ -38,10 +38,10 @@ EventHandler = Callable[[FunctionEvent, tuple[EventMeta, ...]], Reply]
 
 @dataclass(frozen=True)
 class Stats:
-    """Current numbers of the queues."""
+    """Current statistics of the queues."""
 
     queue_depth: int
-    """Accepted events that are not started."""
+    """Number of accepted events that have not started."""
     active: int
     """Events in progress."""
     workers: int
@@ -62,12 +62,12 @@ class _QueuedEvent:
     supersedes: "list[_QueuedEvent]" = field(default_factory=list)
 
     def resolve(self, reply: Reply) -> None:
-        """Set the reply, unless the caller has gone."""
+        """Set the reply, unless the future is already done."""
         if not self.answer.done():
             self.answer.set_result(reply)
 
     def fail(self, error: PlatformError) -> None:
-        """Set an error as the result, unless the caller has gone."""
+        """Set the error, unless the future is already done."""
         _block_later_events(self.deliveries, self.event.function, error)
         if not self.answer.done():
             self.answer.set_exception(error)
@@ -104,7 +104,7 @@ class EventQueues:
 
     @property
     def stats(self) -> Stats:
-        """Current numbers."""
+        """Current statistics."""
         return Stats(
             queue_depth=len(self._pending) - self._running,
             active=self._running,
@@ -196,7 +196,7 @@ class EventQueues:
             del self._queues[function]
 
     async def _process(self, item: _QueuedEvent, queue: deque[_QueuedEvent]) -> None:
-        """Process one event. If it fails or decides nothing, requeue the events that it superseded."""
+        """Process one event. If it fails or has no effect, requeue the events that it superseded."""
         batch, function = item.event.meta.batch, item.event.function
         if batch and batch.is_blocked(function, item.event.meta.position):
             message = f"another event for {function} in this batch was not processed; resend the batch"
@@ -273,7 +273,7 @@ def _pop_next(queue: deque[_QueuedEvent]) -> _QueuedEvent:
 
 
 def _with_superseded_contexts(item: _QueuedEvent) -> FunctionEvent:
-    """Return the event with the scheduler contexts of those that it supersedes: they get its result."""
+    """Return the event with the scheduler contexts of superseded events, which share its result."""
     if not isinstance(item.event, BuildStart) or not item.supersedes:
         return item.event
     older = [superseded.event for superseded in item.supersedes]
@@ -288,7 +288,7 @@ def _with_superseded_contexts(item: _QueuedEvent) -> FunctionEvent:
 
 
 def _supersedes(other: FunctionEvent, event: FunctionEvent) -> bool:
-    """Whether `other`, queued later, supersedes `event`; a repetition of `event` does not."""
+    """Whether `other`, queued later, supersedes `event`. A duplicate of `event` does not."""
     if not (isinstance(other, BuildStart) and isinstance(event, BuildStart)):
         return False
     if other.meta.dry_run or event.meta.dry_run or other.retry or (event.force and not other.force):

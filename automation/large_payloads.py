@@ -22,7 +22,7 @@ from automation.errors import DependencyUnavailable, Saturated
 from kn_common.state_storage.system import REAL
 
 SHORT_BYTES: Final = 8 * 1024
-"""Input up to this length is processed in this process. That takes some milliseconds at worst."""
+"""Input up to this length is processed in this process, which takes a few milliseconds at most."""
 
 LONG_BYTES: Final = 256 * 1024
 """Longer input has its own process, so that shorter input does not wait for it."""
@@ -31,7 +31,7 @@ MAX_WAITING_BYTES: Final = 64 * 2**20
 """Maximum size of the input that waits for one process. An idle process accepts any size."""
 
 _GC_THRESHOLD: Final = 1_000_000
-"""New containers between two garbage collections. Decoded documents have no reference cycles."""
+"""Container allocations between garbage collections. Decoded documents have no reference cycles."""
 
 _Params = ParamSpec("_Params")
 _T = TypeVar("_T")
@@ -54,9 +54,10 @@ def admit(size_bytes: int) -> None:
 async def run(
     size_bytes: int, function: Callable[_Params, _T], *args: _Params.args, **kwargs: _Params.kwargs
 ) -> _T:
-    """Call a function whose input has this length, and return its result. Its errors are raised here.
+    """Call a function whose input has this size, and return its result or raise its error.
 
-    It must be pure and importable by its name. Raises DependencyUnavailable if the process ends meanwhile.
+    The function must be pure and importable by name. Raises DependencyUnavailable if the worker process exits
+    during the call.
     """
     if size_bytes <= SHORT_BYTES:
         return function(*args, **kwargs)
@@ -81,7 +82,10 @@ def run_blocking(
 
 
 class _Process:
-    """Runs one call at a time. It starts with the first call, and again after it has ended. Thread-safe."""
+    """Runs one call at a time. Thread-safe.
+
+    The process starts with the first call, and restarts if it has exited.
+    """
 
     def __init__(self) -> None:
         self._pool: ProcessPoolExecutor | None = None
@@ -94,7 +98,7 @@ class _Process:
     def submit(
         self, size_bytes: int, function: Callable[_Params, _T], *args: _Params.args, **kwargs: _Params.kwargs
     ) -> Future[_T]:
-        """Call a function after those that wait already."""
+        """Queue a function call."""
         with self._lock:
             try:
                 self._pool = self._pool or _start_pool()
@@ -120,12 +124,15 @@ def _process_for(size_bytes: int) -> _Process:
 
 
 def _start_pool() -> ProcessPoolExecutor:
-    # A fork would take over this process's threads' locks and all its memory.
+    # A fork would inherit the locks of this process's threads, and all of its memory.
     return ProcessPoolExecutor(1, multiprocessing.get_context("spawn"), _initialize_worker)
 
 
 def _initialize_worker() -> None:
-    """Prepare the process. Only its parent ends it: it ignores signals, which a terminal sends to both."""
+    """Initialize the worker process.
+
+    Only its parent may stop it. It ignores signals, because a terminal sends them to both processes.
+    """
     for ignored in (signal.SIGINT, signal.SIGTERM):
         signal.signal(ignored, signal.SIG_IGN)
     REAL.spawn(_exit_with_parent, "parent")
@@ -133,7 +140,7 @@ def _initialize_worker() -> None:
 
 
 def _exit_with_parent() -> None:
-    """End if the parent was killed. The pool would wait for its queue forever."""
+    """Exit if the parent was killed. Otherwise the pool would wait for its queue forever."""
     parent = multiprocessing.parent_process()
     assert parent is not None, "this function must run in a child process"
     parent.join()

@@ -42,13 +42,16 @@ _T = TypeVar("_T")
 MAX_INSPECTED: Final = 50
 """Maximum number of functions per page that are inspected live. Others use only their records."""
 _INSPECT_CONCURRENCY: Final = 4
-_SURVEY_SECONDS: Final = 1.0
+_TRIGGER_REFRESH_TIMEOUT_SECONDS: Final = 1.0
 """How long a list waits for its functions' Triggers to be read. Later results show in the next list."""
 _IN_PROGRESS_PHASES: Final = (Phase.BUILDING, Phase.UPDATING)
 
 
 class LiveStatus:
-    """Combines records with live data, and omits what cannot be observed. For one event loop."""
+    """Combines records with live data, and omits what cannot be observed.
+
+    Use it from one event loop only.
+    """
 
     def __init__(
         self,
@@ -89,7 +92,7 @@ class LiveStatus:
         return await self._readers.run(lambda: self.describe_blocking(function))
 
     def describe_blocking(self, function: FunctionId) -> Json | None:
-        """Return the same as `describe`, in this thread."""
+        """Like `describe`, but block the calling thread."""
         description = self._describe_without_address(function)
         if description is None or "public_url" not in description:
             return description
@@ -114,7 +117,7 @@ class LiveStatus:
             build["queue"] = queue.position(build["job_name"])
         with contextlib.suppress(PlatformError):
             self._add_waits(description, state, now)
-        # Knative keeps the pods of a replaced revision that never started for minutes.
+        # If a replaced revision never started, Knative keeps its pods for several minutes.
         newest: Json = {} if description["rollout"] else next(iter(description["revisions"]), {})
         last_exit = self._process_exits.last_before(
             name, self._system.now(), newest.get("knative_revision") or ""
@@ -127,19 +130,23 @@ class LiveStatus:
     async def status(self, description: Json) -> Status:
         """Return a function's current status from its description."""
         function = FunctionId(description["third_party_id"], description["parser_id"])
-        failures, asking = await asyncio.gather(
+        failures, awaiting_callback = await asyncio.gather(
             _or_default(self._runs.failures(function), {}),
             _or_default(self._durable.awaiting_callback(function), {}),
         )
         failed = await _or_default(self._runs.failed(failures.get(function), fresh=True), ())
         return await self._compute_status(
-            description, failed, failures.get(function), asking.get(function, ()), check_triggers=True
+            description,
+            failed,
+            failures.get(function),
+            awaiting_callback.get(function, ()),
+            check_triggers=True,
         )
 
     async def page(self, query: Query) -> Page:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
         page = await self._readers.run(lambda: self._function_list.page(query))
-        failures, asking = await asyncio.gather(
+        failures, awaiting_callback = await asyncio.gather(
             _or_default(self._runs.failures(), {}), _or_default(self._durable.awaiting_callback(), {})
         )
         summaries = {
@@ -151,8 +158,8 @@ class LiveStatus:
         }
         ready = [name for name, summary in summaries.items() if summary["phase"] == Phase.READY]
         with contextlib.suppress(PlatformError, TimeoutError):
-            survey = self._readers.run(partial(self._triggers.refresh, ready, MAX_INSPECTED))
-            await asyncio.wait_for(survey, _SURVEY_SECONDS)
+            trigger_refresh = self._readers.run(partial(self._triggers.refresh, ready, MAX_INSPECTED))
+            await asyncio.wait_for(trigger_refresh, _TRIGGER_REFRESH_TIMEOUT_SECONDS)
         suspect, semaphore = self._triggers.unreachable, asyncio.Semaphore(_INSPECT_CONCURRENCY)
 
         async def inspect(name: FunctionId) -> None:
@@ -163,11 +170,17 @@ class LiveStatus:
                     function_failures = failures.get(name)
                     failed = await _or_default(self._runs.failed(function_failures), ())
                     status = await self._compute_status(
-                        description, failed, function_failures, asking.get(name, ()), name in suspect
+                        description,
+                        failed,
+                        function_failures,
+                        awaiting_callback.get(name, ()),
+                        name in suspect,
                     )
                     rows[name] |= {"status": status.as_json(), **_failure_counts(function_failures, failed)}
 
-        to_inspect = [name for name in summaries if name in failures or name in asking or name in suspect]
+        to_inspect = [
+            name for name in summaries if name in failures or name in awaiting_callback or name in suspect
+        ]
         to_inspect += [name for name, summary in summaries.items() if summary["phase"] in _IN_PROGRESS_PHASES]
         await asyncio.gather(*map(inspect, islice(dict.fromkeys(to_inspect), MAX_INSPECTED)))
         for name, problem in (await self._find_address_problems(summaries)).items():
@@ -215,7 +228,7 @@ class LiveStatus:
         return await _or_default(self._readers.run(partial(self._triggers.find_unready, names)), [])
 
     def close(self) -> None:
-        """Accept no more requests."""
+        """Stop accepting requests."""
         self._readers.close()
 
     async def _compute_status(
@@ -223,7 +236,7 @@ class LiveStatus:
         description: Json,
         failed: Sequence[Run],
         failures: Failures | None,
-        asking: Sequence[str],
+        awaiting_callback: Sequence[str],
         check_triggers: bool,
     ) -> Status:
         """Return a function's status, optionally after checking its Triggers."""
@@ -232,7 +245,7 @@ class LiveStatus:
             now=self._system.now(),
             failed=[run.as_json() for run in failed],
             has_more=failures is not None and failures.has_more,
-            asking=await self._durable.pending_callbacks(function, asking),
+            asking=await self._durable.pending_callbacks(function, awaiting_callback),
             undelivered=await _or_default(self._readers.run(lambda: self._delivery_problem(description)), "")
             if check_triggers
             else "",
@@ -240,7 +253,7 @@ class LiveStatus:
         return status_of(description, observed)
 
     def _delivery_problem(self, description: Json) -> str:
-        """Return why no events reach a ready function. During a rollout, the rollout watcher checks."""
+        """Return why a ready function receives no events. During a rollout, the rollout watcher checks."""
         if description["phase"] != Phase.READY:
             return ""
         function = FunctionId(description["third_party_id"], description["parser_id"])
@@ -249,7 +262,7 @@ class LiveStatus:
         return problem.why if problem else ""
 
     def _add_waits(self, description: dict[str, Any], state: FunctionState, now: datetime.datetime) -> None:
-        """Add what the newest revision and the build wait for, such as a node, if that takes long."""
+        """Add what a slow revision or build is waiting for, such as a node."""
         rollout, build = state.rollout, state.build
         if rollout and rollout.is_starting and now - rollout.began_at >= TYPICAL_START_TIME:
             observation = self._rollouts.observe_function(state.function)

@@ -30,10 +30,10 @@ DEFAULT_LIMIT: Final = function_list.DEFAULT_LIMIT
 MAX_LIMIT: Final = function_list.MAX_LIMIT
 
 FOLDER: Final = "builds/plans/"
-"""Folder of the plans' objects, below that of builds: the bucket's lifecycle deletes both after some days."""
+"""Folder of the index objects. It is under `builds/`, so the bucket's lifecycle expires them."""
 
 EVENTS_FOLDER: Final = "builds/parked-events/"
-"""Folder of the pending plans' events, unchanged, by plan id. The lifecycle deletes them, too."""
+"""Folder of the pending plans' original events, by plan ID. The lifecycle expires them too."""
 
 PAGE_TOKEN: Final = Syntax(
     "the `continue` token of the previous page",
@@ -52,7 +52,7 @@ class Query:
     """A plan's ID or a prefix of it."""
     limit: int = DEFAULT_LIMIT
     after: str = ""
-    """The `Page.after` of the page before; empty: from the beginning."""
+    """The `Page.after` of the previous page. Empty for the first page."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,9 +60,9 @@ class Page:
     """One page of the list, sorted by expiry."""
 
     plans: tuple[dict[str, Any], ...]
-    """Pending plans; there may be fewer than requested even if more pages follow."""
+    """Pending plans. There may be fewer than requested even if more pages follow."""
     after: str
-    """Start of the next page; empty: no further page."""
+    """Cursor for the next page. Empty if this is the last page."""
 
 
 class _IndexEntry(NamedTuple):
@@ -89,7 +89,7 @@ class PendingPlanIndex:
         self._clock = clock
 
     def add(self, function: FunctionId, pending: PendingApproval) -> None:
-        """Add a recorded plan to the index. Idempotent, and raises nothing."""
+        """Add a recorded plan to the index. It is idempotent and does not raise."""
         try:
             self._objects.put(FOLDER + _object_name(function, pending), b"", "application/octet-stream")
         except PlatformError as error:
@@ -118,7 +118,7 @@ class PendingPlanIndex:
         return Page(plans=tuple(plans), after=entries[examined - 1].name if examined < len(entries) else "")
 
     def function_of(self, plan_id: str) -> FunctionId | None:
-        """Return the function of a pending plan; None if there is none. Raises DependencyUnavailable."""
+        """Return the function of a pending plan, or None. Raises DependencyUnavailable."""
         entries = self._entries(_sortable_time(self._clock()))
         return next((entry.function for entry in entries if entry.plan_id == plan_id), None)
 
@@ -137,15 +137,15 @@ class PendingPlanIndex:
         return ""
 
     def store_event(self, plan_id: str, message: bytes) -> None:
-        """Store a plan's event, to be sent again on approval. Raises DependencyUnavailable."""
+        """Store a plan's event, to be resent on approval. Raises DependencyUnavailable."""
         self._objects.put(EVENTS_FOLDER + plan_id, message, "application/json")
 
     def read_event(self, plan_id: str) -> bytes | None:
-        """Return a plan's stored event; None if there is none. Raises DependencyUnavailable."""
+        """Return a plan's stored event, or None. Raises DependencyUnavailable."""
         return self._objects.get(EVENTS_FOLDER + plan_id) or None
 
     def erase_event(self, plan_id: str) -> None:
-        """Erase the event of a decided plan, because it may contain secrets. Raises nothing."""
+        """Erase the event of a decided plan, because it may contain secrets. Does not raise."""
         with contextlib.suppress(PlatformError):  # the bucket's lifecycle deletes it later
             self._objects.put(EVENTS_FOLDER + plan_id, b"", "application/json")
 
@@ -165,7 +165,7 @@ class PendingPlanIndex:
 
 
 def _list_item(entry: _IndexEntry, state: FunctionState, now: datetime.datetime) -> dict[str, Any] | None:
-    """Return the fields of a plan in a list; None if it is no longer pending."""
+    """Return the list entry of a plan, or None if it is no longer pending."""
     pending = approval_policy.with_expiry(state, now).parked
     # A plan that was submitted twice has two objects. Only the one with the later expiry counts.
     if pending is None or _object_name(state.function, pending) != entry.name:
@@ -181,5 +181,5 @@ def _object_name(function: FunctionId, pending: PendingApproval) -> str:
 
 
 def _sortable_time(time: datetime.datetime) -> str:
-    """Return a time as text that sorts by time."""
+    """Format a time as a string that sorts chronologically."""
     return f"{time.astimezone(datetime.UTC):%Y%m%dT%H%M%SZ}"

@@ -62,7 +62,7 @@ class TaskHealth:
         """Time of the first of the consecutive failed runs, and their number."""
 
     def record(self, task: str, error: str, now: datetime.datetime) -> None:
-        """Record the end of a run; `error` is empty if it succeeded."""
+        """Record the result of a run. `error` is empty if the run succeeded."""
         if not error:
             self.failure = self._streak = None
             return
@@ -81,7 +81,7 @@ class PeriodicTask:
     run_once: Callable[[ShouldStop], int]
     seconds: float
     pace: Callable[[], float | None] = lambda: None
-    """Returns a shorter interval in seconds for the next run; None: the usual one."""
+    """Returns a shorter interval in seconds for the next run, or None for the default."""
     triggered: asyncio.Event = field(default_factory=asyncio.Event)
     """Set to run the task now."""
     health: TaskHealth = field(default_factory=TaskHealth)
@@ -89,7 +89,7 @@ class PeriodicTask:
     async def run(self, should_stop: ShouldStop, system: System = REAL) -> None:
         """Run the task periodically until cancelled. A failed run is logged.
 
-        Each task has its own thread, so one that waits for a slow server blocks neither the others nor
+        Each task has its own thread, so a task that waits for a slow server does not block other tasks or
         `/ready`.
         """
         thread = system.executor(1, self.name)
@@ -118,7 +118,7 @@ class PeriodicTask:
             _LOG.warning("background task failed", extra={"kl_rounds": self.name, "kl_error": error.message})
             errors.append(_summarize(error))
         except Exception as error:
-            # A defect in one object must not stop the periodic tasks.
+            # A bug triggered by one object must not stop the periodic tasks.
             _LOG.exception("background task failed", extra={"kl_rounds": self.name})
             errors.append(_summarize(error))
         self.health.record(self.name, errors[0] if errors else "", system.now())
@@ -142,13 +142,13 @@ class PeriodicTasks:
             ]
 
     def trigger(self, name: str) -> None:
-        """Run the task of this name now, if there is one."""
+        """Run the task with this name now, if there is one."""
         for task in self.tasks:
             if task.name == name:
                 task.triggered.set()
 
     def trigger_from_thread(self, name: str) -> None:
-        """Do the same from another thread than the event loop's."""
+        """Like `trigger`, but callable from any thread."""
         for task in self._running[:1]:
             task.get_loop().call_soon_threadsafe(self.trigger, name)
 
@@ -157,7 +157,7 @@ class PeriodicTasks:
         return [failure for task in self.tasks if (failure := task.health.failure)]
 
     async def close(self) -> None:
-        """Stop the tasks; a run in progress ends after its current step."""
+        """Stop the tasks. A run in progress stops after its current step."""
         self._closing.set()  # a thread cannot be cancelled, and the process waits for its threads
         for task in self._running:
             task.cancel()
@@ -180,20 +180,20 @@ class Position:
     at: datetime.datetime | None = None
     """When the rate limit or the replica's lease expires. None if the task has not started."""
     version: str = ""
-    """Version of the stored object; empty: there is none."""
+    """Version of the stored object. Empty if it does not exist."""
 
 
 class TaskCursor(Protocol):
     """Stores the position of a task for all replicas.
 
-    Every method but `close` raises DependencyUnavailable.
+    Every method except `close` raises DependencyUnavailable.
     """
 
     def position(self) -> Position:
         """Return the current position."""
 
     def advance(self, place: Position) -> bool:
-        """Store the position; return False, and store nothing, if another replica has changed it."""
+        """Store the position. If another replica has changed it, store nothing and return False."""
 
     def close(self) -> None:
         """Close all connections."""
@@ -256,6 +256,6 @@ def map_in_context(pool: Executor, work: Callable[[_Item], _Result], items: Iter
 
 
 def _summarize(error: Exception, *context: str) -> str:
-    """Return an error for any reader. The text of an unexpected error may quote a tenant's data."""
+    """Summarize an error for any reader. An unexpected error's message may quote tenant data."""
     text = str(error) if isinstance(error, PlatformError) else type(error).__name__
     return ": ".join((*context, text))[:_MAX_ERROR_CHARACTERS]

@@ -1,6 +1,6 @@
 """Computes what an event would change up to the end of its build, and applies the approval gates.
 
-An event whose plan trips a gate waits for approval. The same event with that plan's ID approves it.
+An event whose plan triggers a gate waits for approval. The same event with that plan's ID approves it.
 """
 
 import datetime
@@ -100,7 +100,7 @@ def read_files(context: IO[bytes], handler: str) -> dict[str, FileContent]:
             budget -= len(data)
             mode = "x" if path in executable else ""
             by_path[path] = FileContent(
-                digest.hexdigest() + mode, _text(bytes(data), path) if keeps_text else None
+                digest.hexdigest() + mode, _decode_text(bytes(data), path) if keeps_text else None
             )
     context.seek(0)
     return by_path
@@ -125,7 +125,7 @@ def _diff_file(path: str, old: FileContent | None, new: FileContent | None) -> F
     return FileChange(path=path, change=NEW if not old else CHANGED if new else REMOVED, lines=lines)
 
 
-def _text(data: bytes, path: str) -> str | None:
+def _decode_text(data: bytes, path: str) -> str | None:
     try:
         return textfiles.decode(data, path)
     except textfiles.UnreadableText:
@@ -150,7 +150,7 @@ class Planner:
         return self.stacks.preview(after.function.stack, function_program(after, self.settings, before))
 
     def expire(self, function: FunctionId) -> bool:
-        """Record that an approval has expired; return False if none has. Raises PlatformError."""
+        """Record that an approval has expired. Return False if none has. Raises PlatformError."""
         now = self.clock()
         expired = self._close_pending(
             function, lambda state: approval_policy.with_expiry(state, now), EXPIRED
@@ -158,7 +158,7 @@ class Planner:
         return expired is not None
 
     def reject(self, function: FunctionId, plan_id: str, outcome: ApprovalOutcome) -> PendingApproval | None:
-        """Record that a plan is rejected, and return it; None if it does not wait for approval.
+        """Record that a plan is rejected and return it, or return None if it is not pending.
 
         Raises PlatformError.
         """
@@ -187,9 +187,9 @@ class Planner:
 
 
 class PlannedEvent:
-    """What a decided event would change. Creating it changes nothing and may raise PlatformError.
+    """The changes that an event would make. Creating it has no side effects.
 
-    `pending` is the event that is pending approval, if any.
+    `pending` is the event that is pending approval, if any. The constructor raises PlatformError.
     """
 
     def __init__(
@@ -219,7 +219,7 @@ class PlannedEvent:
         self.why_tests_end = rollouts.replay_test_loss_reason(
             before, self.final_state, planner.settings.functions.keeping
         )
-        """Why replay tests cannot judge the function after the event; empty if that does not change."""
+        """Why the event makes replay tests impossible for the function. Empty if it does not."""
         self.plan = Plan(
             version=approval_policy.basis_digest(before),
             steps=steps,
@@ -235,12 +235,12 @@ class PlannedEvent:
 
     @property
     def plan_id(self) -> str:
-        """The plan's id."""
+        """The plan's ID."""
         return self.plan_ids[0]
 
     @cached_property
     def plan_ids(self) -> tuple[str, ...]:
-        """The ids by which this event or an equal one approves the plan."""
+        """The IDs with which this or an identical event can approve the plan."""
         event = self.request.event
         canary = event.canary if isinstance(event, FunctionDeploy) else ()
         contents = approval_policy.plan_contents(
@@ -277,12 +277,12 @@ class PlannedEvent:
         return not history_settings_of(old, self.planner.settings).off
 
     def _replay_test_lines(self) -> list[SummaryLine]:
-        event, trial = self.request.event, self.before.trial
+        event, replay_test = self.request.event, self.before.trial
         if self.why_tests_end and self.request.differing_calls is not None:
             text = f"replay tests can no longer evaluate the function: {self.why_tests_end}"
             return [SummaryLine(about="calls", text=text, attention=True)]
-        if isinstance(event, FunctionPromote) and event.trial and trial:
-            text = trial.verdict.text if trial.verdict else "the replay test has not finished"
+        if isinstance(event, FunctionPromote) and event.trial and replay_test:
+            text = replay_test.verdict.text if replay_test.verdict else "the replay test has not finished"
             return [SummaryLine(about="calls", text=text, attention=self.plan.harmed > 0)]
         is_required = self.request.differing_calls is not None or getattr(event, "tries", False)
         line = SummaryLine(about="calls", text="a replay test runs before the rollout")
@@ -290,19 +290,19 @@ class PlannedEvent:
 
     @cached_property
     def code(self) -> CodeChange | None:
-        """Difference of the code to that of the running revision; None: there is none."""
+        """The code changes relative to the running revision, or None if there are none."""
         return _code_change(
             self.before, self.final_state, self.context, self.planner.store, self.planner.settings
         )
 
     @property
     def gates(self) -> tuple[str, ...]:
-        """Names of the rules for which the event would wait."""
+        """Names of the rules that make the event wait for approval."""
         return self.rules if self.rules and not self.is_approved else ()
 
     @cached_property
     def rules(self) -> tuple[str, ...]:
-        """Names of the rules that the plan trips."""
+        """Names of the rules that the plan triggers."""
         return approval_policy.matching_rules(self.planner.gates.rules_for(self.before.function), self.plan)
 
     @property
@@ -335,7 +335,7 @@ class PlannedEvent:
         return replace(plan_reply, fields={**plan_reply.fields, **extra_fields})
 
     def approves(self, meta: EventMeta) -> bool:
-        """Whether the event's plan id is the id of its plan."""
+        """Whether the event's plan ID matches its current plan."""
         return meta.plan_id in self.plan_ids or self._matches_legacy_approval(meta)
 
     def _matches_legacy_approval(self, meta: EventMeta) -> bool:
@@ -346,7 +346,7 @@ class PlannedEvent:
         return matches_legacy_approval(self.pending, meta, replace(self.plan, steps=steps))
 
     def _code_identity(self) -> list[object] | None:
-        """Return what the event builds, in the event's own terms."""
+        """Return a description of the code that the event builds, without the platform's own files."""
         if self.context is None:
             return None
         event = self.request.event
@@ -396,7 +396,7 @@ def _require_approval(planned: PlannedEvent) -> None:
 
 
 def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
-    """Decide that an event waits for approval; nothing else changes."""
+    """Return the decision that the event waits for approval. Nothing else changes."""
     meta, before, seconds = planned.request.event.meta, planned.before, planned.planner.gates.expiry_seconds
     pending = approval_policy.new_pending_approval(
         meta, planned.plan, planned.plan_id, planned.rules, now, seconds, planned.summary
@@ -418,16 +418,22 @@ def _await_approval(planned: PlannedEvent, now: datetime.datetime) -> Decision:
 
 def _count_regressions(before: FunctionState, after: FunctionState) -> float:
     """Return the regressions of the replay test that a promotion overrides. Infinite if unfinished."""
-    trial = before.trial
-    if not (trial and trial.is_open and after.trial and after.trial.id == trial.id and after.trial.revision):
+    replay_test = before.trial
+    if not (
+        replay_test
+        and replay_test.is_open
+        and after.trial
+        and after.trial.id == replay_test.id
+        and after.trial.revision
+    ):
         return 0
-    return trial.verdict.regressions if trial.verdict else math.inf
+    return replay_test.verdict.regressions if replay_test.verdict else math.inf
 
 
 def _restored_permissions(
     request: EventInput, before: FunctionState, after: FunctionState
 ) -> tuple[Permission, ...]:
-    """Return the permission that a rollback gains by accepting credentials that were replaced since."""
+    """Return the permission that a rollback gains by accepting credentials that were since replaced."""
     event = request.event
     is_rollback = isinstance(event, FunctionRollback) or (isinstance(event, BuildStart) and event.revision)
     if not (is_rollback and access.restores_credentials(before, after)):
@@ -438,7 +444,7 @@ def _restored_permissions(
 
 
 def _current_demand(before: FunctionState, settings: AutomationSettings) -> Demand | None:
-    """Return the demand of the function's instances as they are."""
+    """Return the current demand of the function's instances."""
     if before.deployment is None:
         return None
     return service_demand(manifests.knative_service(function_args(before, before.deployment, settings)))
@@ -451,11 +457,10 @@ def _code_change(
     store: SourceStore,
     settings: AutomationSettings,
 ) -> CodeChange | None:
-    """Return what differs between the code of two states.
+    """Return the differences between the code of two states.
 
-    None: both run the same, or the second one runs none, or an image that was built elsewhere.
-
-    `prepared` is the build that leads to the second one, if any.
+    Returns None if both run the same code, or if the second state runs no code or a prebuilt image.
+    `prepared` is the build that leads to the second state, if any.
     """
     old, new = before.deployment, after.deployment
     if new is None or not new.content_hash or (old and old.content_hash == new.content_hash):

@@ -1,7 +1,7 @@
 """Interfaces to external systems. Adapters are in `automation.adapters`.
 
-All methods are synchronous and are called from several threads at once. A failure is raised as a
-PlatformError that says whose fault it is; any other exception is a defect.
+All methods are synchronous and are called concurrently from several threads. A failure is raised as a
+PlatformError that identifies the party at fault. Any other exception is a bug.
 """
 
 import contextlib
@@ -25,16 +25,16 @@ from monitor.pod_status import Pod
 
 
 class StackMoved(StackBusy):
-    """The stack has changed since the caller read it. Read it again and decide again."""
+    """The stack has changed since the caller read it. The caller must reread it and retry."""
 
 
 class ResourceGone(StackMoved):
-    """A resource that the program requires is missing. Record that, and decide again."""
+    """A resource that the program requires is missing. The caller must record that and retry."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Snapshot:
-    """A stack's outputs and the version token of its checkpoint; an absent stack has neither."""
+    """A stack's outputs and the version token of its checkpoint. A missing stack has neither."""
 
     outputs: Mapping[str, Any] = field(default_factory=dict)
     version: str = ""
@@ -46,7 +46,7 @@ class Snapshot:
     """Type of each resource that the stack has or may have created, by name. Only `outputs` sets it."""
 
     def state(self) -> FunctionState | None:
-        """Return the function's recorded state; None if there is none. Raises UnreadableRecord."""
+        """Return the function's recorded state, or None if there is none. Raises UnreadableRecord."""
         return (
             serialization.loads(self.outputs[serialization.RECORD])
             if serialization.RECORD in self.outputs
@@ -59,7 +59,7 @@ class StackEntry(NamedTuple):
 
     name: str
     mark: str
-    """Changes with the contents of the stack; empty: unknown."""
+    """Changes whenever the stack's contents change. Empty if unknown."""
 
 
 class DeploymentEngine(Protocol):
@@ -70,18 +70,19 @@ class DeploymentEngine(Protocol):
     """
 
     def outputs(self, stack: str) -> Snapshot:
-        """Return the outputs of the last operation. Cheap; takes no lock. Raises DependencyUnavailable."""
+        """Return the outputs of the last operation, without locking. Raises DependencyUnavailable."""
 
     def up(
         self, stack: str, program: Program, *, expect: str, message: str, restore: bool = False
     ) -> Snapshot:
-        """Update the stack to the resources that the program declares; creates the stack if there is none.
+        """Update the stack to the resources that the program declares, creating the stack if needed.
 
-        Applying a program again changes nothing. `expect` is the version that the decision was based on. A
-        failed update keeps its finished steps in the state, and the next update continues from there.
-        `restore` refreshes the resources first, except builds' Jobs, and undoes changes that others made.
+        Applying the same program again changes nothing. `expect` is the version that the decision was based
+        on. A failed update keeps its finished steps in the state, and the next update resumes from there.
+        `restore` first refreshes the resources, except build Jobs, and reverts external changes.
+
         Raises StackMoved (nothing was changed), StackBusy (another process holds the lock), ResourceGone,
-        DeployFailed, DependencyUnavailable. The Automation API does not report lost resources.
+        DeployFailed and DependencyUnavailable. The Automation API does not report lost resources.
         """
 
     def record(self, stack: str, outputs: Mapping[str, str], *, expect: str, message: str) -> Snapshot:
@@ -96,37 +97,40 @@ class DeploymentEngine(Protocol):
         """
 
     def preview(self, stack: str, program: Program) -> tuple[Step, ...]:
-        """Return the changes that `up` would make, by resource; changes nothing itself. Raises as `up`."""
+        """Return the changes that `up` would make, without making them. Raises the errors of `up`."""
 
     def drift(self, stack: str) -> tuple[Step, ...]:
-        """Return the resources that differ from their records; changes nothing and takes no lock.
+        """Return the resources that differ from their records. Changes nothing and takes no lock.
 
-        Builds' Jobs, which expire by themselves, are not checked. `before` of a difference is the recorded
-        value, `after` the one that was found. Raises as `up`.
+        Build Jobs are not checked, because they expire automatically. In a difference, `before` is the
+        recorded value and `after` is the live value. Raises the errors of `up`.
         """
 
     def remove(self, stack: str, *, expect: str) -> None:
-        """Delete the stack and its resources; an absent stack is a success. Raises as `up`."""
+        """Delete the stack and its resources, if it exists. Raises the errors of `up`."""
 
     def list_stacks(self, prefix: str = "", after: str = "") -> Iterator[StackEntry]:
         """Yield the stacks whose names begin with `prefix` and come after `after`, sorted.
 
-        More are read from the storage as they are consumed. Raises DependencyUnavailable.
+        They are read lazily from storage. Raises DependencyUnavailable.
         """
 
     def check(self) -> None:
-        """Check whether the state can be reached. Raises DependencyUnavailable."""
+        """Check that the state backend is reachable. Raises DependencyUnavailable."""
 
     def is_unsafe(self) -> bool:
         """Return whether the storage ignores conditional writes, so that only locks protect the state."""
 
     def close(self, grace_seconds: float) -> None:
-        """Stop running operations, as gracefully as the time allows; the engine cannot be used any more."""
+        """Stop running operations within the grace period. The engine cannot be used afterwards."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ObjectLocation:
-    """A location in a bucket: a folder if the key ends in `/` or has several objects, else one object."""
+    """A location in a bucket.
+
+    It is a folder if the key ends in `/` or has several objects under it. Otherwise it is a single object.
+    """
 
     bucket: str
     key: str
@@ -139,37 +143,39 @@ class SourceStore(Protocol):
     """
 
     def read(self, source: ObjectLocation) -> Code:
-        """Return the files by path in the folder; a single object is one file, named by the end of its key.
+        """Return the files in a folder by path. A single object is one file, named after its key.
 
-        Leftovers (see `ignored_files`) are left out. Files are listed and not read yet; reading one that has
-        changed since raises DependencyUnavailable. Raises SourceNotFound if there is nothing, SourceDenied if
-        the platform may not read the sender's own bucket, InvalidEvent for more or bigger files than allowed,
-        DependencyUnavailable; reading a file raises the same errors.
+        Ignored files (see `ignored_files`) are omitted. Files are listed but not read yet. Reading a file
+        that has since changed raises DependencyUnavailable.
+
+        Raises SourceNotFound if nothing is there, SourceDenied if the platform may not read the sender's own
+        bucket, InvalidEvent if the files exceed the count or size limits, and DependencyUnavailable. Reading
+        a file raises the same errors.
         """
 
     def copy(self, source: ObjectLocation, target: ObjectLocation) -> bool:
-        """Copy an object; return False if there is none. Raises DependencyUnavailable."""
+        """Copy an object. Return False if it does not exist. Raises DependencyUnavailable."""
 
     def keys(self, folder: ObjectLocation) -> list[str]:
         """Return the keys in a folder, whose key ends in `/`. Raises DependencyUnavailable."""
 
     def remove(self, place: ObjectLocation) -> None:
-        """Remove an object; a missing one is a success. Raises DependencyUnavailable."""
+        """Remove an object. A missing object is not an error. Raises DependencyUnavailable."""
 
     def put_context(self, key: str, archive: IO[bytes]) -> None:
-        """Store a build context as a whole or not at all; the archive is read from its start.
+        """Store a build context atomically. The archive is read from its start.
 
-        Storing an equal archive again changes nothing. Raises DependencyUnavailable.
+        Storing the same archive again changes nothing. Raises DependencyUnavailable.
         """
 
     def remove_context(self, key: str) -> None:
-        """Remove one context; a missing one is a success. Raises DependencyUnavailable."""
+        """Remove one context. A missing context is not an error. Raises DependencyUnavailable."""
 
     def check(self) -> None:
         """Check whether the store responds. Raises DependencyUnavailable."""
 
     def close(self) -> None:
-        """Release connections; the store cannot be used any more."""
+        """Release connections. The store cannot be used afterwards."""
 
 
 Json = Mapping[str, Any]
@@ -182,26 +188,26 @@ class ByteStream(Protocol):
         """Wait for the next chunk and return it, or b"" at the end. Raises DependencyUnavailable."""
 
     def close(self) -> None:
-        """Close the stream, from any thread. A waiting `read` ends, with an error or without."""
+        """Close the stream, from any thread. A blocked `read` then returns or raises."""
 
 
 class ObjectStore(Protocol):
-    """Client of one bucket. Every method but `close` raises DependencyUnavailable."""
+    """Client of one bucket. Every method except `close` raises DependencyUnavailable."""
 
     def create(self, key: str, body: bytes) -> bool:
-        """Store a new object; return False if there is another one with this key."""
+        """Store a new object. Return False if an object with this key already exists."""
 
     def delete(self, key: str) -> None:
         """Delete an object. A missing object is not an error."""
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
-        """Store an object, and replace an earlier one."""
+        """Store an object, replacing any existing one."""
 
     def get(self, key: str) -> bytes | None:
-        """Return an object; None if there is none."""
+        """Return an object, or None if it does not exist."""
 
     def stream(self, key: str) -> ByteStream | None:
-        """Return an object as a stream; None if there is none."""
+        """Return an object as a stream, or None if it does not exist."""
 
     def keys(self, prefix: str, after: str = "") -> Iterator[str]:
         """Yield the keys with a prefix that come after the key `after`, in ascending order.
@@ -219,23 +225,24 @@ class LiveLog:
 
     stream: ByteStream
     ended: bool
-    """Whether the container had ended before the log was opened, so that the log is complete."""
+    """Whether the container had exited before the log was opened, so that the log is complete."""
 
 
 class LiveLogs(Protocol):
-    """Logs of builds whose pods exist. Every method but `close` raises DependencyUnavailable."""
+    """Logs of builds whose pods exist. Every method except `close` raises DependencyUnavailable."""
 
     def open(self, job_name: str, *, follow: bool) -> LiveLog | None:
-        """Return the log of a Job's build from the start; None if no container has started.
+        """Return a build Job's log from the start, or None if no container has started.
 
-        With `follow` the stream ends with the container, else at the present end of the log.
+        With `follow`, the stream ends when the container exits. Otherwise it ends at the current end of the
+        log.
         """
 
     def pending_reason(self, job_name: str) -> str:
         """Return why a Job's pod is not scheduled. Empty if it is, or is about to be."""
 
     def open_scanner_log(self, job_name: str) -> ByteStream | None:
-        """Return the log of a Job's scanner from the start; None if none has run."""
+        """Return the log of a Job's scanner from the start, or None if no scanner has run."""
 
     def close(self) -> None:
         """Release connections."""
@@ -252,10 +259,10 @@ class Reservation:
 
 @dataclass(frozen=True)
 class Admissions:
-    """Admitted builds whose Jobs may not run yet, and the version of the object that records them."""
+    """Admitted builds whose Jobs may not be running yet, and the version of their record."""
 
     jobs: frozenset[str] = frozenset()
-    """Names of the Jobs that waited, and were admitted last."""
+    """Names of the most recently admitted queued Jobs."""
     version: str = ""
     reserved: tuple[Reservation, ...] = ()
 
@@ -271,7 +278,7 @@ class BuildObjects:
 class BuildObserver(Protocol):
     """Reads the Jobs and pods of builds, and reports results that a monitor did not send.
 
-    A call takes seconds at most. Every method but `close` raises DependencyUnavailable.
+    A call takes a few seconds at most. Every method except `close` raises DependencyUnavailable.
     """
 
     def builds(self) -> Sequence[BuildObjects]:
@@ -281,7 +288,10 @@ class BuildObserver(Protocol):
         """Return the last lines of the executor's log in a pod."""
 
     def pod_events(self, pod: str) -> tuple[str, ...]:
-        """Return a pod's Kubernetes events, latest last, see `pod_events.lines`; the pod may be deleted."""
+        """Return a pod's Kubernetes events, oldest first, even if the pod was deleted.
+
+        See `pod_status.event_lines`.
+        """
 
     def report(self, event: Message) -> None:
         """Send the Broker the event that the monitor should have sent."""
@@ -296,16 +306,16 @@ class BuildObserver(Protocol):
         """Return whether a started build does not fit on any node."""
 
     def admissions(self) -> Admissions:
-        """Return the builds that any replica admitted last."""
+        """Return the builds that were most recently admitted by any replica."""
 
     def record_admissions(self, turns: Admissions) -> str:
         """Record admissions, and return their new version.
 
-        Return "", and write nothing, if another replica has changed them since.
+        If another replica has changed them, write nothing and return an empty string.
         """
 
     def close(self) -> None:
-        """Release connections; the observer cannot be used afterwards."""
+        """Release connections. The observer cannot be used afterwards."""
 
 
 class Topology(Protocol):
@@ -315,7 +325,7 @@ class Topology(Protocol):
     """
 
     def undeclared(self, *, ours: bool) -> Sequence[str]:
-        """Return the objects that RabbitMQ lacks. `ours` excludes those that belong to Triggers."""
+        """Return the objects that are missing in RabbitMQ, optionally without those of Triggers."""
 
     def retry_declaration(self, undeclared: str) -> None:
         """Make the operator retry an object now."""
@@ -343,14 +353,14 @@ class ImageRegistry:
         return None
 
     def has_image(self, image: str) -> bool | None:
-        """Return whether an image can be pulled; None: not known."""
+        """Return whether an image can be pulled, or None if that is unknown."""
         pushed = self.find(image)
         return None if pushed is None else bool(pushed.digest)
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
-        """Push an earlier image, named by digest, with the code of a build context instead of its own.
+        """Push an earlier image, named by digest, with its code replaced by a build context's code.
 
-        Raises NotReplaceable if it needs a build.
+        Raises NotReplaceable if a full build is needed.
         """
         raise NotReplaceable("no registry is configured")
 
@@ -362,10 +372,11 @@ NULL_REGISTRY: Final = ImageRegistry()
 
 
 def free_tag(image: str, registry: ImageRegistry, meta: EventMeta) -> str:
-    """Return the image's tag, or one for this event if that is taken.
+    """Return the image's tag, or an event-specific tag if that one is taken.
 
-    Content can then be built again, by force or after other content, although its first tag cannot move. A
-    build is never skipped because its tag exists: anyone with push access could have put another image there.
+    The same content can then be rebuilt, by force or after other content, although its first tag is
+    immutable. A build is never skipped because its tag exists, since anyone with push access could have put
+    another image there.
     """
     return f"{image}-{tag_suffix(meta)}" if registry.is_tag_taken(image) else image
 
@@ -375,21 +386,21 @@ def tag_suffix(meta: EventMeta) -> str:
     return naming.digest(meta.source, meta.id)
 
 
-# Spans follow an event through queue, decisions and commands; `service.tracing` records them.
+# Spans trace an event through its queue, decisions and commands. `service.tracing` records them.
 #
 # A W3C `traceparent` (https://www.w3.org/TR/trace-context/) in events and builds connects the spans of a
-# trace. Spans within a span of the same thread are its children.
+# trace. A span that starts inside another span on the same thread is its child.
 
 Attributes = Mapping[str, str | int]
-"""Attributes of a span, named by OpenTelemetry's semantic conventions where these have a name."""
+"""Span attributes, named by OpenTelemetry's semantic conventions where possible."""
 
 
 class Span:
-    """A running piece of work; this one is not recorded."""
+    """A span in progress. This base class records nothing."""
 
     @property
     def traceparent(self) -> str | None:
-        """Parent for further spans. None: nothing is traced."""
+        """The parent for child spans, or None if nothing is traced."""
         return None
 
     def set_attributes(self, attributes: Attributes) -> None:
@@ -400,7 +411,7 @@ NULL_SPAN: Final = contextlib.nullcontext(Span())
 
 
 class Tracer:
-    """A tracer that records nothing. Others are thread-safe, never raise, and never wait for a collector."""
+    """A no-op tracer. Subclasses must be thread-safe, never raise, and never wait for a collector."""
 
     def span(
         self,
@@ -412,11 +423,11 @@ class Tracer:
         serves: bool = False,
         minor: bool = False,
     ) -> AbstractContextManager[Span]:
-        """Record a span that lasts as long as the context, with the error that ends it, if any.
+        """Record a span for the duration of the context, with any error that ends it.
 
-        `parent` is a traceparent, by default that of the thread's current span. `began_ns` is in nanoseconds
-        since 1970, by default now. Without a parent, only a span with `serves`, for a request, is recorded:
-        it begins a trace. Spans with `minor` are left out if there are many of them.
+        `parent` is a traceparent, and defaults to the thread's current span. The start time is in nanoseconds
+        since 1970, and defaults to now. Without a parent, only a server span is recorded, and it starts a new
+        trace. Low-priority spans are dropped if there are too many.
         """
         return NULL_SPAN
 
@@ -430,15 +441,15 @@ class Tracer:
         attributes: Attributes | None = None,
         failure: str = "",
     ) -> str | None:
-        """Record a span that has ended, and return the parent for its inner spans. None: it is not traced.
+        """Record a finished span. Return the parent for its child spans, or None if it is not traced.
 
-        `failure` is an error text. Empty: success.
+        `failure` is an error message, or empty on success.
         """
         return None
 
     def close(self, seconds: float) -> None:
-        """Send the recorded spans, for at most this many seconds. Spans not sent by then are lost."""
+        """Flush the recorded spans for at most this many seconds. Spans not sent by then are lost."""
 
 
 NULL_TRACER: Final = Tracer()
-"""The tracer without an endpoint."""
+"""The tracer that is used when no endpoint is configured."""

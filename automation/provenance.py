@@ -39,7 +39,7 @@ _SHA256: Final = "sha256:"
 
 
 def revision_chain(state: FunctionState, number: int) -> dict[str, Any] | None:
-    """Return the chain of a revision as JSON; None if the function's record does not have it."""
+    """Return the chain of a revision as JSON, or None if it is not in the function's record."""
     current = [state.deployment] if state.deployment else []
     matches = (
         deployment for deployment in (*current, *reversed(state.previous)) if deployment.number == number
@@ -92,7 +92,7 @@ def chain_keys(chain: dict[str, Any], deployment: Deployment) -> Iterator[str]:
 
 
 def digest_hex(digest: str) -> str | None:
-    """Return the hex digits of a SHA-256 digest, with or without `sha256:`; None if it is invalid."""
+    """Return the hex digits of a SHA-256 digest, or None if it is invalid. `sha256:` is optional."""
     text = digest.removeprefix(_SHA256)
     return text if _HEX.fullmatch(text) else None
 
@@ -121,11 +121,11 @@ STATEMENT_TYPE: Final = "https://in-toto.io/Statement/v1"
 PREDICATE_TYPE: Final = "https://slsa.dev/provenance/v1"
 BUILD_TYPE: Final = "https://build.notifi.network/kaniko-job/v1"
 REUSE_TYPE: Final = "https://build.notifi.network/code-layer/v1"
-"""These identify the meaning of the parameters; there is no page at these URLs."""
+"""These URLs identify the meaning of the parameters. They do not resolve to pages."""
 BUILDER_ID_PREFIX: Final = "https://build.notifi.network/builder"
 
 CONTEXT_DIGEST: Final = "contextHash"
-"""Our own digest: SHA-256 of all paths and contents of a context, not of its archive's bytes."""
+"""A platform-specific digest: the SHA-256 of a context's paths and contents, not of its archive."""
 
 
 def build_statement(
@@ -230,7 +230,7 @@ def sign_statement(body: bytes, key_file: Path) -> bytes:
     signature = key.sign(pre_authentication_encoding(PAYLOAD_TYPE, body))
     key_id = hashlib.sha256(
         key.public_key().public_bytes_raw()
-    ).hexdigest()  # for verifiers; it is not signed
+    ).hexdigest()  # a hint for verifiers, which is not signed
     envelope = {
         "payloadType": PAYLOAD_TYPE,
         "payload": base64.b64encode(body).decode(),
@@ -240,7 +240,7 @@ def sign_statement(body: bytes, key_file: Path) -> bytes:
 
 
 def pre_authentication_encoding(payload_type: str, body: bytes) -> bytes:
-    """Return the bytes that a signature covers; lengths are in bytes."""
+    """Return the bytes that a signature covers. Lengths are in bytes."""
     encoded_type = payload_type.encode()
     return b"DSSEv1 %d %s %d %s" % (len(encoded_type), encoded_type, len(body), body)
 
@@ -383,7 +383,7 @@ class ProvenanceQueries:
         self._readers = BoundedExecutor(system=system)
 
     async def of_revision(self, function: FunctionId, revision: int) -> Chain | None:
-        """Return the chain of a revision; None if the function's record does not have it."""
+        """Return the chain of a revision, or None if it is not in the function's record."""
         return await self._readers.run(lambda: revision_chain(self._get_state(function), revision))
 
     async def by_digest(self, digest: str) -> list[Chain]:
@@ -397,11 +397,11 @@ class ProvenanceQueries:
         return await self._readers.run(lambda: self._read_chains(event_prefix(event_id)))
 
     async def attestation(self, build: Entry) -> bytes | None:
-        """Return the stored attestation of a build; None if there is none."""
+        """Return the stored attestation of a build, or None if there is none."""
         return await self._readers.run(lambda: self._objects.get(_artifact_key("attestations", build)))
 
     async def sbom(self, build: Entry) -> bytes | None:
-        """Return the stored SBOM of a build's image; None if there is none."""
+        """Return the stored SBOM of a build's image, or None if there is none."""
         return await self._readers.run(lambda: self._objects.get(_artifact_key("sboms", build)))
 
     def close(self) -> None:

@@ -11,7 +11,7 @@ from automation.functions.address_status import AddressProblem, Json, find_probl
 from kn_common.state_storage.system import REAL, System
 
 CACHE_SECONDS: Final = 5.0
-"""How long cert-manager's objects are reused. Clients that watch a function poll several times a second."""
+"""How long cert-manager's objects are cached. Watching clients poll several times a second."""
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -27,7 +27,10 @@ class AddressReader(Protocol):
 
 
 class PublicAddresses:
-    """Thread-safe. cert-manager's objects are read only while an address has no certificate."""
+    """Checks the readiness of public addresses. Thread-safe.
+
+    cert-manager's objects are read only while an address has no certificate.
+    """
 
     def __init__(self, cluster: AddressReader, system: System = REAL) -> None:
         self._system = system
@@ -39,7 +42,7 @@ class PublicAddresses:
     def find_problems(
         self, functions: Collection[FunctionId], now: datetime.datetime
     ) -> dict[FunctionId, AddressProblem | None]:
-        """Return the problem of each function that has a DomainMapping; None if its address is ready.
+        """Return the problem of each function that has a DomainMapping, or None if it is ready.
 
         Raises DependencyUnavailable.
         """

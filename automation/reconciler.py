@@ -32,7 +32,7 @@ RECONCILER_SECONDS: Final = 30.0
 
 
 class Reconciler:
-    """Runs in one thread, one run at a time."""
+    """Updates out-of-date stacks. Not thread-safe."""
 
     def __init__(
         self,

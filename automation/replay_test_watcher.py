@@ -29,7 +29,7 @@ from automation.runs.record import user_frames
 from automation.settings import AutomationSettings
 from components.manifests import trial as manifests
 from components.manifests.trial import CALLER, GUARD, NEW, OLD
-from components.settings.approval_rules import TRIED_CALLS
+from components.settings.approval_rules import REPLAY_TEST_INVOCATIONS
 from monitor.trial.comparison import FAILS
 
 REPLAY_TEST_POLL_SECONDS: Final = 30.0
@@ -46,7 +46,7 @@ Json = Mapping[str, Any]
 
 
 class ReplayTestWatcher:
-    """Runs in one thread, one run at a time."""
+    """Starts and evaluates replay tests. Not thread-safe."""
 
     def __init__(
         self,
@@ -85,19 +85,19 @@ class ReplayTestWatcher:
 
     def _step(self, job: Json) -> None:
         name, state = job["metadata"]["name"], self._get_state(FunctionId.from_labels(job))
-        trial = state.trial if replay_test_job_name(state) == name else None
+        replay_test = state.trial if replay_test_job_name(state) == name else None
         if (
-            trial is None
+            replay_test is None
             and _is_suspended(job)
             and not self._is_overdue(job["metadata"]["creationTimestamp"])
         ):
             return  # the Job is created before it is recorded
-        if trial and trial.is_running:
+        if replay_test and replay_test.is_running:
             verdict = self._advance(job, state)
             if verdict is None:
                 return
             self._apply(
-                state.function, TrialEnded(id=trial.id, verdict=verdict, policy=self._settings.rollout)
+                state.function, TrialEnded(id=replay_test.id, verdict=verdict, policy=self._settings.rollout)
             )
         self._cluster.delete(name)
 
@@ -127,7 +127,7 @@ class ReplayTestWatcher:
             )
         requests = [
             replay_request(invocation, state.function)
-            for invocation in reversed(select_samples(replayable, TRIED_CALLS))
+            for invocation in reversed(select_samples(replayable, REPLAY_TEST_INVOCATIONS))
         ]
         while (
             len(compressed := gzip.compress(json.dumps(requests).encode(), mtime=0)) > _MAX_CONFIG_MAP_BYTES
@@ -138,7 +138,7 @@ class ReplayTestWatcher:
         return None
 
     def _read_verdict(self, job: Json, state: FunctionState) -> Verdict | None:
-        """Return the verdict of a started Job; None if it has no result yet."""
+        """Return the verdict of a started Job, or None if it has no result yet."""
         name = job["metadata"]["name"]
         pod = self._cluster.pod(name) or {}
         guard, old, new, caller = (

@@ -38,7 +38,10 @@ TRIGGER_LIST_CACHE_SECONDS: Final = 60.0
 
 
 class FunctionTriggers:
-    """Thread-safe. `find_trigger` looks up a Trigger by name. If it is None, Triggers are not used."""
+    """Checks the readiness of Triggers. Thread-safe.
+
+    `find_trigger` looks up a Trigger by name. If it is None, Triggers are not used.
+    """
 
     def __init__(
         self, find_trigger: Callable[[str], Mapping[str, Any] | None] | None, system: System = REAL
@@ -53,7 +56,7 @@ class FunctionTriggers:
     def check_delivery(self, function: FunctionId, *, takes_others: bool = False) -> DeliveryProblem | None:
         """Return why events do not reach a function, or None. Raises DependencyUnavailable.
 
-        `takes_others`: also check the platform's Trigger, which delivers custom events.
+        For a function with subscriptions, the platform's Trigger for custom events is also checked.
         """
         names = [function.name]
         names += [naming.FOREIGN_EVENTS_TRIGGER] if takes_others else []
@@ -62,7 +65,7 @@ class FunctionTriggers:
         return problem
 
     def check_delivery_cached(self, function: FunctionId) -> DeliveryProblem | None:
-        """Return why a function's events must not be sent now; None if they may."""
+        """Return why a function's events must not be sent now, or None if they may be sent."""
         if problem := self._check_cached(function.name):
             self.unreachable.add(function)
         return problem
@@ -133,7 +136,7 @@ class FunctionTriggers:
 # the sweep finds in a record.
 
 ROLLOUT_SECONDS: Final = 10.0
-"""Interval of the checks of running rollouts."""
+"""Interval at which pending rollouts are checked."""
 
 _LOG: Final = logging.getLogger(__name__)
 
@@ -147,7 +150,7 @@ _MAX_CONCURRENT_ROLLOUTS: Final = 8
 
 
 class ServiceObserver(Protocol):
-    """Reads functions' Knative Services. A call takes seconds at most; raises DependencyUnavailable."""
+    """Reads functions' Knative Services. Calls take a few seconds and raise DependencyUnavailable."""
 
     def list_pending_rollouts(self) -> Sequence[Json]:
         """Return the Services with a pending rollout."""
@@ -156,7 +159,7 @@ class ServiceObserver(Protocol):
         """Return the functions whose Services the platform created."""
 
     def service(self, function: FunctionId) -> Json | None:
-        """Return a function's Service; None if there is none."""
+        """Return a function's Service, or None if it does not exist."""
 
     def pods(self, revision: str) -> Sequence[Json]:
         """Return the pods of a Knative revision."""
@@ -165,7 +168,7 @@ class ServiceObserver(Protocol):
         """Let revisions scale to zero while they receive no requests."""
 
     def trigger(self, name: str) -> Json | None:
-        """Return a Trigger; None if there is none."""
+        """Return a Trigger, or None if it does not exist."""
 
     def close(self) -> None:
         """Close all connections."""
@@ -197,10 +200,10 @@ ReachabilityCheck = Callable[[str, str], str]
 """Takes a function's object name and health path. Returns why requests do not reach it, or ""."""
 
 GetObservation = Callable[[FunctionId], RolloutObserved | None]
-"""Returns the status of a function's Knative Service; None if it is unknown. Raises PlatformError."""
+"""Returns the status of a function's Knative Service, or None if unknown. Raises PlatformError."""
 
 ApplyObservation = Callable[[FunctionId, RolloutObserved], bool]
-"""Applies an observed status; returns whether the state has changed. Raises PlatformError."""
+"""Applies an observed status, and returns whether the state changed. Raises PlatformError."""
 
 
 class RolloutObserver:
@@ -225,7 +228,7 @@ class RolloutObserver:
         """Functions whose records may still have a rollout that their Services report as ended."""
 
     def observe_function(self, function: FunctionId) -> RolloutObserved | None:
-        """Return the state of a function's rollout; None if it is not known yet. Raises PlatformError."""
+        """Return the state of a function's rollout, or None if not known yet. Raises PlatformError."""
         service = self.services.service(function)
         return None if service is None else self.observe_service(service)
 
@@ -277,7 +280,7 @@ class RolloutObserver:
 
 
 class RolloutWatcher:
-    """Advances or rolls back pending rollouts. One run at a time."""
+    """Advances or rolls back pending rollouts. Not thread-safe."""
 
     def __init__(
         self,
@@ -398,17 +401,17 @@ def _health_path(service: Json) -> str:
 
 def revisions_without_traffic(service: Json) -> frozenset[str]:
     """Return the revisions that a Service keeps only for durable runs."""
-    shares = [
+    targets = [
         (target.get("revisionName"), target.get("percent"))
         for target in service["status"].get("traffic") or ()
     ]
-    return frozenset(name for name, _ in shares if name) - {name for name, percent in shares if percent}
+    return frozenset(name for name, _ in targets if name) - {name for name, percent in targets if percent}
 
 
 def service_observation(service: Json) -> RolloutObserved | None:
-    """Return the status of a Service's newest deployment; None until Knative has processed it.
+    """Return the status of a Service's newest deployment, or None until Knative has processed it.
 
-    ConfigurationsReady describes the newest revision, and Ready the traffic too (Knative's
+    ConfigurationsReady describes the newest revision. Ready also covers the traffic (Knative's
     specs/serving/knative-api-specification-1.0.md, Service conditions).
     """
     metadata, status = service["metadata"], service.get("status") or {}
@@ -452,13 +455,15 @@ def _find_blocked_route(service: Json, conditions: Mapping[str, Json]) -> Blocke
     newest = status.get("latestReadyRevisionName", "")
     names = (target.get("revisionName", newest) for target in service["spec"].get("traffic") or ())
     failed = next((name for name in names if name != newest and f'"{name}"' in routes.get("message", "")), "")
-    shares = (
+    percentages = (
         target.get("percent") or 0
         for target in status.get("traffic") or ()
         if target["revisionName"] == newest
     )
     return (
-        BlockedRoute(failed_revision=failed, ready_revision=newest, percent=sum(shares)) if failed else None
+        BlockedRoute(failed_revision=failed, ready_revision=newest, percent=sum(percentages))
+        if failed
+        else None
     )
 
 
@@ -466,9 +471,9 @@ def _with_pod_status(observation: RolloutObserved, pods: Sequence[Json]) -> Roll
     """Return the status of a revision that is not ready, corrected by its pods.
 
     Knative reads pods only when their Deployment changes (serving,
-    pkg/reconciler/revision/reconcile_resources.go). So it reports a crashing container only after the
-    progress deadline, 600 seconds by default. And it reports an unschedulable pod as failed at once, although
-    a node may be starting.
+    pkg/reconciler/revision/reconcile_resources.go). It therefore reports a crashing container only after the
+    progress deadline, which is 600 seconds by default. It also reports an unschedulable pod as failed
+    immediately, although a node may be starting.
     """
     if failures := [problem for pod in pods if (problem := pod_failure(pod))]:
         first = min(failures)

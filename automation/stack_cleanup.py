@@ -32,7 +32,7 @@ from automation.rollout_watcher import RolloutObserver
 from automation.settings import AutomationSettings
 
 EXPIRY_SECONDS: Final = 30.0
-"""Interval of the checks for expired approvals, if there are approval rules."""
+"""Interval between checks for expired approvals, if there are approval rules."""
 
 CLEANUP_SECONDS: Final = 3600.0
 """Interval between scans of all function stacks for tombstones and lost builds."""
@@ -44,7 +44,7 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class StackCleanup:
-    """Scans the stacks. One run at a time, in one thread."""
+    """Scans the stacks. Use it from one thread only, for one run at a time."""
 
     def __init__(
         self,
@@ -77,27 +77,27 @@ class StackCleanup:
         """Stacks that need no further work, with their change markers at that time."""
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
-        """Remove the stacks of deleted functions and report lost builds. Return how many.
+        """Remove the stacks of deleted functions and report lost builds. Return the number handled.
 
-        A stack that cannot be changed waits for the next run. So do the remaining ones once `should_stop`
+        A stack that cannot be changed waits for the next run. So do the remaining stacks once `should_stop`
         returns true. Raises PlatformError if stacks or Jobs cannot be listed.
         """
         now = self._clock()
         jobs = self._builds.job_names()
         previous, self._up_to_date = self._up_to_date, {}
-        swept = 0
+        changed_count = 0
         for stack in itertools.takewhile(lambda _: not should_stop(), self._stacks.list_stacks()):
             if stack.mark and previous.get(stack.name) == stack.mark:
                 self._up_to_date[stack.name] = stack.mark
             else:
-                swept += self._run_isolated(stack.name, partial(self._sweep, stack, now, jobs))
-        return swept
+                changed_count += self._run_isolated(stack.name, partial(self._sweep, stack, now, jobs))
+        return changed_count
 
     def expire_approvals(self, should_stop: Callable[[], bool] = lambda: False) -> int:
-        """Record the approvals that have expired since the last run; return how many.
+        """Record the approvals that have expired since the last run, and return their number.
 
-        One that cannot be recorded waits for the next run. Raises DependencyUnavailable if they cannot be
-        listed.
+        An approval that cannot be recorded waits for the next run. Raises DependencyUnavailable if approvals
+        cannot be listed.
         """
         now = self._clock()
         functions = self._plans.expired(max(self._expired_until, now - _EXPIRY_LOOKBACK), now)
@@ -119,9 +119,11 @@ class StackCleanup:
         snapshot = self._stacks.outputs(stack.name)
         if (state := snapshot.state()) is None:
             return False
-        is_forgotten = state.parked is None and deployment_transitions.is_tombstone_expired(state, now)
+        is_tombstone_expired = state.parked is None and deployment_transitions.is_tombstone_expired(
+            state, now
+        )
         self._function_list.cache_summary(stack, state)  # so that lists do not have to read it
-        self._revision_code.reconcile(state, retained_hashes, forgotten=is_forgotten)
+        self._revision_code.reconcile(state, retained_hashes, forgotten=is_tombstone_expired)
         if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, self._settings):
             self._apply(state.function, DriftHeal(renew=True))
         if state.rollout or access.needs_probe(state):
@@ -144,10 +146,12 @@ class StackCleanup:
             )
             return True
         # A function's last events are sent before its stack is removed.
-        return not has_unsent_events and is_forgotten and self._apply(state.function, TombstoneExpired())
+        return (
+            not has_unsent_events and is_tombstone_expired and self._apply(state.function, TombstoneExpired())
+        )
 
 
 def _is_settled(state: FunctionState) -> bool:
-    """Whether a stack needs no work until its function changes."""
+    """Return whether a stack needs no work until its function changes."""
     has_pending_work = state.parked is not None or (state.build is not None and state.build.is_live)
     return not has_pending_work and state.phase is not Phase.ABSENT and state.deleted_at is None

@@ -103,9 +103,9 @@ _T = TypeVar("_T")
 
 
 class BoundedExecutor:
-    """Runs blocking calls in a few threads, with a bounded queue. Use it from one event loop.
+    """Runs blocking calls in a few threads, with a bounded queue. Use it from one event loop only.
 
-    `limit` applies to one tenant. All tenants together have at most twice as many calls. `what` describes the
+    `limit` applies per tenant. The total for all tenants is at most twice the limit. `what` describes the
     running calls in the error message.
     """
 

@@ -18,17 +18,20 @@ class AccessArgs:
     engine: str = EMBEDDED
     """Engine of the automation service, one of ENGINES."""
     build_role_arn: pulumi.Input[str] = ""
-    """IAM role of build pods (read contexts, push images); empty: none."""
+    """IAM role of build pods, which read build contexts and push images. Optional."""
     service_role_arn: pulumi.Input[str] = ""
-    """IAM role of the automation service; empty: none."""
+    """IAM role of the automation service. Optional."""
     pull_secret: str = ""
-    """Secret to pull the pods' images with. Empty: none."""
+    """Image pull Secret for the pods. Optional."""
     access_key_id: str = ""
-    """Access key id for S3-compatible storage. Empty: IAM, and no Secret is created."""
+    """Access key ID for S3-compatible storage. If empty, IAM is used and no Secret is created."""
     secret_access_key: pulumi.Input[str] | None = None
     """Secret access key for `access_key_id`."""
     public_functions: bool = False
-    """Whether functions can have public addresses, whose certificates the control plane reports on."""
+    """Whether functions can have public addresses.
+
+    If true, the control plane reports the status of their certificates.
+    """
 
 
 class Access(BaseComponent):

@@ -12,7 +12,10 @@ __all__ = ["AmqpProgramArgs", "declare"]
 def declare(
     name: str, program: manifests.Program, args: AmqpProgramArgs, parent: pulumi.ComponentResource
 ) -> None:
-    """Create a program's objects as children of `parent`. Several pods get a disruption budget."""
+    """Create a program's objects as children of `parent`.
+
+    A program with more than one replica also gets a PodDisruptionBudget.
+    """
     child = pulumi.ResourceOptions(parent=parent)
     identity = kubernetes_object(f"{name}-identity", manifests.account(program, args.namespace), child)
     kubernetes_object(f"{name}-service", manifests.service(program, args.namespace), child)

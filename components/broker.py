@@ -29,18 +29,19 @@ class BrokerArgs:
     event_types: tuple[str, ...]
     """Event types for the automation service, one Trigger each."""
     subscriber_uri: str = ""
-    """URL of the automation service for events. Empty: the Service `subscriber_service`."""
+    """Event URL of the automation service. Defaults to the Service `subscriber_service`."""
     subscriber_service: str = "knative-lambda-builder"
-    """The automation service's Service in this namespace, used without a URL."""
+    """Name of the automation service's Service in this namespace. Used if no URL is set."""
     foreign_events_uri: str = ""
     """URL of the automation service for custom events.
 
-    Empty: a path under `subscriber_uri`, or else the Broker-only port of `subscriber_service`.
+    Defaults to a path under `subscriber_uri` if that is set, and otherwise to the Broker-only port of
+    `subscriber_service`.
     """
     dead_letter_uri: str = ""
-    """URL for undeliverable events. Empty: the dead letter handler's Service in this namespace."""
+    """URL for undeliverable events. Defaults to the dead letter handler in this namespace."""
     keeps_refused: bool = False
-    """Whether the handler gets functions' replies to events that they reject permanently."""
+    """Whether the dead letter handler receives the events that functions reject permanently."""
 
 
 class Broker(BaseComponent):

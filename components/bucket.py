@@ -27,19 +27,19 @@ class BucketArgs:
     """Name, encryption and lifecycle of a bucket."""
 
     bucket: str
-    """Its globally unique name."""
+    """Globally unique bucket name."""
     cloud: Cloud
-    """Its account and region."""
+    """AWS account and region of the bucket."""
     kms_key_arn: str = ""
-    """KMS key of the objects. Empty: S3's own key."""
+    """KMS key that encrypts the objects. If empty, an S3-managed key is used."""
     expire_days: int = 0
-    """Days until objects are deleted. 0: never."""
+    """Days until objects are deleted. 0 disables expiration."""
     expire_prefixes: tuple[str, ...] = ("",)
     """Prefixes of the keys that expire. Other objects are kept."""
     noncurrent_days: int
     """Days until a replaced or deleted version is removed."""
     busy_prefix: str = ""
-    """Prefix of keys whose old versions are removed after a day. Empty: none."""
+    """Key prefix whose noncurrent versions are removed after one day. Optional."""
     force_destroy: bool = False
     """Whether objects are deleted with the bucket. Otherwise only an empty bucket can be deleted."""
 
@@ -48,7 +48,7 @@ class Bucket(BaseComponent):
     """A private, encrypted, versioned bucket that requires TLS, with a lifecycle."""
 
     bucket: pulumi.Output[str]
-    """Its name, known after all settings are applied."""
+    """Bucket name. Resolves after all settings are applied."""
     arn: pulumi.Output[str]
 
     def __init__(self, name: str, args: BucketArgs, opts: pulumi.ResourceOptions | None = None) -> None:
@@ -62,14 +62,16 @@ class Bucket(BaseComponent):
             opts=self._child(),
         )
 
-        def setting(kind: Any, part: str, *after: pulumi.Resource, **inputs: Any) -> Any:
+        def add_setting(kind: Any, part: str, *after: pulumi.Resource, **inputs: Any) -> Any:
             return kind(
                 f"{name}-{part}", bucket=bucket.bucket, region=region, **inputs, opts=self._child(after)
             )
 
         owner = {"object_ownership": "BucketOwnerEnforced"}
-        block = setting(s3.BucketPublicAccessBlock, "public-access", **dict.fromkeys(_PUBLIC_ACCESS, True))
-        versioning = setting(
+        block = add_setting(
+            s3.BucketPublicAccessBlock, "public-access", **dict.fromkeys(_PUBLIC_ACCESS, True)
+        )
+        versioning = add_setting(
             s3.BucketVersioning, "versioning", versioning_configuration={"status": "Enabled"}
         )
         policy = json.dumps(tls_only(args.cloud.bucket_arn(args.bucket)))
@@ -78,14 +80,15 @@ class Bucket(BaseComponent):
             args.expire_days, args.noncurrent_days, args.expire_prefixes, args.busy_prefix
         )
         settings = [
-            setting(s3.BucketOwnershipControls, "ownership", rule=owner),
+            add_setting(s3.BucketOwnershipControls, "ownership", rule=owner),
             # S3 rejects concurrent changes of a bucket's access settings.
-            setting(s3.BucketPolicy, "policy", block, policy=policy),
-            setting(s3.BucketServerSideEncryptionConfiguration, "encryption", rules=encryption),
+            add_setting(s3.BucketPolicy, "policy", block, policy=policy),
+            add_setting(s3.BucketServerSideEncryptionConfiguration, "encryption", rules=encryption),
             # Lifecycle rules for versions require a versioned bucket.
-            setting(s3.BucketLifecycleConfiguration, "lifecycle", versioning, rules=rules),
+            add_setting(s3.BucketLifecycleConfiguration, "lifecycle", versioning, rules=rules),
         ]
-        # A URN resolves when its resource is created, as an id does, but a preview knows it too.
+        # Like an ID, a URN resolves when its resource is created. Unlike an ID, it is also known in a
+        # preview.
         ready = pulumi.Output.all(bucket.bucket, *(resource.urn for resource in settings))
         self._finish(bucket=ready.apply(lambda values: str(values[0])), arn=bucket.arn)
 
@@ -105,9 +108,9 @@ def tls_only(bucket_arn: str) -> Manifest:
 
 
 def encryption_rule(kms_key_arn: str) -> Manifest:
-    """Return the default encryption: with the KMS key, or with S3's own key.
+    """Return the default encryption rule, which uses the KMS key or an S3-managed key.
 
-    The bucket key saves nearly all calls to KMS, and their price.
+    An S3 Bucket Key avoids nearly all KMS requests and their cost.
     """
     if not kms_key_arn:
         return {"apply_server_side_encryption_by_default": {"sse_algorithm": "AES256"}}
@@ -118,24 +121,27 @@ def encryption_rule(kms_key_arn: str) -> Manifest:
 def lifecycle_rules(
     expire_days: int, noncurrent_days: int, prefixes: tuple[str, ...] = ("",), busy_prefix: str = ""
 ) -> list[Manifest]:
-    """Return the lifecycle rules for objects and their old versions. 0 days: objects are kept.
+    """Return the lifecycle rules for objects and their noncurrent versions.
 
-    Only objects under one of `prefixes` expire. An S3 rule has at most one prefix. Old versions under
-    `busy_prefix` are kept for one day only, because they slow down each listing. Delete markers also slow
-    down listings, so a rule removes them. That rule is not needed if all objects expire by age.
+    Objects never expire if `expire_days` is 0. Only objects under one of `prefixes` expire. An S3 rule has at
+    most one prefix. Noncurrent versions under `busy_prefix` are kept for one day only, because they slow down
+    listings. Delete markers also slow down listings, so a rule removes them. That rule is not needed if all
+    objects expire by age.
     """
     rules: list[Manifest] = []
 
-    def rule(name: str, prefix: str = "", **action: Manifest) -> None:
+    def add_rule(name: str, prefix: str = "", **action: Manifest) -> None:
         rules.append({"filter": {"prefix": prefix}, "status": "Enabled", "id": name, **action})
 
     for number, prefix in enumerate(prefixes if expire_days else ()):
-        rule(f"expire-{prefix.strip('/')}" if number else "expire", prefix, expiration={"days": expire_days})
+        add_rule(
+            f"expire-{prefix.strip('/')}" if number else "expire", prefix, expiration={"days": expire_days}
+        )
     if not (expire_days and "" in prefixes):
-        rule("delete-markers", expiration={"expired_object_delete_marker": True})
-    rule("old-versions", noncurrent_version_expiration={"noncurrent_days": noncurrent_days})
+        add_rule("delete-markers", expiration={"expired_object_delete_marker": True})
+    add_rule("old-versions", noncurrent_version_expiration={"noncurrent_days": noncurrent_days})
     if busy_prefix:
         name = f"old-versions-{busy_prefix.strip('/')}"
-        rule(name, busy_prefix, noncurrent_version_expiration={"noncurrent_days": 1})
-    rule("unfinished-uploads", abort_incomplete_multipart_upload={"days_after_initiation": _UPLOAD_DAYS})
+        add_rule(name, busy_prefix, noncurrent_version_expiration={"noncurrent_days": 1})
+    add_rule("unfinished-uploads", abort_incomplete_multipart_upload={"days_after_initiation": _UPLOAD_DAYS})
     return rules

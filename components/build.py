@@ -10,10 +10,11 @@ __all__ = ["BuildArgs", "BuildComponent"]
 
 
 class BuildComponent(DeclaredComponent):
-    """A Kaniko Job with its monitor. A newer build replaces an older one, whose Job is deleted first.
+    """A Kaniko Job and its monitor.
 
-    The Job of a failed build leaves the stack with its result. That of a successful build stays in the
-    stack, and Kubernetes deletes it an hour later. Until then its log can be read.
+    A newer build replaces an older one, whose Job is deleted first. The Job of a failed build is removed from
+    the stack when its result is recorded. The Job of a successful build stays in the stack, and Kubernetes
+    deletes it an hour later. Its log is available until then.
     """
 
     job_name: pulumi.Output[str]

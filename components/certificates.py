@@ -21,12 +21,15 @@ class CertificatesArgs:
     rabbitmq_cluster: str
     rabbitmq_namespace: str
     rabbitmq_space: pulumi.Input[str] | None = None
-    """Its namespace as a resource, if the platform creates RabbitMQ's certificate."""
+    """RabbitMQ's namespace as a resource output. Set if the platform creates RabbitMQ's certificate."""
     rabbitmq_secret: str
-    """Name of two Secrets with `ca.crt`: RabbitMQ's certificate, and its clients' in the platform's
-    namespace."""
+    """Name shared by two Secrets that contain `ca.crt`.
+
+    One contains RabbitMQ's server certificate. The other, in the platform's namespace, contains the client
+    certificate.
+    """
     issuer: str = ""
-    """Existing ClusterIssuer. Empty: the environment's own CA."""
+    """Existing ClusterIssuer. If empty, the environment gets its own CA."""
     authority_namespace: str = "cert-manager"
     """Namespace in which cert-manager reads the Secrets of ClusterIssuers."""
 
@@ -40,7 +43,7 @@ class Certificates(BaseComponent):
     issuer: pulumi.Output[str]
     """Name of the ClusterIssuer."""
     rabbitmq_secret: pulumi.Output[str]
-    """Secret with RabbitMQ's certificate in its namespace, and with a client's in the platform's."""
+    """Name of RabbitMQ's server certificate Secret and of the platform's client certificate Secret."""
     service_secret: pulumi.Output[str]
     """Secret with the automation service's certificate."""
 
@@ -59,7 +62,7 @@ class Certificates(BaseComponent):
             )
             after = [self._add("issuer", manifests.cluster_issuer(issuer, secret=authority), [previous])]
 
-        def leaf(
+        def add_leaf_certificate(
             part: str, secret: str, namespace: pulumi.Input[str], names: list[str], *usages: str
         ) -> None:
             certificate = manifests.Leaf(
@@ -68,12 +71,14 @@ class Certificates(BaseComponent):
             self._add(part, manifests.leaf(certificate), after)
 
         host = f"{service.NAME}.{args.namespace_name}.svc"
-        leaf(
+        add_leaf_certificate(
             "clients", args.rabbitmq_secret, args.namespace, [f"clients.{args.namespace_name}"], "client auth"
         )
         names = [host, f"{host}.cluster.local", service.NAME]
-        leaf("service", service.TLS_SECRET, args.namespace, names, "server auth")
+        add_leaf_certificate("service", service.TLS_SECRET, args.namespace, names, "server auth")
         if args.rabbitmq_space is not None:
             names = hosts(args.rabbitmq_cluster, args.rabbitmq_namespace)
-            leaf("rabbitmq", args.rabbitmq_secret, args.rabbitmq_space, names, "server auth", "client auth")
+            add_leaf_certificate(
+                "rabbitmq", args.rabbitmq_secret, args.rabbitmq_space, names, "server auth", "client auth"
+            )
         self._finish(issuer=issuer, rabbitmq_secret=args.rabbitmq_secret, service_secret=service.TLS_SECRET)

@@ -66,7 +66,7 @@ MODULES: Final[Mapping[str, tuple[str, ...]]] = {
         for group in ("external_secrets", "knative", "namespaces", "rabbitmq", "secrets", "tls")
     },
 }
-"""The modules that now contain the contents of each old module."""
+"""Maps each old module to the modules that now define its names."""
 
 NAMES: Final[Mapping[str, str]] = {
     "backing.Backing": "Dependencies",
@@ -118,7 +118,7 @@ class OldModuleFinder:
 
 def install() -> None:
     """Register the import hook, after Python's own finders."""
-    # A program that is run again imports this package again.
+    # The hook may already be registered, because rerunning a program imports this package again.
     sys.meta_path[:] = [
         finder for finder in sys.meta_path if type(finder).__name__ != OldModuleFinder.__name__
     ]

@@ -46,7 +46,7 @@ from components.storage import Storage, StorageArgs
 
 @dataclass(frozen=True, kw_only=True)
 class RoleArns:
-    """IAM roles. Empty: none."""
+    """ARNs of the IAM roles. An empty string means that there is no role."""
 
     service: pulumi.Input[str]
     build: pulumi.Input[str]
@@ -146,12 +146,15 @@ def service(
             **args.variables(),
             "EMIT_EVENTS": ",".join(_emitted_categories(args)),
             **_delivery_variables(args),
-            # With this issuer Knative requests a certificate for each host, so a long host has never worked.
+            # With this issuer, Knative requests a certificate for each host, so long host names have never
+            # worked.
             **({"FUNCTION_LONG_HOSTS": args.functions.long_hosts or SHORTEN} if args.knative.issuer else {}),
             **({"FUNCTION_REPORT_REFUSED": "true"} if stores_rejected_events(args) else {}),
             "CLOSED_URL": "" if args.joined_mesh else _management_url(args),
             "DEAD_LETTERS_URL": "" if args.delivery.dead_letter_uri else dead_letters_url(args.namespace),
-            **telemetry.of_functions(args.observability.otlp_endpoint, args.observability.trace_ratio),
+            **telemetry.control_plane_tracing_variables(
+                args.observability.otlp_endpoint, args.observability.trace_ratio
+            ),
         },
         region=args.storage_region,
         static_keys=bool(args.storage.access_key_id) or args.secrets.holds(STORAGE),
@@ -285,7 +288,10 @@ def _registry_login_secret(args: PlatformSettings) -> str:
 
 
 def _pull_secret(args: PlatformSettings) -> str:
-    """Return the Secret to pull images with, from the stack or an external store. Empty: none."""
+    """Return the name of the image pull Secret, or an empty string if there is none.
+
+    The Secret comes from the stack or from an external store.
+    """
     return PULL_SECRET if args.registry.pull_config is not None or args.secrets.holds(REGISTRY) else ""
 
 

@@ -18,9 +18,9 @@ class Program:
 
     components: tuple[Component, ...] = ()
     outputs: Mapping[str, str] = field(default_factory=dict)
-    """Known once all resources exist."""
+    """Stack outputs, which resolve after all resources exist."""
     must_exist: tuple[str, ...] = ()
-    """Resource types that the declaration is derived from. A missing one is not simply recreated."""
+    """Resource types that the declaration is derived from. Missing ones are not recreated automatically."""
     observed: tuple[str, ...] = ()
     """The types in `must_exist` whose status is in the outputs. They are checked even if unchanged."""
 

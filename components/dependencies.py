@@ -1,4 +1,4 @@
-"""Dependencies: an environment's services in the cluster, created by the platform or existing."""
+"""Dependencies: the in-cluster services that an environment creates or reuses."""
 
 from dataclasses import dataclass
 from typing import Any
@@ -48,7 +48,7 @@ class Dependencies(BaseComponent):
     amqp_publisher_secret: pulumi.Output[str]
     """Secret with the credentials of publishers to the exchange `cloud-events`."""
     tls_secret: pulumi.Output[str]
-    """Secret with the `ca.crt` that verifies RabbitMQ. Empty: no TLS."""
+    """Secret with the `ca.crt` that verifies RabbitMQ. Empty if TLS is disabled."""
 
     def __init__(self, name: str, args: DependenciesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Backing", name, opts)
@@ -140,9 +140,9 @@ class Dependencies(BaseComponent):
 
 
 def tls_secret(settings: PlatformSettings) -> str:
-    """Return the name of the Secret with RabbitMQ's certificate and CA. Empty: no TLS.
+    """Return the name of the Secret with RabbitMQ's certificate and CA, or "" without TLS.
 
-    Both namespaces have a Secret with this name. eventing-rabbitmq mounts the CA's Secret of the
-    RabbitmqCluster from the Broker's namespace (pkg/rabbit/service.go, GetRabbitMQCASecret).
+    Both namespaces have a Secret with this name. eventing-rabbitmq mounts the RabbitmqCluster's CA Secret
+    from the Broker's namespace (pkg/rabbit/service.go, GetRabbitMQCASecret).
     """
     return f"{settings.rabbitmq.cluster}-tls" if settings.tls.enabled else ""

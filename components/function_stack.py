@@ -23,7 +23,7 @@ _SPEC_EXCEPT_SUSPEND: Final = tuple(
 
 
 def build_component(name: str, args: BuildArgs) -> Component:
-    """Return the component as data."""
+    """Return the declaration of a BuildComponent."""
     job = kubernetes_resource(
         f"{name}-job",
         kaniko.job(args),
@@ -39,12 +39,14 @@ def build_component(name: str, args: BuildArgs) -> Component:
 
 
 def function_component(name: str, args: FunctionArgs) -> Component:
-    """Return the component as data."""
+    """Return the declaration of a FunctionComponent."""
     account = kubernetes_resource(f"{name}-identity", manifests.service_account(args))
     config = kubernetes_resource(f"{name}-config", manifests.config_map(args))
     # Pods need the account and the configuration; the Trigger needs its subscriber.
-    needed = (account.name, config.name)
-    service = kubernetes_resource(f"{name}-service", manifests.knative_service(args), depends_on=needed)
+    service_dependencies = (account.name, config.name)
+    service = kubernetes_resource(
+        f"{name}-service", manifests.knative_service(args), depends_on=service_dependencies
+    )
     callers = {}
     if args.trigger:
         schedules = {f"schedule-{schedule}": source for schedule, source in ping_sources(args).items()}

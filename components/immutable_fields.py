@@ -21,7 +21,7 @@ _TOPOLOGY: Final = "rabbitmq/messaging-topology-operator, internal/webhook/v1bet
 _CLUSTER: Final = "rabbitmq/cluster-operator, internal/resource"
 
 _REFERENCE: Final = "spec.rabbitmqClusterReference"
-_MISSED: Final = "events published during the replacement would be lost"
+_EVENT_LOSS_WARNING: Final = "events published during the replacement would be lost"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,7 +72,7 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
             "spec.durable",
         ),
         source=f"{_TOPOLOGY}/exchange_webhook.go",
-        loss=_MISSED,
+        loss=_EVENT_LOSS_WARNING,
     ),
     "rabbitmq.com/v1beta1:Queue": Immutable(
         fields=(
@@ -88,7 +88,7 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
         loss="replacing it would delete its queued events",
     ),
     "rabbitmq.com/v1beta1:Binding": Immutable(
-        fields=("spec",), source=f"{_TOPOLOGY}/binding_webhook.go", loss=_MISSED
+        fields=("spec",), source=f"{_TOPOLOGY}/binding_webhook.go", loss=_EVENT_LOSS_WARNING
     ),
     "rabbitmq.com/v1beta1:Policy": Immutable(
         fields=("spec.name", "spec.vhost", _REFERENCE), source=f"{_TOPOLOGY}/policy_webhook.go"
@@ -105,7 +105,7 @@ IMMUTABLE: Final[Mapping[str, Immutable]] = {
         loss="a replacement would have new volumes and lose all queued events",
     ),
 }
-"""By apiVersion and kind."""
+"""Immutable fields, keyed by apiVersion and kind."""
 
 _GUIDE: Final = "docs/operations/maintenance.md#immutable-fields"
 
@@ -116,7 +116,7 @@ def kind_of(manifest: Manifest) -> str:
 
 
 def immutability(name: str, manifest: Manifest) -> "pulumi.ResourceOptions | None":
-    """Return the resource options for the immutable fields of a kind; None if it has none."""
+    """Return the resource options for a kind's immutable fields, or None if it has none."""
     import pulumi  # the control plane reads the table without running a Pulumi program
 
     immutable = IMMUTABLE.get(kind_of(manifest))

@@ -22,8 +22,8 @@ _SECRET_FIELDS: Final = ("data", "stringData")
 class KubernetesObject(pulumi.CustomResource):
     """A Kubernetes object of any kind, created from its manifest.
 
-    The SDK's classes register the same types and inputs. But importing `core/v1` alone takes 0.5 s, and
-    they convert every value: 2 ms for a Job, on the path of every build.start.
+    The SDK's classes register the same types and inputs, but are slower. Importing `core/v1` alone takes 0.5
+    s. They also convert every value, which takes 2 ms for the Job of each build.start event.
     """
 
     metadata: pulumi.Output[Any]
@@ -74,7 +74,7 @@ class BaseComponent(pulumi.ComponentResource):
         super().__init__(f"knative-lambda:components:{kind}", name, None, opts)
         self._prefix = f"{name}-"
         self._awaited: Any = opts.depends_on if opts else None
-        """What the component depends on. Pulumi does not pass that on to its children."""
+        """The component's dependencies. Pulumi does not propagate them to its children."""
 
     def _child(self, after: Any = None) -> pulumi.ResourceOptions:
         """Return the options of a child that waits for the resources in `after`."""
@@ -113,14 +113,14 @@ class DeclaredComponent(pulumi.ComponentResource):
             )
             created[resource.name] = KubernetesObject(resource.name, {**resource.inputs}, options)
         self.created = pulumi.Output.all(*(resource.id for resource in created.values()))
-        """Known once all resources exist."""
+        """Resolves after all resources exist."""
         outputs = _known_after(self.created, declared.outputs)
         self.__dict__.update(outputs)
         self.register_outputs(outputs)
 
 
 def declare(program: Program) -> None:
-    """Declare a stack that is given as data: a program for Pulumi's own engine."""
+    """Register the resources of a declared stack. This is the program for Pulumi's own engine."""
     created = pulumi.Output.all(*(DeclaredComponent(component).created for component in program.components))
     for name, value in _known_after(created, program.outputs).items():
         pulumi.export(name, value)
@@ -132,12 +132,12 @@ def declared_program(components: Sequence[Component], outputs: Mapping[str, str]
 
 
 def _known_after(created: pulumi.Output[Any], values: Mapping[str, str]) -> dict[str, pulumi.Output[str]]:
-    """Return outputs with these values, known once `created` is."""
+    """Return outputs with these values that resolve after `created` does."""
     return {name: known_after(created, value) for name, value in values.items()}
 
 
 def known_after(earlier: pulumi.Output[Any], value: str) -> pulumi.Output[str]:
-    """Return a value as an output that is known once another one is."""
+    """Return an output with `value` that resolves after `earlier` does."""
     return earlier.apply(lambda _: value)
 
 
@@ -150,5 +150,5 @@ def version(resource: KubernetesObject) -> pulumi.Output[str]:
 
 
 def annotation(inputs: Any, name: str) -> str:
-    """Return an annotation of an object's inputs, as a hook gets them. Empty: it has none."""
+    """Return an annotation from the inputs that a hook receives, or "" if it is not set."""
     return str((inputs["metadata"].get("annotations") or {}).get(name, ""))

@@ -25,11 +25,11 @@ MAX_CERTIFICATE_HOST: Final = 63
 _HOST_HASH_DIGITS: Final = 12
 
 SHARED: Final = "shared"
-"""A function's code is in the location that all tenants share, `source_prefix`."""
+"""Source location mode: code is read from the shared location, `source_prefix`."""
 OWN_FIRST: Final = "own-first"
-"""The code is in the tenant's location, `own_source_prefix`, or else in the shared one."""
+"""Source location mode: try the tenant's location, `own_source_prefix`, then the shared one."""
 OWN: Final = "own"
-"""The code is only in the tenant's location."""
+"""Source location mode: code is read only from the tenant's location."""
 SOURCE_PLACES: Final = (SHARED, OWN_FIRST, OWN)
 
 _BUCKET: Final = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
@@ -40,16 +40,16 @@ _IMAGE: Final = re.compile(
     rf"{_PATH_PART}(?:/{_PATH_PART})*"
     r"(?::[A-Za-z0-9_][A-Za-z0-9_.-]{0,127})?(?:@sha256:[0-9a-f]{64})?"
 )
-_MAX_IMAGE: Final = 512
+_MAX_IMAGE_LENGTH: Final = 512
 _CONTEXT_FILE: Final = "context.tar.gz"
 _HASH_DIGITS: Final = 8
-_TENANT_PART: Final = 16
-_PARSER_PART: Final = 15
+_MAX_TENANT_PART_LENGTH: Final = 16
+_MAX_PARSER_PART_LENGTH: Final = 15
 _DEPLOYMENT: Final = "-deployment"
-_GENERATED_FROM: Final = 58
+_MAX_GENERATE_NAME_PREFIX: Final = 58
 _LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 _LOOKS_HASHED: Final = re.compile(rf"-[0-9a-f]{{{_HASH_DIGITS}}}$")
-_UNCLEAN: Final = re.compile(r"[^a-z0-9]+")
+_INVALID_CHARACTERS: Final = re.compile(r"[^a-z0-9]+")
 
 EXPIRING: Final = ("build-context/", "builds/", "runs/", "logs/")
 """Prefixes that expire in the context bucket: contexts, builds, failed invocations and function logs."""
@@ -70,7 +70,7 @@ def is_bucket(name: str) -> bool:
 
 def is_image(reference: str) -> bool:
     """Return whether a string is an image reference of at most 512 characters."""
-    return len(reference) <= _MAX_IMAGE and _IMAGE.fullmatch(reference) is not None
+    return len(reference) <= _MAX_IMAGE_LENGTH and _IMAGE.fullmatch(reference) is not None
 
 
 def digest(*parts: str) -> str:
@@ -86,7 +86,7 @@ def sanitize(text: str, limit: int) -> str:
 
     The result is not empty and has at most `limit` characters.
     """
-    return _UNCLEAN.sub("-", text.lower()).strip("-")[:limit].strip("-") or "x"
+    return _INVALID_CHARACTERS.sub("-", text.lower()).strip("-")[:limit].strip("-") or "x"
 
 
 def _function_part(third_party_id: str, parser_id: str, limit: int) -> str:
@@ -95,7 +95,10 @@ def _function_part(third_party_id: str, parser_id: str, limit: int) -> str:
     unambiguous = "-" not in third_party_id and not _LOOKS_HASHED.search(plain)
     if unambiguous and len(plain) <= limit and sanitize(plain, limit) == plain:
         return plain
-    tenant, parser = sanitize(third_party_id, _TENANT_PART), sanitize(parser_id, _PARSER_PART)
+    tenant, parser = (
+        sanitize(third_party_id, _MAX_TENANT_PART_LENGTH),
+        sanitize(parser_id, _MAX_PARSER_PART_LENGTH),
+    )
     return f"{tenant}-{parser}-{digest(third_party_id, parser_id)}"
 
 
@@ -131,7 +134,7 @@ def revision_pods(revision: str) -> str:
     if len(revision) > max_length:
         hashed = hashlib.md5(revision.encode(), usedforsecurity=False).hexdigest()
         revision = revision[: max_length - len(hashed)] + hashed
-    return f"{revision}{_DEPLOYMENT}-"[:_GENERATED_FROM]
+    return f"{revision}{_DEPLOYMENT}-"[:_MAX_GENERATE_NAME_PREFIX]
 
 
 def stack_name(third_party_id: str, parser_id: str) -> str:
@@ -149,7 +152,7 @@ def stack_prefix(third_party_id: str) -> str:
 
     Other tenants' stacks may have it too. An empty ID matches all stacks.
     """
-    return "fn-" + (sanitize(third_party_id, _TENANT_PART) if third_party_id else "")
+    return "fn-" + (sanitize(third_party_id, _MAX_TENANT_PART_LENGTH) if third_party_id else "")
 
 
 def secret_prefix(third_party_id: str) -> str:
@@ -158,8 +161,8 @@ def secret_prefix(third_party_id: str) -> str:
     It is `function-{tenant}-`. Characters other than lower-case letters and digits are removed from the ID,
     and a dot and a hash are then appended. With hyphens, `a` could read the Secrets of `a-b`.
     """
-    squeezed = sanitize(third_party_id, MAX_LABEL).replace("-", "")
-    part = squeezed if squeezed == third_party_id else f"{squeezed}.{digest(third_party_id)}"
+    alphanumeric = sanitize(third_party_id, MAX_LABEL).replace("-", "")
+    part = alphanumeric if alphanumeric == third_party_id else f"{alphanumeric}.{digest(third_party_id)}"
     return f"function-{part}-"
 
 
@@ -172,7 +175,10 @@ def function_secret(third_party_id: str, parser_id: str) -> str:
 
 def job_name(third_party_id: str, parser_id: str, *build: str) -> str:
     """Return the name of a build's Job, at most 63 characters. `build` makes it unique."""
-    tenant, parser = sanitize(third_party_id, _TENANT_PART), sanitize(parser_id, _PARSER_PART)
+    tenant, parser = (
+        sanitize(third_party_id, _MAX_TENANT_PART_LENGTH),
+        sanitize(parser_id, _MAX_PARSER_PART_LENGTH),
+    )
     return f"kaniko-build-{tenant}-{parser}-{digest(third_party_id, parser_id, *build)}"
 
 
@@ -188,9 +194,10 @@ def image_uri(registry: str, repository: str, third_party_id: str, parser_id: st
 
 
 def is_own_image(name: str, third_party_id: str, parser_id: str) -> bool:
-    """Return whether a tag belongs to this function's builds. A digest cannot show that.
+    """Return whether an image tag belongs to this function's builds.
 
-    The content hash may be followed by the hash of the event that rebuilt the image.
+    A digest does not identify the function. The content hash may be followed by the hash of the event that
+    rebuilt the image.
     """
     function = function_name(third_party_id, parser_id).removeprefix(FUNCTION)
     return re.fullmatch(f"{re.escape(function)}(-[0-9a-f]{{{_HASH_DIGITS}}}){{1,2}}", name) is not None

@@ -31,7 +31,7 @@ class Network(BaseComponent):
         self._finish(policies=[policy["metadata"]["name"] for policy in policies.values()])
 
     def _read_backends(self, name: str, connection: Connection) -> pulumi.Output[Any]:
-        """Return the pods of a connection's Service as they are now."""
+        """Read the current pod selector and target port of a connection's Service."""
 
         def pods(spec: Any) -> Any:
             try:

@@ -24,7 +24,7 @@ class ObservabilityArgs:
     dashboard_labels: dict[str, str]
     """Additional labels on the dashboards' ConfigMaps."""
     rabbitmq_ca_secret: str = ""
-    """Secret with the `ca.crt` of a RabbitMQ that uses TLS only. Empty: RabbitMQ has ports without TLS."""
+    """Secret with the `ca.crt` of a RabbitMQ cluster that uses TLS. Empty if it does not."""
 
 
 class Observability(BaseComponent):

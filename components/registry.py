@@ -33,26 +33,25 @@ class RegistryArgs:
     service_repository: str
     """Repository of the platform's own image."""
     kms_key_arn: str = ""
-    """KMS key of the layers. Empty: ECR's own key."""
+    """KMS key that encrypts the layers. If empty, ECR's default key is used."""
     retention_days: int
-    """Days after the push until functions' images are deleted. 0: never."""
+    """Days after the push until function images are deleted. 0 disables expiration."""
     cache_days: int = 3
     """Days after the push until cached layers are deleted."""
     immutable: bool = True
-    """Whether a function's tag, which contains a hash of the content, can never be reused for another
-    image."""
+    """Whether function image tags, which contain a content hash, are immutable."""
     force_delete: bool = False
     """Whether images are deleted with their repository. Otherwise only empty repositories can be deleted."""
     upstream: str = ""
-    """Upstream registry that ECR caches base images from. Empty: none."""
+    """Upstream registry from which ECR caches base images. Optional."""
     upstream_prefix: str = ""
     """Prefix of the repositories of cached base images."""
     upstream_secret_arn: str = ""
-    """Secrets Manager secret with the upstream's credentials. Empty: anonymous."""
+    """Secrets Manager secret with the upstream's credentials. If empty, access is anonymous."""
     pull_config: pulumi.Input[str] | None = None
-    """Docker config.json with credentials to pull images. None: nodes or IAM roles have access."""
+    """Docker config.json with pull credentials. None if nodes or IAM roles already have access."""
     push_config: pulumi.Input[str] | None = None
-    """Docker config.json with credentials to push images. None: `pull_config`."""
+    """Docker config.json with push credentials. Defaults to `pull_config`."""
 
 
 class Registry(BaseComponent):
@@ -67,17 +66,17 @@ class Registry(BaseComponent):
     service_repository: pulumi.Output[str]
     """Repository of the platform's own image, without the address."""
     base_images: pulumi.Output[str]
-    """Prefix, with a slash, for the names of base images that ECR caches. Empty: none."""
+    """Name prefix of the base images that ECR caches, with a trailing slash. Empty without a cache."""
     pull_secret: pulumi.Output[str]
-    """Name of the Secret to pull images with. Empty: none."""
+    """Name of the image pull Secret, or an empty string."""
     push_secret: pulumi.Output[str]
-    """Name of the Secret to push images with. Empty: none."""
+    """Name of the image push Secret, or an empty string."""
 
     def __init__(self, name: str, args: RegistryArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Registry", name, opts)
 
         def repository(part: str, repository: str, expire_days: int, *, immutable: bool = False) -> Any:
-            """Return a repository's name. In ECR it is created, as it must exist before a push."""
+            """Return a repository's name. With ECR, also create it, because it must exist before a push."""
             if args.provider != ECR:
                 return repository
             # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
@@ -108,7 +107,7 @@ class Registry(BaseComponent):
         )
 
     def _create_cache(self, name: str, args: RegistryArgs) -> pulumi.Output[str]:
-        """Have ECR fetch images below a prefix from the upstream on demand. Return registry and prefix."""
+        """Create an ECR pull through cache rule. Return the registry address with the rule's prefix."""
         from components.repository import pull_through_cache
 
         rule = pull_through_cache(

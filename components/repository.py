@@ -15,16 +15,19 @@ class RepositoryArgs:
     """Name, encryption and lifecycle of a repository."""
 
     repository: str
-    """Its name, which may contain slashes."""
+    """Repository name, which may contain slashes."""
     region: str
     immutable: bool
-    """Whether a tag can never be reused for another image."""
+    """Whether image tags are immutable."""
     expire_days: int
-    """Days after the push until images are deleted. 0: never."""
+    """Days after the push until images are deleted. 0 disables expiration."""
     untagged_days: int = 1
     """Days after the push until untagged images are deleted."""
     kms_key_arn: str = ""
-    """KMS key of the layers. Empty: ECR's own key. A change replaces the repository."""
+    """KMS key that encrypts the layers. If empty, ECR's default key is used.
+
+    Changing the key replaces the repository.
+    """
     force_delete: bool = False
     """Whether images are deleted with the repository. Otherwise only an empty one can be deleted."""
 
@@ -33,9 +36,9 @@ class Repository(BaseComponent):
     """An ECR repository that scans pushed images and deletes old ones."""
 
     repository: pulumi.Output[str]
-    """Its name, known after it is created."""
+    """Repository name, known after the repository is created."""
     url: pulumi.Output[str]
-    """Its URL, registry included."""
+    """Repository URL, including the registry host."""
     arn: pulumi.Output[str]
 
     def __init__(self, name: str, args: RepositoryArgs, opts: pulumi.ResourceOptions | None = None) -> None:
@@ -64,9 +67,10 @@ class Repository(BaseComponent):
 def pull_through_cache(
     name: str, *, prefix: str, region: str, upstream: str, credential_arn: str, opts: pulumi.ResourceOptions
 ) -> ecr.PullThroughCacheRule:
-    """Create a pull through cache rule: ECR fetches images below the prefix from the upstream on demand.
+    """Create a rule that makes ECR fetch images under the prefix from the upstream on demand.
 
-    `credential_arn` is a Secrets Manager secret with the upstream's credentials. Empty: anonymous.
+    `credential_arn` is a Secrets Manager secret with the upstream's credentials. If it is empty, access is
+    anonymous.
     """
     return ecr.PullThroughCacheRule(
         name,

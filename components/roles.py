@@ -29,11 +29,11 @@ class RolesArgs:
     places: manifests.Places
     """Buckets and repositories in the policies."""
     service_role_arn: str = ""
-    """Existing role of the automation service. Empty: a new one is created."""
+    """Existing role of the automation service. If empty, one is created."""
     build_role_arn: str = ""
-    """Existing role of build pods. Empty: a new one is created."""
+    """Existing role of build pods. If empty, one is created."""
     oidc_provider_arn: str = ""
-    """The cluster's OIDC provider in IAM. Empty: a new one is created from `oidc_issuer_url`."""
+    """The cluster's OIDC provider in IAM. If empty, one is created from `oidc_issuer_url`."""
     oidc_issuer_url: str = ""
     """The cluster's issuer of service account tokens, an https URL."""
 
@@ -60,7 +60,9 @@ class Roles(BaseComponent):
                 opts=self._child(),
             ).arn
 
-        def role(part: str, actor: str, namespace: str, account: str, policy: Manifest) -> pulumi.Input[str]:
+        def create_role(
+            part: str, actor: str, namespace: str, account: str, policy: Manifest
+        ) -> pulumi.Input[str]:
             """Create an account's role and return its ARN. Without any permissions no role is created."""
             if not policy["Statement"]:
                 return ""
@@ -84,7 +86,7 @@ class Roles(BaseComponent):
         platform_namespace, flux, places = args.namespace, args.gitops_namespace, args.places
         self._finish(
             service_role_arn=args.service_role_arn
-            or role(
+            or create_role(
                 "service",
                 "builder",
                 platform_namespace,
@@ -92,8 +94,10 @@ class Roles(BaseComponent):
                 manifests.service_policy(places),
             ),
             build_role_arn=args.build_role_arn
-            or role(
+            or create_role(
                 "build", "kaniko", platform_namespace, rbac.BUILD_ACCOUNT, manifests.build_policy(places)
             ),
-            gitops_role_arn=role("gitops", "gitops", flux, GITOPS_ACCOUNT, manifests.gitops_policy(places)),
+            gitops_role_arn=create_role(
+                "gitops", "gitops", flux, GITOPS_ACCOUNT, manifests.gitops_policy(places)
+            ),
         )

@@ -21,16 +21,19 @@ from components.manifests.service_environment import (
 
 __all__ = ["Service", "ServiceArgs"]
 
-_REREAD: Final = ("tokens", "signature-keys")
+_RELOADED_SECRETS: Final = ("tokens", "signature-keys")
 """The Secrets that the control plane reloads at run time, by role."""
 _MOUNTED: Final = "build.notifi.network/mounted"
 """Annotation of the Deployment, and not of its pods, with the versions of these Secrets."""
-_MOUNTED_SECONDS: Final = 90.0
+_SECRET_SYNC_SECONDS: Final = 90.0
 """The maximum time until the kubelet updates a mounted Secret. It syncs every 60 to 90 s."""
 
 
 class Service(BaseComponent):
-    """Deployment and Service. Several pods also get an autoscaler and a disruption budget."""
+    """The automation service's Deployment and Service.
+
+    With more than one replica, it also gets an autoscaler and a PodDisruptionBudget.
+    """
 
     service_name: pulumi.Output[str]
     """Name of the Service, the subscriber of the Triggers."""
@@ -53,7 +56,7 @@ class Service(BaseComponent):
             versions = {**args.secret_versions, STATE_SECRET: version(secrets["state"])}
             args = dataclasses.replace(args, secret_versions=versions)
         workload = manifests.workload(args)
-        if reread := [version(secrets[role]) for role in _REREAD if role in secrets]:
+        if reread := [version(secrets[role]) for role in _RELOADED_SECRETS if role in secrets]:
             metadata = workload["deployment"]["metadata"]
             mounted = pulumi.Output.all(*reread).apply(" ".join)
             metadata["annotations"] = {**metadata["annotations"], _MOUNTED: mounted}
@@ -68,6 +71,6 @@ async def _wait_until_mounted(args: pulumi.ResourceHookArgs) -> None:
     old, new = (annotation(inputs, _MOUNTED) for inputs in (args.old_inputs, args.new_inputs))
     if old and old != new:
         pulumi.log.info(
-            f"waiting {_MOUNTED_SECONDS:.0f} s for the control plane to load the new tokens and keys"
+            f"waiting {_SECRET_SYNC_SECONDS:.0f} s for the control plane to load the new tokens and keys"
         )
-        await asyncio.sleep(_MOUNTED_SECONDS)
+        await asyncio.sleep(_SECRET_SYNC_SECONDS)

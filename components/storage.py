@@ -52,7 +52,7 @@ class StorageArgs:
     endpoint: str = ""
     """URL of S3-compatible storage."""
     region: str = ""
-    """Region of S3-compatible storage. Empty: that of `cloud`."""
+    """Region of S3-compatible storage. Defaults to the region of `cloud`."""
     path_style: bool = True
     """Whether URLs have the bucket in the path instead of the host name."""
     source_bucket: str
@@ -61,7 +61,7 @@ class StorageArgs:
     state_bucket: str
     """Bucket of functions' stacks."""
     kms_key_arn: str = ""
-    """KMS key of the objects. Empty: S3's own key."""
+    """KMS key that encrypts the objects. If empty, an S3-managed key is used."""
     context_days: int = 7
     """Days until build contexts are deleted."""
     version_days: int = 30
@@ -71,7 +71,7 @@ class StorageArgs:
     delete_all: bool = False
     """Whether all buckets are deleted with their objects."""
     protect: bool = False
-    """Whether Pulumi refuses to delete the buckets of code and states."""
+    """Whether the source and state buckets are protected from deletion."""
 
 
 class Storage(BaseComponent):
@@ -86,13 +86,13 @@ class Storage(BaseComponent):
     def __init__(self, name: str, args: StorageArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Storage", name, opts)
 
-        def bucket(part: str, bucket: str, protect: bool | None, **others: Any) -> pulumi.Output[str]:
+        def bucket(part: str, bucket: str, protect: bool | None, **overrides: Any) -> pulumi.Output[str]:
             if args.provider != AWS:
                 return pulumi.Output.from_input(bucket)
             # Loaded only for environments in AWS, because the SDK for AWS is slow to import.
             from components.bucket import Bucket, BucketArgs
 
-            options = {"noncurrent_days": args.version_days, "force_destroy": args.delete_all, **others}
+            options = {"noncurrent_days": args.version_days, "force_destroy": args.delete_all, **overrides}
             bucket_args = BucketArgs(bucket=bucket, cloud=args.cloud, kms_key_arn=args.kms_key_arn, **options)
             return Bucket(
                 f"{name}-{part}", bucket_args, pulumi.ResourceOptions(parent=self, protect=protect)

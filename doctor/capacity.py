@@ -34,7 +34,7 @@ class Resources:
         return Resources(self.cores - other.cores, self.gib - other.gib)
 
     def can_fit(self, other: "Resources") -> bool:
-        """Return whether the other fits in."""
+        """Return whether `other` fits within these resources."""
         return self.cores >= other.cores and self.gib >= other.gib
 
     def __str__(self) -> str:
@@ -111,9 +111,9 @@ def free_capacity(
 
 
 def unschedulable_pods(pods: Iterable[Resources], nodes: Iterable[Resources]) -> list[Resources]:
-    """Return the pods that fit on no node.
+    """Return the pods that do not fit on any node.
 
-    The largest are placed first, each on the node with most free capacity.
+    The largest pods are placed first, each on the node with the most free capacity.
     """
     remaining, unschedulable = list(nodes), []
     for pod in sorted(pods, reverse=True):

@@ -19,7 +19,7 @@ _VERBS: Final = ("create", "patch", "delete")
 
 
 class Cluster:
-    """A client of the API server with the user's permissions. Methods raise ApiError."""
+    """An API server client that uses the user's permissions. Methods raise ApiError."""
 
     def __init__(self, client: Client) -> None:
         self.client = client
@@ -32,7 +32,7 @@ class Cluster:
 
     @cached_property
     def minor(self) -> int:
-        """Minor version of Kubernetes 1.x. Some providers append a plus."""
+        """Minor version of Kubernetes 1.x. Some providers append a plus sign."""
         return int(self.version["minor"].rstrip("+"))
 
     @cached_property
@@ -55,7 +55,7 @@ class Cluster:
         return self._kinds.kind(api_version, kind)
 
     def is_allowed(self, **attributes: str) -> bool:
-        """Return whether the user has a permission, by the attributes of a SelfSubjectAccessReview."""
+        """Check a permission of the user with a SelfSubjectAccessReview."""
         review = {
             "apiVersion": "authorization.k8s.io/v1",
             "kind": "SelfSubjectAccessReview",
@@ -66,7 +66,7 @@ class Cluster:
 
 
 def check_version(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check Kubernetes' version."""
+    """Check the Kubernetes version."""
     name = cluster.version["gitVersion"]
     if cluster.minor >= MIN_MINOR_VERSION:
         yield Finding("Kubernetes", State.OK, name)
@@ -119,7 +119,7 @@ def check_permissions(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterat
     denied = []
     for api_version, name, namespace in sorted(targets):
         kind = cluster.kind(api_version, name)
-        if kind is None:  # The missing operator has its own finding.
+        if kind is None:  # A missing operator is reported separately.
             continue
         attributes = {
             "group": kind.group,

@@ -81,7 +81,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def run_checks(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) -> Iterator[Finding]:
-    """Yield all findings; only the first one if the API server does not respond."""
+    """Yield all findings. Stop after the first one if the API server does not respond."""
     try:
         url = cluster.client.connection.url
         _ = cluster.version

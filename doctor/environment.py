@@ -21,7 +21,7 @@ def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
     for manifest in manifests:
         if (
             cluster.kind(manifest["apiVersion"], manifest["kind"]) is None
-        ):  # The missing operator has its own finding.
+        ):  # A missing operator is reported separately.
             continue
         live_object, metadata = live.find(manifest), manifest["metadata"]
         name = f"{manifest['kind']} {metadata['name']}"

@@ -21,4 +21,4 @@ class Finding:
     state: State
     found: str
     remedy: str = ""
-    """Usually a command. Empty: nothing to do."""
+    """How to fix the problem, usually a command. Empty if no action is needed."""

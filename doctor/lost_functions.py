@@ -1,8 +1,8 @@
 """Reports which functions can be restored after the loss of a cluster.
 
 `python -m doctor.lost_functions` needs neither the cluster nor the control plane. It prints a JSON list with
-the same plan for each function as the control plane's route. It reads stacks and code from the state bucket,
-and images from the registry.
+the restore plan of each function, in the same format as the control plane API. It reads stacks and code from
+the state bucket, and images from the registry.
 """
 
 import json
@@ -71,7 +71,7 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
         lambda function: records.read(engine, function).state,
         RevisionCodeStore(store, settings),
         differences=_all_objects_deleted,
-        apply=lambda function, stimulus: None,  # it only plans
+        apply=lambda function, stimulus: None,  # Plan only. Nothing is applied.
         repository=settings.image_repository,
         look=lambda function: None,
         triggers=FunctionTriggers(None),
@@ -82,7 +82,7 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
     def plan_function(function: FunctionId) -> dict[str, Any] | None:
         try:
             return restoration_json(function, restorer.plan(function))
-        except FunctionUnknown:  # it was deleted
+        except FunctionUnknown:  # The function was deleted.
             return None
 
     try:

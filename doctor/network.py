@@ -63,7 +63,7 @@ def check_gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
     ]
     namespaces = sorted(set(map(_namespace, gateways)))
     policy = find_manifest(manifests, "NetworkPolicy", FUNCTIONS_POLICY)
-    if not policy or not namespaces:  # A missing gateway has its own finding, as Knative Serving.
+    if not policy or not namespaces:  # A missing gateway is reported by the Knative Serving check.
         return
     namespace, labels = allowed_peers(policy)[1]
     pods = [
@@ -111,7 +111,7 @@ def _namespace(service: Manifest) -> str:
 
 
 def _read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
-    """Return the result of the enforcement test in a manifest's namespace; empty if unknown."""
+    """Return the enforcement test result for a manifest's namespace, or "" if it is unknown."""
     namespace, name = manifest["metadata"]["namespace"], CONFIGMAP.format(task=POLICIES)
     try:
         return str(cluster.client.get(f"/api/v1/namespaces/{namespace}/configmaps/{name}")["data"]["last"])
@@ -120,7 +120,7 @@ def _read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
 
 
 def find_function_domain(manifests: Sequence[Manifest]) -> str:
-    """Return the stack's `functionDomain`; empty if it has none."""
+    """Return the stack's `functionDomain`, or an empty string if it is not set."""
     service = find_manifest(manifests, "Deployment", SERVICE)
     variables = service["spec"]["template"]["spec"]["containers"][0]["env"] if service else ()
     return next(

@@ -23,7 +23,7 @@ RequiredKinds = frozenset[tuple[str, str]]
 """Required objects by apiVersion and kind."""
 
 FUNCTION_KIND: Final = ("serving.knative.dev/v1", "Service")
-"""Kinds of functions' objects. No environment contains them, but all environments need them."""
+"""The kind that functions use. Every environment requires it, although none declares it."""
 
 CERT_MANAGER_KINDS: Final = frozenset(
     {
@@ -39,21 +39,21 @@ CERT_MANAGER_KINDS: Final = frozenset(
 KNATIVE_FIRST: Final = "python -m engine up " + " ".join(
     f"-t '**::platform{part}'" for part in ("", "-backing", "-backing-knative**")
 )
-"""Creates only the stack's Knative.
+"""Command that creates only the stack's Knative resources.
 
-eventing-rabbitmq is installed into Eventing's namespace, which must exist first.
+eventing-rabbitmq is installed into the Knative Eventing namespace, which must exist first.
 """
 
 
 @dataclass(frozen=True, kw_only=True)
 class Operator:
-    """An operator in its recommended release."""
+    """An operator and its recommended release."""
 
     name: str
     kinds: str
-    """Pattern of its kinds, as `group/Kind`."""
+    """Regular expression that matches its kinds, as `group/Kind`."""
     deployment: str
-    """Pattern of its Deployment, as `namespace/name image`."""
+    """Regular expression that matches its Deployment, as `namespace/name image`."""
     release: str
     tried: bool = False
     install: str
@@ -62,13 +62,13 @@ class Operator:
     made_by: str = ""
     """Kind of the stack's object that installs this operator."""
     oldest: tuple[int, ...] = ()
-    """Oldest release that has all required features. Empty: any release."""
+    """Oldest release that has all required features. Empty if any release works."""
     otherwise: str = ""
     """Describes what older releases lack."""
     unless: str = ""
     """Setting that makes the stack use the cluster's existing installation instead."""
     kubernetes: int = 0
-    """Minimum minor version of Kubernetes 1.x. 0: not documented."""
+    """Minimum minor version of Kubernetes 1.x, or 0 if none is documented."""
 
     def serves(self, group: str, kind: str) -> bool:
         """Return whether the operator serves a kind."""
@@ -91,7 +91,7 @@ _GITHUB_SOURCE: Final = "knative-v1.21.0"
 _MONITORING: Final = (
     "kube-prometheus-stack oci://ghcr.io/prometheus-community/charts/kube-prometheus-stack --version 88.5.3"
 )
-"""The chart whose operator is the release below."""
+"""The Helm chart that contains the prometheus-operator release listed below."""
 
 OPERATORS: Final[Sequence[Operator]] = (
     Operator(
@@ -282,12 +282,12 @@ class _OperatorStatus:
         return cls(operator, next(deployments, None), [version for version, _ in operator_kinds], unserved)
 
     def is_missing(self, stack_kinds: set[str]) -> bool:
-        """Return whether the user must install it."""
+        """Return whether the user must install the operator."""
         return bool(self.kinds) and self.operator.made_by not in stack_kinds and not self.works
 
     @property
     def works(self) -> bool:
-        """Whether it is installed and serves all required kinds."""
+        """Whether the operator is installed and serves all required kinds."""
         return self.deployment is not None and not self.unserved
 
     def stack_managed_finding(self, *, is_prerequisite: bool) -> Finding:
@@ -343,16 +343,18 @@ class _OperatorStatus:
 def _find_crashes(cluster: Cluster, deployment: Manifest) -> Iterator[tuple[str, str]]:
     """Yield a description and a log command for each crashing container of an operator.
 
-    Its pods are those of the Deployment, and those with the same application name, such as its webhook's.
+    This covers the Deployment's pods and all pods with the same application name, such as webhook pods.
     """
     namespace = deployment["metadata"]["namespace"]
     application = {key: text for key, text in deployment["metadata"].get("labels", {}).items() if key == _APP}
     selectors = [*filter(None, (deployment["spec"].get("selector", {}).get("matchLabels"), application))]
     for pod in cluster.pods:
         metadata, status = pod["metadata"], pod.get("status", {})
-        is_own = any(selector.items() <= metadata.get("labels", {}).items() for selector in selectors)
-        has_ended = "deletionTimestamp" in metadata or status.get("phase") in ("Succeeded", "Failed")
-        if metadata["namespace"] != namespace or not is_own or has_ended:
+        is_operator_pod = any(
+            selector.items() <= metadata.get("labels", {}).items() for selector in selectors
+        )
+        is_terminated = "deletionTimestamp" in metadata or status.get("phase") in ("Succeeded", "Failed")
+        if metadata["namespace"] != namespace or not is_operator_pod or is_terminated:
             continue
         for container in status.get("containerStatuses", ()):
             exit_code = last_termination(container).get("exitCode")
@@ -372,7 +374,7 @@ def _image(deployment: Manifest) -> str:
 
 
 def _version(deployment: Manifest) -> str:
-    """Return the version from the labels, else from the image's tag. A digest has no version."""
+    """Return the version from the labels or the image tag. A digest has no version."""
     labels = deployment["metadata"].get("labels", {})
     versions = (text for key, text in labels.items() if key.endswith(("/version", "/release")))
     tag = _image(deployment).partition("@")[0].rpartition("/")[2].partition(":")[2]

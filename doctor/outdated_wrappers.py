@@ -22,7 +22,10 @@ _SUBJECT: Final = "public functions"
 
 
 def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Name each function to rebuild. The state bucket is read only if there are public functions."""
+    """Report functions that need a rebuild.
+
+    The state bucket is read only if there are public functions.
+    """
     declared = find_manifest(manifests, "Deployment", SERVICE)
     if declared is None:
         return

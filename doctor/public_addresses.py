@@ -12,7 +12,7 @@ from automation.functions.address_status import find_problem
 from components.manifests import public_address
 from components.manifests.knative import (
     DEFAULT_CERTIFICATE,
-    FOR_DOMAINS,
+    DOMAIN_MAPPING_CONFIG,
     INGRESSES,
     default_certificate_config,
 )
@@ -52,7 +52,7 @@ def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> I
 
 
 def _read_knative_config(cluster: Cluster, namespace: str) -> Manifest:
-    """Return Knative's settings in the operator's format: by ConfigMap name without `config-`."""
+    """Read Knative's settings in the operator's format, keyed by ConfigMap name without `config-`."""
     config_maps = cluster.client.pages(f"/api/v1/namespaces/{namespace}/configmaps")
     return {
         config_map["metadata"]["name"].removeprefix("config-"): config_map.get("data", {})
@@ -62,7 +62,11 @@ def _read_knative_config(cluster: Cluster, namespace: str) -> Manifest:
 
 def _check_network_settings(config: Manifest, namespace: str) -> Iterator[Finding]:
     network = config.get("network", {})
-    missing = {key: text for key, text in FOR_DOMAINS.items() if network.get(key, "").lower() != text.lower()}
+    missing = {
+        key: text
+        for key, text in DOMAIN_MAPPING_CONFIG.items()
+        if network.get(key, "").lower() != text.lower()
+    }
     if missing:
         restart = f"kubectl -n {namespace} rollout restart deployment/controller"
         remedy = f"{_patch_command(namespace, 'network', missing)} && {restart}"
@@ -79,7 +83,7 @@ def _check_issuer(cluster: Cluster, config: Manifest, namespace: str) -> Iterato
             _SUBJECT, State.MISSING, "Knative has no certificate issuer that browsers trust", remedy
         )
         return
-    if "ClusterIssuer" not in reference:  # an Issuer is in each function's namespace
+    if "ClusterIssuer" not in reference:  # An Issuer is namespaced, so it is not checked here.
         return
     try:
         issuer = cluster.client.get(f"{_ISSUERS}/{name[1]}")
@@ -113,7 +117,8 @@ def _check_http01(cluster: Cluster, config: Manifest, namespace: str, issuer: st
             "certificate to serve them with"
         )
         yield Finding(_SUBJECT, State.MISSING, message, " && ".join(commands))
-    # serving, pkg/reconciler/domainmapping/reconciler.go: a mapping has either its certificate or challenges.
+    # A DomainMapping has either a certificate or challenges, never both. See
+    # pkg/reconciler/domainmapping/reconciler.go in Knative Serving.
     message = (
         f"ClusterIssuer {issuer} uses HTTP-01, so an address can be without a certificate during a renewal"
     )
@@ -160,7 +165,7 @@ def _check_gateway(cluster: Cluster, domain: str, *, is_managed: bool) -> Iterat
 
 
 def _check_mappings(cluster: Cluster, namespace: str) -> Iterator[Finding]:
-    """Report the addresses that are not ready, those that have waited longest first."""
+    """Report the addresses that are not ready, longest wait first."""
     list_objects = functools.cache(functools.partial(_list_readable, cluster, namespace))
     now = datetime.datetime.now(datetime.UTC)
     checked = (
@@ -179,14 +184,14 @@ def _check_mappings(cluster: Cluster, namespace: str) -> Iterator[Finding]:
 
 
 def list_domain_mappings(cluster: Cluster, namespace: str) -> list[Manifest]:
-    """Return the DomainMappings of a namespace; none if Knative Serving is not installed."""
+    """List the DomainMappings of a namespace. The list is empty without Knative Serving."""
     kind = cluster.kind(public_address.API_VERSION, "DomainMapping")
     mappings = cluster.client.pages(kind.path(namespace)) if kind else ()
     return [mapping for mapping in mappings if "deletionTimestamp" not in mapping["metadata"]]
 
 
 def _list_readable(cluster: Cluster, namespace: str, api_version: str, kind: str) -> list[Manifest]:
-    """Return cert-manager's objects of a kind. They only add detail, so an error results in none."""
+    """List cert-manager objects of a kind. Errors are ignored, because the objects only add detail."""
     with contextlib.suppress(ApiError):
         if served := cluster.kind(api_version, kind):
             return list(cluster.client.pages(served.path(namespace)))

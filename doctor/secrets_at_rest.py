@@ -21,7 +21,7 @@ _PROVIDER_HINTS: Final = {
     ".azmk8s.io": "az aks show -g GROUP -n CLUSTER --query securityProfile.azureKeyVaultKms",
     "+k3s": "k3s secrets-encrypt status, on a server of the cluster",
 }
-"""Commands to check manually, by a substring of the version or URL that identifies the provider."""
+"""Commands for a manual check, keyed by a substring of the version or URL that identifies the provider."""
 _DEFAULT_HINT: Final = f"look for {_FLAG} in the API server's arguments, or ask the cluster administrator"
 
 

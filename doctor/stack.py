@@ -28,7 +28,7 @@ class Stack:
         )
 
     def cluster(self) -> Source:
-        """Return the client configuration of its cluster, from the keys that the provider reads."""
+        """Return the cluster's client configuration, from the same keys that the provider reads."""
         config = self._configuration.plain | self._configuration.secret
         kubeconfig, context, cluster = (
             config.get(f"kubernetes:{key}", "") for key in ("kubeconfig", "context", "cluster")
@@ -36,7 +36,7 @@ class Stack:
         return Source(kubeconfig, context, cluster)
 
     def manifests(self) -> list[Manifest]:
-        """Return all Kubernetes objects that its program declares. Raises EngineError."""
+        """Return all Kubernetes objects that the stack's program declares. Raises EngineError."""
         project = self.session.project
         program = ProjectProgram(project.folder / project.main)
         config = self._configuration

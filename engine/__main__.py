@@ -3,7 +3,8 @@
 import gc
 
 if __name__ == "__main__":
-    # Most objects of a command live until it ends. Repeated collections would take a tenth of its time.
+    # Most objects live until the command exits. Frequent garbage collection would take a tenth of its run
+    # time.
     gc.set_threshold(100_000)
 
     from engine.cli.main import run

@@ -1,4 +1,4 @@
-"""The engine's public API: synchronous operations on stacks, safe to call from many threads at once."""
+"""The engine's public API: synchronous, thread-safe operations on stacks."""
 
 import time
 from collections.abc import Callable, Mapping
@@ -83,7 +83,7 @@ class Engine(Stacks):
             )
         request = _request(config, secret_config, message, on_event, options)
         started = time.monotonic()
-        with self._entered(stack, options):
+        with self._lock_unless_preview(stack, options):
             data = self._storage.load(stack)
             if options.preview_first:
                 self._operation(stack, data, request.silent, expect=expect, preview=True).update(program)
@@ -130,8 +130,10 @@ class Engine(Stacks):
         """
         request = _request(config, secret_config, message, on_event, options)
         started = time.monotonic()
-        with self._entered(stack, options):
-            operation = self._operation(stack, self._existing(stack), request, preview=options.preview_only)
+        with self._lock_unless_preview(stack, options):
+            operation = self._operation(
+                stack, self._load_existing(stack), request, preview=options.preview_only
+            )
             operation.refresh(clear_pending_creates=clear_pending_creates)
         return self._result(operation, started)
 
@@ -147,22 +149,22 @@ class Engine(Stacks):
         on_event: EventSink | None = None,
         options: Options = DEFAULTS,
     ) -> UpdateResult:
-        """Delete every resource of the stack. The stack itself stays, empty.
+        """Delete every resource of the stack. The empty stack remains.
 
-        If a program is given, it is run first. It creates nothing, but its options and hooks apply to the
-        deletions. `expect` is as for `up`.
+        If a program is given, it runs first. It creates nothing, but its options and hooks apply to the
+        deletions. See `up` for `expect`.
         """
         request = _request(config, secret_config, message, on_event, options)
         started = time.monotonic()
-        with self._entered(stack, options):
+        with self._lock_unless_preview(stack, options):
             operation = self._operation(
-                stack, self._existing(stack), request, expect=expect, preview=options.preview_only
+                stack, self._load_existing(stack), request, expect=expect, preview=options.preview_only
             )
             operation.destroy(program)
         return self._result(operation, started)
 
-    def _entered(self, stack: StackRef, options: Options) -> AbstractContextManager[None]:
-        """Hold the stack's lock, after waiting for it as long as the options allow."""
+    def _lock_unless_preview(self, stack: StackRef, options: Options) -> AbstractContextManager[None]:
+        """Return a context manager that holds the stack's lock, waiting up to `lock_timeout` for it."""
         if options.preview_only:
             return nullcontext()
         cancellation = options.cancellation
@@ -180,9 +182,9 @@ class Engine(Stacks):
         preview: bool = False,
     ) -> Operation:
         with self._storage.annotate_errors(stack):
-            return self._begun(stack, data, request, expect=expect, preview=preview)
+            return self._build_operation(stack, data, request, expect=expect, preview=preview)
 
-    def _begun(
+    def _build_operation(
         self, stack: StackRef, data: bytes | None, request: Request, *, expect: str | None, preview: bool
     ) -> Operation:
         document = checkpoint.EMPTY if data is None else checkpoint.parse(data)

@@ -1,4 +1,4 @@
-"""Cancellation of operations: gracefully, or at once, also if the program or a provider call hangs."""
+"""Cancels operations gracefully or immediately, even if the program or a provider call hangs."""
 
 import contextvars
 import queue
@@ -11,7 +11,7 @@ GRACE_SECONDS: Final = 5.0
 """Seconds that a canceled program may continue after its last provider call."""
 
 _POLL_SECONDS: Final = 0.05
-"""Seconds between checks of a canceled operation, because the end of its last call is not signalled."""
+"""Polling interval for a canceled operation. Nothing signals that its last call has returned."""
 
 
 class Cancellation:
@@ -42,7 +42,7 @@ class Cancellation:
         self._notify()
 
     def terminate(self) -> None:
-        """Stop at once.
+        """Stop immediately.
 
         Calls in progress stay in the state as pending operations, and the stack's lock is released.
         """
@@ -51,9 +51,9 @@ class Cancellation:
 
     @contextmanager
     def heard_by(self, listener: Callable[[], None]) -> Iterator[None]:
-        """Call the listener on each request to stop, and immediately if there was one already.
+        """Call the listener on each request to stop, and immediately if there already was one.
 
-        The listener must be safe in signal handlers, as the `put` of a SimpleQueue is.
+        The listener must be safe to call from a signal handler, like `SimpleQueue.put`.
         """
         self._listeners.append(listener)
         try:
@@ -69,11 +69,11 @@ class Cancellation:
 
 
 class Supervision:
-    """One operation that can be canceled even if a provider call or the program hangs.
+    """Runs an operation so that it can be canceled even if a provider call or the program hangs.
 
-    The work runs on another thread while the caller's thread waits for a cancellation. Work that does not end
-    is abandoned: it may continue, but its results are neither recorded nor reported. `start` runs work on a
-    thread, `calling` returns whether provider calls are in progress.
+    The work runs on another thread while the caller's thread waits for a cancellation. Work that does not
+    finish is abandoned: it may continue, but its results are neither recorded nor reported. `start` runs work
+    on a thread. `calling` returns whether provider calls are in progress.
     """
 
     def __init__(
@@ -84,9 +84,9 @@ class Supervision:
     ) -> None:
         self._cancellation = cancellation
         self._start = start
-        self._calling = calling
-        self._inbox: queue.SimpleQueue[None] = queue.SimpleQueue()
-        self._ended = False
+        self._has_calls_in_progress = calling
+        self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+        self._finished = False
         self._error: BaseException | None = None
 
     def run(
@@ -100,13 +100,13 @@ class Supervision:
         try:
             with self._cancellation.heard_by(self._wake):
                 self._start(lambda: context.run(self._work, work))
-                while not (self._ended or self._cancellation.cancelled):
-                    self._inbox.get()
-                if not self._ended:
+                while not (self._finished or self._cancellation.cancelled):
+                    self._wakeups.get()
+                if not self._finished:
                     cancel()
                     self._wait()
         finally:
-            if not self._ended:
+            if not self._finished:
                 abandon()
         if self._error is not None:
             raise self._error
@@ -114,24 +114,24 @@ class Supervision:
     def _work(self, work: Callable[[], None]) -> None:
         try:
             work()
-        # The caller raises every error of the work.
+        # The calling thread re-raises any error.
         except BaseException as error:
             self._error = error
-        self._ended = True
+        self._finished = True
         self._wake()
 
     def _wake(self) -> None:
-        self._inbox.put(None)
+        self._wakeups.put(None)
 
     def _wait(self) -> None:
-        """Wait until the work has ended or must be abandoned."""
+        """Wait until the work has finished or must be abandoned."""
         deadline = time.monotonic() + GRACE_SECONDS
-        while not (self._ended or self._cancellation.terminated):
-            if self._calling():
+        while not (self._finished or self._cancellation.terminated):
+            if self._has_calls_in_progress():
                 deadline = time.monotonic() + GRACE_SECONDS
             elif time.monotonic() > deadline:
                 return
             try:
-                self._inbox.get(timeout=_POLL_SECONDS)
+                self._wakeups.get(timeout=_POLL_SECONDS)
             except queue.Empty:
                 continue

@@ -16,7 +16,7 @@ class DeclaredProgram:
     """Declares the same resources with Pulumi's SDK. Engines run this function."""
     components: tuple[Component, ...]
     outputs: Mapping[str, str]
-    """The stack's outputs, known once all resources exist."""
+    """The stack's outputs, which resolve after all resources exist."""
 
     def __call__(self) -> None:
         """Run the program."""

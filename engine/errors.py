@@ -46,9 +46,10 @@ class StackAlreadyExists(EngineError):
 
 
 class StackMoved(EngineError):
-    """The stack changed since the caller read it: its checkpoint has another version than expected.
+    """The stack changed since the caller read it: its checkpoint version is not the expected one.
 
-    Nothing was changed. `expected` and `present` are version tokens, "" for no deployment.
+    Nothing was changed. `expected` and `present` are version tokens. An empty string means that there is no
+    deployment.
     """
 
     def __init__(self, *, expected: str, present: str) -> None:
@@ -63,7 +64,7 @@ class StackMoved(EngineError):
 class UpdateFailed(EngineError):
     """An operation failed. Its finished steps are recorded in the state.
 
-    `diagnostics` has every error.
+    `diagnostics` lists all errors.
     """
 
     def __init__(self, message: str, diagnostics: tuple[str, ...] = ()) -> None:
@@ -88,4 +89,4 @@ class IncorrectPassphrase(EngineError):
 
 
 class Unsupported(EngineError):
-    """The program or the state uses a feature that this engine lacks. The resource was not changed."""
+    """The program or the state uses an unsupported feature. The resource was not changed."""

@@ -19,14 +19,14 @@ from engine.deployment.hooks import Hooks
 from engine.deployment.invokes import Invokes
 from engine.deployment.journal import Journal
 from engine.deployment.operation_context import Request, Run
-from engine.deployment.pending_creates import Recovery, warn_of_pending_creates
+from engine.deployment.pending_creates import Recovery, warn_about_pending_creates
 from engine.deployment.provider_instances import Providers
 from engine.deployment.refresh import Refresh
 from engine.deployment.registration import Registrar
 from engine.deployment.remote_components import Components
 from engine.deployment.stack_references import Builtin
 from engine.deployment.steps import Steps
-from engine.deployment.targets import Patterns, Targets, unknown_target
+from engine.deployment.targets import Patterns, Targets, unknown_target_message
 from engine.deployment.transforms import Transforms
 from engine.deployment.update_reporter import UpdateReporter
 from engine.deployment.worker_threads import Workers
@@ -48,7 +48,7 @@ from kn_common.state_storage.stack_names import StackRef
 _Argument = TypeVar("_Argument")
 
 _UNSUPPORTED_BY_CLI = "The Pulumi CLI does not support"
-"""The SDK's message for a feature that the engine did not announce."""
+"""The SDK's error message for a feature that the engine did not advertise."""
 
 
 class Operation:
@@ -69,7 +69,7 @@ class Operation:
         request: Request,
     ) -> None:
         self.data = data
-        """The current checkpoint file; None if there is none yet."""
+        """Contents of the current checkpoint file, or None if there is none yet."""
         self._stack = stack
         self._secrets = secrets
         self._storage = storage
@@ -179,7 +179,7 @@ class Operation:
     def _refresh(self, clear_pending_creates: bool) -> None:
         if clear_pending_creates:
             self.journal.clear_pending_creates()
-        warn_of_pending_creates(self.run)
+        warn_about_pending_creates(self.run)
         self._reject_unknown_urns(self._targets.named)
         self._reject_unknown_urns(self._targets.excluded)
         if not self.run.stopped:
@@ -255,7 +255,7 @@ class Operation:
         if not patterns:
             return
         for urn in patterns.unknown(registered | self._recorded):
-            self.run.fail(unknown_target(urn), stop=stop)
+            self.run.fail(unknown_target_message(urn), stop=stop)
 
     def _run_program(self, inline_program: Callable[[], object], monitor: Monitor) -> None:
         try:
@@ -273,7 +273,7 @@ class Operation:
             if not self.run.canceled:
                 raise
         except RunError as error:
-            if not self.run.failed:  # otherwise the engine itself ended the program
+            if not self.run.failed:  # otherwise the engine itself stopped the program
                 self.run.fail(str(error), cause=error)
         # The program is user code, so any exception from it is a failed operation, not an engine error.
         except Exception as error:
@@ -296,7 +296,7 @@ class Operation:
     def _resolve_pending_operations(self) -> None:
         """Determine the result of provider calls that an earlier run started and did not finish."""
         self._adopt_created()
-        warn_of_pending_creates(self.run)
+        warn_about_pending_creates(self.run)
         self._refresher().resolve_interrupted_operations(self.journal.interrupted)
 
     def _adopt_created(self) -> None:

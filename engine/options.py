@@ -8,9 +8,10 @@ from engine.cancellation import Cancellation
 
 @dataclass(frozen=True, kw_only=True)
 class Options:
-    """Options of an operation. The defaults are those of Pulumi's CLI.
+    """Options of an operation. The defaults match the Pulumi CLI.
 
-    Resources are given as URNs or patterns: `*` matches any text without `:`, `**` matches any text.
+    Resources are given as URNs or patterns. `*` matches any characters except `:`, and `**` matches any
+    characters.
     """
 
     refresh: bool = False
@@ -28,9 +29,9 @@ class Options:
     preview_first: bool = False
     """For `up`: run a preview first, and change nothing if it fails."""
     preview_only: bool = False
-    """For refresh and destroy: report the steps without doing them, and take no lock."""
+    """For refresh and destroy: report the steps without running them, and take no lock."""
     continue_on_error: bool = False
-    """Continue with resources that do not depend on a failed one. The operation still fails at its end."""
+    """Continue with resources that do not depend on a failed one. The operation still reports failure."""
     parallel: int | None = None
     """Maximum number of concurrent provider calls. None uses the engine's own limit."""
     lock_timeout: float = 0.0

@@ -1,7 +1,8 @@
 """The operations on stacks, independent of the engine that runs them.
 
-`engine.Engine` runs them in this process. The Automation API adapter runs them with Pulumi's CLI. Both use
-the same states, so either can continue a stack of the other. One contract suite (tests/contract) tests both.
+`engine.Engine` runs them in this process. The Automation API adapter runs them with the Pulumi CLI. Both use
+the same state format, so either can update a stack that the other deployed. One contract suite
+(tests/contract) tests both.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -121,10 +122,11 @@ class StackEngine(Protocol):
     def import_deployment(
         self, stack: StackRef, deployment: dict[str, Any], *, force: bool = False
     ) -> tuple[str, ...]:
-        """Replace the stack's state by an exported one and return warnings for the user.
+        """Replace the stack's state with an exported one, and return warnings for the user.
 
-        Pending operations are dropped. Raises ConcurrentUpdateError, and CheckpointRefused if the deployment
-        cannot be read or, without `force`, breaks an invariant or has resources of another stack.
+        Pending operations are dropped. Raises ConcurrentUpdateError. Raises CheckpointRefused if the
+        deployment cannot be read or, without `force`, violates an invariant or has resources of another
+        stack.
         """
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:

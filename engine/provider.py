@@ -5,7 +5,7 @@ Diff, Create, Update, Delete, Read, Invoke) as plain Python methods. Property va
 with two extra kinds of leaves: `engine.values.model.Secret` around a secret value, and
 `engine.values.model.UNKNOWN` for a value that is not known in a preview. Integral numbers are `int`.
 
-Worker threads call providers concurrently, so that providers must be thread-safe.
+Worker threads call providers concurrently, so providers must be thread-safe.
 """
 
 import enum
@@ -46,7 +46,7 @@ class DiffKind(enum.StrEnum):
 
     @property
     def inverse(self) -> "DiffKind":
-        """The kind with old and new exchanged: an added property becomes a deleted one."""
+        """The kind with old and new swapped: an added property becomes a deleted one."""
         return _INVERSE.get(self, self)
 
 
@@ -131,7 +131,7 @@ class InvokeRefused(ProviderError):
 
 
 class ResourceGone(ProviderError):
-    """The resource to update does not exist any more. A refresh removes it from the state."""
+    """The resource to update no longer exists. A refresh removes it from the state."""
 
 
 class OutcomeUnknown(Exception):
@@ -139,7 +139,7 @@ class OutcomeUnknown(Exception):
 
 
 class OwnerUnknown(ProviderError):
-    """A resource has the name from an interrupted create, but nothing proves that this create made it."""
+    """A resource has the name that an interrupted create used, but its origin cannot be proven."""
 
     def __init__(self, id: str) -> None:
         super().__init__(f"{id} exists, but there is no evidence that this stack created it")
@@ -236,13 +236,14 @@ class Provider(Protocol):
 
 @runtime_checkable
 class FindsCreated(Provider, Protocol):
-    """A provider that can find a created resource after a create without a response."""
+    """A provider that can find the resource of a create call that returned no response."""
 
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
-        """Return the resource that the create with these inputs made; None if it made none.
+        """Return the resource that was created from these inputs, or None if there is none.
 
-        The stack adopts the result, so an equal name or equal properties are not enough. Raises OwnerUnknown
-        if a resource exists whose origin cannot be proven, and ProviderError if the lookup fails.
+        The stack adopts the result, so a matching name or matching properties are not enough. Raises
+        OwnerUnknown if a resource exists whose origin cannot be proven, and ProviderError if the lookup
+        fails.
         """
 
 
@@ -275,9 +276,9 @@ class Cancelable(Provider, Protocol):
     """A provider that can abort its calls."""
 
     def cancel(self) -> None:
-        """Abort the calls in progress. They end soon, with an error or a partial result.
+        """Abort the calls in progress. They return soon, with an error or a partial result.
 
-        Called once, from any thread. Must not wait for the calls.
+        This is called once, from any thread. It must not wait for the calls.
         """
 
 

@@ -38,9 +38,9 @@ class StackSummary:
 
 @dataclass(frozen=True, kw_only=True)
 class StepRecord:
-    """A step that was done, or that a preview plans. Secrets in the inputs stay wrapped.
+    """A step that ran, or that a preview plans. Secrets in the inputs stay wrapped.
 
-    `op` is Pulumi's name of the step (`create`, `same`, `delete-replaced`, ...).
+    `op` is Pulumi's name for the step (`create`, `same`, `delete-replaced`, ...).
     """
 
     op: str
@@ -61,10 +61,10 @@ class StepRecord:
 
 @dataclass(frozen=True, kw_only=True)
 class UpdateResult:
-    """Result of an update, refresh or destroy: the stack's outputs, with secrets unwrapped, and the steps.
+    """Result of an update, refresh or destroy: the stack's unwrapped outputs, and the steps.
 
     `changes` counts steps by kind (`create`, `same`, ...). `version` is the state's new version token.
-    `steps` has all steps in the order in which they ended, without those on default providers.
+    `steps` lists the steps in order of completion, except those on default providers.
     """
 
     outputs: dict[str, Any]

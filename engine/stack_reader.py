@@ -16,7 +16,7 @@ from kn_common.state_storage.stack_names import StackRef
 class StackReader:
     """Reads the stored stacks of one backend, without a lock. Thread-safe.
 
-    `secrets` returns the decryption for a state's salt record.
+    `secrets` returns the Secrets object that decrypts a state with the given salt record.
     """
 
     def __init__(self, storage: Storage, secrets: Callable[[str | None], Secrets]) -> None:
@@ -25,11 +25,11 @@ class StackReader:
 
     def outputs(self, stack: StackRef) -> Properties:
         """Return a stack's outputs, with secrets wrapped. Raises StackNotFound."""
-        return self.decoded_outputs(self._document(stack))
+        return self.decoded_outputs(self._load_document(stack))
 
     def snapshot(self, stack: StackRef) -> Snapshot:
         """Return a stack's snapshot. Raises StackNotFound."""
-        document = self._document(stack)
+        document = self._load_document(stack)
         return Codec(self._secrets(document.salt)).decode(document)
 
     def decoded_outputs(self, document: Document) -> Properties:
@@ -38,7 +38,7 @@ class StackReader:
         raw: Properties = next(stack_resources, {}).get("outputs") or {}
         return Codec(self._secrets(document.salt)).value(raw) if document.special else raw
 
-    def _document(self, stack: StackRef) -> Document:
+    def _load_document(self, stack: StackRef) -> Document:
         data = self._storage.load(stack)
         if data is None:
             raise StackNotFound(f"no stack named {stack.name!r} found in project {stack.project!r}")

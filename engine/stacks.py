@@ -59,7 +59,7 @@ class Stacks:
         self._reader = StackReader(self._storage, self._secrets)
         self._passphrase = passphrase
         self._mutexes = StackMutexes()
-        self._fresh_salt = salt
+        self._default_salt = salt
         self._salt_lock = threading.Lock()
 
     def init(self, stack: StackRef) -> None:
@@ -67,7 +67,7 @@ class Stacks:
         with self._locked(stack):
             if self._storage.load(stack) is not None:
                 raise _already_exists(stack)
-            codec = Codec(self._secrets(self._fresh_salt))
+            codec = Codec(self._secrets(self._default_salt))
             self._storage.save(stack, codec.encode(stack.full_name, Snapshot()))
 
     def rename(self, stack: StackRef, new: StackRef) -> None:
@@ -79,13 +79,13 @@ class Stacks:
         if stack == new:
             raise _already_exists(new)
         with self._locked(stack), self._locked(new):
-            document = checkpoint.loads(self._existing(stack))
+            document = checkpoint.loads(self._load_existing(stack))
             checkpoint.parse_document(document)
             renamed = renaming.rename(document, stack, new)
             existing = self._storage.load(new)
             if existing is not None and not _is_interrupted_rename(checkpoint.loads(existing), renamed):
                 raise _already_exists(new)
-            self._move_files(stack, new, _compact(renamed))
+            self._move_files(stack, new, _compact_json(renamed))
 
     def _move_files(self, old: StackRef, new: StackRef, data: bytes) -> None:
         """Write `data` as the checkpoint of `new`, and move history and tags there. Both must be locked.
@@ -111,7 +111,7 @@ class Stacks:
         Requires `force` if the stack has resources. The real resources are not changed.
         """
         with self._locked(stack):
-            resources = checkpoint.parse(self._existing(stack)).resources
+            resources = checkpoint.parse(self._load_existing(stack)).resources
             remaining_urns = [raw["urn"] for raw in resources]
             if remaining_urns and not force and [raw.get("type") for raw in resources] != [urns.STACK_TYPE]:
                 raise EngineError(
@@ -170,7 +170,7 @@ class Stacks:
     def resources(self, stack: StackRef) -> list[ResourceRecord]:
         """Return the recorded resources, in dependency order."""
         with self._storage.annotate_errors(stack):
-            states = self._decoded(checkpoint.parse(self._existing(stack))).resources
+            states = self._decode_snapshot(checkpoint.parse(self._load_existing(stack))).resources
         return [
             ResourceRecord(
                 urn=state.urn,
@@ -190,24 +190,22 @@ class Stacks:
         Secrets stay encrypted without `show_secrets`.
         """
         with self._storage.annotate_errors(stack):
-            document = checkpoint.loads(self._existing(stack))
+            document = checkpoint.loads(self._load_existing(stack))
             parsed = checkpoint.parse_document(document)
         features = {"features": document["features"]} if document.get("features") else {}
         deployment = (document.get("checkpoint") or {}).get("latest") or {}
         if show_secrets:
             secrets = self._secrets(parsed.salt)
-            deployment = encryption.change_secrets(
-                deployment, lambda secret: _decrypt_secret(secret, secrets)
-            )
+            deployment = encryption.map_secrets(deployment, lambda secret: _decrypt_secret(secret, secrets))
         return {"version": document["version"], **features, "deployment": deployment}
 
     def import_deployment(
         self, stack: StackRef, deployment: dict[str, Any], *, force: bool = False
     ) -> tuple[str, ...]:
-        """Replace the stack's state by an exported one, and return warnings for the user.
+        """Replace the stack's state with an exported one, and return warnings for the user.
 
         Pending operations are dropped. Raises CheckpointRefused if the deployment cannot be read or, without
-        `force`, breaks an invariant or has resources of another stack.
+        `force`, violates an invariant or has resources of another stack.
         """
         document = checkpoint.parse_document(deployment)
         if document.latest is None:
@@ -235,7 +233,7 @@ class Stacks:
         invariant.
         """
         with self._locked(stack):
-            document = checkpoint.loads(self._existing(stack))
+            document = checkpoint.loads(self._load_existing(stack))
             codec = Codec(self._secrets(None))
             # Invariants do not depend on values, so secrets can stay encrypted.
             parsed = checkpoint.parse_document(document, special=False)
@@ -246,7 +244,7 @@ class Stacks:
                 latest = {**document["checkpoint"]["latest"], "resources": changed}
                 document["checkpoint"] = {**document["checkpoint"], "latest": latest}
                 codec.decode(checkpoint.parse_document(document, special=False))
-                self._storage.save(stack, _compact(document))
+                self._storage.save(stack, _compact_json(document))
         return sum(raw not in changed for raw in resources)
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
@@ -261,18 +259,19 @@ class Stacks:
         return self._storage.cancel(stack)
 
     def cancel_abandoned(self, stack: StackRef, *, older_than_seconds: float) -> int:
-        """Delete the locks of operations that no longer run, and return their number.
+        """Delete the locks of operations that are no longer running, and return their number.
 
-        These are locks of ended processes of this host, locks of this engine that were not renewed for 60
-        seconds, and locks older than `older_than_seconds`, which must exceed the longest update.
+        A lock is abandoned if its process on this host has exited, if this engine created it and it was not
+        renewed for 60 seconds, or if it is older than `older_than_seconds`. That limit must exceed the
+        longest update.
         """
         return self._storage.cancel_abandoned(stack, older_than_seconds)
 
     def secrets(self, stack: StackRef) -> Secrets:
-        """Return the encryption with the key of the stack's state.
+        """Return the Secrets object that uses the key of the stack's state.
 
-        Pulumi protects the stack's configuration with the same salt record (`.state`). A stack without one
-        gets a record with the first encrypted text; this does not store it.
+        Pulumi protects the stack's configuration with the same salt record (`.state`). A stack without a
+        record gets one when the first string is encrypted. This method does not store it.
         """
         data = self._storage.load(stack)
         return self._secrets(None if data is None else checkpoint.parse(data).salt)
@@ -285,7 +284,7 @@ class Stacks:
         IncorrectPassphrase if the current passphrase is wrong.
         """
         with self._locked(stack):
-            document = checkpoint.loads(self._existing(stack))
+            document = checkpoint.loads(self._load_existing(stack))
             parsed = checkpoint.parse_document(document)
             old = self._secrets(parsed.salt)
             if parsed.salt is not None:
@@ -294,12 +293,12 @@ class Stacks:
             record = encryption.new_state(new)
             new_secrets = Secrets(new, record)
             latest = dict((document.get("checkpoint") or {}).get("latest") or {})
-            latest = encryption.change_secrets(
+            latest = encryption.map_secrets(
                 latest, lambda secret: _encrypt_secret(_decrypt_secret(secret, old), new_secrets)
             )
             latest["secrets_providers"] = {"type": "passphrase", "state": {"salt": record}}
             document["checkpoint"] = {**document["checkpoint"], "latest": latest}
-            self._storage.save(stack, _compact(document))
+            self._storage.save(stack, _compact_json(document))
             return record
 
     @contextlib.contextmanager
@@ -319,7 +318,7 @@ class Stacks:
         except WaitCanceled as error:
             raise UpdateCanceled(str(error)) from error
 
-    def _existing(self, stack: StackRef) -> bytes:
+    def _load_existing(self, stack: StackRef) -> bytes:
         data = self._storage.load(stack)
         if data is None:
             raise StackNotFound(f"no stack named {stack.name!r} found in project {stack.project!r}")
@@ -334,7 +333,7 @@ class Stacks:
             version=checkpoint_version(data) if document.deployed else ABSENT,
         )
 
-    def _decoded(self, document: Document) -> Snapshot:
+    def _decode_snapshot(self, document: Document) -> Snapshot:
         return Codec(self._secrets(document.salt)).decode(document)
 
     def _secrets(self, salt: str | None) -> Secrets:
@@ -344,15 +343,15 @@ class Stacks:
         # All new stacks of this engine share one salt, because key derivation takes longer than the rest of
         # an update.
         with self._salt_lock:
-            if self._fresh_salt is None:
-                self._fresh_salt = encryption.new_state(self._passphrase)
-            return self._fresh_salt
+            if self._default_salt is None:
+                self._default_salt = encryption.new_state(self._passphrase)
+            return self._default_salt
 
 
 def plain(outputs: Properties) -> dict[str, Any]:
-    """Return outputs without Secret wrappers. Unknown values become Pulumi's text for them.
+    """Return outputs without Secret wrappers. Unknown values become Pulumi's sentinel string.
 
-    Outputs are unknown after an operation that left out the resources that they depend on.
+    Outputs are unknown after an operation that skipped the resources that they depend on.
     """
     values = unwrap(outputs)
     return {key: UNKNOWN_TEXT if contains_unknown(value) else value for key, value in values.items()}
@@ -367,7 +366,7 @@ def _already_exists(stack: StackRef) -> StackAlreadyExists:
     return StackAlreadyExists(f"stack '{stack.full_name}' already exists")
 
 
-def _compact(document: dict[str, Any]) -> bytes:
+def _compact_json(document: dict[str, Any]) -> bytes:
     return json.dumps(document, separators=(",", ":"), ensure_ascii=False).encode()
 
 

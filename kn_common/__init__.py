@@ -1,1 +1,4 @@
-"""Libraries that the engine, the control plane and the CLI share. They import nothing else of ours."""
+"""Libraries shared by the engine, the control plane and the CLI.
+
+They do not import any other package of this project.
+"""

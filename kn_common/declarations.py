@@ -1,4 +1,4 @@
-"""Resources and components as plain data, which is known before a program runs."""
+"""Plain-data declarations of resources and components, available before a program runs."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -7,7 +7,7 @@ from typing import Any
 
 @dataclass(frozen=True, kw_only=True)
 class Resource:
-    """A resource of a component, with plain inputs. The options are those of `pulumi.ResourceOptions`."""
+    """A component's resource with plain inputs. The options match `pulumi.ResourceOptions`."""
 
     type: str
     name: str
@@ -22,10 +22,10 @@ class Resource:
 
 @dataclass(frozen=True, kw_only=True)
 class Component:
-    """A component with its resources, in the order of their creation."""
+    """A component and its resources, in creation order."""
 
     type: str
     name: str
     resources: tuple[Resource, ...]
     outputs: Mapping[str, str] = field(default_factory=dict)
-    """Known once the resources exist."""
+    """Outputs that are available once the resources exist."""

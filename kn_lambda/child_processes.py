@@ -61,7 +61,7 @@ def start(
     All its output goes to `stdout`. Raises CommandError if the program is not installed.
     """
     if not shutil.which(command[0]):
-        raise CommandError(f"{command[0]} is not installed or not on the PATH", Exit.MISUSED)
+        raise CommandError(f"{command[0]} is not installed or not on the PATH", Exit.USAGE_ERROR)
     process = subprocess.Popen(
         with_parent_death_signal(command, signal.SIGKILL),
         env=env,
@@ -95,7 +95,9 @@ def _terminate(process: "subprocess.Popen[bytes]") -> None:
             process.wait(_TERMINATE_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             pass
-        finally:  # Also after a second Ctrl-C. macOS raises PermissionError for a group that has ended.
+        # This also runs after a second Ctrl-C. macOS raises PermissionError if the process group has already
+        # exited.
+        finally:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()

@@ -59,7 +59,7 @@ class Service:
         if not (settings.server or settings.kube):
             raise CommandError(
                 "no control plane is configured",
-                Exit.MISUSED,
+                Exit.USAGE_ERROR,
                 "start the local platform with `kn-lambda run`, or add a context with `context set`",
             )
         if not settings.server:
@@ -90,7 +90,10 @@ class Service:
         return self.request("GET", path, query=query).json()
 
     def find(self, path: str, *absent: int) -> dict[str, Any]:
-        """Return the object at a path; empty for 404 and the statuses `absent`. Raises CommandError."""
+        """Return the object at a path, or an empty dict for a 404 or a status in `absent`.
+
+        Raises CommandError.
+        """
         response = self.request("GET", path, accept=(404, *absent))
         return response.json() if response.status == 200 else {}
 
@@ -105,7 +108,7 @@ class Service:
             query["continue"] = page["continue"]
 
     def latest_runs(self, name: str = "") -> list[dict[str, Any]]:
-        """Return the latest runs of one or all functions; empty if runs are not recorded."""
+        """Return the latest runs of one or all functions. The list is empty if runs are not recorded."""
         try:
             return list(self.get("/runs", **(ids_of(name) if name else {"limit": _PAGE_SIZE}))["runs"])
         except CommandError:
@@ -188,11 +191,11 @@ class Service:
         """
         last_id, backoff = "", None
         while True:
-            began, reason, seconds = time.monotonic(), f"{self._endpoint} is not responding", None
+            started_at, reason, seconds = time.monotonic(), f"{self._endpoint} is not responding", None
             try:
                 for name, data, id_ in self._stream(path, query, last_id):
                     if name == "error":
-                        raise CommandError(json.loads(data)["error"], Exit.UNREACHED)
+                        raise CommandError(json.loads(data)["error"], Exit.UNREACHABLE)
                     if name:
                         last_id, backoff = id_ or last_id, None
                     yield name, data, last_id
@@ -209,13 +212,13 @@ class Service:
                 failure = self._unreachable_error(error)
                 if not self._is_retryable(error):
                     raise failure from error
-            if backoff is None or time.monotonic() - began > HEALTHY_STREAM_SECONDS:
+            if backoff is None or time.monotonic() - started_at > HEALTHY_STREAM_SECONDS:
                 backoff = Backoff(self._notify)
             if not backoff.pause(reason, seconds):
                 raise failure
 
     def version(self) -> str:
-        """Return the control plane's version; empty if it does not respond promptly."""
+        """Return the control plane's version, or an empty string if it does not respond quickly."""
         try:
             response = self._request_once(
                 "GET", self._target("/health", {}), None, {}, _VERSION_TIMEOUT_SECONDS
@@ -285,7 +288,7 @@ class Service:
         return CommandError(f"{error.message}\n  {note}", error.status, error.hint) if note else error
 
     def _suggest_name(self, name: str) -> str:
-        """Return a "did you mean" hint for an unknown function name; empty if none is similar."""
+        """Return a "did you mean" hint for an unknown function, or "" if no name is similar."""
         target = self._target("/functions", {"third_party_id": name.partition("/")[0], "limit": 100})
         try:
             page = self._request_once("GET", target, None, {}).json()
@@ -359,12 +362,12 @@ def build_event(
 
 
 def build_path(*parts: object) -> str:
-    """Return a path of quoted parts."""
+    """Join URL-encoded segments into a path."""
     return "".join(f"/{quote(str(part), safe='')}" for part in parts)
 
 
 def function_path(name: str, *parts: object) -> str:
-    """Return the path of a function, or of a part of it."""
+    """Return the API path of a function or one of its subresources."""
     return build_path("functions", *name.split("/"), *parts)
 
 

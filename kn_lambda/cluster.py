@@ -39,9 +39,10 @@ class Cluster:
     def request(
         self, verb: Verb, path: str, document: Mapping[str, Any] | None = None, *, timeout: int | None = None
     ) -> Any:
-        """Return the object at a path; None if there is none. Raises Conflict and CommandError.
+        """Send a request and return the object, or None if it does not exist.
 
-        Without a `timeout` in seconds, kubectl may wait for the user to sign in.
+        Without a `timeout` in seconds, kubectl may wait for the user to sign in. Raises Conflict or
+        CommandError.
         """
         body = b"" if document is None else json.dumps(document).encode()
         reason, text = (self._request_directly if "api" in self._location else self._request_with_kubectl)(
@@ -52,7 +53,7 @@ class Cluster:
         if reason in ("Conflict", "AlreadyExists"):
             raise Conflict
         if reason:
-            raise CommandError(f"the cluster rejected the request: {text}", Exit.UNREACHED)
+            raise CommandError(f"the cluster rejected the request: {text}", Exit.UNREACHABLE)
         return json.loads(text)
 
     def _request_with_kubectl(
@@ -60,14 +61,14 @@ class Cluster:
     ) -> tuple[str, str]:
         """Return the failure reason, which is empty on success, and the output."""
         if not shutil.which("kubectl"):
-            raise CommandError("kubectl is not installed; it is required to manage Secrets", Exit.UNREACHED)
+            raise CommandError("kubectl is not installed; it is required to manage Secrets", Exit.UNREACHABLE)
         context_flags = [f"--context={self._location['context']}"] if self._location.get("context") else []
         # Pass the body on standard input, because other users can read process arguments.
         command = ["kubectl", *context_flags, verb, "--raw", path, *(["-f", "-"] if body else [])]
         try:
             result = subprocess.run(command, input=body, capture_output=True, check=False, timeout=timeout)
         except subprocess.TimeoutExpired as error:
-            raise CommandError(f"the cluster did not respond within {timeout} s", Exit.UNREACHED) from error
+            raise CommandError(f"the cluster did not respond within {timeout} s", Exit.UNREACHABLE) from error
         if not result.returncode:
             return "", result.stdout.decode()
         stderr = result.stderr.decode(errors="replace").strip()
@@ -84,7 +85,7 @@ class Cluster:
             text = response.read().decode()
             connection.close()
         except (OSError, ValueError, http.client.HTTPException) as error:
-            raise CommandError(f"the cluster is not responding: {error}", Exit.UNREACHED) from error
+            raise CommandError(f"the cluster is not responding: {error}", Exit.UNREACHABLE) from error
         if response.status < 400:
             return "", text
         status = json.loads(text)

@@ -67,9 +67,9 @@ COMMANDS = {
         "env_restore:restore",
     ),
 }
-"""Commands by name: the help, and `module:function` of `kn_lambda.commands`.
+"""Maps each command name to its help text and its `module:function` in `kn_lambda.commands`.
 
-A group of commands has no function.
+A command group has no function.
 """
 
 ALIASES = {
@@ -86,11 +86,11 @@ ALIASES = {
     "secret list": "secret ls",
 }
 FORMER_COMMANDS = ("get", "dead", "dead ls", "dead show", "dead replay", "dead purge")
-"""Former command names. They are not advertised, but an older control plane uses them in its advice."""
+"""Former command names. They are hidden from the help, but older control planes mention them in hints."""
 
 
 def overview(group: str = "") -> str:
-    """Return the help of all commands, or of a group."""
+    """Return the help text for all commands, or for a command group."""
     prefix = f"{group} " if group else ""
     names = [name for name in COMMANDS if name.startswith(prefix) and " " not in name[len(prefix) :]]
     listing = "\n".join(f"  {name[len(prefix) :]:<12}{COMMANDS[name][0]}" for name in names)

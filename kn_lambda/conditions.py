@@ -41,7 +41,7 @@ def remedy_commands(conditions: Iterable[Json]) -> list[str]:
 
 
 def use_documented_name(command: str | None) -> str:
-    """Return a command from the control plane's advice with a former command name replaced."""
+    """Replace a former command name in a command that the control plane suggests."""
     name, space, arguments = (command or "").partition(" ")
     return (ALIASES[name] if name in FORMER_COMMANDS else name) + space + arguments
 

@@ -10,7 +10,7 @@ from kn_lambda.client import Service, function_path
 
 
 def download_archive(service: Service, name: str, revision: int) -> tarfile.TarFile | None:
-    """Return a revision's code; None if it is no longer stored. Raises CommandError."""
+    """Download a revision's code, or return None if it is no longer stored. Raises CommandError."""
     response = service.request("GET", function_path(name, "revisions", revision, "code"), accept=(404,))
     try:
         return None if response.status == 404 else tarfile.open(fileobj=io.BytesIO(response.body))

@@ -27,7 +27,7 @@ _VENV_FOLDERS: Final = (".venv", "venv")
 _CACHE_RETENTION_SECONDS: Final = 30 * 24 * 3600
 _INSTALL_STEP: Final = re.compile(r"(?m)^RUN (?!python -m compileall )")
 _END_OF_INSTALL_STEPS: Final = "ENV HANDLER="
-"""The Dockerfile's first instruction that is not about packages."""
+"""The first Dockerfile instruction after the package installation steps."""
 _DEPENDENCY_FILES: Final = re.compile(
     r"^[^/]+\.txt$|requirements|constraints|\.(?:toml|lock)$|(?:^|/)(?:setup\.(?:py|cfg)|Pipfile|\.npmrc"
     r"|\.yarnrc.*|package(?:-lock)?\.json|npm-shrinkwrap\.json|pnpm-[^/]*\.yaml)$"
@@ -42,11 +42,15 @@ def find_venv_python(folders: Iterable[Path]) -> Path | None:
 
 
 def reject_uninstalled_workspace(folder: Path, dependencies: MonorepoDependencies, install_hint: str) -> None:
-    """Raise CommandError if the function needs workspace packages, which only their tool installs."""
+    """Raise CommandError if the function needs workspace packages.
+
+    Only the workspace's package manager can install them.
+    """
     if dependencies.installed:
         names = summarize_names([os.path.relpath(path, folder) for path in dependencies.installed])
         raise CommandError(
-            f"{folder.name} depends on {names}; first install its packages with {install_hint}", Exit.MISUSED
+            f"{folder.name} depends on {names}; first install its packages with {install_hint}",
+            Exit.USAGE_ERROR,
         )
 
 
@@ -58,10 +62,10 @@ def install_packages(
     interpreter: str,
     report: Callable[[str], None],
 ) -> Path | None:
-    """Install the project's packages and return the stand-in for `/app`; None if it has none.
+    """Install the project's packages and return the local equivalent of `/app`.
 
-    `build` contains the generated files of the image build. Raises CommandError with the output of the tool
-    that failed.
+    Returns None if the project has no packages. `build` contains the generated files of the image build.
+    Raises CommandError with the output of the tool that failed.
     """
     steps = build["Dockerfile"].decode().partition(_END_OF_INSTALL_STEPS)[0]
     if not _INSTALL_STEP.search(steps):
@@ -117,21 +121,21 @@ def _run_dockerfile_steps(steps: str, context: Path, app: Path, interpreter: str
     # pnpm's default layout needs symlinks to be resolved, but node runs with --preserve-symlinks.
     environment = {**os.environ, "npm_config_node_linker": "hoisted", "pnpm_config_node_linker": "hoisted"}
     for line in steps.splitlines():
-        instruction, _, rest = line.partition(" ")
+        instruction, _, arguments = line.partition(" ")
         if instruction == "WORKDIR":
-            workdir = app / Path(rest).relative_to("/app")
+            workdir = app / Path(arguments).relative_to("/app")
             workdir.mkdir(parents=True, exist_ok=True)
         elif instruction == "ENV":
-            environment |= dict(assignment.split("=", 1) for assignment in shlex.split(rest))
+            environment |= dict(assignment.split("=", 1) for assignment in shlex.split(arguments))
         elif instruction == "COPY":
-            *names, target = rest.split()
+            *names, target = arguments.split()
             for name in names:
                 if (context / name).is_dir():
                     shutil.copytree(context / name, workdir / target, dirs_exist_ok=True)
                 else:
                     shutil.copy(context / name, workdir / target)
         elif instruction == "RUN":
-            script = f'python() {{ "$0" "$@"; }}; {rest}'
+            script = f'python() {{ "$0" "$@"; }}; {arguments}'
             child_processes.run(["sh", "-c", script, interpreter], workdir, environment)
 
 

@@ -49,11 +49,11 @@ _MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN (
 _COMPILER: Final = "compiler"
 
 Installer = Callable[[str], Path | None]
-"""Runs a stage's install steps. Returns the stand-in for `/app`, or None if there are none."""
+"""Runs a stage's install steps. Returns the local equivalent of `/app`, or None if there are no steps."""
 
 
 class RunningFunction(NamedTuple):
-    """A function that was started."""
+    """A running function process."""
 
     process: "subprocess.Popen[bytes]"
     handler: str
@@ -86,7 +86,7 @@ def serve(
         "TIMEOUT_SECONDS": str(spec.get("timeoutSeconds") or ""),
         "FUNCTION_NAME": folder.name,
         "FUNCTION_NAMESPACE": "dev",
-        "FUNCTION_EXTRA_HOSTS": "*",  # tunnels and local proxies send hosts of their own
+        "FUNCTION_EXTRA_HOSTS": "*",  # Tunnels and local proxies send their own Host header.
         "HANDLER": handler,
         "HOST": LOCALHOST,
         "PORT": str(port),
@@ -109,7 +109,7 @@ def _is_http_function(spec: Mapping[str, Any]) -> bool:
     fields = Fields(spec, [], "spec")
     enabled = http_settings(fields)
     if fields.problems:
-        raise CommandError("\n".join(map(str, fields.problems)), Exit.MISUSED)
+        raise CommandError("\n".join(map(str, fields.problems)), Exit.USAGE_ERROR)
     return bool(enabled)
 
 
@@ -129,12 +129,12 @@ def read_spec(folder: Path) -> dict[str, Any]:
 
 
 def resolve_handler(spec: Mapping[str, Any], explicit_handler: str) -> str:
-    """Return the handler from the command line or the spec; empty if neither has one."""
+    """Return the handler from the command line or the spec, or "" if neither specifies one."""
     return explicit_handler or (spec.get("runtime") or {}).get("handler") or ""
 
 
 def wait_until_ready(function: RunningFunction, port: int) -> bool:
-    """Wait until the function listens. Return False if it ended before."""
+    """Wait until the function is listening. Return False if it exits first or the wait times out."""
     deadline = time.monotonic() + _STARTUP_TIMEOUT_SECONDS
     while function.process.poll() is None and time.monotonic() < deadline:
         try:
@@ -190,11 +190,11 @@ def _prepare_command(
             raise CommandError(
                 f"{folder.name} has its own Dockerfile, which this command cannot build; use a container "
                 f"engine: docker build {shlex.quote(str(folder))}",
-                Exit.MISUSED,
+                Exit.USAGE_ERROR,
             )
         generators: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
         generators = {languages.GO.name: go.generate_files, languages.NODEJS.name: nodejs.generate_files}
-        # Unlike a slim image, this machine may have the tools that packages from repositories need.
+        # Unlike a slim image, this machine may have the tools needed to install packages from repositories.
         image = language_versions.IMAGES[language].removesuffix("-slim")
         if detected.language is languages.NODEJS:
             image = f"node:{child_processes.run(['node', '--version'], folder).removeprefix('v')}"
@@ -206,12 +206,13 @@ def _prepare_command(
             ).files
             code = in_memory({name: path.read_bytes() for name, path in files.items()})
             entry = f"{monorepos.function_folder(code)}/{entry}"
-        elif detected.language is languages.GO and languages.GO.manifest not in code:  # as builds do
+        # Add a default go.mod, as image builds do.
+        elif detected.language is languages.GO and languages.GO.manifest not in code:
             (work_dir / "go.mod").write_bytes(go.GO_MOD)
             files, code = {**files, "go.mod": work_dir / "go.mod"}, code.with_file("go.mod", go.GO_MOD)
         handler, build = generators.get(language, python.generate_files)(code, tools, entry, handler_name)
     except (languages.UnknownLanguage, InvalidManifest) as error:
-        raise CommandError(str(error), Exit.MISUSED) from error
+        raise CommandError(str(error), Exit.USAGE_ERROR) from error
     handler = detected.with_web_prefix(handler)
     defaults = (
         MIXED_EVENT_CONFIGURATION
@@ -229,7 +230,7 @@ def _prepare_command(
     if not (work_dir / "wrapper").exists():  # The wrapper loads the code from its own folder.
         shutil.copytree(wrapper, work_dir / "wrapper")
         (work_dir / "code").symlink_to(folder)
-    # A monorepo's own tool installs its packages, possibly in a parent folder.
+    # A monorepo's package manager installs the packages, possibly in a parent folder.
     search_folders = folders_up_to_root(folder) if dependencies.installed else [folder]
     if language == languages.NODEJS.name:
         package_root = next(
@@ -249,7 +250,7 @@ def _prepare_command(
     return [interpreter, str(work_dir / "wrapper")], handler, defaults
 
 
-def _copy(files: Mapping[str, Path], target: Path) -> None:
+def _copy_files(files: Mapping[str, Path], target: Path) -> None:
     for name, path in files.items():
         (target / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(path, target / name)
@@ -262,10 +263,10 @@ def _compile_go(
     layout: HandlerLocation,
     generated: Mapping[str, bytes],
 ) -> str:
-    """Compile a Go function as its image's build does, and return the program."""
+    """Compile a Go function the same way as its image build, and return the executable's path."""
     build = work_dir / "build"
     shutil.rmtree(build, ignore_errors=True)
-    _copy(files, build)
+    _copy_files(files, build)
     module = build / layout.module
     shutil.copytree(wrapper, module / GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
     main = generated[f"generated/{GO_MAIN}"]
@@ -293,7 +294,7 @@ def _spec_variables(spec: Mapping[str, Any], defaults: Configuration) -> dict[st
 
 
 def _forward_output(process: "subprocess.Popen[bytes]", output: Output, link: str, folder: str) -> None:
-    """Print the function's output and the wrapper's log, with the user's own paths."""
+    """Print the function's output and the wrapper's log, rewriting paths to the user's folder."""
     assert process.stdout is not None
     with process.stdout as stdout:
         for raw in stdout:
@@ -333,7 +334,7 @@ def _nodejs_command(
     app = None if (package_root / MODULES).exists() else install(text)
     if app is None:
         return ["node", main]
-    # Node.js searches the parent folders of the code for packages; here, those of the symlink.
+    # Node.js looks for packages in the code's parent folders. Here, those are the symlink's parents.
     modules.symlink_to(app / "code" / MODULES)
     return ["node", "--preserve-symlinks", main]
 
@@ -350,7 +351,7 @@ def _build_nodejs(
     """Build the code in a copy of the project, using its installed packages if it has any."""
     preparation, build_command, final_stage = stages.groups()
     code, compiler = work_dir / "code", work_dir / _COMPILER
-    _copy(files, code)
+    _copy_files(files, code)
     modules = package_root / MODULES
     compiles = f"/{_COMPILER}\n" in preparation
     tools = install(preparation) if compiles or not modules.exists() else None

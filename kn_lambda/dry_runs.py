@@ -20,7 +20,7 @@ UNCHANGED_NOTE: Final = "  dry run: nothing was changed"
 
 _FINISHED_BUILDS: Final = ("succeeded", "failed")
 _MIN_PLAN_PREFIX: Final = 6
-"""Fewest hex digits of a plan ID that the control plane accepts."""
+"""Minimum number of hex digits in a plan ID prefix that the control plane accepts."""
 
 
 def print_dry_run(output: Output, message: str, name: str = "", **details: object) -> None:
@@ -37,7 +37,7 @@ def require_permission(service: Service, permission: str) -> str:
     if permission not in identity["rights"]:
         granted = ", ".join(identity["rights"])
         message = f"this token lacks the {permission} permission (granted: {granted})"
-        raise CommandError(message, Exit.UNREACHED, "doctor")
+        raise CommandError(message, Exit.UNREACHABLE, "doctor")
     return str(identity["name"] or "")
 
 
@@ -109,7 +109,7 @@ def check_run_retry(service: Service, run_id: str, step: str) -> Json:
 
 
 def preview_plan_decision(service: Service, plan_id: str, output: Output, *, approves: bool) -> None:
-    """Print the pending plan that `approve` or `reject` would decide."""
+    """Print the pending plan that `approve` or `reject` would act on."""
     user = require_permission(service, "approve")
     prefix = f"plan-{plan_id.removeprefix('plan-')}"
     matches = [plan for plan in service.paginate("plans") if plan["plan_id"].startswith(prefix)]
@@ -121,7 +121,7 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
     if approves and user and user.casefold() == (plan.get("parked_by") or "").casefold():
         raise CommandError(
             f"{user} requested this change and cannot also approve it",
-            Exit.UNREACHED,
+            Exit.UNREACHABLE,
             "ask another user whose token has the `approve` permission",
         )
     for line in plan.get("summary") or ():
@@ -134,7 +134,7 @@ def preview_plan_decision(service: Service, plan_id: str, output: Output, *, app
 
 
 def _read_run(service: Service, run_id: str) -> Json:
-    """Return a run that the user is allowed to change."""
+    """Check that the user may change runs, and fetch the run."""
     require_permission(service, "operate")
     return service.get(build_path("runs", run_id))
 

@@ -17,9 +17,10 @@ _IMPORTED: Final = re.compile(
 
 
 def file_with_sdk(code: Code, handler: str) -> str:
-    """Return the handler's file, or a file it imports, that uses the SDK; empty if none does.
+    """Return the file that uses the SDK: the handler's file or one that it imports.
 
-    The dependency list is not evidence, because several functions may share it.
+    Returns an empty string if none does. The dependency list is not checked, because several functions may
+    share it.
     """
 
     def read_source(path: str) -> str:
@@ -36,7 +37,7 @@ def file_with_sdk(code: Code, handler: str) -> str:
 
 
 def is_durable(spec: Mapping[str, Any], file: str) -> bool:
-    """Return whether a function is durable, by its spec or else by the result of `file_with_sdk`."""
+    """Return whether a function is durable. The spec overrides the result of `file_with_sdk`."""
     declared = spec.get("durable")
     return bool(file) if declared is None else declared is not False
 

@@ -12,9 +12,9 @@ class Exit(IntEnum):
     """Success, or nothing to do."""
     FAILED = 1
     """The build, the rollout or the invocation failed."""
-    MISUSED = 2
-    """Invalid arguments, file or configuration; or a confirmation without a terminal."""
-    UNREACHED = 3
+    USAGE_ERROR = 2
+    """An invalid argument, file or configuration, or a confirmation prompt without a terminal."""
+    UNREACHABLE = 3
     """The control plane is unreachable, or denies access."""
     WAITS = 4
     """The change is pending approval or blocked by its replay test, or the plan is outdated."""
@@ -30,7 +30,7 @@ class Exit(IntEnum):
 
 
 class CommandError(Exception):
-    """Ends a command with a message. `hint` is a command or another remedy."""
+    """Stops a command with an error message. `hint` is a command or another remedy."""
 
     def __init__(self, message: str, status: Exit = Exit.FAILED, hint: str = "") -> None:
         super().__init__(message)
@@ -50,4 +50,4 @@ class UnreachableError(CommandError):
     """The control plane does not respond."""
 
     def __init__(self, message: str) -> None:
-        super().__init__(message, Exit.UNREACHED, "doctor")
+        super().__init__(message, Exit.UNREACHABLE, "doctor")

@@ -28,7 +28,7 @@ def read_data(text: str, *, is_text: bool = False, is_bytes: bool = False) -> An
     if not text:
         return None
     if is_text and is_bytes:
-        raise CommandError("specify either --text or --bytes, not both", Exit.MISUSED)
+        raise CommandError("specify either --text or --bytes, not both", Exit.USAGE_ERROR)
     source, content = _read_source(text)
     if is_bytes:
         return content
@@ -38,7 +38,7 @@ def read_data(text: str, *, is_text: bool = False, is_bytes: bool = False) -> An
         text = textfiles.decode(content, source)
     except ValueError as error:
         if is_text or is_argument or content.lstrip().startswith(tuple(map(str.encode, _JSON_PREFIXES))):
-            raise CommandError(str(error), Exit.MISUSED) from error
+            raise CommandError(str(error), Exit.USAGE_ERROR) from error
         return content
     if is_text:
         return text if is_argument else text.removesuffix("\n")
@@ -54,7 +54,7 @@ def read_data(text: str, *, is_text: bool = False, is_bytes: bool = False) -> An
             return text.removesuffix("\n")
         raise CommandError(
             f"{source} is not valid JSON: {error}",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "a JSON string needs double quotes, as in '\"Ada\"'; use `invoke --text` to send plain text",
         ) from error
 
@@ -71,7 +71,7 @@ def _read_source(text: str) -> tuple[str, bytes]:
     try:
         return text[1:], Path(text[1:]).read_bytes()
     except OSError as error:
-        raise CommandError(f"cannot read {text[1:]}: {error.strerror}", Exit.MISUSED) from error
+        raise CommandError(f"cannot read {text[1:]}: {error.strerror}", Exit.USAGE_ERROR) from error
 
 
 def build_payload(data: Any) -> dict[str, Any]:

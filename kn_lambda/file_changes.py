@@ -1,7 +1,7 @@
 """Detects changes to a function's files by polling.
 
-Many editors save by writing a new file and renaming it, and leave swap files and backups. Each poll therefore
-scans all files, and relevance is decided only when something differs.
+Many editors save by writing a new file and renaming it, and they leave swap files and backups. Each poll
+therefore scans all files. Irrelevant files are filtered out only after a change is found.
 """
 
 import functools
@@ -41,7 +41,7 @@ class FolderWatcher:
             time.sleep(_POLL_SECONDS)
 
     def has_changed(self) -> bool:
-        """Return whether a file was changed, added or deleted since the last time."""
+        """Return whether a file was changed, added or deleted since the previous call."""
         before, current = self._snapshot, _take_snapshot(self._folder)
         if current == before:
             return False
@@ -88,12 +88,12 @@ def _take_snapshot(folder: Path) -> Snapshot:
 def _version(path: str | Path) -> tuple[int, ...]:
     try:
         info = os.stat(path)
-    except OSError:  # It was deleted since it was listed, or is a broken link.
+    except OSError:  # The file was deleted after it was listed, or is a broken symlink.
         return ()
     return info.st_ino, info.st_size, info.st_mtime_ns
 
 
 @functools.cache
 def _is_temporary_file(name: str) -> bool:
-    """Return whether a name is that of a swap file, a backup, a cache or similar."""
+    """Return whether a file name belongs to a swap file, a backup, a cache or similar."""
     return not without_ignored(in_memory({name: b""}))

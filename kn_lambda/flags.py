@@ -30,7 +30,7 @@ def _switch(names: str, help_text: str, **settings: Any) -> Flag:
 
 
 def _positional(name: str, help_text: str, metavar: str = "", **settings: Any) -> Flag:
-    """Return a positional argument. One with a default may be left out."""
+    """Define a positional argument. It is optional if it has a default."""
     optional = {"nargs": "?"} if "default" in settings else {}
     return (name,), {"help": help_text, "metavar": metavar or name.upper(), **optional, **settings}
 
@@ -48,7 +48,7 @@ def _tenant(text: str) -> Flag:
     return _flag("--tenant --third-party", text, "TENANT", dest="third_party")
 
 
-def _template(name: str) -> str:
+def _parse_template(name: str) -> str:
     """Return the documented name of a template, so that argparse also accepts its former name."""
     from service.console.starter_code import resolve_template_name
 
@@ -151,7 +151,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             "the kind of function: call (direct invocation, the default), event (event subscriber), "
             "http (HTTP endpoint), cron (scheduled) or workflow (durable)",
             "TEMPLATE",
-            type=_template,
+            type=_parse_template,
             choices=("call", "event", "http", "cron", "workflow"),
             default="call",
         ),
@@ -437,19 +437,21 @@ class Parser(argparse.ArgumentParser):
         )
         matches = mistyped and get_close_matches(mistyped[0], self._option_string_actions, 1)
         suggestion = f"; did you mean {matches[0]}?" if matches else ""
-        raise CommandError(f"{message}{suggestion}", Exit.MISUSED, f"{self.prog.partition(' ')[2]} --help")
+        raise CommandError(
+            f"{message}{suggestion}", Exit.USAGE_ERROR, f"{self.prog.partition(' ')[2]} --help"
+        )
 
 
 def parse_duration(text: str) -> float:
     """Parse a duration such as 90s, 5m or 2h to seconds. Raises CommandError."""
     number, unit = (text[:-1], text[-1]) if text[-1:] in _UNITS else (text, "s")
     if not number.isdecimal():
-        raise CommandError(f"invalid duration {text!r}: use a value such as 90s, 5m or 2h", Exit.MISUSED)
+        raise CommandError(f"invalid duration {text!r}: use a value such as 90s, 5m or 2h", Exit.USAGE_ERROR)
     return float(number) * _UNITS[unit]
 
 
 def build_parser(command: str) -> Parser:
-    """Return the parser of one command. Building all of them takes longer than most commands."""
+    """Build the parser for one command. Building all parsers would take longer than most commands."""
     text = COMMANDS[command][0]
     examples = make_copyable("".join(f"\n  kn-lambda {example}" for example in EXAMPLES.get(command, ())))
     positionals = [

@@ -32,10 +32,10 @@ PROJECT_FILES: Final = {
 
 
 def reject_parent_folder(folder: Path, code: Code, handler: str) -> None:
-    """Raise CommandError if a folder contains functions but is not one itself.
+    """Raise CommandError if a folder contains functions but is not a function itself.
 
-    An explicit handler or a function.yaml marks the folder as one function. So does a dependency manifest of
-    its language, unless no handler belongs to it, because functions may share dependencies.
+    An explicit handler or a function.yaml marks the folder as a single function. A dependency manifest also
+    does, but only if the folder has a handler in the same language, because functions may share dependencies.
     """
     detection = try_detect(code)
     projects = PROJECT_FILES[detection.language.name] if detection else ()
@@ -51,7 +51,7 @@ def reject_parent_folder(folder: Path, code: Code, handler: str) -> None:
         raise CommandError(
             f"{folder} contains function folders: {', '.join(functions)}; specify one of them, use "
             "--changed to deploy all that have changed, or use --handler if they form a single function",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             f"deploy {shlex.quote(str(folder / next(iter(functions))))}",
         )
 
@@ -68,7 +68,7 @@ def _find_functions(code: Code, depth: int) -> dict[str, str]:
 
 
 def try_detect(code: Code, handler: str = "") -> DetectedHandler | None:
-    """Return the language and the handler's file; None if they cannot be detected."""
+    """Return the language and the handler's file, or None if they cannot be detected."""
     try:
         return detect(code, None, handler)
     except UnknownLanguage:

@@ -22,7 +22,7 @@ _NUMERIC_ARGUMENTS: Final = ("data", "revision", "percent", "revisions")
 
 
 def name_error(name: str) -> str:
-    """Return why a string is not a valid function or tenant name; empty if it is valid."""
+    """Return why a string is not a valid function or tenant name, or "" if it is valid."""
     from automation.events.field_readers import NAME
 
     return "" if NAME.accepts(name) else f"invalid name {name!r}; allowed: {NAME.allowed}"
@@ -33,14 +33,14 @@ def qualify_name(name: str, settings: "Settings") -> str:
     tenant, _, function = name.rpartition("/")
     tenant = tenant or settings.third_party
     if not function or "/" in tenant:
-        raise CommandError(f"invalid function name {name!r}: use NAME or TENANT/NAME", Exit.MISUSED)
+        raise CommandError(f"invalid function name {name!r}: use NAME or TENANT/NAME", Exit.USAGE_ERROR)
     if not tenant:
         raise CommandError(
             f"no tenant specified for {name!r}: use TENANT/NAME, or set KN_LAMBDA_THIRD_PARTY",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
         )
     if problem := name_error(tenant) or name_error(function):
-        raise CommandError(problem, Exit.MISUSED)
+        raise CommandError(problem, Exit.USAGE_ERROR)
     return f"{tenant}/{function}"
 
 
@@ -69,18 +69,23 @@ def name_from_folder(folder: Path) -> str:
     letters = "".join(character for character in normalized if not unicodedata.combining(character))
     slug = re.sub(r"[\W_]+", "-", letters).strip("-")
     if name_error(slug):
-        raise CommandError(name_error(name), Exit.MISUSED, "rename the folder, or deploy it with --name NAME")
+        raise CommandError(
+            name_error(name), Exit.USAGE_ERROR, "rename the folder, or deploy it with --name NAME"
+        )
     return slug
 
 
 def name_from_metadata(metadata: Mapping[str, Any]) -> str:
-    """Return the name in function.yaml, with its tenant if it has one; empty if there is none."""
+    """Return the name from function.yaml, with its tenant if set, or "" if there is no name."""
     name, tenant = str(metadata.get("name") or ""), str(metadata.get("namespace") or "")
     return f"{tenant}/{name}" if tenant and name else name
 
 
 def fill_default_name(args: Namespace) -> None:
-    """Default an omitted name to the current folder's function. Raises CommandError if none."""
+    """Default an omitted name to the function in the current folder.
+
+    Raises CommandError if the current folder is not a function.
+    """
     values = vars(args)
     for name in ("name", "build", "all"):
         if values.get(name, "") is None:
@@ -99,7 +104,7 @@ def fill_default_name(args: Namespace) -> None:
 
 
 def current_function_name() -> str:
-    """Return the name of the function in the current folder; empty if there is none."""
+    """Return the name of the function in the current folder, or "" if there is none."""
     return _require_function_name(Path.cwd()) if is_function(Path.cwd()) else ""
 
 
@@ -114,12 +119,14 @@ def folder_of(name: str) -> str:
 
 def _shift_numeric_argument(args: Namespace, number: str, next_argument: str) -> None:
     """In a function's folder, treat a number in the name's position as the next argument."""
-    rest = vars(args)[next_argument]
-    if (len(rest) > 1 if isinstance(rest, list) else rest) or not is_function(Path.cwd()):
+    current_value = vars(args)[next_argument]
+    if (len(current_value) > 1 if isinstance(current_value, list) else current_value) or not is_function(
+        Path.cwd()
+    ):
         return
     args.name = _require_function_name(Path.cwd())
     value = number if next_argument == "data" else int(number)
-    vars(args)[next_argument] = [value, *rest] if isinstance(rest, list) else value
+    vars(args)[next_argument] = [value, *current_value] if isinstance(current_value, list) else value
 
 
 def _require_function_name(folder: Path) -> str:
@@ -127,7 +134,7 @@ def _require_function_name(folder: Path) -> str:
     if not is_function(folder):
         raise CommandError(
             f"the following arguments are required: NAME ({folder} is not a function folder)",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "ls",
         )
     metadata = read_manifest(folder).get("metadata") or {}

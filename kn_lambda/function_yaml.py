@@ -14,7 +14,7 @@ from kn_lambda.errors import CommandError, Exit
 MANIFESTS: Final = ("function.yaml", "function.yml")
 """Accepted file names, in order of precedence."""
 _MERGED_SECTIONS: Final = ("scaling", "rollout", "runtime")
-"""Sections of `spec` in which flags override single values."""
+"""Sections of `spec` in which flags override individual values."""
 _NUMERIC_SECTIONS: Final = (
     "scaling",
     "timeoutSeconds",
@@ -43,9 +43,10 @@ _TRUE: Final = ("true", "yes", "on")
 
 
 def read_manifest(folder: Path) -> dict[str, Any]:
-    """Return the content of a folder's function.yaml; empty if none. Raises CommandError.
+    """Parse a folder's function.yaml. Return an empty dict if the file does not exist.
 
-    The control plane validates the values. Only those that flags are merged into are checked here.
+    The control plane validates the values. This function checks only the sections that flags are merged into.
+    Raises CommandError.
     """
     path = next((folder / name for name in MANIFESTS if (folder / name).exists()), None)
     if path is None:
@@ -56,26 +57,28 @@ def read_manifest(folder: Path) -> dict[str, Any]:
     try:
         document = reader.read(text := textfiles.read(path)) or {}
     except (OSError, textfiles.UnreadableText) as error:
-        raise CommandError(str(error), Exit.MISUSED) from error
+        raise CommandError(str(error), Exit.USAGE_ERROR) from error
     except yaml.YAMLError as error:
         raise CommandError(
-            f"{path} is not valid YAML: {_describe_yaml_error(text, error)}", Exit.MISUSED
+            f"{path} is not valid YAML: {_describe_yaml_error(text, error)}", Exit.USAGE_ERROR
         ) from error
     except RecursionError as error:
-        raise CommandError(f"{path} is nested too deeply or refers to itself", Exit.MISUSED) from error
+        raise CommandError(f"{path} is nested too deeply or refers to itself", Exit.USAGE_ERROR) from error
     if not isinstance(document, dict):
-        raise CommandError(f"{path} must contain metadata and spec", Exit.MISUSED)
+        raise CommandError(f"{path} must contain metadata and spec", Exit.USAGE_ERROR)
     if problems := [*reader.problems, *_misplaced_keys(document)]:
-        raise CommandError("\n".join(f"{path}: {problem}" for problem in problems), Exit.MISUSED)
+        raise CommandError("\n".join(f"{path}: {problem}" for problem in problems), Exit.USAGE_ERROR)
     sections = {name: document.get(name) or {} for name in _TOP_LEVEL_KEYS}
     if isinstance(sections["spec"], dict):
         sections |= {f"spec.{name}": sections["spec"].get(name) or {} for name in _MERGED_SECTIONS}
         if not _is_valid_env(sections["spec"].get("env") or {}):
-            raise CommandError(f"{path}: spec.env must map names to values", Exit.MISUSED)
+            raise CommandError(f"{path}: spec.env must map names to values", Exit.USAGE_ERROR)
         if duplicate := _first_duplicate(sections["spec"].get("env")):
-            raise CommandError(f"{path}: spec.env: {duplicate} is defined twice; remove one", Exit.MISUSED)
+            raise CommandError(
+                f"{path}: spec.env: {duplicate} is defined twice; remove one", Exit.USAGE_ERROR
+            )
     if invalid := [name for name, section in sections.items() if not isinstance(section, dict)]:
-        raise CommandError(f"{path}: {invalid[0]} must be a mapping", Exit.MISUSED)
+        raise CommandError(f"{path}: {invalid[0]} must be a mapping", Exit.USAGE_ERROR)
     if sections["spec"].get("http", False) is None:  # A bare `http:` enables it.
         sections["spec"]["http"] = {}
     return document
@@ -141,7 +144,7 @@ def _describe_yaml_error(text: str, error: Any) -> str:
 
 
 def _first_duplicate(env: Any) -> str:
-    """Return the first duplicate name in a list of variables; empty if there is none."""
+    """Return the first duplicate name in a list of variables, or "" if there is none."""
     names = [str(variable["name"]) for variable in env] if isinstance(env, list) else []
     return next((name for index, name in enumerate(names) if name in names[:index]), "")
 
@@ -176,42 +179,42 @@ class _LiteralYamlReader:
         """The errors, each with its key path and a remedy."""
 
     def read(self, text: str) -> Any:
-        """Return the document, None if it is empty. Raises yaml.YAMLError and RecursionError."""
+        """Return the document, or None if it is empty. Raises yaml.YAMLError or RecursionError."""
         import yaml
 
         from kn_common.textfiles.yaml import loader
 
         node = yaml.compose(text, Loader=loader())
-        return None if node is None else self._value(node, ())
+        return None if node is None else self._read_value(node, ())
 
-    def _value(self, node: Any, key_path: _KeyPath) -> Any:
+    def _read_value(self, node: Any, key_path: _KeyPath) -> Any:
         tag = node.tag.removeprefix(_TAG)
         if tag == "map":
-            return self._object(node, key_path)
+            return self._read_mapping(node, key_path)
         if tag == "seq":
-            return [self._value(item, (*key_path, index)) for index, item in enumerate(node.value)]
+            return [self._read_value(item, (*key_path, index)) for index, item in enumerate(node.value)]
         if isinstance(node.value, str) and tag in ("null", "str", "bool", "int", "float"):
-            return self._scalar(tag, node.value, key_path, is_plain=not node.style)
+            return self._read_scalar(tag, node.value, key_path, is_plain=not node.style)
         self._report(key_path, f"unsupported tag {tag}; remove the tag")
         return None
 
-    def _object(self, node: Any, key_path: _KeyPath) -> dict[str, Any]:
+    def _read_mapping(self, node: Any, key_path: _KeyPath) -> dict[str, Any]:
         mapping: dict[str, Any] = {}
         merged: dict[str, Any] = {}
         for key, value in node.value:
             if key.tag == f"{_TAG}merge":
                 for part in value.value if value.tag == f"{_TAG}seq" else [value]:
-                    inner = self._value(part, key_path)
+                    inner = self._read_value(part, key_path)
                     merged = {**inner, **merged} if isinstance(inner, dict) else merged
             elif isinstance(key.value, str):
                 if key.value in mapping:
                     self._report((*key_path, key.value), "duplicate key; remove one")
-                mapping[key.value] = self._value(value, (*key_path, key.value))
+                mapping[key.value] = self._read_value(value, (*key_path, key.value))
             else:
                 self._report(key_path, "a key is a list or a mapping; keys must be strings")
         return {**merged, **mapping}
 
-    def _scalar(self, tag: str, text: str, key_path: _KeyPath, *, is_plain: bool) -> Any:
+    def _read_scalar(self, tag: str, text: str, key_path: _KeyPath, *, is_plain: bool) -> Any:
         if tag == "null":
             return None
         kind = _kind_of(key_path)
@@ -220,13 +223,13 @@ class _LiteralYamlReader:
         if tag == "str" or kind is _Kind.TEXT:
             return text
         if tag != "bool":
-            return self._number(text, key_path)
+            return self._read_number(text, key_path)
         value = text.lower() in _TRUE
         if text.lower() not in ("true", "false"):
             self._report_conversion(text, value, key_path)
         return value
 
-    def _number(self, text: str, key_path: _KeyPath) -> Any:
+    def _read_number(self, text: str, key_path: _KeyPath) -> Any:
         if not _DECIMAL.fullmatch(text):
             return text
         number = float(text) if "." in text else int(text)

@@ -11,7 +11,10 @@ _TIMEOUT_SECONDS: Final = 5
 """Commit details are optional, so they must not delay a deployment for long."""
 _MAX_FIELD_LENGTH: Final = 200
 _GIT: Final = ("git", "-c", "safe.bareRepository=explicit")
-"""A clone can contain a bare repository whose configuration makes Git run arbitrary programs."""
+"""Ignores implicit bare repositories.
+
+A clone can contain one whose configuration makes Git run arbitrary programs.
+"""
 _HOOK_VARIABLES: Final = {"GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_PREFIX", "GIT_COMMON_DIR"}
 """Variables that Git sets for hooks. They would override the repository of the requested folder."""
 _FORMAT: Final = "--format=%H%n%an%n%s"
@@ -55,7 +58,7 @@ def is_commit_missing(args: Namespace, commit: Mapping[str, Any]) -> bool:
 
 
 def _git_for_path(target: Path, command: str, *options: str) -> str:
-    """Return Git's output for a folder or file; empty on failure."""
+    """Run Git for a folder or file and return its output, or "" on failure."""
     folder, path = (target, ".") if target.is_dir() else (target.parent, target.name)
     return _git_output(folder, command, *options, "--", path)
 
@@ -70,7 +73,7 @@ def run(
 ) -> bytes | None:
     """Run Git with `text` as input, and return its output.
 
-    Returns None on a timeout, or if the exit status is neither 0 nor `accepted_status`.
+    Returns None on a timeout or a failure. `also` is an additional exit status that counts as success.
     """
     env = {name: value for name, value in os.environ.items() if name not in _HOOK_VARIABLES}
     env["GIT_OPTIONAL_LOCKS"] = "0"

@@ -57,7 +57,7 @@ _MISSING: Final = re.compile(
     r"|no required module provides",
     re.IGNORECASE,
 )
-"""Error messages of languages and their tools for a missing file or module."""
+"""Matches the errors that languages and build tools print for a missing file or module."""
 _MISSING_NAME: Final = re.compile(r"['\"`]([^'\"`\n]+)['\"`]|\b(?:open|pattern|package) ([^\s:;'\"`]+)")
 
 
@@ -144,7 +144,7 @@ def ignored_by_name(folder: Path, paths: Iterable[str], exempt_name: str = _WILD
 
 
 def _list_ignored(folder: Path) -> list[str] | None:
-    """Return the files that Git ignores in a folder; None if Git fails."""
+    """Return the files that Git ignores in a folder, or None if Git fails."""
     return _split_names(git.run(folder, "ls-files", "-z", "--others", "--ignored", "--exclude-standard"))
 
 
@@ -169,14 +169,17 @@ def _ignored_by_patterns(folder: Path, paths: Collection[str], parents: Iterable
 
 
 def repository_of(folder: Path) -> Path | None:
-    """Return the top folder of the Git repository that a folder is in."""
+    """Return the root of the Git repository that contains a folder, or None."""
     return next(
         (candidate for candidate in (folder, *folder.parents) if (candidate / _GIT_DIR).exists()), None
     )
 
 
 def folders_up_to_root(folder: Path) -> list[Path]:
-    """Return a folder and its parents up to the repository root; only the folder if there is none."""
+    """Return a folder and its parents up to the repository root.
+
+    Outside a repository, return only the folder.
+    """
     ancestors = [folder, *folder.parents]
     return ancestors[: ancestors.index(repository_of(folder) or folder) + 1]
 
@@ -191,11 +194,11 @@ def _patterns_for(folder: Path) -> Iterator[str]:
 
 
 def _read_ignore_file(path: Path) -> list[str]:
-    """Return the lines of an ignore file; none if it is not there. Raises CommandError."""
+    """Return the lines of an ignore file, or an empty list if it is missing. Raises CommandError."""
     try:
         return normalize_nfc(textfiles.read(path)).split("\n") if path.is_file() else []
     except (OSError, textfiles.UnreadableText) as error:
-        raise CommandError(str(error), Exit.MISUSED) from error
+        raise CommandError(str(error), Exit.USAGE_ERROR) from error
 
 
 def normalize_nfc(text: str) -> str:
@@ -204,7 +207,7 @@ def normalize_nfc(text: str) -> str:
 
 
 def _compile_patterns(lines: Iterable[str]) -> "GitIgnoreSpec":
-    """Return the patterns of these lines without invalid ones, which Git skips too."""
+    """Compile ignore patterns, skipping invalid ones as Git does."""
     from pathspec import GitIgnoreSpec
     from pathspec.patterns.gitignore.spec import GitIgnoreSpecPattern
 
@@ -264,10 +267,11 @@ def references_in(path: str, file: Path) -> Iterator[str]:
 
 
 def _related_files(folder: Path, name: str, file: str, ignored: Set[str], hidden: Set[str]) -> set[str]:
-    """Return the ignored files that belong with a referenced file, or folder if `file` is empty.
+    """Return the ignored files that belong with a referenced file or folder.
 
-    An ignored folder is included entirely. So is the folder of a referenced source file, because a module
-    needs its siblings. Files that are ignored by name, such as `*.pem`, stay excluded.
+    `file` is empty for a folder. An ignored folder is included entirely. So is the folder of a referenced
+    source file, because a module needs its siblings. Files that are ignored by name, such as `*.pem`, stay
+    excluded.
     """
     if file and not file.endswith(_SOURCE_SUFFIXES):
         return {file}
@@ -275,7 +279,7 @@ def _related_files(folder: Path, name: str, file: str, ignored: Set[str], hidden
     ignored_folder = next((ancestor for ancestor in ancestors if ancestor in hidden), "")
     if ignored_folder:
         related = {path for path in ignored if path.startswith(f"{ignored_folder}/")}
-    elif file:  # such as index.js, where *.js is ignored
+    elif file:  # For example, index.js when *.js is ignored.
         suffix = posixpath.splitext(file)[1]
         related = {
             path for path in ignored if path.endswith(suffix) and posixpath.dirname(path) not in hidden
@@ -286,7 +290,7 @@ def _related_files(folder: Path, name: str, file: str, ignored: Set[str], hidden
 
 
 def remedy_for_missing(reason: str, excluded: Iterable[str]) -> str:
-    """Return a remedy if a failure was caused by an excluded file; otherwise an empty string."""
+    """Return a remedy if an excluded file caused the failure, or an empty string otherwise."""
     if not _MISSING.search(reason):
         return ""
     missing_names = [match[1] or match[2] for match in _MISSING_NAME.finditer(reason)]

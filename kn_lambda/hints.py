@@ -28,9 +28,9 @@ def make_copyable(text: str) -> str:
     """Rewrite the commands in a string to use this run's program path and platform flags."""
 
     def rewrite(hint: re.Match[str]) -> str:
-        command, rest = hint.groups()
+        command, arguments = hint.groups()
         is_remote = command == "env restore" or command.split()[0] not in _OFFLINE_COMMANDS
-        needs_flags = is_remote and not any(flag in rest for flag in _PLATFORM_FLAGS)
+        needs_flags = is_remote and not any(flag in arguments for flag in _PLATFORM_FLAGS)
         return " ".join(
             [program_name(sys.argv[0]), command, *(_platform_flags(sys.argv[1:]) if needs_flags else ())]
         )

@@ -24,7 +24,7 @@ TOKEN: Final = "api-token"  # noqa: S105 - a file's name
 REVIEWER: Final = "reviewer"
 """Built-in context for a second user of the local platform, who can approve the first user's plans."""
 TOKENS: Final = {LOCAL: TOKEN, REVIEWER: "reviewer-token"}
-"""Files with the tokens of both, in the platform's data folder."""
+"""Token file names for both contexts, in the platform's data folder."""
 _DATA: Final = Path(".local", "run")
 """Data folder of a platform, in a checkout."""
 _ADDRESSES: Final = "addresses.json"
@@ -41,7 +41,7 @@ class Addresses(NamedTuple):
 
     service: str
     api: str
-    """Kubernetes' API."""
+    """The URL of the Kubernetes API."""
 
 
 def find_nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
@@ -57,7 +57,7 @@ def find_nearest(folder: Path, state: Path) -> tuple[Path, Addresses] | None:
             f"{addresses.service}{addresses.api and f', with the Kubernetes API {addresses.api}'}\n  no "
             f"request was "
             "sent; delete the file, or select another platform with --server or --context",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             f"if you trust it: kn-lambda context set {LOCAL} --server "
             f"{sanitize(shlex.quote(addresses.service))}",
         )
@@ -76,11 +76,11 @@ def trust(service: str, folder: Path, state: Path, *, dry_run: bool = False) -> 
             except OSError as error:
                 raise CommandError(
                     f"cannot write to {state}: {error.strerror}",
-                    Exit.MISUSED,
+                    Exit.USAGE_ERROR,
                     "set XDG_STATE_HOME to a writable folder",
                 ) from error
     raise CommandError(
-        f"no local platform in {folder} or its parents has the address {service!r}", Exit.MISUSED
+        f"no local platform in {folder} or its parents has the address {service!r}", Exit.USAGE_ERROR
     )
 
 
@@ -88,9 +88,9 @@ def register(data: Path, addresses: Addresses, state: Path) -> None:
     """Record a trusted platform's addresses, replacing its previous ones. Raises OSError."""
     file = _registry_file(data, state)
     file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    draft = file.with_suffix(f".{os.getpid()}")
-    draft.write_text(json.dumps(addresses._asdict()))
-    draft.replace(file)
+    temporary_file = file.with_suffix(f".{os.getpid()}")
+    temporary_file.write_text(json.dumps(addresses._asdict()))
+    temporary_file.replace(file)
 
 
 @contextlib.contextmanager
@@ -130,7 +130,7 @@ def _trusted_addresses(state: Path) -> set[Addresses]:
 
 
 def _discover(folder: Path, state: Path) -> Iterator[tuple[Path, Addresses]]:
-    """Yield data folders and addresses of platforms whose token this user can read, the nearest first."""
+    """Yield the data folder and addresses of each platform whose token is readable, nearest first."""
     enclosing = (parent / _DATA for parent in (folder, *folder.parents, _CHECKOUT))
     for data in (*enclosing, state / _RUNNING / "run", state / "run"):
         if (addresses := _read(data / _ADDRESSES)) and os.access(data / TOKEN, os.R_OK):
@@ -138,7 +138,7 @@ def _discover(folder: Path, state: Path) -> Iterator[tuple[Path, Addresses]]:
 
 
 def _read(file: Path) -> Addresses | None:
-    """Return the addresses in a file; None if it has no service address yet, as during startup."""
+    """Return the addresses in a file, or None if it has no control plane address yet (at startup)."""
     with contextlib.suppress(OSError, ValueError, RecursionError):
         document = json.loads(file.read_text()) if file.is_file() else None
         if isinstance(document, dict) and document.get("service"):

@@ -26,7 +26,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         from kn_lambda.commands.version import overview as version
 
         return _print(version())
-    if argv[0] == "__complete":  # Asked by the scripts of `completion`.
+    if argv[0] == "__complete":  # Called by the shell completion scripts.
         from kn_lambda.commands.completion import print_suggestions
 
         return print_suggestions(argv[1:])
@@ -42,17 +42,17 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 
 def _dispatch(argv: list[str]) -> int:
-    command, rest = _resolve_command(argv)
+    command, arguments = _resolve_command(argv)
     _, target = COMMANDS[command]
     if not target:
         return _print(overview(command))
     if command == "env":  # The remaining arguments belong to another program.
         from kn_lambda.commands.env import env
 
-        return env(rest)
+        return env(arguments)
     from kn_lambda.flags import build_parser
 
-    args = build_parser(command).parse_intermixed_args(rest)
+    args = build_parser(command).parse_intermixed_args(arguments)
     if not {"name", "build", "all"}.isdisjoint(vars(args)):
         from kn_lambda.function_names import fill_default_name
 
@@ -79,7 +79,7 @@ def _resolve_command(argv: list[str]) -> tuple[str, list[str]]:
     from kn_lambda.errors import CommandError, Exit
 
     if word.startswith("-"):
-        raise CommandError(f"{word} must come after the command", Exit.MISUSED, f"{group_prefix}--help")
+        raise CommandError(f"{word} must come after the command", Exit.USAGE_ERROR, f"{group_prefix}--help")
     candidates = [
         candidate[len(group_prefix) :]
         for candidate in (*COMMANDS, *ALIASES)
@@ -88,7 +88,7 @@ def _resolve_command(argv: list[str]) -> tuple[str, list[str]]:
     matches = get_close_matches(word, candidates, 1)
     suggestion = f"; did you mean {matches[0]}?" if matches else ""
     raise CommandError(
-        f'unknown command "{group_prefix}{word}"{suggestion}', Exit.MISUSED, f"{group_prefix}--help"
+        f'unknown command "{group_prefix}{word}"{suggestion}', Exit.USAGE_ERROR, f"{group_prefix}--help"
     )
 
 
@@ -113,7 +113,7 @@ def _run(target: str, args: Namespace) -> int:
     except KeyboardInterrupt as interrupt:
         output.info("\n".join(["", *map(str, interrupt.args)]))
         return Exit.INTERRUPTED
-    except BrokenPipeError:  # The reader of the output has closed it.
+    except BrokenPipeError:  # The reading end of the pipe was closed.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return Exit.DONE
     except Exception as error:

@@ -46,7 +46,7 @@ class MonorepoDependencies:
     packages: list[Path] = field(default_factory=list)
     """Folders that are uploaded entirely."""
     files: list[Path] = field(default_factory=list)
-    """Single files."""
+    """Individual files."""
     installed: list[Path] = field(default_factory=list)
     """Folders in which tools install packages for the function."""
 
@@ -117,7 +117,7 @@ def find_dependencies(folder: Path, files: Iterable[Path] = ()) -> MonorepoDepen
 
 
 def _searchable_parents(folder: Path, repository: Path) -> list[Path]:
-    """Return the parent folders up to the repository root, and below the user's home."""
+    """Return the parent folders up to the repository root, stopping below the user's home folder."""
     home = Path.home().resolve()
     return [
         parent
@@ -182,7 +182,7 @@ class PackageNeeds:
     packages: Sequence[Path] = ()
     """Entire folders."""
     files: Sequence[Path] = ()
-    """Files of the workspace, which its tool reads."""
+    """Workspace files that the package manager reads."""
 
 
 def package_needs(package: Path, repository: Path, *, is_home: bool = False) -> Iterator[PackageNeeds]:
@@ -212,7 +212,7 @@ def _python_needs(package: Path, parents: Iterable[Path]) -> Iterator[PackageNee
             if package in (root, *members):
                 required = set(map(canonicalize_name, workspace_packages(manifests)))
                 names = {member: _table(_read_pyproject(member), "project").get("name") for member in members}
-                # uv reads the manifests of all members, and compares them with its lock.
+                # uv reads the manifests of all members, and compares them with its lock file.
                 files = [
                     *_existing_files(root, _UV_ROOT_FILES),
                     *(member / "pyproject.toml" for member in members),

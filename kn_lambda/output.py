@@ -32,9 +32,9 @@ _CONTROLS: Final = {"Cc", "Cs", "Zl", "Zp"}
 Other invisible characters are kept, because emoji and many scripts use them as joiners.
 """
 _BIDI_CONTROLS: Final = {"LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI"}
-"""Classes of characters that change the direction of the text after them."""
+"""Bidirectional classes of the characters that change the text direction."""
 _MIN_COLUMN_WIDTH: Final = 30
-"""A last column that would be narrower is printed below its row."""
+"""Minimum width of the last column. If there is less space, it is printed below its row."""
 _MAX_LISTED_NAMES: Final = 6
 
 
@@ -45,7 +45,7 @@ class Output:
     format: str = TABLE
     quiet: bool = False
     colour: str = "auto"
-    """Use of colours: always, never or auto."""
+    """When to use colours: always, never or auto."""
     out: TextIO = field(default_factory=lambda: sys.stdout)
     err: TextIO = field(default_factory=lambda: sys.stderr)
 
@@ -65,7 +65,7 @@ class Output:
         self.out.flush()
 
     def line(self, data: Any, text: str) -> None:
-        """Print an item of a continuous result: a line of text or JSON."""
+        """Print one item of a streamed result, as a line of text or JSON."""
         plain = self.format in (TABLE, NAME)
         self.out.write((text if plain else json.dumps(data, ensure_ascii=False)) + "\n")
         self.out.flush()
@@ -77,18 +77,18 @@ class Output:
             self.err.flush()
 
     def colorize(self, colour: str, text: str, stream: TextIO | None = None) -> str:
-        """Return the text in a colour if the stream shows colours."""
+        """Colour the text if the stream supports colours."""
         return f"\x1b[{_COLOURS[colour]}m{text}\x1b[0m" if text and self.supports_color(stream) else text
 
     def supports_color(self, stream: TextIO | None = None) -> bool:
-        """Return whether a stream shows colours."""
+        """Return whether a stream supports colours."""
         if self.colour != "auto":
             return self.colour == "always"
         plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb" or os.environ.get("CI")
         return (stream or self.err).isatty() and not plain
 
     def error(self, error: CommandError, about: str = "") -> None:
-        """Print an error and its remedy, also with --quiet."""
+        """Print an error and its remedy, even with --quiet."""
         stderr = Output(colour=self.colour)
         stderr.info(
             f"{stderr.colorize('red', 'error')}: {about and f'{about}: '}{sanitize_lines(error.message)}"
@@ -97,18 +97,18 @@ class Output:
             stderr.info(f"  {error.remedy}")
 
     def warn(self, text: str) -> None:
-        """Print a warning, also with --quiet. It does not change the exit status."""
+        """Print a warning, even with --quiet. It does not change the exit status."""
         stderr = Output(colour=self.colour, err=self.err)
         stderr.info(f"{stderr.colorize('yellow', 'warning')}: {sanitize_lines(text)}")
 
     def format_log_message(self, message: "Message") -> str:
-        """Return a function's log message, with further lines for an error's trace."""
+        """Format a function's log message, followed by its stack trace if it has one."""
         text = sanitize_lines("\n".join(filter(None, (message.text, message.stack))))
         level = self.colorize("red" if message.is_error else "dim", message.level)
         return f"{level}: {text}" if level else text
 
     def age(self, moment: str | None) -> str:
-        """Return the age of an RFC 3339 timestamp; without a terminal, the timestamp itself."""
+        """Format an RFC 3339 timestamp as an age. If output is not a terminal, return it unchanged."""
         if not moment or not self.out.isatty():
             return moment or ""
         from automation.functions import texts
@@ -116,7 +116,7 @@ class Output:
         return texts.format_age(moment, datetime.now(UTC))
 
     def format_time(self, moment: str | None) -> str:
-        """Return an RFC 3339 timestamp as a relative time; without a terminal, the timestamp itself."""
+        """Format an RFC 3339 timestamp as a relative time, or as an absolute time outside a terminal."""
         if not moment or not self.out.isatty():
             return truncate_to_seconds(moment)
         from automation.functions import texts
@@ -148,9 +148,10 @@ def _is_control(character: str) -> bool:
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[object]]) -> str:
-    """Format rows as a table; empty without rows. Empty cells and None become dashes.
+    """Format rows as a table, or return an empty string if there are no rows.
 
-    The last column wraps on a terminal. Lines in files and pipes are not wrapped.
+    Empty cells and None become dashes. The last column wraps on a terminal. Lines in files and pipes are not
+    wrapped.
     """
     lines = [list(header), *([sanitize("-" if cell in (None, "") else cell) for cell in row] for row in rows)]
     if not lines[1:]:
@@ -175,7 +176,7 @@ def _wrap_row(line: str, margin: int) -> str:
 
 
 def format_pairs(values: Mapping[str, object]) -> str:
-    """Format names and values in two columns, without empty values and None."""
+    """Format names and values in two columns, omitting empty values and None."""
     present = {name: value for name, value in values.items() if value not in (None, "")}
     width = max(map(len, present), default=0)
     indented = "\n" + " " * (width + 2)

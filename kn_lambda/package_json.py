@@ -10,12 +10,12 @@ PACKAGE_MANAGER_FILES: Final = (
     *(MANIFEST, "package-lock.json", "npm-shrinkwrap.json", ".npmrc", "yarn.lock", ".yarnrc.yml"),
     *("pnpm-lock.yaml", "pnpm-workspace.yaml", ".yarn/patches/*", ".yarn/plugins/**/*", ".yarn/releases/*"),
 )
-"""Patterns for the files that package managers read at the top of a project."""
+"""Patterns for the files that package managers read in a project's root folder."""
 _GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies")
 
 
 def read_package(folder: Path) -> dict[str, Any]:
-    """Return a folder's package.json; empty if it has none. Raises ValueError."""
+    """Parse a folder's package.json, or return an empty dict if it has none. Raises ValueError."""
     path = folder / MANIFEST
     document = json.loads(path.read_text("utf-8-sig")) if path.is_file() else {}
     return document if isinstance(document, dict) else {}
@@ -28,7 +28,7 @@ def dependencies_of(folder: Path) -> dict[str, Any]:
 
 
 def workspace_patterns(folder: Path) -> list[str]:
-    """Return a workspace's member patterns; empty if the folder is not a workspace root.
+    """Return a workspace's member patterns, or an empty list if the folder is not a workspace root.
 
     Raises ValueError.
     """

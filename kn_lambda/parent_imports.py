@@ -29,7 +29,7 @@ from kn_lambda.package_json import (
 )
 
 _MAX_SOURCE_BYTES: Final = 1024 * 1024
-"""Larger source files are generated."""
+"""Larger source files are assumed to be generated, and are not scanned."""
 _SCRIPTS: Final = (".ts", ".tsx", ".mts", ".cts", ".js", ".jsx", ".mjs", ".cjs")
 _IMPORT_SUFFIXES: Final = ("", *_SCRIPTS, ".json", *(f"/index{end}" for end in _SCRIPTS), f"/{MANIFEST}")
 _TSCONFIG: Final = "tsconfig.json"
@@ -48,7 +48,7 @@ class ParentImports:
     sources: dict[Path, None] = field(default_factory=dict)
     """Imported files, and folders that are Python packages."""
     settings: dict[Path, None] = field(default_factory=dict)
-    """Other files that tools read with them."""
+    """Configuration files that tools read together with the sources."""
     homes: dict[Path, Sequence[str]] = field(default_factory=dict)
     """Folders whose manifests declare the dependencies, with patterns for those manifests."""
 
@@ -230,7 +230,7 @@ def _catches_import_error(handler: ast.ExceptHandler) -> bool:
 
 
 def _read_source(path: Path) -> str:
-    """Return a source file's content; empty if it is missing or too large."""
+    """Return a source file's content, or an empty string if it is missing or too large."""
     is_short = path.is_file() and path.stat().st_size <= _MAX_SOURCE_BYTES
     return path.read_text("utf-8", "replace") if is_short else ""
 

@@ -13,7 +13,7 @@ from kn_lambda.output import Output, sanitize
 
 COMMAND_TYPE_PREFIX: Final = "io.knative.lambda.command."
 _LABELS: Final = {"rights": "permissions", "calls": "invocations", "back to": "rollback"}
-"""Labels of the plan lines whose `about` value in JSON output is different."""
+"""Display labels for plan lines, where they differ from the `about` value in JSON output."""
 _MIN_WIDTH: Final = 40
 """Minimum text width, even on a narrower terminal."""
 
@@ -51,13 +51,15 @@ def print_reply(
     if reply["status"] == "parked":
         show_plan(reply, output)
         output.info(f"pending approval ({', '.join(reply['gates'])})")
-        output.info(f"  next, as a different user: kn-lambda approve {reply['plan_id']}{as_another(service)}")
+        output.info(
+            f"  next, as a different user: kn-lambda approve {reply['plan_id']}{other_user_flag(service)}"
+        )
         return Exit.WAITS
     output.result(reply, sanitize(reply["message"]), names)
     return Exit.DONE
 
 
-def as_another(service: Service | None) -> str:
+def other_user_flag(service: Service | None) -> str:
     """Return the flag that switches to a second user. Only the local platform has one."""
     if service is None or "api" not in service.settings.cluster:
         return ""

@@ -17,6 +17,6 @@ IS_CHECKOUT: Final = ROOT != _BUNDLED
 
 
 def add_to_import_path() -> None:
-    """Put the platform's packages on the import path. `main` does that before it imports a command."""
+    """Add the platform's packages to the import path. `main` calls this before importing a command."""
     if sys.path[:1] != [str(ROOT)]:  # It must be first: the current folder may have its own `service.py`.
         sys.path.insert(0, str(ROOT))

@@ -26,13 +26,13 @@ _KLOG_PREFIX: Final = re.compile(r"[EIW]\d{4} ")
 
 
 class Tunnel:
-    """Runs `kubectl port-forward`, and restarts it when its pod goes away."""
+    """Runs `kubectl port-forward`, and restarts it when the target pod is terminated."""
 
     def __init__(self, kube: Mapping[str, str], notify: Callable[[str], None]) -> None:
         """Start the tunnel and wait until it accepts connections. Raises CommandError on failure."""
         if not shutil.which("kubectl"):
             raise CommandError(
-                "kubectl is not installed; it is required to connect to the cluster", Exit.UNREACHED
+                "kubectl is not installed; it is required to connect to the cluster", Exit.UNREACHABLE
             )
         flags = [f"--{name}={kube[name]}" for name in ("context", "namespace") if kube.get(name)]
         self._command = ["kubectl", *flags, "port-forward", _SERVICE]
@@ -66,17 +66,17 @@ class Tunnel:
 
     def _supervise(self) -> None:
         """Restart kubectl on the same port whenever it exits."""
-        address, last_message, pause = "", "", 0.0
+        address, last_message, delay = "", "", 0.0
         deadline = time.monotonic() + _STARTUP_TIMEOUT_SECONDS
-        while not self._closed.wait(pause):
-            began = time.monotonic()
+        while not self._closed.wait(delay):
+            started_at = time.monotonic()
             new_address, message = self._run(address.rpartition(":")[2])
             if self._closed.is_set():
                 return
             if not (address or new_address) and _STARTING in message and time.monotonic() < deadline:
                 if not last_message:
                     self._notify(f"the control plane is starting; retrying for {_STARTUP_TIMEOUT_SECONDS} s")
-                last_message, pause = message, 0.5
+                last_message, delay = message, 0.5
                 continue
             if not (address or new_address):
                 self._startup_result.put(
@@ -84,10 +84,10 @@ class Tunnel:
                 )
                 return
             address = address or new_address
-            if message != last_message or time.monotonic() - began > _BRIEF_SECONDS:
+            if message != last_message or time.monotonic() - started_at > _BRIEF_SECONDS:
                 self._notify(f"port forwarding to the cluster was interrupted and is restarting: {message}")
-            # Ctrl-C also stops kubectl. Without a pause, another one would start at once.
-            last_message, pause = message, 0.5 if new_address else min(_MAX_BACKOFF_SECONDS, 2 * pause)
+            # Ctrl-C also stops kubectl. Without a delay, it would be restarted immediately.
+            last_message, delay = message, 0.5 if new_address else min(_MAX_BACKOFF_SECONDS, 2 * delay)
 
     def _run(self, port: str) -> tuple[str, str]:
         """Run kubectl until it exits. Return its local address, if any, and its last output."""

@@ -58,7 +58,7 @@ class Contents:
 
     @property
     def notices(self) -> str:
-        """Messages about excluded and outdated files, one line per reason; empty if there are none."""
+        """Messages about excluded and outdated files, one line per reason. Empty if there are none."""
         reasons = {
             f"to include a file, add the line !NAME to {FUNCIGNORE}": self.left_out,
             "links are followed only within the same Git repository; copy the files instead": self.foreign,
@@ -118,7 +118,7 @@ def collect_contents(
         if is_function:
             function_folders.reject_parent_folder(folder, code, handler)
     except InvalidEvent as error:
-        raise CommandError("; ".join([error.message, *error.details]), Exit.MISUSED) from error
+        raise CommandError("; ".join([error.message, *error.details]), Exit.USAGE_ERROR) from error
     excluded_names = _summarize_paths(excluded, code)
     if not code.members:
         details = (
@@ -129,7 +129,7 @@ def collect_contents(
             if external
             else ""
         )
-        raise CommandError(f"{folder} contains no files to deploy{details}", Exit.MISUSED, "init hello")
+        raise CommandError(f"{folder} contains no files to deploy{details}", Exit.USAGE_ERROR, "init hello")
     files = {name: Path(member.place) for name, member in code.members.items()}
     for path in files.values():
         _reject_broken_link(path)
@@ -152,7 +152,7 @@ class _Listing:
 
 
 def _scan_folder(listing: _Listing, folder: Path, ancestors: set[Path]) -> None:
-    """Add a folder's files to the listing. `ancestors` has the resolved paths visited on the way."""
+    """Add a folder's files to the listing. `ancestors` contains the resolved paths of its parents."""
     resolved = folder.resolve()
     repository = gitignore.repository_of(resolved)
     for path, status in _stat_tree(folder):
@@ -194,7 +194,7 @@ def _read_file(path: Path) -> bytes:
 
 def _reject_broken_link(path: Path) -> None:
     if path.is_symlink() and not path.exists():
-        raise CommandError(f"{path} is a broken symbolic link; delete it", Exit.MISUSED)
+        raise CommandError(f"{path} is a broken symbolic link; delete it", Exit.USAGE_ERROR)
 
 
 def _excluded_files(

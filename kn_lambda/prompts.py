@@ -15,14 +15,14 @@ def read_secret(label: str, *, may_ask: bool = True) -> bytes:
     """
     if sys.stdin.isatty():
         if not may_ask:
-            raise CommandError(f"cannot prompt for the {label}; pass it on standard input", Exit.MISUSED)
+            raise CommandError(f"cannot prompt for the {label}; pass it on standard input", Exit.USAGE_ERROR)
         import getpass
 
         value = getpass.getpass(f"{label} (input is hidden): ", sys.stderr).encode()
     else:
         value = sys.stdin.buffer.read().removesuffix(b"\n").removesuffix(b"\r")
     if not value.strip():
-        raise CommandError(f"no {label} was provided", Exit.MISUSED)
+        raise CommandError(f"no {label} was provided", Exit.USAGE_ERROR)
     return value
 
 
@@ -33,14 +33,14 @@ def can_prompt(args: Namespace, output: Output) -> bool:
 
 
 def confirm(question: str, args: Namespace, output: Output) -> None:
-    """Return if the user confirms, or with `--yes`. Raises CommandError otherwise."""
+    """Ask for confirmation, unless `--yes` is set. Raises CommandError if it is not given."""
     if args.yes:
         return
     if not can_prompt(args, output):
         raise CommandError(
-            f"{question}: cannot ask for confirmation without a terminal; use --yes", Exit.MISUSED
+            f"{question}: cannot ask for confirmation without a terminal; use --yes", Exit.USAGE_ERROR
         )
     output.err.write(f"{question}? [y/N] ")
     output.err.flush()
     if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise CommandError("nothing was changed", Exit.MISUSED)
+        raise CommandError("nothing was changed", Exit.USAGE_ERROR)

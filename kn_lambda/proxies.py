@@ -34,7 +34,7 @@ class Endpoint:
             raise CommandError(
                 f"unsupported proxy {proxy.scheme}://{proxy.hostname} for {url}: only http://HOST:PORT is "
                 "supported",
-                Exit.MISUSED,
+                Exit.USAGE_ERROR,
                 f"set {server.scheme.upper()}_PROXY to an HTTP proxy, or add {server.hostname} to NO_PROXY",
             )
         credentials = f"{unquote(proxy.username or '')}:{unquote(proxy.password or '')}".encode()
@@ -47,7 +47,7 @@ class Endpoint:
 
     @property
     def first_hop(self) -> tuple[str, int]:
-        """Host and port that a connection is opened to."""
+        """The host and port to connect to: the proxy if there is one, otherwise the server."""
         url = self.proxy or self.server
         return url.hostname or "", url.port or _PORTS[url.scheme]
 
@@ -76,7 +76,7 @@ class Endpoint:
         return self.proxy is not None and self.server.scheme == "http"
 
     def __str__(self) -> str:
-        """The server's address, and that of the proxy without its password."""
+        """Format the server's address and the proxy's host, without the proxy password."""
         address = self.server.geturl()
         return f"{address} (through the proxy {self.proxy.hostname})" if self.proxy else address
 
@@ -87,7 +87,7 @@ def _is_loopback(host: str) -> bool:
 
 
 def _proxy_for(server: SplitResult) -> str:
-    """Return the proxy that the environment names for a server; empty if there is none, or it is exempt."""
+    """Return the environment's proxy for a server, or "" if none is set or NO_PROXY matches."""
     from urllib.request import getproxies_environment, proxy_bypass
 
     proxies, host = getproxies_environment(), server.hostname or ""

@@ -21,7 +21,7 @@ _LIST_COMMANDS: Final = {
     "runs": "runs ls",
     "api": "dlq ls",
 }
-"""Commands that list the objects of a path."""
+"""The list command for each top-level API path."""
 _REST_HINT: Final = re.compile(r"; GET /\S+ (?:lists|finds) [^;.]+")
 """Matches advice for REST API users, which is replaced with the equivalent commands."""
 _MAX_BODY_CHARACTERS: Final = 300
@@ -34,12 +34,12 @@ _DEFAULT_MESSAGES: Final = {
 }
 """Messages for responses that have no error text."""
 _EXIT_STATUSES: Final = {
-    400: Exit.MISUSED,
-    401: Exit.UNREACHED,
-    403: Exit.UNREACHED,
+    400: Exit.USAGE_ERROR,
+    401: Exit.UNREACHABLE,
+    403: Exit.UNREACHABLE,
     404: Exit.UNKNOWN,
     412: Exit.WAITS,
-    413: Exit.MISUSED,
+    413: Exit.USAGE_ERROR,
     422: Exit.UNKNOWN,
 }
 RETRY_TIMEOUT_SECONDS: Final = 60.0
@@ -69,7 +69,11 @@ class Response:
     """Method and URL."""
 
     def json(self) -> dict[str, Any]:
-        """Return the body's JSON object. Raises CommandError if it, or a field read later, is missing."""
+        """Parse the body as a JSON object.
+
+        Raises CommandError if the body is not an object. Reading a missing field later also raises
+        CommandError.
+        """
         with contextlib.suppress(ValueError):
             document = json.loads(self.body, object_hook=lambda fields: _Fields(fields, self))
             if isinstance(document, dict):
@@ -83,12 +87,12 @@ class Response:
         return _UnexpectedResponse(
             f"{self.request} returned {self.status} without {expected}: {excerpt}\n  this address may belong "
             "to another server, or to a release that kn-lambda does not support",
-            Exit.UNREACHED,
+            Exit.UNREACHABLE,
             "set the control plane's address with --server, KN_LAMBDA_SERVER or `context set`",
         )
 
     def field(self, name: str) -> Any:
-        """Return a field of a body that may not be JSON, such as an error's; None if it is missing."""
+        """Return a field of the body, or None if it is missing or the body is not JSON."""
         try:
             return self.json().get(name)
         except CommandError:
@@ -106,7 +110,7 @@ class Response:
 
     @property
     def reason(self) -> str:
-        """The control plane's error text; empty if there is none."""
+        """The control plane's error message, or an empty string if there is none."""
         return str(self.field("error") or "")
 
 
@@ -144,7 +148,7 @@ def error_from_response(response: Response, path: str) -> CommandError:
         if "/code/" in path
         else "",
     }
-    default_status = Exit.UNREACHED if response.status == 429 or response.status >= 500 else Exit.FAILED
+    default_status = Exit.UNREACHABLE if response.status == 429 or response.status >= 500 else Exit.FAILED
     return CommandError(
         message, _EXIT_STATUSES.get(response.status, default_status), hints.get(response.status, "")
     )
@@ -156,7 +160,7 @@ def wrong_server_error(response: Response, url: str) -> CommandError:
     description = f"redirects to {location}" if location else "returned an HTML page"
     return CommandError(
         f"{url} {description}",
-        Exit.UNREACHED,
+        Exit.UNREACHABLE,
         "use --server or `context set` to set a control plane address that is not behind a sign-in proxy",
     )
 
@@ -208,7 +212,7 @@ class Backoff:
     def __init__(self, notify: Callable[[str], None]) -> None:
         """`notify` receives the message for the user."""
         self._notify = notify
-        self._began = time.monotonic()
+        self._started_at = time.monotonic()
         self._has_notified = False
         self.failures = 0
         """Number of failed attempts."""
@@ -217,7 +221,7 @@ class Backoff:
         """Sleep before a retry, for `seconds` if given. Return False if the time limit is reached."""
         self.failures += 1
         delay = min(_MAX_BACKOFF_SECONDS, 0.1 * 2**self.failures) if seconds is None else seconds
-        elapsed = time.monotonic() + delay - self._began
+        elapsed = time.monotonic() + delay - self._started_at
         if elapsed > RETRY_TIMEOUT_SECONDS:
             return False
         if not self._has_notified and elapsed > RETRY_NOTICE_SECONDS:

@@ -55,7 +55,10 @@ def load_plans(service: Service, notify: Callable[[str], None] = lambda text: No
 
 
 def _read_plan(service: Service, name: str) -> Plan | None:
-    """Return a function's restore plan; None if it has nothing to restore, as before its first approval."""
+    """Return a function's restore plan, or None if there is nothing to restore.
+
+    For example, a function has nothing to restore before its first approval.
+    """
     response = service.request("GET", _path(name), accept=(404,))
     if response.status != 404:
         return response.json()
@@ -64,7 +67,7 @@ def _read_plan(service: Service, name: str) -> Plan | None:
 
 
 def broker_problem(service: Service) -> str:
-    """Return why the Broker rejects or drops events; empty if it does not, or if that is unknown."""
+    """Return why the Broker rejects or drops events, or "" if no problem is known."""
     broker = service.find("/broker", 503)
     if reason := broker.get("why"):
         return f"the Broker is not accepting events: {reason}"
@@ -75,7 +78,7 @@ def broker_problem(service: Service) -> str:
 def renew_all(service: Service) -> Iterator[str]:
     """Reapply all functions with the environment's current settings. Yield each error."""
 
-    def function(path: str) -> str:
+    def renew_function(path: str) -> str:
         try:
             service.request("POST", path, query={"renew": "true"})
         except CommandError as error:
@@ -84,7 +87,10 @@ def renew_all(service: Service) -> Iterator[str]:
 
     with ThreadPoolExecutor(_MAX_WORKERS) as pool:
         yield from filter(
-            None, pool.map(function, (_path(name_of(function)) for function in all_functions(service)))
+            None,
+            pool.map(
+                renew_function, (_path(name_of(renew_function)) for renew_function in all_functions(service))
+            ),
         )
 
 

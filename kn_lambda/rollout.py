@@ -15,7 +15,7 @@ from kn_lambda.run_formatting import format_examples
 
 
 def deadline(text: str) -> float:
-    """Return the end of a timeout in monotonic seconds."""
+    """Convert a timeout to a deadline on the monotonic clock."""
     return time.monotonic() + parse_duration(text)
 
 
@@ -32,7 +32,7 @@ def wait(
 ) -> dict[str, Any]:
     """Wait until a revision receives its share of traffic, and return the function.
 
-    The revision is given directly, or by its build or replay test. With `until_dequeued`, the wait ends when
+    The revision is identified by its number, its build or its replay test. If `turn` is true, wait only until
     the build leaves the queue.
 
     Raises CommandError on timeout, or if the revision fails, is blocked by its replay test, or is superseded.

@@ -11,9 +11,9 @@ from automation.functions import texts
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table, truncate_to_seconds
 
-RUN_CHARACTERS: Final = texts.RUN_CHARACTERS
+RUN_CHARACTERS: Final = texts.SHORT_RUN_ID_LENGTH
 ACTIVE_STATES: Final = ("waiting", "running")
-"""States of runs that have not ended."""
+"""States of runs that have not finished."""
 _MAX_RESULT_LENGTH: Final = 80
 """Maximum length of a result in the table of steps."""
 _MAX_EXAMPLES: Final = 3
@@ -25,7 +25,7 @@ Json = Mapping[str, Any]
 
 
 def error_location(run: Json) -> str:
-    """Return the source location of a run's error, such as `prices.py:14`; empty if unknown."""
+    """Return the source location of a run's error, such as `prices.py:14`, or "" if unknown."""
     frames = run["error"]["frames"]
     return f"{frames[-1]['file']}:{frames[-1]['line']}" if frames else ""
 
@@ -54,12 +54,12 @@ def summarize_invocation(run: Json) -> str:
 
 
 def format_duration(run: Json) -> str:
-    """Return the duration of a run's last invocation; empty if unknown."""
+    """Format the duration of a run's last invocation, or return "" if it is unknown."""
     return "" if run.get("duration_ms") is None else texts.format_duration(run["duration_ms"] / 1000)
 
 
 def next_command(run: Json) -> str:
-    """Return the command that is likely to come next; empty if the run ended well."""
+    """Return the suggested next command for a run, or "" if no action is needed."""
     name = run["id"][:RUN_CHARACTERS]
     callbacks = [wait for wait in run.get("waits_for") or () if wait["type"] == "callback"]
     if callbacks:

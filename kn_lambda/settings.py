@@ -27,11 +27,11 @@ class Settings:
     """Connection settings. `origins` has the source of each value."""
 
     server: str = ""
-    """URL. Empty: connect through `kube`."""
+    """The control plane's URL. If empty, the client connects through `kube`."""
     kube: Mapping[str, str] = field(default_factory=dict)
-    """`context` and `namespace` of a cluster, for a port forwarding while a command runs."""
+    """The `context` and `namespace` of a cluster, used for port forwarding while a command runs."""
     cluster: Mapping[str, str] = field(default_factory=dict)
-    """Where the functions run, if that is known; see `kn_lambda.cluster`."""
+    """The cluster in which the functions run, if known. See `kn_lambda.cluster`."""
     token: str = ""
     third_party: str = ""
     """Default tenant, for function names that do not include one."""
@@ -47,7 +47,7 @@ def config_file(env: Mapping[str, str]) -> Path:
 def state_folder(env: Mapping[str, str]) -> Path:
     """Return the folder for the registry of local platforms, and for data outside a checkout.
 
-    A container may have no writable home. A private temporary folder is used then.
+    If the home folder is not writable, as in some containers, a private temporary folder is used.
     """
     default = _xdg_folder(env, "XDG_STATE_HOME", ".local/state")
     existing_parent = next(path for path in (default, *default.parents) if os.path.exists(path))
@@ -67,7 +67,7 @@ def cache_folder(env: Mapping[str, str]) -> Path:
 
 
 def _xdg_folder(env: Mapping[str, str], variable: str, default: str) -> Path:
-    """Return one of this program's folders, by the XDG Base Directory Specification.
+    """Return one of this program's folders, following the XDG Base Directory Specification.
 
     The path is never relative, because the working directory may be untrusted.
     """
@@ -77,7 +77,7 @@ def _xdg_folder(env: Mapping[str, str], variable: str, default: str) -> Path:
 
 
 def read_config(path: Path) -> dict[str, Any]:
-    """Return the configuration file's content; empty without a file. Raises CommandError."""
+    """Read the configuration file, or return an empty dict if it is missing. Raises CommandError."""
     if not os.path.exists(path):  # Path.exists raises in another user's home.
         return {}
     import yaml
@@ -85,9 +85,9 @@ def read_config(path: Path) -> dict[str, Any]:
     try:
         config = yaml.safe_load(textfiles.read(path)) or {}
     except (yaml.YAMLError, textfiles.UnreadableText, OSError) as error:
-        raise CommandError(f"cannot read {path}: {error}", Exit.MISUSED) from error
+        raise CommandError(f"cannot read {path}: {error}", Exit.USAGE_ERROR) from error
     if not isinstance(config, dict) or not isinstance(config.get("contexts", {}), dict):
-        raise CommandError(f"{path}: `contexts` must map names to contexts", Exit.MISUSED)
+        raise CommandError(f"{path}: `contexts` must map names to contexts", Exit.USAGE_ERROR)
     return config
 
 
@@ -108,7 +108,7 @@ def write_config(path: Path, content: Mapping[str, Any]) -> None:
     except OSError as error:
         raise CommandError(
             f"cannot write {path}: {error.strerror}",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "set XDG_CONFIG_HOME to a writable folder",
         ) from error
 
@@ -124,7 +124,7 @@ def resolve_context(flags: Mapping[str, str | None], env: Mapping[str, str]) -> 
     if name not in (*contexts, REVIEWER):
         raise CommandError(
             f"context {name!r} not found; available contexts: {', '.join(contexts)}",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "context ls",
         )
     return name, contexts.get(name) or {}
@@ -169,7 +169,7 @@ def _local_platform_layer(
             raise CommandError(
                 f"the local platform in {data} has no token for the context {context} yet; restart "
                 "the platform",
-                Exit.MISUSED,
+                Exit.USAGE_ERROR,
             )
         yield (
             f"the local platform in {data}",
@@ -183,18 +183,18 @@ def _local_platform_layer(
 
 
 def normalize_url(text: str) -> str:
-    """Return a service's URL in a form that paths can be appended to. Raises CommandError."""
+    """Validate a URL and strip its trailing slashes. Raises CommandError."""
     try:
         parts = urlsplit(text)
         if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0:
             return text.rstrip("/")
     except ValueError:
         pass
-    raise CommandError(f"invalid URL {text!r}: use http://HOST or https://HOST", Exit.MISUSED)
+    raise CommandError(f"invalid URL {text!r}: use http://HOST or https://HOST", Exit.USAGE_ERROR)
 
 
 def permissions_warning(path: Path) -> str:
-    """Return a warning if other users can read the file with tokens; empty otherwise."""
+    """Return a warning if other users can read the token file, or an empty string otherwise."""
     try:
         open_to_others = path.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO)
     except OSError:

@@ -83,13 +83,13 @@ def _store_archive(
 
 
 def _without_manifest(files: Mapping[str, Path], folder: Path) -> Mapping[str, Path]:
-    """Exclude function.yaml unless a source file mentions it, so that settings need no rebuild."""
+    """Exclude function.yaml unless the code mentions it, so that setting changes need no rebuild."""
     manifests = {(folder / name).resolve() for name in MANIFESTS}
     code_files = {name: path for name, path in files.items() if path.resolve() not in manifests}
     if len(code_files) == len(files):
         return files
-    texts = (path.read_bytes() for name, path in code_files.items() if name.endswith(_SOURCE_SUFFIXES))
-    return files if any(b"function.y" in text for text in texts) else code_files
+    sources = (path.read_bytes() for name, path in code_files.items() if name.endswith(_SOURCE_SUFFIXES))
+    return files if any(b"function.y" in text for text in sources) else code_files
 
 
 def _confirm_overwrite(function: Mapping[str, Any], args: Namespace, name: str, output: Output) -> None:
@@ -102,7 +102,7 @@ def _confirm_overwrite(function: Mapping[str, Any], args: Namespace, name: str, 
         f"revision {running['revision']} of {name} has a commit that is not in this folder: "
         f"{sanitize(commit['subject'])} ({commit['id'][:7]}, {sanitize(commit['author'])})"
     )
-    will_deploy = "yes" in args and not args.plan  # `plan` has no such flag
+    will_deploy = "yes" in args and not args.plan  # The `plan` command has no --yes flag.
     if will_deploy and not args.yes and can_prompt(args, output):
         confirm(f"{message}\noverwrite it", args, output)
     else:
@@ -110,7 +110,7 @@ def _confirm_overwrite(function: Mapping[str, Any], args: Namespace, name: str, 
 
 
 def _reject_plaintext_tokens(files: Mapping[str, Path]) -> None:
-    """Raise CommandError for a plaintext token. The control plane would see it before rejecting it."""
+    """Raise CommandError for a plaintext token, so that it is never sent to the control plane."""
     settings = (".npmrc", ".yarnrc", ".yarnrc.yml")
     try:
         reject_plaintext_secrets(
@@ -118,5 +118,5 @@ def _reject_plaintext_tokens(files: Mapping[str, Path]) -> None:
         )
     except InvalidManifest as error:
         raise CommandError(
-            str(error), Exit.MISUSED, f"add the file to {FUNCIGNORE} if the build does not need it"
+            str(error), Exit.USAGE_ERROR, f"add the file to {FUNCIGNORE} if the build does not need it"
         ) from error

@@ -1,4 +1,4 @@
-"""The local platform's tokens: for its service's API and console, and for its cluster's API."""
+"""The local platform's tokens for the control plane API, the console and the Kubernetes API."""
 
 import json
 import secrets

@@ -1,6 +1,6 @@
-"""A client of the local platform: uploads code, sends events and reads objects.
+"""A client for the local platform that uploads code, sends events and reads objects.
 
-It uses only the public protocols (S3, CloudEvents over HTTP, Kubernetes' REST API).
+It uses only public protocols: S3, CloudEvents over HTTP and the Kubernetes REST API.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ _BUILDS = "app.kubernetes.io/component=build"
 
 
 class ClientError(Exception):
-    """An error response of the platform, with its text."""
+    """An error response from the platform. The message includes the response body."""
 
 
 class Client:
@@ -71,13 +71,13 @@ class Client:
         """
         bucket = f"{self.addresses.storage}/{SOURCE_BUCKET}"
         keys = {f"global/parser/{parser_id}/{path}": file for path, file in list_files(folder).items()}
-        for stale in await self._keys(bucket, f"global/parser/{parser_id}/") - keys.keys():
+        for stale in await self._list_keys(bucket, f"global/parser/{parser_id}/") - keys.keys():
             await self._request("DELETE", f"{bucket}/{quote(stale)}")
         for key, file in keys.items():
             await self._request("PUT", f"{bucket}/{quote(key)}", data=file.read_bytes())
         return len(keys)
 
-    async def _keys(self, bucket: str, prefix: str) -> set[str]:
+    async def _list_keys(self, bucket: str, prefix: str) -> set[str]:
         body = await self._request("GET", f"{bucket}?list-type=2&prefix={quote(prefix)}")
         return {html.unescape(key) for key in re.findall("<Key>(.*?)</Key>", body.decode())}
 
@@ -90,7 +90,7 @@ class Client:
         data: Mapping[str, Any],
         correlation_id: str | None = None,
     ) -> str:
-        """Send an event to the Broker and return its id. The Broker has stored it when this returns."""
+        """Send an event to the Broker and return its ID. The event is stored when this returns."""
         event_id = str(uuid.uuid4())
         headers = {
             "Ce-Specversion": "1.0",
@@ -113,7 +113,7 @@ class Client:
         return parsed
 
     async def function(self, third_party_id: str, parser_id: str) -> dict[str, Any]:
-        """Return a function's record from the control plane; empty if it does not exist."""
+        """Return a function's record from the control plane, or an empty dict if it does not exist."""
         assert self._http is not None
         token = (Path(self.addresses.data) / "api-token").read_text().strip()
         url = f"{self.addresses.service}/functions/{third_party_id}/{parser_id}"
@@ -132,9 +132,9 @@ class Client:
         return any(types.isdisjoint({"Complete", "Failed"}) for types in condition_types)
 
     async def watch(self, path: str, labels: str) -> AsyncIterator[tuple[str, dict[str, Any]]]:
-        """Yield (event type, object) of a collection: first the existing objects, then each change.
+        """Yield (event type, object) for the existing objects of a collection, then for each change.
 
-        Never ends.
+        The watch runs indefinitely.
         """
         assert self._http is not None
         query = {"watch": "true", "labelSelector": labels}
@@ -169,7 +169,7 @@ def selector(third_party_id: str, parser_id: str) -> str:
 
 
 def _dead_letter_reason(event: Mapping[str, Any]) -> str:
-    """Return a dead letter's reason: the response of its receiver."""
+    """Return the reason for a dead letter, taken from the subscriber's response."""
     message = base64.b64decode(event.get("knativeerrordata", "")).decode(errors="replace")
     # The message of the JSON response. It may be truncated or missing.
     match = re.search(r'"(?:error|message)": ?("(?:[^"\\]|\\.)*")', message)

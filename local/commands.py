@@ -55,7 +55,7 @@ def load_examples(console: Console) -> list[Example]:
 
 async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
     """Deploy, invoke and delete every example once. Return 0 only if every result is correct."""
-    began = time.monotonic()
+    started_at = time.monotonic()
     settings = tracing_environment(traces)
     session = Session(data=work / "demo", cache=work / "cache", service_environment=settings)
     failed: list[str] | None = None
@@ -70,7 +70,7 @@ async def demo(console: Console, work: Path = WORK, traces: str = "") -> int:
         if failed:
             print_failure(console, "failed", f"{len(failed)} of {len(deployments)}; logs: {session.data}")
         else:
-            elapsed = duration(time.monotonic() - began)
+            elapsed = duration(time.monotonic() - started_at)
             console.print(f"[green]ok[/green]: all results are correct; total time {elapsed}")
         return 1 if failed else 0
     except StartFailed as error:
@@ -156,7 +156,7 @@ async def _run(session: Session, console: Console, *, fresh: bool) -> int:
 
 
 async def _welcome(session: Session, addresses: Addresses, console: Console) -> None:
-    """Print the addresses and the next steps, and deploy new and changed examples meanwhile."""
+    """Print the addresses and next steps, and deploy new and changed examples."""
     _print_addresses(addresses, console)
     try:
         async with Client(addresses, session.token) as client:
@@ -226,15 +226,15 @@ def _load_addresses(work: Path) -> Addresses:
 
 
 async def _start(session: Session, console: Console, *, fresh: bool) -> Addresses:
-    began = time.monotonic()
+    started_at = time.monotonic()
 
     def report(component: str) -> None:
         console.print(
-            f"  {duration(time.monotonic() - began):>8}  starting the {component} …", highlight=False
+            f"  {duration(time.monotonic() - started_at):>8}  starting the {component} …", highlight=False
         )
 
     addresses = await session.start(report, fresh=fresh)
-    console.print(f"  {duration(time.monotonic() - began):>8}  ready", highlight=False)
+    console.print(f"  {duration(time.monotonic() - started_at):>8}  ready", highlight=False)
     return addresses
 
 

@@ -31,7 +31,7 @@ _POLL_SECONDS = 1.0
 
 
 class DeployFailed(Exception):
-    """A phase failed. The text is a message for the user."""
+    """A phase failed. The message is intended for the user."""
 
 
 @dataclass(frozen=True)
@@ -42,7 +42,7 @@ class Example:
     data: dict[str, Any]
     expected: dict[str, Any]
     spec: dict[str, Any] = field(default_factory=dict)
-    """The `spec` of its function.yaml. Empty: use the defaults."""
+    """The `spec` from its function.yaml. If empty, the defaults apply."""
 
     @property
     def parser_id(self) -> str:
@@ -51,7 +51,7 @@ class Example:
 
     @property
     def is_compiled(self) -> bool:
-        """Whether it is written in a compiled language."""
+        """Whether the example is written in a compiled language."""
         return any(self.folder.glob("*.go"))
 
     @classmethod
@@ -116,7 +116,7 @@ class Deployment:
             async with asyncio.timeout(limit):
                 yield notes
         except TimeoutError:
-            self._fail(f"{phase.value} timed out after {limit} s{await self._hint()}")
+            self._fail(f"{phase.value} timed out after {limit} s{await self._describe_dead_letters()}")
         self.timeline.end("".join(notes))
         self._show(self.timeline)
 
@@ -125,7 +125,7 @@ class Deployment:
         self._show(self.timeline)
         raise DeployFailed(f"{self.example.parser_id}: {reason}")
 
-    async def _hint(self) -> str:
+    async def _describe_dead_letters(self) -> str:
         """Return the function's dead letters as text, for an error message."""
         letters = await self._client.dead_letters(self.example.parser_id)
         return "".join(f"\n  dead letter: {letter}" for letter in letters[-3:])

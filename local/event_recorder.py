@@ -67,7 +67,7 @@ class EventRecorder:
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Delete the Trigger and stop listening. The platform may have ended already."""
+        """Delete the Trigger and stop listening. The platform may already have stopped."""
         with contextlib.suppress(ClientError, OSError):
             await self._client.api("DELETE", f"{TRIGGERS}/{self._name}")
         assert self._runner is not None

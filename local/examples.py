@@ -30,7 +30,7 @@ class Step(Enum):
     DEPLOY = auto()
     LEAVE = auto()
     REPORT_CONFLICT = auto()
-    """Leave it, and report that it changed both in the folder and on the platform."""
+    """Leave it unchanged, and report that it was modified both in the folder and on the platform."""
 
 
 def decide_step(folder_digest: str, recorded: DeployedExample | None, live: DeployedExample | None) -> Step:
@@ -47,13 +47,13 @@ def decide_step(folder_digest: str, recorded: DeployedExample | None, live: Depl
 
 
 def digest(files: Mapping[str, Path]) -> str:
-    """Return a digest of the files that a function is made of."""
+    """Return a digest of a function's files."""
     entries = [(path, hashlib.sha256(file.read_bytes()).hexdigest()) for path, file in sorted(files.items())]
     return hashlib.sha256(json.dumps(entries).encode()).hexdigest()
 
 
 def _local_files(folder: Path) -> Mapping[str, Path]:
-    """Return the files that a deployment would upload; empty if the deployment would fail."""
+    """Return the files that a deployment would upload, or none if the deployment would fail."""
     try:
         return list_files(folder)
     except CommandError:

@@ -1,7 +1,8 @@
 """Starts and stops the processes of `run` and `demo`: emulator, environment and control plane.
 
-They are connected as in a cloud. The emulator replaces the cloud, the built-in engine creates the environment
-from `__main__.py` and `stacks/`, and environment variables configure the control plane.
+They are connected in the same way as in a real deployment. The emulator replaces the cloud, the built-in
+engine creates the environment from `__main__.py` and `stacks/`, and environment variables configure the
+control plane.
 """
 
 import asyncio
@@ -35,7 +36,7 @@ ROOT = Path(__file__).resolve().parent.parent
 PLATFORM = "platform"
 SERVICE = "service"
 LABELS = {PLATFORM: "local platform", SERVICE: "control plane"}
-"""Process names as messages show them."""
+"""Display names of the processes."""
 DEAD_LETTER_API = "dead-letter-api"
 """Names of the child processes and of their logs."""
 
@@ -48,7 +49,7 @@ _SHUTDOWN_TIMEOUT_SECONDS = 15
 
 
 class StartFailed(Exception):
-    """A process did not start. The text names its log."""
+    """A process failed to start. The message includes the end of its log."""
 
 
 @dataclass
@@ -73,10 +74,10 @@ class Session:
     async def start(
         self, report: Callable[[str], None] = lambda text: None, *, fresh: bool = False
     ) -> Addresses:
-        """Start everything and return the addresses.
+        """Start all processes and return the addresses.
 
         The state of an earlier platform in the folder is resumed, unless `fresh` deletes it. Raises
-        StartFailed. `stop` must be called in any case.
+        StartFailed. Always call `stop`, even after a failure.
         """
         await self._lock_data_folder()
         if fresh:
@@ -134,9 +135,10 @@ class Session:
         return previous
 
     async def _lock_data_folder(self) -> None:
-        """Lock the folder for this process and its children, which may outlive it for some seconds.
+        """Lock the data folder for this process and its children.
 
-        The kernel releases the lock when the last of them ends.
+        The children may outlive this process by a few seconds. The kernel releases the lock when the last of
+        them exits.
         """
         self.data.parent.mkdir(parents=True, exist_ok=True)
         self._lock_file = self.data.with_name(f"{self.data.name}.lock").open("a+")
@@ -171,7 +173,7 @@ class Session:
         return Addresses.load(self.data)
 
     async def _update_environment(self, *, lost: bool) -> None:
-        from engine import EngineError  # loaded by `prepare`
+        from engine import EngineError  # Already imported by `prepare`.
 
         assert self.addresses is not None
         try:
@@ -203,10 +205,10 @@ class Session:
             await self._wait_for(name, lambda: _responds_ok(http, f"http://127.0.0.1:{port}/readyz"))
 
     async def start_replica(self, name: str, settings: Mapping[str, str] | None = None) -> Addresses:
-        """Start another control plane replica with the same state. Return its addresses.
+        """Start another control plane replica with the same state, and return its addresses.
 
-        It is a child process with this name and the additional `settings`, and ends with the session.
-        `addresses` does not contain it.
+        The replica is a child process with this name and the additional `settings`. It stops with the
+        session, and is not listed in `addresses`.
         """
         assert self.addresses is not None
         port = free_port(0)
@@ -228,11 +230,11 @@ class Session:
         return list(self._children)
 
     async def ended(self, name: str) -> int:
-        """Return a child's exit status once it has ended."""
+        """Wait for a child to exit, and return its exit status."""
         return await self._children[name].wait()
 
     async def restart(self, name: str) -> None:
-        """Restart an ended child at the same address. Raises StartFailed."""
+        """Restart an exited child at the same address. Raises StartFailed."""
         await (self._start_dead_letter_api() if name == DEAD_LETTER_API else self.restart_service())
 
     async def restart_service(self, *, kill: bool = False) -> None:
@@ -280,7 +282,7 @@ class Session:
         return "\n".join(text.splitlines()[-lines:])
 
     async def stop(self) -> None:
-        """Stop all processes. The control plane is first, so that it can finish its work."""
+        """Stop all processes. The control plane stops first, so that it can finish its work."""
         while self._children:
             _, child = self._children.popitem()
             await self._terminate(child)
@@ -301,12 +303,12 @@ class Session:
 
     @property
     def pids(self) -> dict[str, int]:
-        """Return the children's process ids by name."""
+        """The children's PIDs by name."""
         return {name: child.pid for name, child in self._children.items()}
 
 
 def _try_lock(lock_file: TextIO) -> bool:
-    """Lock a file and write our process id into it. Return False if another process holds the lock."""
+    """Lock a file and write this process's PID to it. Return False if it is already locked."""
     try:
         fcntl.flock(lock_file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -318,7 +320,7 @@ def _try_lock(lock_file: TextIO) -> bool:
 
 
 def _is_owner_running(lock_file: TextIO) -> bool:
-    """Return whether the process that wrote its id into the file still runs."""
+    """Return whether the process whose PID is in the file is still running."""
     lock_file.seek(0)
     if not (pid := lock_file.read()):
         return False

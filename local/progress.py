@@ -41,7 +41,7 @@ _PHASE_DESCRIPTIONS: Final = {
 
 @dataclass
 class Timeline:
-    """Durations of a function's phases, which run one after the other."""
+    """Durations of a function's phases, which run sequentially."""
 
     name: str
     clock: Callable[[], float] = time.monotonic
@@ -69,13 +69,13 @@ class Timeline:
 
 
 def duration(seconds: float) -> str:
-    """Format a duration: milliseconds below a second, else seconds with two digits."""
+    """Format a duration in milliseconds below one second, otherwise in seconds with two decimals."""
     return f"{seconds * 1000:.0f} ms" if seconds < 1 else f"{seconds:.2f} s"
 
 
 @contextmanager
 def renderer(console: Console) -> Iterator[Callable[[Timeline], None]]:
-    """Yield a callback that displays timelines: as a live table on a terminal, else as lines."""
+    """Yield a callback that displays timelines: a live table on a terminal, otherwise plain lines."""
     if not console.is_terminal:
         yield _plain_lines(console)
         return
@@ -143,5 +143,5 @@ def _table(phases: list[Phase], title: str | None = None) -> Table:
 
 
 def literal_text(value: object, style: str = "") -> Text:
-    r"""Return text without markup: brackets are literal, an escape character is shown as `\x1b`."""
+    """Return text without markup. Brackets are literal, and control characters are escaped."""
     return Text("\n".join(map(sanitize, str(value).replace("\r\n", "\n").split("\n"))), style)

@@ -20,29 +20,31 @@ class PlatformEnded(Exception):
 
 
 class Backoff:
-    """Delay before a restart. It grows while processes end soon after their start."""
+    """The delay before a restart. It increases while a process keeps exiting soon after it starts."""
 
     def __init__(self, first_seconds: float = 1.0) -> None:
-        self._first = self._next = first_seconds
-        self._began = time.monotonic()
+        self._initial_delay = self._next_delay = first_seconds
+        self._started_at = time.monotonic()
 
     async def wait(self) -> None:
         """Wait for `seconds`, and start measuring the next run."""
         seconds = self.seconds
-        self._next = min(2 * seconds, MAX_BACKOFF_SECONDS)
+        self._next_delay = min(2 * seconds, MAX_BACKOFF_SECONDS)
         await asyncio.sleep(seconds)
-        self._began = time.monotonic()
+        self._started_at = time.monotonic()
 
     @property
     def seconds(self) -> float:
         """Next delay in seconds."""
-        return self._first if time.monotonic() - self._began > STABLE_SECONDS else self._next
+        return (
+            self._initial_delay if time.monotonic() - self._started_at > STABLE_SECONDS else self._next_delay
+        )
 
 
 async def supervise(session: Session, name: str, report: Callable[[str], None], backoff: Backoff) -> None:
-    """Restart a process whenever it ends.
+    """Restart a process whenever it exits.
 
-    Raises PlatformEnded for the emulator, which cannot be restarted alone.
+    Raises PlatformEnded for the emulator, which cannot be restarted on its own.
     """
     label = LABELS.get(name, name)
     while True:

@@ -26,8 +26,8 @@ from local.emulator.addresses import (
 
 def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
     """Return the control plane's environment variables, independent of the user's environment."""
-    return _inherited() | {
-        "MALLOC_ARENA_MAX": "2",  # Equal to the image's value, see Dockerfile.
+    return _inherited_variables() | {
+        "MALLOC_ARENA_MAX": "2",  # Same value as in the image. See Dockerfile.
         "ENVIRONMENT": "local",
         "HOST": "127.0.0.1",
         "PORT": str(port),
@@ -78,14 +78,14 @@ def interactive_environment() -> dict[str, str]:
 
 
 def tracing_environment(endpoint: str) -> dict[str, str]:
-    """Return the variables for exporting spans to a collector; empty without one."""
+    """Return the variables for exporting spans to a collector, or none if `endpoint` is empty."""
     names = ("OTEL_EXPORTER_OTLP_ENDPOINT", "FUNCTION_OTLP_ENDPOINT")
     return dict.fromkeys(names, endpoint) if endpoint else {}
 
 
 def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
     """Return the variables of the dead letter API, which reads the emulated Broker's folder."""
-    return _inherited() | {
+    return _inherited_variables() | {
         "ENVIRONMENT": "local",
         "PORT": addresses.dead_letter_api.rsplit(":", 1)[1],
         "DLQ_FOLDER": str(Path(addresses.data) / "eventing" / "dead-letters"),
@@ -94,5 +94,5 @@ def dead_letter_environment(addresses: Addresses) -> dict[str, str]:
     }
 
 
-def _inherited() -> dict[str, str]:
+def _inherited_variables() -> dict[str, str]:
     return {key: os.environ[key] for key in ("PATH", "HOME", "LANG", "TMPDIR") if key in os.environ}

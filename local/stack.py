@@ -35,7 +35,7 @@ _HISTORY_LIMIT = 20
 
 
 def prepare() -> None:
-    """Import the modules for `up`. This takes about 1 s of CPU and can run while other parts start."""
+    """Import the modules for `up`. This takes about 1 s of CPU, and can overlap with other startup."""
     import components.platform  # noqa: F401
     import engine.kubernetes  # noqa: F401
 
@@ -76,7 +76,7 @@ def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
         result = engine.up(
             stack,
             _program,
-            config=_stack_file() | _loopback(addresses),
+            config=_read_stack_config() | _loopback_config(addresses),
             secret_config={f"{PROJECT}:storageSecretAccessKey": SECRET_KEY},
         )
     finally:
@@ -86,22 +86,22 @@ def up(addresses: Addresses, *, lost: bool = False) -> dict[str, int]:
 
 
 def setting(key: str) -> str:
-    """Return a value from the stack file; empty if the control plane's default applies."""
-    return _stack_file().get(f"{PROJECT}:{key}", "")
+    """Return a value from the stack file, or "" if the control plane's default applies."""
+    return _read_stack_config().get(f"{PROJECT}:{key}", "")
 
 
 def _program() -> None:
     runpy.run_path(str(ROOT / "__main__.py"))["main"]()
 
 
-def _stack_file() -> dict[str, str]:
+def _read_stack_config() -> dict[str, str]:
     values: dict[str, Any] = yaml.safe_load((ROOT / "stacks" / f"Pulumi.{ENVIRONMENT}.yaml").read_text())
     return {key: str(value) for key, value in values["config"].items()}
 
 
-def _loopback(addresses: Addresses) -> dict[str, str]:
+def _loopback_config(addresses: Addresses) -> dict[str, str]:
     return {
-        # A path: the content, with address and certificate, changes with every start.
+        # Pass a path, because the content (address and certificate) changes with every start.
         "kubernetes:kubeconfig": str(addresses.kubeconfig),
         f"{PROJECT}:subscriberUri": f"{addresses.service}/",
         f"{PROJECT}:deadLetterUri": f"http://{INGRESS_HOST}/dead-letters",

@@ -25,7 +25,7 @@ _log = logging.getLogger("monitor")
 
 
 def main() -> int:
-    """Watch a build until it ends, and return the exit status."""
+    """Watch a build until it finishes, and return the exit status."""
     stop = Stop()
     stop.install()
     try:

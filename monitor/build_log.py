@@ -1,4 +1,4 @@
-"""The end of a build's log: how much is read and sent, without control characters and secrets. Pure."""
+"""Truncates build logs, strips control characters and masks secrets. It has no side effects."""
 
 import re
 
@@ -23,7 +23,7 @@ _SECRETS = (
     ),
 )
 _JWT = re.compile(r"\beyJ[\w-]{8,}+(?P<rest>\.[\w-]{8,}+\.[\w-]*)?")
-"""Also matches a first segment that is no token, so that the search does not start again inside it."""
+"""Also matches a first segment that is not a token, so that the search does not restart inside it."""
 _USAGE = re.compile(r"^Usage:\n +executor \[flags\]\n.*", re.DOTALL | re.MULTILINE)
 """Kaniko's usage message after some errors. Its 9 KiB would displace the error."""
 _NAMED_SECRET = re.compile(
@@ -45,7 +45,7 @@ def clean(text: str) -> str:
 
 
 def tail(log: str, *, max_bytes: int = MAX_BYTES) -> str:
-    """Return the cleaned end of a log, limited in lines and in bytes of UTF-8."""
+    """Return the cleaned tail of a log, limited by line count and UTF-8 size."""
     lines = clean(log).rstrip("\n").split("\n")[-MAX_LINES:]
     raw = "\n".join(lines).encode("utf-8", "replace")
     return raw[-max_bytes:].decode("utf-8", "ignore")

@@ -1,7 +1,7 @@
 """`python -m monitor.caller`: invokes the function in the same pod once.
 
-It runs in the pod of a Job and reads the event from CALL. The response goes to the Broker, like that of any
-asynchronous invocation. It is also logged as one line, where the platform reads it.
+It runs in a Job's pod and reads the event from the CALL variable. The response is sent to the Broker, as for
+any asynchronous invocation. It is also logged as one line, which the platform reads.
 
 The exit status is 0 if the invocation succeeded, 1 if it failed, and 2 if the function did not respond.
 """

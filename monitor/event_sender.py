@@ -17,16 +17,16 @@ FIRST_DELAY_SECONDS = 0.25
 MAX_DELAY_SECONDS = 30.0
 
 _TRANSIENT_CLIENT_ERRORS = frozenset({404, 408, 425, 429})
-"""Client errors that are retried without delay. A Broker that is not ready yet returns 404."""
+"""Client errors that are retried with the normal backoff. A Broker that is not ready yet returns 404."""
 _log = logging.getLogger("monitor.event_sender")
 
 
 @dataclass(frozen=True)
 class DeliveryResult:
-    """Response to one attempt."""
+    """The result of one delivery attempt."""
 
     status: int | None
-    """HTTP status; None without a response."""
+    """The HTTP status, or None if there was no response."""
     detail: str
     retry_after_seconds: float = 0.0
     """Seconds to wait before the next attempt, as requested by the Broker."""
@@ -38,7 +38,7 @@ class DeliveryResult:
 
     @property
     def is_rejected(self) -> bool:
-        """Whether the Broker rejected the event itself. Only a change of the Broker can help."""
+        """Whether the Broker rejected the event itself. A retry succeeds only if the Broker changes."""
         return (
             self.status is not None
             and 300 <= self.status < 500
@@ -62,7 +62,7 @@ def deliver(url: str, message: Message, stop: Stop) -> bool:
                 extra={"event_id": message.headers["ce-id"], "tries": attempts},
             )
             return True
-        pause = delay_seconds(attempts, result, random.random())  # noqa: S311  jitter needs no secrecy
+        delay = delay_seconds(attempts, result, random.random())  # noqa: S311  jitter needs no secrecy
         _log.log(
             logging.ERROR if result.is_rejected or is_last_attempt else logging.WARNING,
             "the Broker did not accept the event",
@@ -70,24 +70,24 @@ def deliver(url: str, message: Message, stop: Stop) -> bool:
                 "status": result.status,
                 "error": result.detail,
                 "tries": attempts,
-                "pause_s": round(pause, 2),
+                "pause_s": round(delay, 2),
             },
         )
         if is_last_attempt:
             return False
-        stop.wait(pause)
+        stop.wait(delay)
 
 
 def delay_seconds(attempts: int, result: DeliveryResult, jitter: float) -> float:
-    """Return the pause in seconds after a number of attempts. `jitter` is from 0 to 1.
+    """Return the delay in seconds after a number of attempts. `jitter` is between 0 and 1.
 
-    The pause doubles from 0.25 s to 30 s, minus up to half of it as jitter. It is at least the time that
-    the Broker requested, but at most 30 s. Rejected events are retried as well, every 30 s, in case the
-    Broker is repaired.
+    The delay doubles from 0.25 s to 30 s, and jitter reduces it by up to half. It is at least the time that
+    the Broker requested, but at most 30 s. Rejected events are also retried, every 30 s, in case the Broker
+    is fixed.
     """
     ceiling = MAX_DELAY_SECONDS if result.is_rejected else FIRST_DELAY_SECONDS * 2.0 ** min(attempts - 1, 20)
-    pause = min(ceiling, MAX_DELAY_SECONDS) * (1 - jitter / 2)
-    return min(max(pause, result.retry_after_seconds), MAX_DELAY_SECONDS)
+    delay = min(ceiling, MAX_DELAY_SECONDS) * (1 - jitter / 2)
+    return min(max(delay, result.retry_after_seconds), MAX_DELAY_SECONDS)
 
 
 def post(url: str, message: Message) -> DeliveryResult:
@@ -116,7 +116,7 @@ def post(url: str, message: Message) -> DeliveryResult:
 
 
 def retry_after(header: str | None, now: float) -> float:
-    """Parse a Retry-After header, seconds or a date, to seconds from now. 0 if absent or invalid."""
+    """Convert a Retry-After header to seconds from now. Return 0 if it is absent or invalid."""
     if not header:
         return 0.0
     if header.strip().isdecimal():

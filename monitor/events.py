@@ -1,4 +1,4 @@
-"""Converts a verdict to a CloudEvent: headers and body of a binary-mode request. Pure."""
+"""Converts a verdict to a binary-mode CloudEvent request. This module has no side effects."""
 
 import datetime
 import json
@@ -15,7 +15,7 @@ from monitor.settings import Build
 COMPLETE = "network.notifi.lambda.build.complete"
 FAILED = "network.notifi.lambda.build.failed"
 SCHEMAS = "io.knative.lambda:/schemas/"
-"""Path of the data's schema on the automation service."""
+"""Path of the data schemas on the control plane."""
 
 _NAMESPACE = uuid.uuid5(uuid.NAMESPACE_DNS, "build.notifi.network")
 _UNESCAPED_BYTES = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
@@ -39,10 +39,10 @@ def build_message(
     cache_hits: int | None = None,
     scan: Mapping[str, Any] | None = None,
 ) -> Message:
-    """Create the event of a finished build. Its id depends only on the pod and the result.
+    """Create the event for a finished build. Its ID depends only on the pod and the result.
 
-    The platform finds the Kubernetes events of a failed build's pod by `pod_name`. `scan` is the scan's
-    summary; None without a scanner.
+    The platform uses `pod_name` to find the Kubernetes events of a failed build. `scan` is the scan summary,
+    or None if there is no scanner.
     """
     kind = COMPLETE if verdict.diagnosis is None else FAILED
     attributes = {

@@ -1,8 +1,8 @@
-"""Classifies failed builds by the container's exit and its log. Pure.
+"""Classifies failed builds by their exit status and log. This module has no side effects.
 
-A kill by the kernel is recognised by the exit code. Otherwise the builder's last known message counts;
-for a failed Dockerfile command it is the message of the tool. The rules are tested with recorded output
-of many tool versions (tests/monitor/outputs). Add the output of a new version there first.
+An out-of-memory kill is recognised by the exit code. Otherwise the builder's last recognised message is used.
+For a failed Dockerfile command, the message of the tool is used instead. The rules are tested with recorded
+output of many tool versions (tests/monitor/outputs). Add the output of a new version there first.
 """
 
 import enum
@@ -15,7 +15,7 @@ MAX_MESSAGE_CHARACTERS = 500
 MAX_LINE_CHARACTERS = 2000
 """Maximum length of a line that is searched. Logs are untrusted."""
 OOM_EXIT_CODE = 137
-"""Exit code of SIGKILL. Without a stop request the kernel sent it because of a lack of memory."""
+"""Exit code for SIGKILL. Without a stop request, it means that the kernel ran out of memory."""
 
 
 class Reason(enum.StrEnum):
@@ -38,7 +38,7 @@ class Reason(enum.StrEnum):
 
 @dataclass(frozen=True)
 class Exit:
-    """Exit of a container, from the pod's status."""
+    """How a container exited, from the pod's status."""
 
     code: int
     reason: str = ""
@@ -53,8 +53,9 @@ class Diagnosis:
     message: str
 
 
-# Compiled only for failed builds, because every build has a monitor and most builds succeed. The control
-# plane also searches logs, so atomic groups and bounded repetitions keep the time linear.
+# These patterns are compiled only for failed builds, because every build has a monitor and most builds
+# succeed. The control plane also searches logs, so atomic groups and bounded repetitions keep the search time
+# linear.
 _BUILDER_RULES = (
     (
         Reason.REGISTRY_ACCESS,
@@ -77,7 +78,7 @@ _BUILDER_RULES = (
         r"|unknown instruction|^(?>.*?dockerfile).*(?:no such file|not found)",
     ),
 )
-"""The builder's own messages, one per line. The last match counts."""
+"""Patterns for the builder's own single-line messages. The last match is used."""
 
 _NPM = r"^npm (?:ERR!|error) "
 _OUT_OF_MEMORY = (
@@ -135,7 +136,10 @@ _TOOL_RULES = (
     (Reason.ERROR, r"^(error: the script build .+)"),
     *((Reason.DEPENDENCY_INSTALL, pattern) for pattern in _INSTALLER_PATTERNS),
 )
-"""Messages of tools in Dockerfile commands. The first matching rule counts; its groups are the message."""
+"""Patterns for the tools in Dockerfile commands.
+
+The first matching rule is used, and its groups form the message.
+"""
 
 _BUILDER_LOG_PREFIX = re.compile(r"^(?:INFO|WARN|DEBU|TRAC|ERRO)\w*\[\d+\] ?")
 _COMMAND_FAILED = re.compile(r"^(?:error building .*)?\bexit status \d+$")
@@ -146,7 +150,7 @@ _INSTALL_COMMAND = re.compile(
 _FRAME = re.compile(r"^[\s│├╰─▶\u00d7➤·]*(?:YN0000: │ \S+ STD(?:OUT|ERR)\s+|\S+ (?:pre|post)?install:\s*)?")
 """Prefixes that tools add to lines."""
 _CAUSE = re.compile(r"^ *(?:╰─▶|Caused by:) (.+(?:\n {6}\S.*)*)", re.MULTILINE)
-"""A sentence of uv or pnpm, which may span several lines."""
+"""Matches a cause reported by uv or pnpm, which may span several lines."""
 _PREFIX = re.compile(
     r"^(?:npm (?:ERR!|error) )?(?:(?:404|notarget|enoent|notsup|JSON\.parse) +)?", re.MULTILINE
 )
@@ -159,14 +163,14 @@ _FAILED_TARGET = re.compile(
 
 
 def classify(log: str, exit: Exit) -> Diagnosis:
-    """Classify the failure of a container with an exit code other than 0."""
+    """Classify the failure of a container with a nonzero exit code."""
     if exit.reason == "OOMKilled" or exit.code == OOM_EXIT_CODE:
         return Diagnosis(Reason.OOM, f"the build was killed with exit code {exit.code}: out of memory")
     text = _CAUSE.sub(lambda match: f"cause: {' '.join(match[1].split())}", clean(f"{log}\n{exit.message}"))
     unframed = (_FRAME.sub("", raw).rstrip()[:MAX_LINE_CHARACTERS] for raw in text.split("\n"))
     lines = list(filter(None, unframed))[-READ_LINES:]
-    # The builder logs more only after a successful command, so the failed command's output is after its last
-    # line.
+    # The builder logs again only after a command succeeds, so the failed command's output follows the
+    # builder's last line.
     start = max(
         (number for number, line in enumerate(lines, 1) if _BUILDER_LOG_PREFIX.match(line)), default=0
     )
@@ -189,7 +193,7 @@ def classify(log: str, exit: Exit) -> Diagnosis:
 
 
 def _join_message(match: re.Match[str], output: str) -> str:
-    """Join the lines of a message, and prepend the package unless they name it."""
+    """Join the lines of a message, and append the package name unless they already contain it."""
     lines = _PREFIX.sub("", "\n".join(group.strip() for group in match.groups() if group))
     text = re.sub(r"(?<![.:;,])\n(?!\()", ", ", lines)
     if version := re.search(r"==([^\s=]+)$", text):

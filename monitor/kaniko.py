@@ -22,13 +22,13 @@ _HIT = re.compile(r"Using caching version of cmd: ")
 def cache_hits(log: str) -> int:
     """Return the number of Dockerfile commands whose layer was cached.
 
-    It is wrong for other executors, and for log levels above info.
+    The count is incorrect for other executors, and for log levels above info.
     """
     return len(_HIT.findall(log))
 
 
 def pushed_digest(file: Path, image: str) -> str | None:
-    """Return the digest under which Kaniko pushed the image; None if it has not yet.
+    """Return the digest of the image that Kaniko pushed, or None if it has not pushed yet.
 
     Kaniko lists everything it pushes, including cache layers. This is up to a second faster than the
     container status. Build commands can also write to the folder, so the file is untrusted.
@@ -45,7 +45,7 @@ def pushed_digest(file: Path, image: str) -> str | None:
 
 
 def _read(file: Path) -> bytes:
-    """Return the file's content; empty unless it is a regular file."""
+    """Return the file's content, or empty bytes if it is not a regular file."""
     try:
         descriptor = os.open(file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
     except OSError:

@@ -35,7 +35,7 @@ class JsonFormatter(logging.Formatter):
 
 
 def configure(build: Build | None) -> None:
-    """Log to standard output from level INFO on. `build` is None if it is unknown."""
+    """Log to standard output at level INFO and above. `build` is None if it is unknown."""
     handler = logging.StreamHandler(sys.stdout)
     handler.setFormatter(JsonFormatter(build))
     logging.basicConfig(level=logging.INFO, handlers=[handler], force=True)

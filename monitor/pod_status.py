@@ -1,19 +1,19 @@
-"""Determines a build's result from its pod's status. Pure: the pod and the time are arguments.
+"""Determines a build's result from its pod's status. This module has no side effects.
 
-A cancelled build has no event: the platform itself deleted the pod before the deadline. If the pod is
-deleted at the Job's deadline, the build has failed. The first matching rule counts:
+A cancelled build sends no event, because the platform itself deleted the pod before the deadline. If the pod
+is deleted at the Job's deadline, the build has failed. The first matching rule applies:
 
-  the build container ended with 0, or runs and has pushed   succeeded, even when the pod is being deleted
-  the pod should have ended long ago: its node is silent     failed: evicted
-  the node is lost, drained or wanted for others             none yet: the Job begins the build again, once
-  the cluster removed the pod for another reason             failed: evicted
-  the deadline has passed, and the pod is being deleted, the
-    build was killed or this process was asked to stop       failed: deadline
-  the pod is being deleted                                   cancelled
-  the build container ended with another code                failed: see failures.classify
-  an init container failed                                   failed: see failures.classify
-  its image could not be pulled within the grace period      failed: image_pull
-  it did not start within the grace period                   failed: never_scheduled
+- The build container exited with 0, or has pushed the image: succeeded, even if the pod is being deleted.
+- The pod is long past its deletion time, so its node is unresponsive: failed (evicted).
+- The node is lost or drained, or the pod is preempted: no result yet. The Job restarts the build once.
+- The cluster removed the pod for another reason: failed (evicted).
+- The deadline has passed, and the pod is being deleted, the build was killed or this process was asked to
+  stop: failed (deadline).
+- The pod is being deleted: cancelled.
+- The build container exited with a nonzero code: failed (see `failures.classify`).
+- An init container failed: failed (see `failures.classify`).
+- The builder image could not be pulled within the grace period: failed (image_pull).
+- The build container did not start within the grace period: failed (never_scheduled).
 """
 
 import datetime
@@ -32,7 +32,10 @@ DEADLINE_SLACK = datetime.timedelta(seconds=5)
 
 DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
 NODE_TIMEOUT = datetime.timedelta(minutes=2)
-"""A node is unresponsive this long after a pod's deletion time. No other pod is started then."""
+"""Time after a pod's deletion timestamp at which its node is considered unresponsive.
+
+No replacement pod is started in that case.
+"""
 _KILLED = frozenset({137, 143})
 
 Pod = Mapping[str, Any]
@@ -69,15 +72,15 @@ class Cancelled:
 
 @dataclass(frozen=True)
 class Waiting:
-    """Start of the build container's waiting time, and whether it waits for its image."""
+    """When the build container started waiting, and whether it is waiting for its image."""
 
     pull: bool
     since: datetime.datetime
 
 
 def track_waiting(pod: Pod, now: datetime.datetime, rules: Rules, previous: Waiting | None) -> Waiting | None:
-    """Return the current waiting time, given that of the last check; None if the container is not waiting."""
-    state = _state(pod, rules.container)
+    """Update the waiting state from the previous check. Return None if the container is not waiting."""
+    state = _container_state(pod, rules.container)
     if "running" in state or "terminated" in state:
         return None
     pull = state.get("waiting", {}).get("reason") in PULL_FAILURES
@@ -96,7 +99,7 @@ def evaluate(
     pushed: str | None = None,
     stopping: bool = False,
 ) -> Verdict | Cancelled | None:
-    """Return the build's result; None while it is running.
+    """Return the build's result, or None while it is running.
 
     `wait` is the result of `track_waiting`. `log` is the log's tail, if needed. `pushed` is the image's
     digest, if it is known before the container exits. `stopping` means that this process was asked to stop.
@@ -106,7 +109,7 @@ def evaluate(
         return _verdict(pod, now, rules, None, exit)
     if (
         exit is None
-        and (due := _time(pod.get("metadata", {}).get("deletionTimestamp")))
+        and (due := _parse_time(pod.get("metadata", {}).get("deletionTimestamp")))
         and now - due > NODE_TIMEOUT
     ):
         description = f"the build's node has been unresponsive since {due.isoformat()}"
@@ -136,7 +139,7 @@ def evaluate(
 def result_for_missing_pod(
     created: datetime.datetime | None, now: datetime.datetime, rules: Rules
 ) -> Verdict | Cancelled:
-    """Return the result for a pod that no longer exists, by its creation time."""
+    """Return the result for a pod that no longer exists, based on its creation time."""
     if created is None or now - created < rules.deadline - DEADLINE_SLACK:
         return Cancelled("the pod no longer exists")
     message = f"the build did not finish within {rules.deadline.total_seconds():g} s"
@@ -148,7 +151,7 @@ def result_for_missing_pod(
 
 def created_at(pod: Pod) -> datetime.datetime | None:
     """Return the pod's creation time."""
-    return _time(pod.get("metadata", {}).get("creationTimestamp"))
+    return _parse_time(pod.get("metadata", {}).get("creationTimestamp"))
 
 
 def _is_past_deadline(
@@ -176,7 +179,7 @@ def _init_container_failure(pod: Pod) -> Diagnosis | None:
 def _start_failure(pod: Pod, now: datetime.datetime, rules: Rules, wait: Waiting | None) -> Diagnosis | None:
     if wait is None or now - wait.since < (rules.pull_grace if wait.pull else rules.start_grace):
         return None
-    state = _state(pod, rules.container).get("waiting", {})
+    state = _container_state(pod, rules.container).get("waiting", {})
     detail = _reason_and_message(state) or unscheduled_reason(pod) or "no reason given"
     if wait.pull:
         return Diagnosis(Reason.IMAGE_PULL, f"the builder image cannot be pulled: {detail}")
@@ -184,7 +187,7 @@ def _start_failure(pod: Pod, now: datetime.datetime, rules: Rules, wait: Waiting
 
 
 def unscheduled_reason(pod: Pod) -> str:
-    """Return the scheduler's reason for a pod without a node; empty if it has one."""
+    """Return why the scheduler has not assigned the pod to a node, or "" if it has."""
     return _condition(pod, "PodScheduled", "False")
 
 
@@ -195,7 +198,7 @@ def _disruption(pod: Pod) -> str:
 
 
 def _condition(pod: Pod, kind: str, status: str) -> str:
-    """Return the reason and message of a pod condition; empty if it does not have this status."""
+    """Return the reason and message of a pod condition, or "" if it does not have this status."""
     conditions = pod.get("status", {}).get("conditions") or ()
     matching = (
         condition
@@ -206,29 +209,34 @@ def _condition(pod: Pod, kind: str, status: str) -> str:
 
 
 def _reason_and_message(status: Mapping[str, Any]) -> str:
-    """Join the reason and message of a status, as far as present."""
+    """Join the reason and message of a status, omitting missing fields."""
     return ": ".join(str(status[key]) for key in ("reason", "message") if status.get(key))
 
 
 def _verdict(
     pod: Pod, now: datetime.datetime, rules: Rules, diagnosis: Diagnosis | None, exit: Exit | None
 ) -> Verdict:
-    state = _state(pod, rules.container)
-    ended = state.get("terminated", {})
+    state = _container_state(pod, rules.container)
+    terminated = state.get("terminated", {})
     running = state.get("running", {})
-    started = _time(ended.get("startedAt")) or _time(running.get("startedAt")) or created_at(pod) or now
+    started = (
+        _parse_time(terminated.get("startedAt"))
+        or _parse_time(running.get("startedAt"))
+        or created_at(pod)
+        or now
+    )
     digest = DIGEST.fullmatch(exit.message.strip()) if exit and diagnosis is None else None
     return Verdict(
         diagnosis=diagnosis,
         image_digest=digest[0] if digest else None,
         exit_code=exit.code if exit else None,
         started_at=started,
-        completed_at=_time(ended.get("finishedAt")) or now,
+        completed_at=_parse_time(terminated.get("finishedAt")) or now,
     )
 
 
-def _state(pod: Pod, container: str) -> Mapping[str, Any]:
-    """Return the container's current state; empty if the status does not contain it yet."""
+def _container_state(pod: Pod, container: str) -> Mapping[str, Any]:
+    """Return the container's current state, or an empty dict if it is not reported yet."""
     for status in pod.get("status", {}).get("containerStatuses") or []:
         if status.get("name") == container:
             state: Mapping[str, Any] = status.get("state") or {}
@@ -237,15 +245,17 @@ def _state(pod: Pod, container: str) -> Mapping[str, Any]:
 
 
 def _exit(pod: Pod, rules: Rules) -> Exit | None:
-    return _parse_exit(_state(pod, rules.container))
+    return _parse_exit(_container_state(pod, rules.container))
 
 
 def _parse_exit(state: Mapping[str, Any]) -> Exit | None:
-    ended = state.get("terminated")
-    if ended is None:
+    terminated = state.get("terminated")
+    if terminated is None:
         return None
-    return Exit(int(ended.get("exitCode", 1)), ended.get("reason") or "", ended.get("message") or "")
+    return Exit(
+        int(terminated.get("exitCode", 1)), terminated.get("reason") or "", terminated.get("message") or ""
+    )
 
 
-def _time(text: str | None) -> datetime.datetime | None:
+def _parse_time(text: str | None) -> datetime.datetime | None:
     return datetime.datetime.fromisoformat(text) if text else None

@@ -18,7 +18,7 @@ from monitor.stop import Stop
 MAX_MESSAGE_CHARACTERS = 500
 POLL_SECONDS = 0.5
 CONTAINER_CHECK_SECONDS = 5.0
-"""Interval in seconds for checking whether the scanner's container has ended."""
+"""Interval in seconds for checking whether the scanner's container has exited."""
 START_SECONDS = 60.0
 """Additional seconds for the scanner to pull its image and run twice."""
 
@@ -73,7 +73,7 @@ class Scanner:
         return ""
 
     def _premature_exit(self) -> str:
-        """Return the exit of the scanner's container if it ended without a result."""
+        """Describe the scanner container's exit if it exited without a result."""
         try:
             statuses = self._reader.pod().get("status", {}).get("containerStatuses") or ()
         except (ApiUnavailable, PodGone) as error:
@@ -82,11 +82,11 @@ class Scanner:
             )
             return ""
         for status in statuses:
-            ended = (status.get("state") or {}).get("terminated")
-            if status.get("name") == self._settings.container and ended and not self._is_done():
+            terminated = (status.get("state") or {}).get("terminated")
+            if status.get("name") == self._settings.container and terminated and not self._is_done():
                 return (
-                    f"the scanner exited with code {ended.get('exitCode')} "
-                    f"({ended.get('reason', 'no reason')})"
+                    f"the scanner exited with code {terminated.get('exitCode')} "
+                    f"({terminated.get('reason', 'no reason')})"
                 )
         return ""
 

@@ -20,7 +20,7 @@ _DEFAULT_SECONDS = {
 
 
 class InvalidSettings(Exception):
-    """Invalid environment variables. The text lists all of them."""
+    """Invalid environment variables. The message lists all of them."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,16 +58,19 @@ class Settings:
     api_url: str
     """The Kubernetes API server, without a path."""
     token_file: str
-    """File with the token, read for every request because the kubelet renews it. Empty: no token is sent."""
+    """Path of the token file.
+
+    It is read for every request, because the kubelet rotates it. If empty, no token is sent.
+    """
     ca_file: str
-    """CA certificates for the API server. Empty: the system's."""
+    """CA certificates for the API server. If empty, the system certificates are used."""
     broker_url: str
     pushed_image: str
     """Image reference that was pushed to. Nodes may pull the image by another name."""
     pushed_file: Path | None
-    """Kaniko's list of pushed images. None: only the pod's status shows when a build ends."""
+    """Kaniko's list of pushed images. If None, only the pod's status shows when a build finishes."""
     scan: ScanSettings | None = None
-    """None: no scan."""
+    """None if scanning is disabled."""
 
 
 def settings_from(environ: Mapping[str, str]) -> Settings:
@@ -86,7 +89,7 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
         ),
         pod_name=reader.required("POD_NAME"),
         pod_namespace=reader.required("POD_NAMESPACE"),
-        api_url=reader.url("KUBERNETES_API_URL", _service_url(environ)),
+        api_url=reader.url("KUBERNETES_API_URL", _api_server_url(environ)),
         token_file=environ.get("KUBE_TOKEN_FILE", ""),
         ca_file=environ.get("KUBE_CA_FILE", ""),
         broker_url=reader.url("BROKER_URL", ""),
@@ -121,8 +124,8 @@ def _build(reader: "_Reader") -> Build:
     )
 
 
-def _service_url(environ: Mapping[str, str]) -> str:
-    """Return the API server's URL from the variables that the kubelet sets; empty without them."""
+def _api_server_url(environ: Mapping[str, str]) -> str:
+    """Return the API server's URL from the kubelet's variables, or "" if they are not set."""
     host, port = environ.get("KUBERNETES_SERVICE_HOST", ""), environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:
         return ""

@@ -1,4 +1,4 @@
-"""Waits that end on SIGTERM."""
+"""Sleeps that SIGTERM can interrupt."""
 
 import os
 import select
@@ -7,9 +7,10 @@ from types import FrameType
 
 
 class Stop:
-    """A stop request by SIGTERM or SIGINT.
+    """Tracks stop requests from SIGTERM or SIGINT.
 
-    The signal handler writes to a pipe, so a signal just before a wait ends that wait, too.
+    The signal handler writes to a pipe, so a signal that arrives just before a wait also interrupts that
+    wait.
     """
 
     def __init__(self) -> None:
@@ -18,13 +19,13 @@ class Stop:
         self.requested = False
 
     def install(self) -> None:
-        """Install the signal handlers. Only the main thread may do so."""
+        """Install the signal handlers. This must be called from the main thread."""
         signal.set_wakeup_fd(self._writer, warn_on_full_buffer=False)
         signal.signal(signal.SIGTERM, self._request)
         signal.signal(signal.SIGINT, self._request)
 
     def wait(self, seconds: float) -> bool:
-        """Wait for the given seconds or for a stop request. Return whether there was one."""
+        """Wait for `seconds` or until a stop is requested. Return whether a stop was requested."""
         select.select([self._reader], [], [], max(0.0, seconds))
         return self.requested
 

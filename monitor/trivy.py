@@ -1,9 +1,10 @@
 """Reads and summarises Trivy's JSON report.
 
-The report is that of `trivy image --format json`, SchemaVersion 2: `Results`, each with
-`Vulnerabilities`, each with `VulnerabilityID`, `PkgName`, `InstalledVersion`, `FixedVersion` (absent or
-empty: no fix) and `Severity` (trivy.dev, docs/configuration/reporting; pkg.go.dev,
-github.com/aquasecurity/trivy/pkg/types, Report, Result and DetectedVulnerability).
+The report is the output of `trivy image --format json`, with SchemaVersion 2. It has a list of `Results`,
+each with a list of `Vulnerabilities`. A vulnerability has `VulnerabilityID`, `PkgName`, `InstalledVersion`,
+`Severity` and `FixedVersion`, which is absent or empty if there is no fix. See the Report, Result and
+DetectedVulnerability types in github.com/aquasecurity/trivy/pkg/types, and docs/configuration/reporting on
+trivy.dev.
 """
 
 import json
@@ -13,7 +14,10 @@ from pathlib import Path
 from typing import Any
 
 MAX_REPORT_BYTES = 10 * 1024 * 1024
-"""Maximum size of a report in bytes. Parsed, it takes several times as much of the monitor's 128 MiB."""
+"""Maximum size of a report in bytes.
+
+Parsing takes several times as much memory, and the monitor has only 128 MiB.
+"""
 SCHEMA_VERSION = 2
 SEVERITIES = ("CRITICAL", "HIGH", "MEDIUM", "LOW", "UNKNOWN")
 """Trivy's severities, highest first."""
@@ -30,7 +34,7 @@ _FINDING = {
 
 
 class UnreadableReport(Exception):
-    """The report is too big, or not of a supported version."""
+    """The report is too large or has an unsupported format."""
 
 
 def read(path: Path) -> bytes:

@@ -1,7 +1,7 @@
-"""Polls the pod until its build has ended.
+"""Polls the pod until its build finishes.
 
-The Role allows `get` but not `watch`. The interval is 100 ms at first, for short builds, and grows to at
-most half a second. A pushed image ends it early.
+The Role allows `get` but not `watch`. The poll interval starts at 100 ms, for short builds, and grows to at
+most half a second. An image push triggers an immediate poll.
 """
 
 import datetime
@@ -32,24 +32,24 @@ MAX_ERROR_PAUSE_SECONDS = 5.0
 PUSHED_PAUSE_SECONDS = 0.05
 LOG_ATTEMPTS = 4
 STOP_GRACE_SECONDS = 2.0
-"""Seconds for which the pod is checked after a stop request, to find the request's reason."""
+"""How long polling continues after a stop request, to find out why the stop was requested."""
 
 _log = logging.getLogger("monitor.watcher")
 
 
 @dataclass(frozen=True)
 class WatchResult:
-    """End of the watch. `result` is None if the process was stopped while the build was running."""
+    """The outcome of a watch. `result` is None if the process was stopped during the build."""
 
     result: Verdict | Cancelled | None
     pod_uid: str = ""
     log: str = ""
     cache_hits: int | None = None
-    """Number of commands with a cached layer. None: the build failed, or its log is unavailable."""
+    """Number of commands with a cached layer. None if the build failed or its log is unavailable."""
 
 
 class Watcher:
-    """Watches one pod. `pushed` returns the digest of the pushed image; None until then."""
+    """Watches one pod. `pushed` returns the digest of the pushed image, or None before the push."""
 
     def __init__(
         self, reader: PodReader, rules: Rules, stop: Stop, pushed: Callable[[], str | None] = lambda: None
@@ -65,7 +65,7 @@ class Watcher:
         self._stop_deadline: float | None = None
 
     def watch(self) -> WatchResult:
-        """Return when the build has ended or was cancelled, or when this process must stop."""
+        """Wait until the build finishes or is cancelled, or until this process must stop."""
         pauses, error_pauses = _pauses(MAX_PAUSE_SECONDS, 1.1), _pauses(MAX_ERROR_PAUSE_SECONDS, 2.0)
         while not self._should_stop():
             try:
@@ -94,7 +94,7 @@ class Watcher:
         if not isinstance(result, Verdict):
             return WatchResult(result, self._uid) if result else None
         if result.diagnosis is None:
-            return WatchResult(result, self._uid, cache_hits=self._cache_hits())
+            return WatchResult(result, self._uid, cache_hits=self._read_cache_hits())
         log = self._read_log()
         return WatchResult(self._evaluate(pod, now, log), self._uid, log)
 
@@ -110,7 +110,7 @@ class Watcher:
         )
 
     def _read_log(self) -> str:
-        """Return the end of the build's log; empty if it is unavailable, because the event matters more."""
+        """Return the tail of the build's log. Return "" if it is unavailable, so the event is still sent."""
         for pause in itertools.islice(_pauses(MAX_ERROR_PAUSE_SECONDS, 2.0), LOG_ATTEMPTS):
             try:
                 return self._reader.log(self._rules.container)
@@ -123,7 +123,7 @@ class Watcher:
             self._pause(pause)
         return ""
 
-    def _cache_hits(self) -> int | None:
+    def _read_cache_hits(self) -> int | None:
         """Try once to read the log. Statistics must not delay the event of a successful build."""
         try:
             return cache_hits(self._reader.log_head(self._rules.container, MAX_LOG_BYTES))
@@ -137,7 +137,7 @@ class Watcher:
         return self._stop_deadline is not None and time.monotonic() >= self._stop_deadline
 
     def _pause(self, seconds: float) -> None:
-        """Wait, but no longer than until the image is pushed or this process must stop."""
+        """Sleep, but return early if the image is pushed or this process must stop."""
         if self._stop.requested:
             time.sleep(FIRST_PAUSE_SECONDS)
             return

@@ -33,11 +33,11 @@ from service.variables import SettingsError
 gc.enable()
 
 _YOUNG_OBJECTS: Final = 20_000
-"""New objects that trigger a garbage collection; about as many as two events create."""
+"""Number of allocations that trigger a garbage collection. Two events allocate about this many."""
 
 
 def main() -> int:
-    """Serve until a signal; return the exit status."""
+    """Serve until a signal arrives, and return the exit status."""
     return run(read, application)
 
 
@@ -46,7 +46,7 @@ def application(settings: Settings) -> Starlette:
     tracer = create_tracer(settings.tracing)
     try:
         automation = create(settings.automation, tracer)
-    except ValueError as error:  # an engine or a state backend that is not implemented
+    except ValueError as error:  # The configured engine or state backend is not supported.
         raise SettingsError((str(error),)) from error
     app = create_app(automation, settings.http, tracer)
     metrics = app.state.metrics
@@ -89,10 +89,10 @@ def tune_garbage_collector() -> None:
 
 
 def create_tracer(settings: TracingSettings | None) -> Tracer:
-    """Return the tracer; without an endpoint it records nothing."""
+    """Create the tracer. Without an endpoint, it records nothing."""
     if settings is None:
         return NULL_TRACER
-    from service import tracing  # loads the exporters, which only tracing needs
+    from service import tracing  # Imported lazily, because it loads the exporters.
 
     return tracing.create(settings)
 

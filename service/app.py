@@ -46,7 +46,7 @@ _FORWARDED: Final = frozenset({"forwarded", "x-forwarded-for"})
 
 
 def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = NULL_TRACER) -> Starlette:
-    """Return the application; its lifespan closes automation."""
+    """Create the application. Its lifespan closes `automation` on shutdown."""
 
     async def check() -> Mapping[str, str]:
         dependencies = await automation.ready()
@@ -54,7 +54,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         return dependencies
 
     async def scrape(request: Request) -> Response:
-        # Metrics need no token, so requests through a gateway get no function names.
+        # Metrics require no token, so function names are hidden from requests through a gateway.
         is_internal = Port.HTTP in ports.roles(request.scope) and not _FORWARDED.intersection(request.headers)
         return await metrics.scrape(request, metrics.full_registry if is_internal else None)
 
@@ -73,27 +73,27 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             arriving=InFlightBodies(MAX_IN_FLIGHT_BYTES),
         ),
     )
-    tokens, rate = Tokens(settings.api_tokens_file), ReadRate(settings.read_rate, time.monotonic)
-    gate = EventAuthenticator(tokens, Signatures(settings.signatures, time.time))
+    tokens, read_rate = Tokens(settings.api_tokens_file), ReadRate(settings.read_rate, time.monotonic)
+    event_authenticator = EventAuthenticator(tokens, Signatures(settings.signatures, time.time))
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
-    rejected, environment_status = (
+    rejected_events, environment_status = (
         RejectedEvents(settings.refused_events_url),
         environment.EnvironmentStatus(service),
     )
     modules = (event_schemas, code, plans, functions, builds, logs, runs)
     endpoints = [
-        *EventEndpoints(service, gate, rejected).endpoints(),
+        *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
         *health.endpoints(scrape),
         *(endpoint for module in modules for endpoint in module.endpoints(service)),
         *service.letters.endpoints(),
         *environment.endpoints(service, environment_status),
     ]
     if sessions:
-        from service import console_pages  # loads the templates only if the console is served
+        from service import console_pages  # Imported lazily, because it loads the templates.
 
         console = console_pages.Console(**vars(service), conditions=environment_status.conditions)
-        endpoints += console_pages.endpoints(console, sessions, rate)
+        endpoints += console_pages.endpoints(console, sessions, read_rate)
     ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
     is_restricted = functools.partial(durable_sdk_api.is_data_restricted, automation)
@@ -102,7 +102,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         *routing.build_routes(
             CONTROL_PLANE_ROUTES,
             endpoints,
-            RequestAuthenticator(tokens, rate, sessions, identities).admit,
+            RequestAuthenticator(tokens, read_rate, sessions, identities).admit,
             ports,
         ),
         *routing.build_routes(
@@ -112,7 +112,10 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 
     @contextlib.asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncIterator[None]:
-        """Close automation within the grace period, which starts with draining; then send the last spans."""
+        """On shutdown, close `automation` and flush the last spans.
+
+        The grace period starts when draining begins.
+        """
         try:
             yield
         finally:
@@ -121,7 +124,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             await automation.close(max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
             flush_seconds = min(MAX_FLUSH_SECONDS, max(MIN_CLOSE_SECONDS, deadline - time.monotonic()))
             await asyncio.to_thread(tracer.close, flush_seconds)
-        rejected.close()  # last, because the last events may still use them
+        rejected_events.close()  # Close these last, because the final events may still use them.
         service.letters.close()
 
     event_middleware = Middleware(UnsubscribedEventMiddleware, automation=automation, ports=ports)
@@ -132,7 +135,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 
 
 def _create_identities(settings: IdentitySettings) -> "Identities":
-    """Return the verifier of ID tokens; the provider's keys are fetched with the first token."""
+    """Create the ID token verifier. The provider's keys are fetched for the first token."""
     from automation.adapters.http.identity_provider import fetch_jwks
     from service import identity
 

@@ -1,6 +1,7 @@
-"""Generates docs/asyncapi.yaml, the AsyncAPI 3 document of the platform's events, from the table of types.
+"""Generates docs/asyncapi.yaml, the AsyncAPI 3 document of the platform's events.
 
-`python -m service.asyncapi` prints it; a test compares the file with the output.
+The source is the table of event types. `python -m service.asyncapi` prints the document, and a test compares
+the file with that output.
 """
 
 import sys
@@ -12,11 +13,11 @@ from automation.events.types import RESERVED, TYPES, Direction, EventType
 from service import VERSION
 
 Reference = Callable[[str, str], str]
-"""Returns the address of a schema by event type and version."""
+"""Returns the URL of a schema, given the event type and version."""
 
 
 def document(reference: Reference = schemas.path) -> dict[str, Any]:
-    """Return the document; `reference` returns the addresses of schemas."""
+    """Build the document. `reference` returns the URL of each schema."""
     messages = {
         _key(kind, version): _message(kind, version, reference)
         for kind in TYPES.values()
@@ -99,7 +100,7 @@ def _operation(action: str, summary: str, messages: list[str]) -> dict[str, Any]
 
 
 def _cloud_event() -> dict[str, Any]:
-    """Return the trait of all messages: the event's attributes, as headers of binary mode."""
+    """Return the trait that all messages share: the CloudEvent attributes as binary-mode headers."""
     text = {"type": "string", "minLength": 1, "maxLength": 1024}
     return {
         "contentType": "application/json",
@@ -121,7 +122,7 @@ def _cloud_event() -> dict[str, Any]:
 
 
 def main() -> None:
-    """Print the document as docs/asyncapi.yaml has it."""
+    """Print the content of docs/asyncapi.yaml."""
     import yaml  # Imported lazily: the control plane itself serves JSON.
 
     yaml.safe_dump(

@@ -44,8 +44,8 @@ if TYPE_CHECKING:
 def required_permission(event: Event, *, again: bool = False) -> str:
     """Return the permission that is required to send an event.
 
-    `is_replay` marks a stored event, whose sender chooses neither code nor data. A replayed deployment still
-    needs the deploy permission, and an event with a plan ID might approve that plan.
+    `again` marks the replay of a stored event, whose sender chooses neither code nor data. A replayed
+    deployment still needs the deploy permission, and an event with a plan ID might approve that plan.
     """
     if again and event.meta.dry_run:
         return READ
@@ -57,7 +57,7 @@ def required_permission(event: Event, *, again: bool = False) -> str:
 
 
 def _is_plain_retry(event: BuildStart) -> bool:
-    """Whether an event builds the latest build's code again, and changes nothing about it."""
+    """Return whether an event only retries the latest build, without changing anything."""
     plain = BuildStart(
         meta=event.meta,
         function=event.function,
@@ -71,7 +71,7 @@ def _is_plain_retry(event: BuildStart) -> bool:
 
 
 def _leaves_functions_unchanged(event: Event) -> bool:
-    """Whether an event leaves every function's code and limits as they are."""
+    """Return whether an event leaves every function's code and limits unchanged."""
     if isinstance(event, JobStart):
         return event.changes == JobChanges()
     return isinstance(event, Invocation | Notice | CustomEvent | BuildFailed)
@@ -84,7 +84,7 @@ _REPLAY_PERMISSIONS: Final = _SEND_PERMISSIONS | {OPERATE}
 def authorize_event(event: Event, sender: Sender | None, *, again: bool = False) -> Event:
     """Return the event with its sender attached. Raises AccessDenied if the sender may not send it.
 
-    `is_replay` marks a stored event; see `required_permission`.
+    `again` marks the replay of a stored event. See `required_permission`.
     """
     if sender is None:
         return event
@@ -113,10 +113,14 @@ class EventAuthenticator:
     def admit(self, request: Request, body: bytes, permission: str = "") -> None:
         """Authenticate a message, and record its sender in the request's context.
 
-        `permission` is required of its token. If it is empty, it depends on the event; see `authorize_event`.
-        Raises Unauthorized, AccessDenied, or DependencyUnavailable if the signature keys cannot be read.
+        The token must have `permission`. If `permission` is empty, the requirement depends on the event (see
+        `authorize_event`). Raises Unauthorized, AccessDenied, or DependencyUnavailable if the signature keys
+        cannot be read.
         """
-        holder, context = self._holder(request.headers.get("authorization")), request.state.context
+        holder, context = (
+            self._authenticate_token(request.headers.get("authorization")),
+            request.state.context,
+        )
         context.reads = holder is not None
         # An unnamed token that cannot send events does not identify the sender.
         if holder is None or not (holder.name or holder.rights & _SEND_PERMISSIONS):
@@ -131,19 +135,19 @@ class EventAuthenticator:
             holder.require(permission or DEPLOY)
         context.set_sender(holder.sender)
 
-    def _holder(self, authorization: str | None) -> Holder | None:
-        """Return the holder of the request's token; None without a token or without a file of tokens."""
+    def _authenticate_token(self, authorization: str | None) -> Holder | None:
+        """Return the holder of the request's token, or None if there is no token or no token file."""
         if not (self._tokens.is_configured and is_bearer(authorization)):
             return None
         return self._tokens.check(authorization)
 
 
 def _signed_paths(scope: Scope) -> tuple[str, ...]:
-    """Return the paths that make a route require signatures if SIGNED_PATHS lists any of them.
+    """Return the SIGNED_PATHS entries that make this route require a signature.
 
-    The Broker cannot sign. On the port where Triggers deliver, `/` therefore requires signatures only if it
-    is listed itself. On a port that only gateways reach, it is an alias of `/events`. The Broker's other
-    route is treated like `/` if both share a port.
+    The Broker cannot sign requests. On the port where Triggers deliver, `/` therefore requires signatures
+    only if `/` itself is listed. On a port that only gateways reach, `/` is an alias of `/events`. The
+    Broker's other route is treated like `/` if both share a port.
     """
     policy = scope["route_policy"]
     if policy.requirement == BROKER_ONLY:
@@ -177,7 +181,7 @@ class RequestAuthenticator:
         return partial(self._authenticate, request, policy)
 
     async def _authenticate(self, request: Request, policy: RoutePolicy) -> Holder:
-        """Return the sender, and keep the credentials for requests that are forwarded to other programs."""
+        """Return the sender, and store the credentials for requests that are forwarded to other services."""
         authorization = request.headers.get("authorization")
         request.state.handed_on = authorization or ""
         if self._sessions and policy.in_browsers:

@@ -1,7 +1,8 @@
 """CloudEvents HTTP binding: decodes messages, parses them into typed events, and encodes replies.
 
-It is pure and uses no web framework, so that large messages can be parsed in another process. The cloudevents
-package invents missing attributes and passes malformed JSON on as text. Here both are errors.
+This module has no side effects and uses no web framework, so that large messages can be parsed in another
+process. The cloudevents package fills in missing attributes and treats malformed JSON as text. This module
+rejects both.
 """
 
 import base64
@@ -38,7 +39,7 @@ from service.strict_json import InvalidJson
 Mode = Literal["binary", "structured", "batch"]
 
 MAX_BATCH: Final = 100
-"""Events in one batch: the default size of the event queue."""
+"""Maximum number of events in a batch. It equals the default size of the event queue."""
 STRUCTURED_HEADERS: Final = (("content-type", STRUCTURED),)
 """Headers of the events that the control plane sends itself."""
 
@@ -56,12 +57,12 @@ _ALLOWED: Final = {
 }
 
 _LOGGED: Final = ("id", "source", "type", "subject", "correlationid", "traceparent", "tracestate")
-"""Attributes that logs, traces and metrics use; an event may have any number of others."""
+"""Attributes that are used in logs, traces and metrics. An event may have any number of others."""
 
 
 @dataclass(frozen=True)
 class Received:
-    """A decoded event: context attributes, JSON data (None: no data) and the mode."""
+    """A decoded event: its context attributes, its JSON data (None if absent) and the content mode."""
 
     attributes: Mapping[str, Any]
     data: Any
@@ -78,13 +79,13 @@ def decode(headers: Iterable[tuple[str, str]], body: bytes) -> Received:
     problems = _duplicate_headers(fields) if len(by_name) < len(fields) else []
     if _check_content_type(by_name, problems).startswith("application/cloudevents"):
         with _collect_problems(problems, "body"):
-            received = _structured(strict_json.loads(body), "structured")
+            received = _decode_structured(strict_json.loads(body), "structured")
     else:
         data = None
         with _collect_problems(problems, "data"):
             data = strict_json.loads(body) if body else None
         with _collect_problems(problems, "data"):
-            received = _binary(by_name, data)
+            received = _decode_binary(by_name, data)
     if problems:
         raise validation_error(problems)
     return received
@@ -98,7 +99,7 @@ def _collect_problems(problems: list[str], part: str) -> Iterator[None]:
     except InvalidJson as error:
         problems.append(f"{part}: {error}")
     except CloudEventValidationError as error:
-        problems += [_problem(name, str(reasons[0])) for name, reasons in error.errors.items()]
+        problems += [_describe_problem(name, str(reasons[0])) for name, reasons in error.errors.items()]
 
 
 def _duplicate_headers(fields: list[tuple[str, str]]) -> list[str]:
@@ -110,12 +111,15 @@ def _duplicate_headers(fields: list[tuple[str, str]]) -> list[str]:
 
 
 def is_batch(headers: Mapping[str, str]) -> bool:
-    """Return whether a message is a batch of events, by its lower-case headers."""
+    """Return whether a message is a batch of events. Header names must be lowercase."""
     return media_type(headers.get("content-type", "")) == BATCH
 
 
 def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Received | InvalidEvent]:
-    """Decode a batch in order; an invalid event becomes an error in the list. Raises InvalidEvent."""
+    """Decode a batch in order. An invalid event becomes an error in the list.
+
+    Raises InvalidEvent if the batch itself is invalid.
+    """
     problems: list[str] = []
     _check_content_type(dict(headers), problems)
     with _collect_problems(problems, "body"):
@@ -130,19 +134,19 @@ def decode_batch(headers: Iterable[tuple[str, str]], body: bytes) -> list[Receiv
 def _decode_batch_item(document: Any) -> Received | InvalidEvent:
     problems: list[str] = []
     with _collect_problems(problems, "body"):
-        return _structured(document, "batch")
+        return _decode_structured(document, "batch")
     return validation_error(problems)  # type: ignore[unreachable] # it is, after an error
 
 
-def _binary(headers: Mapping[str, str], data: Any) -> Received:
+def _decode_binary(headers: Mapping[str, str], data: Any) -> Received:
     attributes: dict[str, Any] = header_attributes(headers)
     if "content-type" in headers:
         attributes["datacontenttype"] = header_text(headers["content-type"])
     return Received(_validate_attributes(attributes), data, "binary")
 
 
-def _structured(document: Any, mode: Mode) -> Received:
-    """Return the event of a JSON document. Raises InvalidJson or CloudEventValidationError."""
+def _decode_structured(document: Any, mode: Mode) -> Received:
+    """Decode the event in a JSON document. Raises InvalidJson or CloudEventValidationError."""
     if not isinstance(document, dict):
         raise InvalidJson("a structured event must be a JSON object")
     payload = _pop_payload(document)
@@ -152,7 +156,7 @@ def _structured(document: Any, mode: Mode) -> Received:
 
 
 def _validate_attributes(attributes: dict[str, Any]) -> dict[str, Any]:
-    """Validate attributes and parse their time. The SDK's constructor would invent missing ones."""
+    """Validate attributes and parse `time`. The SDK's constructor would fill in missing ones."""
     with contextlib.suppress(KeyError, TypeError, ValueError):
         attributes["time"] = datetime.datetime.fromisoformat(attributes["time"])
     CloudEvent._validate_attribute(attributes)
@@ -216,7 +220,7 @@ def _check_content_type(headers: Mapping[str, str], problems: list[str]) -> str:
 
 
 def _pop_payload(document: dict[str, Any]) -> Any:
-    """Remove the data from a structured event and return it; base64 data must be JSON, too."""
+    """Remove the data from a structured event and return it. Base64 data must also be JSON."""
     data, encoded = document.pop("data", None), document.pop("data_base64", None)
     datacontenttype = document.get("datacontenttype") or "application/json"
     if not isinstance(datacontenttype, str) or not _is_json(datacontenttype):
@@ -247,7 +251,7 @@ def _check_values(attributes: Mapping[str, Any]) -> None:
         raise CloudEventValidationError(errors)
 
 
-def _problem(name: str, reason: str) -> str:
+def _describe_problem(name: str, reason: str) -> str:
     if reason.startswith("Missing"):
         return f"{name}: missing; {_ATTRIBUTE_HINT}"
     if name in _ALLOWED:
@@ -279,7 +283,10 @@ def read(headers: Iterable[tuple[str, str]], body: bytes, context: RequestContex
 def read_batch(
     headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext
 ) -> list[IncomingEvent | InvalidEvent]:
-    """Parse a batch in order; an invalid event becomes an error in the list. Raises InvalidEvent."""
+    """Parse a batch in order. An invalid event becomes an error in the list.
+
+    Raises InvalidEvent if the batch itself is invalid.
+    """
     return [
         received if isinstance(received, InvalidEvent) else parse_received(received, context)
         for received in decode_batch(headers, body)
@@ -300,7 +307,7 @@ def read_stored(message: bytes, extensions: Mapping[str, Any], context: RequestC
 
 
 def parse_received(received: Received, context: RequestContext) -> IncomingEvent:
-    """Return the typed event of a decoded one; the request's context is not changed."""
+    """Parse a decoded event into a typed event, without modifying the request's context."""
     event_context = replace(context, log={})
     event_context.use_attributes(received.attributes)
     attributes = {name: received.attributes[name] for name in _LOGGED if name in received.attributes}

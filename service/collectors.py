@@ -22,17 +22,19 @@ MAX_SERIES: Final = 200
 FAILING_SECONDS: Final = 300.0
 """How long an event counts as failing after its last attempt.
 
-Its success may have gone to another replica.
+The failure expires because a later attempt may have succeeded on another replica.
 """
 
 _Numbers = TypeVar("_Numbers")
 _MAX_TRACKED_EVENTS: Final = 2000
 _LABELS: Final = ("function", "name")
-"""The name of a function's objects, as in its own metrics, and its user-facing name."""
+"""Label names: the name of the function's Kubernetes objects, as in its own metrics, and its user-facing
+name.
+"""
 
 
 class CallbackCollector(Collector):
-    """Collects the metrics that a function of this module derives from the result of `read`."""
+    """A collector that calls `read` on each scrape, and converts the result to metrics."""
 
     def __init__(self, metrics: Callable[[_Numbers], Iterable[Metric]], read: Callable[[], _Numbers]) -> None:
         self._collect: Callable[[], Iterable[Metric]] = lambda: metrics(read())
@@ -43,7 +45,7 @@ class CallbackCollector(Collector):
 
 
 def outbox_metrics(stats: OutboxStats) -> Iterable[Metric]:
-    """Yield the outbox's metrics; every series of the counter exists from the start."""
+    """Yield the outbox metrics. Every series of the counter is initialized to zero."""
     text = "Attempts to send an event, by outcome: sent, failed (will be retried), refused (dropped)."
     sent = CounterMetricFamily("knative_lambda_outbox_events", text, labels=("kind", "outcome"))
     for kind in EventKind:
@@ -66,7 +68,7 @@ def durable_run_metrics(stats: DurableMetrics) -> Iterable[Metric]:
 
 
 def gate_metrics(counts: Mapping[str, int]) -> Iterable[Metric]:
-    """Yield the number of plans that needed approval."""
+    """Yield the number of plans that required approval."""
     text = (
         "Plans that matched an approval gate, by outcome: parked (pending approval), approved, "
         "expired, rejected."
@@ -81,7 +83,7 @@ def drift_metrics(counts: Mapping[str, int]) -> Iterable[Metric]:
 
 
 def periodic_task_metrics(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
-    """Yield the failures of this replica's background tasks; every task has its series from the start."""
+    """Yield the failure metrics of this replica's background tasks, with a series for every task."""
     text = "Background task runs that failed, entirely or for some objects."
     runs = CounterMetricFamily("knative_lambda_background_task_failures", text, labels=("task",))
     text = "1 if a background task has failed at least three times in a row, for at least a minute."
@@ -93,17 +95,17 @@ def periodic_task_metrics(tasks: Iterable[PeriodicTask]) -> Iterable[Metric]:
     yield failing
 
 
-def failing_function_metrics(troubles: HealthMonitor) -> Iterable[Metric]:
+def failing_function_metrics(health_monitor: HealthMonitor) -> Iterable[Metric]:
     """Yield the per-function failure metrics. Healthy functions have no series."""
     yield _per_function_gauge(
-        "failed_calls", "Invocations that failed in the last ten minutes.", troubles.failed_calls
+        "failed_calls", "Invocations that failed in the last ten minutes.", health_monitor.failed_calls
     )
     for name, text, functions in (
-        ("broken_functions", "1 if the function's revision fails to start.", troubles.broken),
+        ("broken_functions", "1 if the function's revision fails to start.", health_monitor.broken),
         (
             "unknown_functions",
             "1 if the function exists in the cluster but not in the state backend.",
-            troubles.unknown,
+            health_monitor.unknown,
         ),
     ):
         yield _per_function_gauge(name, text, dict.fromkeys(sorted(functions), 1))
@@ -145,7 +147,10 @@ class FailingEvents(Collector):
         """The kinds whose latest event failed."""
 
     def record_failure(self, event: tuple[str, str], kind: EventKey) -> bool:
-        """Record a failed attempt of the event with this source and ID. Return True for its first."""
+        """Record a failed attempt of the event with this source and ID.
+
+        Return True if this is the event's first failure.
+        """
         key = hash((event, kind))
         is_first = self._failed.pop(key, None) is None
         self._failed[key] = kind, self._clock()

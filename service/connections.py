@@ -27,7 +27,7 @@ class Connection(HttpToolsProtocol):
     """A client's connection."""
 
     _since = 0.0
-    """When it was opened, or its latest request began."""
+    """When the connection was opened, or when its latest request started."""
     _in_head = False
     _unread = 0
     """Bytes received since the last complete headers or body chunk."""
@@ -56,7 +56,7 @@ class Connection(HttpToolsProtocol):
         self._unset_keepalive_if_required()
 
     def data_received(self, data: bytes) -> None:
-        """Parse received bytes. A rejected client's are discarded, so that it can read the response."""
+        """Parse received bytes. Discard those of a rejected client, so that it can read the response."""
         if self._rejected:
             return
         self._unread += len(data)
@@ -129,7 +129,8 @@ class Connection(HttpToolsProtocol):
         self.transport.write(STATUS_LINE[status] + (head + text).encode())
         if self.transport.can_write_eof():
             self.transport.write_eof()
-        # Closing at once would let the client's remaining data reset the connection and lose the response.
+        # If the connection closed immediately, the client's remaining data would reset it and the response
+        # would be lost.
         self.loop.call_later(LINGER_IDLE_SECONDS, self.transport.abort)
 
     def _schedule_timeout(self, time: float) -> None:

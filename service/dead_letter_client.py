@@ -14,7 +14,7 @@ from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterRe
 from automation.app import Automation
 from automation.calls.messages import start_event_id
 from automation.dead_letters.model import SUBSCRIBER_DOWN, DeadLetterQueue
-from automation.dead_letters.redaction import redact_letter
+from automation.dead_letters.redaction import redact_dead_letter
 from automation.errors import DependencyUnavailable, PlatformError
 from automation.runs.record import CALL, Run
 from automation.threads import BoundedExecutor
@@ -59,12 +59,12 @@ class DeadLetterGateway:
         self._readers = BoundedExecutor(_MAX_CONCURRENT, _MAX_QUEUED, "dead-letter requests are in progress")
 
     def endpoints(self) -> list[Endpoint]:
-        """Return the endpoints; the dead letter service checks the forwarded tokens again."""
+        """Return the endpoints. The dead-letter service checks the forwarded tokens again."""
         return [Endpoint(method, path, self._forward) for path, method in PATHS.items()]
 
     @property
     def is_enabled(self) -> bool:
-        """Whether there is a dead letter service."""
+        """Whether a dead-letter service is configured."""
         return self._client is not None
 
     async def request(
@@ -139,7 +139,7 @@ class DeadLetterGateway:
 
 
 async def find_dead_letter(gateway: DeadLetterGateway, request: Request, run: Run) -> dict[str, Any] | None:
-    """Return a run's dead letter with its body and its `place`; None if none is found.
+    """Return a run's dead letter with its body and its `place`, or None if none is found.
 
     Reading the queue hides its messages from other readers, so pages that refresh automatically must not call
     this.
@@ -157,7 +157,7 @@ async def find_dead_letter(gateway: DeadLetterGateway, request: Request, run: Ru
     if response.status != 200:
         return None
     dead_letter = json.loads(response.body)
-    return {**(redact_letter(dead_letter) if run.is_redacted else dead_letter), "place": queue}
+    return {**(redact_dead_letter(dead_letter) if run.is_redacted else dead_letter), "place": queue}
 
 
 async def replay(gateway: DeadLetterGateway, request: Request, run: Run) -> None:
@@ -180,7 +180,7 @@ async def replay(gateway: DeadLetterGateway, request: Request, run: Run) -> None
 
 
 async def _find_letter_id(gateway: DeadLetterGateway, request: Request, run: Run) -> tuple[str, str]:
-    """Return the ID and queue of the dead letter with a run's event; empty if there is none."""
+    """Return the ID and queue of a run's dead letter, or empty strings if there is none."""
     event = run.entry.event
     filters = [f"id={start_event_id(run.function, event.source, event.id)}"]
     if "," not in event.id + event.source:  # The event may have reached the function with its original ID.

@@ -32,7 +32,7 @@ _PREFIX: Final = "/2025-12-01"
 _RUN: Final = _PREFIX + "/durable-executions/{arn:path}"
 _CALLBACK: Final = _PREFIX + "/durable-execution-callbacks/{callback:path}"
 MAX_BYTES: Final = 8 * 1024 * 1024
-"""Largest request: a checkpoint with a result of 6 MiB."""
+"""Maximum request size. It allows for a checkpoint with a 6 MiB result."""
 _DATA_FIELDS: Final = ("Input", "Result", "Error")
 _DENIED_STATUSES: Final = (401, 403)
 _SIGV4_CREDENTIAL: Final = re.compile(r"AWS4-HMAC-SHA256 +Credential=(.+?)/[0-9]{8}/")
@@ -118,7 +118,7 @@ def endpoints(
         if not waits:
             return Response(status_code=202, headers=run_headers)
         if (error := _invoke_error(run)) is not None:
-            # Not a 5xx status: AWS's clients would retry it, and so start a second run.
+            # Do not return a 5xx status, because AWS clients would retry and start a second run.
             return JSONResponse(error, headers={**run_headers, "X-Amz-Function-Error": "Unhandled"})
         return Response(run.result or "null", headers=run_headers, media_type="application/json")
 
@@ -149,7 +149,7 @@ def create_authenticator(tokens: Tokens) -> Admit:
 
     async def admit(request: Request, policy: RoutePolicy) -> None:
         if policy.requirement in RIGHTS:
-            authorization = _bearer(request.headers.get("authorization"))
+            authorization = _to_bearer_header(request.headers.get("authorization"))
             request.state.holder = holder = tokens.check(authorization, policy.requirement)
             request.state.context.set_sender(holder.sender)
 
@@ -157,8 +157,8 @@ def create_authenticator(tokens: Tokens) -> Admit:
 
 
 def _invoke_error(run: Execution) -> Json | None:
-    """Return why a synchronous invocation has no result; None if it has one."""
-    status = run.status  # read once, because the run may end meanwhile
+    """Return why a synchronous invocation has no result, or None if it has one."""
+    status = run.status  # Read the status once, because the run may finish concurrently.
     if status == RUNNING:
         kind = "DurableExecutionStillRunning"
         message = f"The run is still RUNNING. Get its result with GetDurableExecution: {run.arn}"
@@ -177,7 +177,7 @@ def _aws_error_response(request: Request, error: PlatformError) -> Response:
     return JSONResponse(body, error.status, headers={**error_headers(error), **type_header})
 
 
-def _bearer(authorization: str | None) -> str | None:
+def _to_bearer_header(authorization: str | None) -> str | None:
     """Convert a SigV4 Authorization header to a bearer token, using its access key ID."""
     match = _SIGV4_CREDENTIAL.match(authorization or "")
     return f"Bearer {match[1]}" if match else authorization

@@ -1,4 +1,4 @@
-"""Errors of the HTTP layer; automation has its own. All are PlatformErrors."""
+"""Errors of the HTTP layer. All are PlatformErrors, like those in `automation`."""
 
 import datetime
 import math
@@ -24,13 +24,13 @@ class Unauthorized(PlatformError):
 
 
 class InvalidSignature(Unauthorized):
-    """The message must be signed, and its signature is missing or wrong."""
+    """The message must be signed, but its signature is missing or invalid."""
 
     challenge = "Webhook-Signature"
 
 
 class NotIdentified(Unauthorized):
-    """The identity provider's token is not accepted; the sign-in page shows the reason."""
+    """The identity provider's token was rejected. The sign-in page shows the reason."""
 
 
 class AccessDenied(PlatformError):
@@ -66,7 +66,7 @@ class NotAcceptable(PlatformError):
 
 
 class MethodNotAllowed(PlatformError):
-    """The path is served, but not with this method; `allowed` is the value of the Allow header."""
+    """The path does not support this method. `allowed` is the value of the Allow header."""
 
     fault = Fault.SENDER
     status = 405
@@ -87,7 +87,7 @@ class BodyTimeout(PlatformError):
 
 
 class PayloadTooLarge(PlatformError):
-    """The body is longer than the limit; the rest of it was not read."""
+    """The body exceeds the size limit. The rest of it was not read."""
 
     fault = Fault.SENDER
     status = 413
@@ -103,13 +103,13 @@ class UnknownEncoding(PlatformError):
 
 
 class UnexpectedError(PlatformError):
-    """Replaces an unexpected error in the response; its details are in the log only."""
+    """Replaces an unexpected error in the response. The details are only logged."""
 
     error_type = "unknown_error"
 
 
 class StillProcessing(DependencyUnavailable):
-    """The request timed out while its event is still processed; sending the event again is safe."""
+    """The request timed out while its event was still being processed. It is safe to resend."""
 
 
 class ShuttingDown(DependencyUnavailable):
@@ -136,7 +136,7 @@ def _seconds(value: float | None) -> float | None:
 
 
 def error_response(error: PlatformError, context: RequestContext) -> JSONResponse:
-    """Return the response to an error, with Retry-After when a retry makes sense."""
+    """Return the response for an error, with Retry-After if the request can be retried."""
     return JSONResponse(error_body(error, context), status_code=error.status, headers=error_headers(error))
 
 

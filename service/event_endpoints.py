@@ -44,7 +44,7 @@ from service.routing import Endpoint, Ports
 _RESPONSE_TYPE_PREFIX: Final = f"{NEWER}response."
 """Prefix of the types of function responses, which are only counted."""
 MAX_BYTES: Final = 10 * 2**20
-"""Maximum event size. It equals that of functions, so no larger event could be delivered."""
+"""Maximum event size. It equals the limit of functions, so a larger event could not be delivered."""
 
 HOLDS_EVENTS_HEADER: Final = f"ce-{HOLDS_EVENTS}".encode()
 _EMPTY_BODY_HEADERS: Final = ((b"content-length", b"0"),)
@@ -65,7 +65,7 @@ class UnsubscribedEventMiddleware:
         self._ports = ports
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one request, or pass it on."""
+        """Acknowledge an event that has no subscribers, or pass the request to the application."""
         is_from_broker = scope.get("path") == FOREIGN_EVENTS_PATH and Port.BROKER in self._ports.roles(scope)
         if not is_from_broker or not self._has_no_subscribers(scope):
             await self._app(scope, receive, send)
@@ -114,7 +114,7 @@ class EventEndpoints:
     async def _receive_event(self, request: Request) -> Response:
         body = await self._service.read(request)
         if len(body) > large_payloads.SHORT_BYTES:
-            # In a thread, the digest for a signature does not block other requests.
+            # Compute the signature's digest in a thread, so that it does not block other requests.
             await asyncio.to_thread(self._authenticator.admit, request, body)
         else:
             self._authenticator.admit(request, body)
@@ -182,7 +182,7 @@ class EventEndpoints:
     async def _read_message(self, request: Request) -> tuple[bytes, DeadLetter]:
         body = await self._service.read(request, limit_bytes=MAX_BYTES)
         self._authenticator.admit(request, body, INVOKE_PERMISSION)
-        # In binary mode only headers are read, however long the body is.
+        # In binary mode only the headers are parsed, so the body size does not matter.
         length = len(body) if "ce-type" not in request.headers else 0
         return body, await large_payloads.run(length, parse_dead_letter, request.headers.items(), body)
 
@@ -210,8 +210,8 @@ class EventEndpoints:
                 f"{address} is not a function of tenant {tenant} with `connections: [functions]`; a "
                 "function needs this connection and can invoke only functions of its own tenant"
             )
-        # Any web page can make a browser send other types, and the local platform cannot distinguish that
-        # from a function.
+        # Any web page can make a browser send other content types, and the local platform cannot distinguish
+        # such a request from a function's.
         if media_type(request.headers.get("content-type", "")) != "application/json":
             raise InvalidEvent("the content type is not JSON; send `content-type: application/json`")
         body = await self._service.read(request)

@@ -49,7 +49,7 @@ logger = logging.getLogger(__name__)
 
 
 def _log_late_outcome(task: asyncio.Task[Reply]) -> None:
-    """Log the result of work that took longer than its request could wait."""
+    """Log the result of work that finished after its request timed out."""
     if task.cancelled():
         logger.warning("background processing of an event was cancelled")
     elif error := task.exception():
@@ -78,7 +78,7 @@ class _Result:
 
     status: int
     text: bytes
-    """JSON: the status, and the body that the event would get if it came alone."""
+    """JSON with the status and body that the event would receive if it were sent on its own."""
     retry_after: float | None = None
 
 
@@ -103,7 +103,10 @@ class CloudEventHandler:
     async def handle(
         self, headers: Iterable[tuple[str, str]], body: bytes, context: RequestContext
     ) -> EventResponse:
-        """Return the response to a message. Raises PlatformError, but not for single events of a batch."""
+        """Return the response to a message.
+
+        Raises PlatformError. The errors of individual events in a batch are reported in the response instead.
+        """
         pairs = list(headers)
         large_payloads.admit(len(body))
         if is_batch(dict(pairs)):
@@ -129,24 +132,24 @@ class CloudEventHandler:
     ) -> tuple[Event, Reply]:
         """Count and process one event, and return it with the reply. Raises PlatformError.
 
-        `is_replay` marks a stored event, whose content the sender did not choose.
+        `again` marks the replay of a stored event, whose content the sender did not choose.
         """
         context.describe_unread(incoming.attributes)  # Also needed for the log line of a rejected event.
         event_type = incoming.attributes["type"]
         self._metrics.count_event(event_type, incoming.mode)
-        minor = event_type in NOTICE_TYPES
-        span_context = (self._tracer if context.traceparent or not minor else NULL_TRACER).span(
+        is_low_priority = event_type in NOTICE_TYPES
+        span_context = (self._tracer if context.traceparent or not is_low_priority else NULL_TRACER).span(
             f"CloudEvents Process {metric_label(event_type)}",
             parent=context.traceparent,
             began_ns=context.began_ns,
             serves=True,
-            minor=minor,
+            minor=is_low_priority,
         )
         ids = incoming.attributes["source"], incoming.attributes["id"]
         function = None if isinstance(incoming.event, InvalidEvent) else incoming.event.function
         with span_context as span, self._metrics.measure_event(event_type, ids, function):
             if span.traceparent:
-                # Later steps, the build's Job included, are children of this span.
+                # Later steps, including the build's Job, are children of this span.
                 context.traceparent = span.traceparent
                 span.set_attributes(_span_attributes(incoming, context))
             event = self._admit(incoming, context, is_replay=again)
@@ -177,7 +180,7 @@ class CloudEventHandler:
             event = replace(event, meta=meta)
         event = authorize_event(event, context.sender, again=is_replay)
         context.describe(event)
-        # A repeated dry run does all its work again, so each one counts.
+        # Dry runs are not deduplicated, because a repeated dry run does all its work again.
         dedup_key = None if meta.dry_run else (event.function, meta.source, meta.id)
         try:
             # A build's monitor uses its tenant's source. A burst of events there must not block the build
@@ -301,7 +304,7 @@ def _status(reply: Reply) -> int:
 
 
 def _batch_status(results: Sequence[_Result]) -> tuple[int, dict[str, str]]:
-    """Return a batch's status and headers: those of an event that must be retried, if any.
+    """Return a batch's status and headers, taken from an event that must be retried if there is one.
 
     The sender then retries the whole batch. That is safe, because finished events are deduplicated.
     """

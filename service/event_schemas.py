@@ -74,7 +74,7 @@ async def _document(request: Request) -> Response:
 
 
 def _parse_type_and_version(request: Request) -> tuple[str, str]:
-    """Return type and version from the path. Raises NotFound."""
+    """Return the event type and version from the path. Raises NotFound."""
     event_type, version = request.path_params["event_type"], request.path_params["version"]
     if event_type not in TYPES:
         raise NotFound(f"event type not found; GET {schemas.PATH} lists all types")

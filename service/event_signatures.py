@@ -1,10 +1,10 @@
-"""Verifies event signatures by the Standard Webhooks scheme, if keys are configured.
+"""Verifies Standard Webhooks signatures on events, if keys are configured.
 
 A sender signs `{webhook-id}.{webhook-timestamp}.{content}` with HMAC-SHA256, and sends the result in base64
 as `webhook-signature: v1,...`. The content is the body. In binary mode the `ce-*` headers precede it
 (`signed_content`), because otherwise a signed build could be turned into a deletion.
 
-Detecting a replayed invocation costs two storage requests for each signed one.
+Replay detection costs two storage requests for each signed invocation.
 """
 
 import base64
@@ -36,10 +36,10 @@ _DOCS_HINT: Final = "see docs/reference/event-api.md#sign-an-event"
 
 @dataclass(frozen=True, kw_only=True)
 class SignatureSettings:
-    """Keys of signatures, and the paths that require them."""
+    """The signing keys, and the paths that require signatures."""
 
     keys_file: Path | None = None
-    """Accepted keys, one per line. None: no signatures are required."""
+    """File with the accepted keys, one per line. If None, no signatures are required."""
     paths: tuple[str, ...] = ()
     """Paths that accept only signed messages."""
 
@@ -99,9 +99,9 @@ class Signatures:
 
 
 def signed_content(headers: Iterable[tuple[str, str]], body: bytes) -> bytes:
-    """Return the signed content: the body, in binary mode after the `ce-*` headers.
+    """Return the signed content: the body, preceded by the `ce-*` headers in binary mode.
 
-    The headers are sorted by name, a line `name:value` each, and end with an empty line.
+    The headers are sorted by name, with one `name:value` line each, and are followed by an empty line.
     """
     fields = dict(headers)
     if fields.get("content-type", "").strip().lower().startswith("application/cloudevents"):
@@ -124,7 +124,7 @@ def _signature_headers(headers: Iterable[tuple[str, str]]) -> Mapping[str, str]:
 
 
 def _parse_signature(signature: str) -> bytes:
-    """Return the bytes of `v1,<base64>`. Other formats give empty bytes, which never match."""
+    """Decode a `v1,<base64>` signature. Other formats return empty bytes, which never match."""
     version, comma, digest = signature.partition(",")
     return (_decode_base64(digest) or b"") if version + comma == _VERSION else b""
 

@@ -13,7 +13,7 @@ from service.responses import JSONResponse
 from service.routing import Endpoint, Handle
 
 CACHE_SECONDS: Final = 10.0
-"""How long the console reuses a check: the kubelet triggers a new one every 5 seconds anyway."""
+"""How long the console caches a check. The kubelet triggers a new one every 5 seconds anyway."""
 
 
 class Health:
@@ -25,7 +25,7 @@ class Health:
         self._latest: tuple[float, Mapping[str, str]] | None = None
         self._checking = asyncio.Lock()
         self.since = datetime.datetime.now(datetime.UTC)
-        """Start of this process."""
+        """The start time of this process."""
 
     @property
     def draining(self) -> bool:
@@ -39,7 +39,7 @@ class Health:
         return self._draining_since
 
     def endpoints(self, metrics: Handle) -> list[Endpoint]:
-        """Return the endpoints of probes, and of Prometheus."""
+        """Return the probe endpoints and the metrics endpoint."""
         return [
             *(Endpoint("GET", path, self._live) for path in ("/health", "/healthz")),
             *(Endpoint("GET", path, self._ready) for path in ("/ready", "/readyz")),
@@ -47,7 +47,10 @@ class Health:
         ]
 
     async def recent_states(self) -> Mapping[str, str]:
-        """Return the state of each dependency, at most 10 seconds old; concurrent callers share one check."""
+        """Return the state of each dependency, cached for up to 10 seconds.
+
+        Concurrent callers share one check.
+        """
         async with self._checking:
             if self._latest and time.monotonic() - self._latest[0] < CACHE_SECONDS:
                 return self._latest[1]

@@ -22,38 +22,41 @@ class IdentitySettings:
     """An identity provider, and the permissions of its users."""
 
     issuer: str
-    """IDENTITY_ISSUER: `iss` of its ID tokens, and the URL at which its keys are found."""
+    """IDENTITY_ISSUER: the `iss` claim of ID tokens. The provider's keys are discovered at this URL."""
     audience: str
-    """IDENTITY_AUDIENCE: `aud` of its ID tokens, the proxy's client id."""
+    """IDENTITY_AUDIENCE: the `aud` claim of ID tokens, which is the proxy's client ID."""
     rights: Mapping[str, frozenset[str]]
     """IDENTITY_RIGHTS: permissions by group, verified email address or `*`."""
     sign_out: str = ""
-    """IDENTITY_SIGN_OUT: URL at which the proxy ends its session; empty: none."""
+    """IDENTITY_SIGN_OUT: the proxy's sign-out URL. Empty if there is none."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class TlsSettings:
-    """Port and certificate of HTTPS."""
+    """The HTTPS port and certificate."""
 
     port: int
     """TLS_PORT; 0 selects a free port."""
     certificate: Path
-    """TLS_CERT_FILE: the certificate with its intermediate certificates, PEM."""
+    """TLS_CERT_FILE: the certificate and its intermediate certificates, in PEM format."""
     key: Path
-    """TLS_KEY_FILE: its private key, PEM without a passphrase."""
+    """TLS_KEY_FILE: the private key, in PEM format without a passphrase."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class HttpSettings:
-    """Ports of an HTTP server, and timeouts, limits and credentials of its requests."""
+    """An HTTP server's ports, request timeouts, limits and credentials."""
 
     environment: str = "dev"
     host: str = "127.0.0.1"
-    """HOST: address to listen on; by default loopback for local, else every address."""
+    """HOST: the address to listen on.
+
+    The default is loopback on the local platform, and all addresses elsewhere.
+    """
     port: int = 0
     """PORT; 0 selects a free port."""
     tls: TlsSettings | None = None
-    """TLS_*: port and certificate of HTTPS; None: HTTP only."""
+    """TLS_*: the HTTPS port and certificate. If None, only HTTP is served."""
     drain_delay_seconds: float = 0
     """DRAIN_DELAY_SECONDS: how long the unready server still accepts connections after SIGTERM."""
     max_body_bytes: int
@@ -61,15 +64,21 @@ class HttpSettings:
     body_timeout_seconds: float
     """BODY_TIMEOUT_SECONDS: how long a request's body may take to arrive."""
     request_timeout_seconds: float
-    """REQUEST_TIMEOUT_SECONDS: how long a request waits for its event; processing continues after it."""
+    """REQUEST_TIMEOUT_SECONDS: how long a request waits for its event.
+
+    Processing continues after the timeout.
+    """
     api_tokens_file: Path | None
-    """API_TOKENS_FILE: bearer tokens of the REST API, one per line. None: the API rejects every request."""
+    """API_TOKENS_FILE: bearer tokens for the REST API, one per line.
+
+    If None, the API rejects every request.
+    """
     console: bool = False
     """CONSOLE: whether the console is served."""
     console_program: str | None = None
     """CONSOLE_PROGRAM: how users invoke `kn-lambda`, for the commands on the console's pages."""
     identity: IdentitySettings | None = None
-    """IDENTITY_*: identity provider that signs users in to the console; None: they sign in with a token."""
+    """IDENTITY_*: the identity provider for console sign-in. If None, users sign in with a token."""
     signatures: SignatureSettings = UNSIGNED
     """SIGNATURE_KEYS_FILE and SIGNED_PATHS: keys of signed events, and the paths that require signatures."""
     webhook_origins: tuple[str, ...] = ()
@@ -83,11 +92,14 @@ class HttpSettings:
     read_rate: Rate
     """READ_RATE and READ_BURST: rate limit of REST requests, for all clients together."""
     shutdown_grace_seconds: float
-    """SHUTDOWN_GRACE_SECONDS: from SIGTERM to the end; below the pod's termination grace period."""
+    """SHUTDOWN_GRACE_SECONDS: the time from SIGTERM to exit.
+
+    It must be less than the pod's termination grace period.
+    """
     durable_port: int = 0
-    """DURABLE_PORT: the port for checkpoints of durable functions. 0: use PORT."""
+    """DURABLE_PORT: the port for checkpoints of durable functions. If 0, PORT is used."""
     broker_port: int = 0
-    """BROKER_PORT: the port on which only the Broker delivers custom events. 0: use PORT."""
+    """BROKER_PORT: the port on which only the Broker delivers custom events. If 0, PORT is used."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -102,7 +114,7 @@ class ProgramSettings:
 def read_http(
     variables: Variables, environment: str, max_body_bytes: int = DEFAULT_MAX_BODY_BYTES
 ) -> HttpSettings:
-    """Return the settings of an HTTP server; `variables` collects the problems."""
+    """Read the settings of an HTTP server. Errors are collected in `variables`."""
     tokens, local = variables.path("API_TOKENS_FILE"), environment == "local"
     return HttpSettings(
         environment=environment,
@@ -118,22 +130,22 @@ def read_http(
         console=bool(variables.option(ServiceSettings, "console")),
         console_program=variables.text("CONSOLE_PROGRAM", PATH) or None,
         identity=read_identity(variables),
-        signatures=_signatures(variables),
+        signatures=_read_signature_settings(variables),
         webhook_origins=variables.option(ServiceSettings, "webhook_origins") or (),
-        build_rate=_rate(variables, "BUILD"),
-        third_party_build_rate=_rate(variables, "THIRD_PARTY_BUILD"),
-        source_rate=_rate(variables, "SOURCE"),
-        read_rate=_rate(variables, "READ"),
+        build_rate=_read_rate(variables, "BUILD"),
+        third_party_build_rate=_read_rate(variables, "THIRD_PARTY_BUILD"),
+        source_rate=_read_rate(variables, "SOURCE"),
+        read_rate=_read_rate(variables, "READ"),
         durable_port=variables.integer("DURABLE_PORT", 0, minimum=0, maximum=65535),
         broker_port=variables.integer("BROKER_PORT", 0, minimum=0, maximum=65535),
         shutdown_grace_seconds=variables.seconds("SHUTDOWN_GRACE_SECONDS", 30),
         drain_delay_seconds=variables.seconds("DRAIN_DELAY_SECONDS", 0 if local else 3, minimum=0),
-        tls=_tls(variables),
+        tls=_read_tls(variables),
     )
 
 
 def read_identity(variables: Variables) -> IdentitySettings | None:
-    """Return the provider, if one is set; `variables` collects the problems."""
+    """Read the identity provider's settings, if any. Errors are collected in `variables`."""
     problem_count = len(variables.problems)
     fields = ("issuer", "audience", "rights", "sign_out")
     issuer, audience, rights, sign_out = (variables.option(IdentityOptions, field) for field in fields)
@@ -148,7 +160,7 @@ def read_identity(variables: Variables) -> IdentitySettings | None:
     return None
 
 
-def _tls(variables: Variables) -> TlsSettings | None:
+def _read_tls(variables: Variables) -> TlsSettings | None:
     certificate, key = variables.path("TLS_CERT_FILE"), variables.path("TLS_KEY_FILE")
     port = variables.integer("TLS_PORT", 8443, minimum=0, maximum=65535)
     if certificate and key:
@@ -158,14 +170,14 @@ def _tls(variables: Variables) -> TlsSettings | None:
     return None
 
 
-def _signatures(variables: Variables) -> SignatureSettings:
+def _read_signature_settings(variables: Variables) -> SignatureSettings:
     keys = variables.path("SIGNATURE_KEYS_FILE")
     # Triggers deliver to "/", and a Broker does not sign events.
     paths = variables.option(ServiceSettings, "signed_paths") or EVENT_PATHS[1:]
     return SignatureSettings(keys_file=keys, paths=paths)
 
 
-def _rate(variables: Variables, name: str) -> Rate:
+def _read_rate(variables: Variables, name: str) -> Rate:
     default = DEFAULT_RATES[name]
     return Rate(
         variables.rate(f"{name}_RATE", default.per_second),

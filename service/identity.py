@@ -26,7 +26,7 @@ KEY_CACHE_SECONDS: Final = 3600.0
 MIN_REFRESH_SECONDS: Final = 60.0
 """Minimum age of the keys before an unknown key ID triggers a refresh, since anyone can send one."""
 FETCH_TIMEOUT_SECONDS: Final = 5.0
-"""Timeout of a fetch, and the pause after a failed one."""
+"""Timeout for fetching the keys. It is also the delay after a failed fetch."""
 
 LEEWAY_SECONDS: Final = 60
 """Allowed clock skew between the provider and the control plane."""
@@ -35,7 +35,10 @@ ALGORITHMS: Final = tuple(f"{family}{bits}" for family in ("RS", "PS", "ES") for
 """Only asymmetric algorithms. With HMAC, anyone could sign a token with the public key as its secret."""
 
 _TOKEN: Final = re.compile(r"bearer +(eyJ[\w-]*\.[\w-]+\.[\w-]*)", re.IGNORECASE | re.ASCII)
-"""A JSON Web Token: three parts, the first a JSON object in Base64. Tokens from a file look different."""
+"""Matches a JSON Web Token: three parts, of which the first is a base64-encoded JSON object.
+
+API tokens look different.
+"""
 
 _NAME_CLAIMS: Final = ("email", "preferred_username", "sub")
 """Claims that contain a name of the user. An API token of that user may have the same name."""
@@ -58,7 +61,7 @@ class IssuerKeys:
         self._fetching = asyncio.Lock()
 
     async def current(self, *, within_seconds: float = KEY_CACHE_SECONDS) -> KeySet:
-        """Return keys that are at most `max_age_seconds` old. Raises DependencyUnavailable."""
+        """Return keys that are at most `within_seconds` old. Raises DependencyUnavailable."""
         if self._clock() - self._fetched_at < within_seconds:
             return self._keys
         async with self._fetching:
@@ -108,7 +111,7 @@ class Identities:
 
     @staticmethod
     def extract_token(authorization: str | None) -> str:
-        """Return the ID token of an Authorization header; empty: there is none."""
+        """Return the ID token in an Authorization header, or an empty string if there is none."""
         match = _TOKEN.fullmatch(authorization or "")
         return match[1] if match else ""
 
@@ -121,7 +124,9 @@ class Identities:
                 claims = self._decode(token, await self._keys.current(within_seconds=MIN_REFRESH_SECONDS))
             self._claims.validate(claims)
         except (JoseError, ValueError, KeyError, TypeError) as error:
-            raise NotIdentified(f"the identity provider's token was rejected: {_reason(error)}") from error
+            raise NotIdentified(
+                f"the identity provider's token was rejected: {_rejection_reason(error)}"
+            ) from error
         return holder_from_claims(claims, self._rights)
 
     def _decode(self, token: str, keys: KeySet) -> dict[str, Any]:
@@ -129,9 +134,9 @@ class Identities:
 
 
 def holder_from_claims(claims: Mapping[str, Any], permissions: Mapping[str, frozenset[str]]) -> Holder:
-    """Return the user of verified claims, with the permissions of their email and groups.
+    """Return the user for verified claims, with the permissions of their email and groups.
 
-    An unverified email address may be false. It grants no permissions and is not used as the name, but it
+    An unverified email address may be forged. It grants no permissions and is not used as the name, but it
     still prevents self-approval. Raises NotIdentified.
     """
     email = str(claims.get("email") or "").lower() if claims.get("email_verified") is True else ""
@@ -156,7 +161,7 @@ def holder_from_claims(claims: Mapping[str, Any], permissions: Mapping[str, froz
     return Holder(name=name, also=aliases, rights=granted, identified=True)
 
 
-def _reason(error: Exception) -> str:
+def _rejection_reason(error: Exception) -> str:
     if isinstance(error, ExpiredTokenError):
         return "it has expired; sign out of the identity provider and sign in again"
     if isinstance(error, ClaimError):

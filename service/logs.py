@@ -28,7 +28,7 @@ _NUMBERS: Final = (bool, int, float)
 _LEVELS: Final = {"WARNING": "warn", "CRITICAL": "error"}
 
 current_request: ContextVar[RequestContext | None] = ContextVar("current_request", default=None)
-"""Context of the request that the running task serves; its ids are in every line."""
+"""The context of the request that the current task is serving. Its IDs are added to every line."""
 
 
 class JsonFormatter(logging.Formatter):
@@ -54,7 +54,7 @@ class JsonFormatter(logging.Formatter):
 
 
 def configure(level: str, stream: TextIO | None = None) -> None:
-    """Write all logs of this process as JSON lines, from `level` (debug, info, warn, error) on."""
+    """Write this process's logs as JSON lines, at `level` (debug, info, warn, error) and above."""
     handler = logging.StreamHandler(stream or sys.stdout)
     handler.setFormatter(JsonFormatter())
     logging.basicConfig(
@@ -62,7 +62,7 @@ def configure(level: str, stream: TextIO | None = None) -> None:
     )
     logging.getLogger("uvicorn").setLevel(logging.WARNING)
     for name in ("botocore", "boto3", "urllib3", "s3transfer"):
-        # At debug they write signatures and bodies that hold credentials.
+        # At debug level, these loggers write signatures and bodies that contain credentials.
         logging.getLogger(name).setLevel(logging.INFO)
 
 
@@ -90,5 +90,5 @@ def level_of(status: int, *, method: str = "", is_minor: bool = False) -> int:
 
 
 def fields(**values: Any) -> dict[str, Any]:
-    """Return fields of a log line, for the `extra` of a log call."""
+    """Return log fields in the form that the `extra` argument of a log call requires."""
     return {PREFIX + name: value for name, value in values.items()}

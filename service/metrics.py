@@ -34,16 +34,16 @@ from service.middleware import RequestMetrics
 from service.rate_limits import LIMITS, RateLimited
 
 EVENT_BUCKETS: Final = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 3, 5, 10, 15, 30)
-"""Seconds; objectives and alerts use 3, 5, 10 and 15."""
+"""Histogram buckets in seconds. SLOs and alerts use 3, 5, 10 and 15."""
 
 BUILD_BUCKETS: Final = (5, 10, 20, 30, 60, 90, 120, 180, 300, 600, 1800)
-"""Seconds; up to a build's deadline."""
+"""Histogram buckets in seconds, up to the build deadline."""
 
 OUTCOMES: Final = ("success", "refused", "limited", "failed")
 """Event outcomes: processed, client error, rate limited, or control plane or dependency failure."""
 
 OTHER_REASON: Final = "other"
-"""Label of build failures with a reason that the build monitor does not know."""
+"""The label for build failures whose reason is not one of the build monitor's reasons."""
 
 SKIPPED: Final = "skipped"
 """The reply status of an event that has changed nothing."""
@@ -52,7 +52,7 @@ _MAX_TYPE_LENGTH: Final = 128
 
 
 def _requests_build(event: Event) -> bool:
-    """Return whether an event needs a build; images and configurations are rolled out without one."""
+    """Return whether an event needs a build. Prebuilt images and configuration changes do not."""
     return isinstance(event, BuildStart) or (
         isinstance(event, FunctionDeploy) and event.has_source and not event.image
     )
@@ -143,11 +143,11 @@ class Metrics(RequestMetrics):
     def measure_event(
         self, event_type: str, event: tuple[str, str], function: FunctionId | None
     ) -> Iterator[None]:
-        """Measure the event with this source and ID until its reply, and count its outcome.
+        """Time the processing of the event with this source and ID, and count its outcome.
 
-        A failing event is counted once, however often it is redelivered.
+        A failing event is counted once, regardless of how often it is redelivered.
         """
-        name, began, outcome = metric_label(event_type), time.perf_counter(), "failed"
+        name, started_at, outcome = metric_label(event_type), time.perf_counter(), "failed"
         try:
             yield
             outcome = "success"
@@ -163,14 +163,14 @@ class Metrics(RequestMetrics):
             if outcome != "failed" or self._failing.record_failure(event, EventKey(name, function)):
                 self.events.labels(name, outcome).inc()
                 if outcome in ("success", "failed"):
-                    self.event_seconds.labels(name).observe(time.perf_counter() - began)
+                    self.event_seconds.labels(name).observe(time.perf_counter() - started_at)
 
     def count_timeout(self, event: Event) -> None:
-        """Count an event whose request timed out while it is still processed."""
+        """Count an event whose request timed out while it was still being processed."""
         self.event_timeouts.labels(metric_label(event.meta.type)).inc()
 
     def set_dependencies(self, states: Mapping[str, str]) -> None:
-        """Set the state of each dependency; dependencies that are no longer named are removed."""
+        """Set the state of each dependency, and remove those that are no longer listed."""
         self.dependencies.clear()
         for name, state in states.items():
             self.dependencies.labels(name).set(state == "ok")
@@ -194,7 +194,7 @@ class Metrics(RequestMetrics):
             self._count_build(event.duration_seconds, reason)
 
     def count_failure(self, event: Event) -> None:
-        """Count an event that failed; dry runs do not count."""
+        """Count a failed event. Dry runs are not counted."""
         if _requests_build(event) and not event.meta.dry_run:
             self.build_requests.labels("error").inc()
 

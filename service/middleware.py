@@ -30,7 +30,7 @@ from service.request_body import has_body, linger
 from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, create_request_context
 
 REQUEST_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
-"""Seconds; finest around 100 ms, the objective for a reply."""
+"""Histogram buckets in seconds. They are finest around 100 ms, which is the SLO for a reply."""
 
 METHODS: Final = frozenset(("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"))
 """Values of the label `method`; any other method is `other`."""
@@ -39,7 +39,7 @@ _Metric = TypeVar("_Metric", Counter, Histogram)
 
 
 CLIENT_GONE: Final = 499
-"""Status in metrics of a request whose client disconnected before the response."""
+"""The status that metrics record if the client disconnected before the response."""
 
 SECURITY_HEADERS: Final = (
     (b"x-content-type-options", b"nosniff"),
@@ -49,7 +49,7 @@ SECURITY_HEADERS: Final = (
     (b"referrer-policy", b"strict-origin-when-cross-origin"),
     (b"cache-control", b"no-store"),
 )
-"""Headers of every response that does not set them itself."""
+"""Default headers for every response. A response can override them."""
 
 logger = logging.getLogger(__name__)
 
@@ -57,8 +57,8 @@ logger = logging.getLogger(__name__)
 class RequestMetrics:
     """Process, request and error metrics, in a registry to which each server adds its own.
 
-    A metric lists the label values whose series exist from the start. A series that first appears with an
-    error would have a rate of zero.
+    Each metric lists the label values whose series are initialized at startup. A series that first appeared
+    with an error would have a rate of zero.
     """
 
     def __init__(self, errors: Iterable[str] = ()) -> None:
@@ -112,7 +112,7 @@ def _initialize_series(metric: _Metric, labels: Mapping[str, Iterable[str]]) -> 
 
 
 class ErrorMiddleware:
-    """Wraps an application. `paths` are its routes; metrics count any other path as `other`."""
+    """Wraps an application. `paths` are its routes. Metrics count any other path as `other`."""
 
     def __init__(self, app: ASGIApp, *, metrics: RequestMetrics, paths: Collection[str]) -> None:
         self._app = app
@@ -120,7 +120,7 @@ class ErrorMiddleware:
         self._paths = frozenset(paths)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one request (or pass the lifespan on)."""
+        """Serve one HTTP request. Other scopes, such as lifespan, are passed through."""
         if scope["type"] != "http":
             await self._app(scope, receive, send)
             return
@@ -129,11 +129,12 @@ class ErrorMiddleware:
         try:
             await self._app(scope, exchange.receive, exchange.send)
         except ClientDisconnect:
-            pass  # the client is gone
+            pass  # The client has disconnected.
         except PlatformError as error:
             await self._send_error(error, exchange)
         except asyncio.CancelledError:
-            # The server gives cancelled requests a moment, enough to ask the sender for a retry.
+            # The server gives cancelled requests a short grace period, which is enough to ask the sender to
+            # retry.
             if exchange.status is None:
                 await self._send_error(
                     ShuttingDown("the server is shutting down; resend the event"), exchange
@@ -217,10 +218,10 @@ class _Exchange:
         return message
 
     async def send(self, message: Message) -> None:
-        """Send a part of the response; its start gets the headers that every response has.
+        """Send a response message, adding the default headers to the first one.
 
-        If the response is complete before the request, the rest of the request is read before the response
-        ends.
+        If the response is complete before the request body has been read, the rest of the body is drained
+        first.
         """
         if message["type"] == "http.response.start":
             self.status = message["status"]

@@ -17,7 +17,7 @@ from service import VERSION
 @functools.cache
 def document_json() -> bytes:
     """Return the document as JSON."""
-    import yaml  # takes 15 ms, and the document is rarely requested
+    import yaml  # Imported lazily: it takes 15 ms, and the document is rarely requested.
 
     # libyaml's parser takes a tenth of the time. PyYAML may be built without it.
     loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)

@@ -1,8 +1,8 @@
-"""Rate limits of build requests, in total and per tenant, and of events per source.
+"""Rate limits for build requests, in total and per tenant, and for events per source.
 
-A duplicate event is not counted again. Limits are per process, so several replicas admit several times as
-much. Sources have no limit by default: behind a Broker, a limit turns a burst into dead letters that would
-otherwise just wait in the queue.
+A duplicate event is not counted again. Limits are per process, so the effective limit grows with the number
+of replicas. Sources have no limit by default. Behind a Broker, a limit would turn a burst into dead letters
+instead of letting it wait in the queue.
 """
 
 import math
@@ -28,9 +28,9 @@ TOTAL: Final = "total"
 TENANT: Final = "third_party"
 SOURCE: Final = "source"
 LIMITS: Final = (TOTAL, TENANT, SOURCE)
-"""Limits of events."""
+"""Names of the limits that apply to events."""
 READ: Final = "read"
-"""Limit of REST requests."""
+"""Name of the limit that applies to REST requests."""
 _BUILDS: Final = ("{:g} builds or function changes", "event")
 _MESSAGE_TERMS: Final = {
     TOTAL: _BUILDS,
@@ -61,7 +61,7 @@ DEFAULT_RATES: Final = {
 
 
 class RateLimited(Saturated):
-    """A rate limit is exceeded; `retry_after` is the wait in seconds, `limit` the name of the limit."""
+    """A rate limit was exceeded. `retry_after` is the wait in seconds, and `limit` names the limit."""
 
     def __init__(self, limit: str, rate: Rate, wait_seconds: float, subject: str) -> None:
         limited, retry_noun = _MESSAGE_TERMS[limit]
@@ -85,27 +85,27 @@ class RateLimited(Saturated):
 
 @dataclass
 class Bucket:
-    """A leaky bucket: every request adds one, `per_second` leak out, `burst` fit."""
+    """A leaky bucket with a capacity of `burst`, which drains at `per_second`."""
 
     level: float = 0.0
     at: float = 0.0
 
     def wait(self, rate: Rate, now: float) -> float:
-        """Update the level; return the seconds until one more fits."""
+        """Update the level, and return the seconds until there is room for one more request."""
         self.level = max(0.0, self.level - (now - self.at) * rate.per_second)
         self.at = now
         excess = self.level + 1 - rate.burst
         return excess / rate.per_second if rate.per_second and excess > _ROUNDING else 0.0
 
     def take(self, rate: Rate, now: float) -> float:
-        """Add one if it fits and return 0, otherwise return the seconds until it fits."""
+        """Add one request and return 0. If the bucket is full, return the seconds to wait instead."""
         wait = self.wait(rate, now)
         self.level += not wait
         return wait
 
 
 class ReadRate:
-    """Limits REST requests of all clients together; `clock` returns monotonic seconds."""
+    """Limits the combined REST request rate of all clients. `clock` returns monotonic seconds."""
 
     def __init__(self, rate: Rate, clock: Callable[[], float]) -> None:
         self._rate = rate
@@ -113,7 +113,7 @@ class ReadRate:
         self._bucket = Bucket()
 
     def admit(self) -> None:
-        """Count one request. Raises RateLimited without counting it."""
+        """Count one request, or raise RateLimited without counting it."""
         if wait := self._bucket.take(self._rate, self._clock()):
             raise RateLimited(READ, self._rate, wait, "all clients")
 

@@ -27,7 +27,10 @@ from service.logs import fields
 from service.route_policy import BROKER_ONLY
 
 _DESTINATION: Final = "http://knative-lambda-builder/"
-"""`knativeerrordest` of these dead letters: this Service, whatever address the Trigger uses."""
+"""The `knativeerrordest` of these dead letters.
+
+It names this Service, regardless of the address that the Trigger uses.
+"""
 _MAX_CONCURRENT: Final = 4
 """Kept small, so that a flood of rejected events cannot exhaust the process's threads."""
 

@@ -20,17 +20,23 @@ DEFAULT_MAX_BODY_BYTES: Final = 2 * 1024 * 1024 + 64 * 1024
 """Default of MAX_BODY_BYTES: 2 MiB of data, and 64 KiB for an event's attributes."""
 
 ReadBody = Callable[..., Awaitable[bytes]]
-"""Reads a request's body within the usual limits, or within `limit_bytes`."""
+"""Reads a request's body with the default size limit, or with `limit_bytes`."""
 
 MAX_IN_FLIGHT_BYTES: Final = 64 * 2**20
-"""Limit for all request bodies that a port is reading at one time; they are read before authentication."""
+"""Limit for all request bodies that one port is reading concurrently.
+
+Bodies are read before authentication.
+"""
 
 LINGER_SECONDS: Final = 30.0
 LINGER_IDLE_SECONDS: Final = 2.0
-"""How long an unneeded body is read and discarded: in total, and while it is idle."""
+"""Total and idle timeouts for reading and discarding an unneeded body."""
 
 SMALL_BODY_BYTES: Final = 64 * 1024
-"""Bodies up to this size are never rejected for memory. The server buffers as much per connection anyway."""
+"""Bodies up to this size are exempt from the memory limit.
+
+The server buffers this much per connection anyway.
+"""
 
 _GZIP: Final = ("gzip", "x-gzip")
 _GZIP_WBITS: Final = 31
@@ -52,7 +58,10 @@ class InFlightBodies:
         self._bytes: Counter[int | None] = Counter()
 
     def add(self, chunk: int, body: int, port: int | None) -> None:
-        """Count a chunk of a body that is now `body` bytes long. Raises Saturated, never for small bodies."""
+        """Count a chunk of a body that is now `body` bytes long.
+
+        Raises Saturated if the limit is exceeded, unless the body is small.
+        """
         self._bytes[port] += chunk
         if self._bytes[port] > self._max_bytes and body > SMALL_BODY_BYTES:
             raise Saturated("too many large request bodies are being received; retry later")
@@ -117,12 +126,12 @@ async def _read_limited(request: Request, limit_bytes: int, in_flight: InFlightB
 
 
 def has_body(headers: Mapping[str, str]) -> bool:
-    """Return whether a request announces a body."""
+    """Return whether a request's headers declare a body."""
     return "transfer-encoding" in headers or headers.get("content-length", "0") != "0"
 
 
 async def linger(receive: Receive) -> bool:
-    """Read and discard the rest of a body; return whether all of it came in time.
+    """Read and discard the rest of a body. Return whether all of it arrived in time.
 
     Closing a connection with unread bytes resets it. Most clients send the whole body before they read, and
     would lose the response.
@@ -145,7 +154,10 @@ def _too_large(limit_bytes: int) -> PayloadTooLarge:
 
 
 async def read_object(request: Request, example: str, limit_bytes: int = _OBJECT_BYTES) -> dict[str, Any]:
-    """Return the body's object, an empty one if there is no body. Raises InvalidEvent and as `read_body`."""
+    """Parse the body as a JSON object. An empty body gives an empty dict.
+
+    Raises InvalidEvent, and the same errors as `read_body`.
+    """
     body = await read_body(request, limit_bytes=limit_bytes, timeout_seconds=_OBJECT_SECONDS)
     try:
         fields = loads(body) if body.strip() else {}
@@ -167,7 +179,7 @@ class ByteBudget:
 
     @asynccontextmanager
     async def reserve(self, size_bytes: int) -> AsyncIterator[None]:
-        """Wait until `size_bytes` are free, at most the whole budget, and reserve them.
+        """Wait until `size_bytes` are free, and reserve them. The size is capped at the whole budget.
 
         Requests are served in order, so that small ones cannot starve a large one.
         """
@@ -185,8 +197,11 @@ class ByteBudget:
 
     @asynccontextmanager
     async def body(self, request: Request, limit_bytes: int, timeout_seconds: float) -> AsyncIterator[bytes]:
-        """Reserve memory for a request's body, then read and yield it. Raises as `read_body`."""
+        """Reserve memory for a request's body, then read and yield it.
+
+        Raises the same errors as `read_body`.
+        """
         length = request.headers.get("content-length", "")
-        is_announced = length.isdecimal() and len(length) < 19
-        async with self.reserve(min(int(length), limit_bytes) if is_announced else limit_bytes):
+        has_length = length.isdecimal() and len(length) < 19
+        async with self.reserve(min(int(length), limit_bytes) if has_length else limit_bytes):
             yield await read_body(request, limit_bytes=limit_bytes, timeout_seconds=timeout_seconds)

@@ -1,7 +1,7 @@
-"""Context of one request: correlation id, trace, sender and fields of its log line. Pure.
+"""The context of one request: its correlation ID, trace, sender and log fields.
 
-It is made from the request's headers. The attributes of a structured event are added later, because they are
-in the body.
+It is created from the request's headers. The attributes of a structured event are added later, because they
+are in the body.
 """
 
 import re
@@ -26,7 +26,7 @@ _TRACEPARENT: Final = re.compile(
     r"(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}"
 )
 _TRACESTATE: Final = re.compile(r"[ -~]{1,512}")
-"""512 characters are the minimum that Trace Context requires to be forwarded; longer ones are dropped."""
+"""Trace Context requires forwarding a tracestate of up to 512 characters. Longer ones are dropped."""
 
 
 def correlation_id(*candidates: Any) -> str | None:
@@ -38,26 +38,26 @@ def correlation_id(*candidates: Any) -> str | None:
 
 @dataclass
 class RequestContext:
-    """Ids, trace, sender and log fields of one request."""
+    """The IDs, trace, sender and log fields of one request."""
 
     correlation_id: str
     traceparent: str | None
     tracestate: str
-    """Vendor-specific trace data; empty: none."""
+    """Vendor-specific trace data. Empty if there is none."""
     generated: bool
-    """Whether the correlation ID was generated. If so, the event's own replaces it."""
+    """Whether the correlation ID was generated. If so, the event's correlation ID replaces it."""
     log: dict[str, Any] = field(default_factory=dict)
     """Fields of the request's log line."""
     began_ns: int = field(default_factory=time.time_ns)
-    """Start of the request, in nanoseconds since 1970."""
+    """The start time of the request, in nanoseconds since the epoch."""
     batch: Batch | None = None
-    """The event's batch; None: the event was sent alone."""
+    """The event's batch, or None if the event was sent on its own."""
     position: int = 0
     """Index of the event in its batch."""
     is_nested: bool = False
     """Whether a function sent the request to invoke another function."""
     sender: Sender | None = None
-    """Holder of the request's token; None: it has none."""
+    """The holder of the request's token, or None if it has no token."""
     reads: bool = False
     """Whether the request has a token. Any token allows reading the platform's details."""
     message_id: str = ""
@@ -65,12 +65,12 @@ class RequestContext:
 
     @property
     def trace_id(self) -> str | None:
-        """The 32 hex digits of the trace id; None without a trace."""
+        """The trace ID as 32 hex digits, or None if there is no trace."""
         return self.traceparent[3:35] if self.traceparent else None
 
     @property
     def ids(self) -> dict[str, Any]:
-        """Correlation id and trace, by their names in `EventMeta`."""
+        """The correlation ID and trace context, keyed by their names in `EventMeta`."""
         return {name: getattr(self, name) for name in ("correlation_id", "traceparent", "tracestate")}
 
     def set_sender(self, sender: Sender) -> None:
@@ -79,38 +79,41 @@ class RequestContext:
         self.log.update(user=sender.name or None)
 
     def use_attributes(self, attributes: Mapping[str, Any]) -> None:
-        """Use correlation id and trace of an event's attributes, if the headers had none."""
+        """Take the correlation ID and trace from an event's attributes, if the headers had none."""
         event_correlation_id = correlation_id(attributes.get("correlationid")) if self.generated else None
         if event_correlation_id:
             self.correlation_id, self.generated = event_correlation_id, False
         if not self.traceparent:
-            self.traceparent, self.tracestate = _trace(attributes)
+            self.traceparent, self.tracestate = _parse_trace(attributes)
 
     def describe_unread(self, attributes: Mapping[str, str]) -> None:
-        """Use the attributes of an event whose data is not read, and add its ids to the log line."""
+        """Apply an event's attributes without reading its data, and add its IDs to the log line."""
         self.use_attributes(attributes)
         self.add_ids(attributes)
 
     def add_ids(self, attributes: Mapping[str, str]) -> None:
-        """Add an event's id and type to the log line, as far as it has them."""
+        """Add an event's ID and type to the log line, if it has them."""
         self.log.update({f"event_{name}": attributes[name][:128] for name in _IDS if name in attributes})
 
     def describe(self, event: Event) -> None:
-        """Add the event's ids to the log line, never its data."""
+        """Add the event's IDs to the log line. Its data is never logged."""
         self.log.update(event_id=event.meta.id[:128], event_type=event.meta.type)
         if event.function:
             self.log.update(third_party_id=event.function.third_party_id, parser_id=event.function.parser_id)
 
     def add_error(self, error: PlatformError) -> None:
-        """Add an error to the log line. Only a client error's type is logged, as its text may quote data."""
+        """Add an error to the log line.
+
+        For a client error, only the type is logged, because the message may quote event data.
+        """
         self.log.update(error_type=error.error_type)
         if error.fault is not Fault.SENDER:
             self.log.update(error=error.message, details="; ".join(error.details) or None)
             self.log.update(cause=error.__cause__ and repr(error.__cause__))
 
 
-def _trace(attributes: Mapping[str, Any]) -> tuple[str | None, str]:
-    """Return W3C's traceparent and tracestate; a state without a valid parent is dropped."""
+def _parse_trace(attributes: Mapping[str, Any]) -> tuple[str | None, str]:
+    """Return the W3C traceparent and tracestate. Both are dropped if the traceparent is invalid."""
     parent, state = attributes.get("traceparent"), attributes.get("tracestate")
     if not (isinstance(parent, str) and _TRACEPARENT.fullmatch(parent)):
         return None, ""
@@ -126,10 +129,10 @@ def create_request_context(
     """
     attribute = header_text(headers.get("ce-correlationid", ""))
     provided = correlation_id(headers.get(CORRELATION_HEADER), attribute)
-    parent, state = _trace(headers if traces is None else traces)
+    parent, state = _parse_trace(headers if traces is None else traces)
     if not parent and "ce-traceparent" in headers:
         attributes = {name: header_text(headers.get(f"ce-{name}", "")) for name in TRACE}
-        parent, state = _trace({name: unquote(text) for name, text in attributes.items()})
+        parent, state = _parse_trace({name: unquote(text) for name, text in attributes.items()})
     return RequestContext(
         correlation_id=provided or str(uuid.uuid4()),
         traceparent=parent,

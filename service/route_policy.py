@@ -178,7 +178,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /builds/{build_id}/logs",
         "GET /console",
         "GET /console/builds/{build_id}",
-        "POST /console/changes",  # The event that it sends may require more.
+        "POST /console/changes",  # The event that it sends may require a higher permission.
         "GET /console/dead-letters",
         "GET /console/dead-letters/{letter}",
         "GET /console/functions/{third_party_id}/{parser_id}",

@@ -19,13 +19,17 @@ from service.tokens import OPERATE, Holder
 
 Handle = Callable[[Request], Awaitable[Response]]
 Recheck = Callable[[], Awaitable[object]]
-"""Checks a request's authorization again. Raises PlatformError."""
+"""Rechecks a request's authorization. Raises PlatformError."""
 Admit = Callable[[Request, RoutePolicy], Awaitable[Recheck | None]]
-"""Checks a route's requirement by the headers, and returns a recheck. Raises PlatformError."""
+"""Checks a request's headers against a route's requirement, and returns a recheck function.
+
+Raises PlatformError.
+"""
 _Content = TypeVar("_Content")
 
 RECHECK_AFTER_SECONDS: Final = 1.0
-"""Authorization is rechecked for a response that took longer, as the token may have been removed."""
+"""Authorization is rechecked if a response takes longer than this, because the token may have been revoked.
+"""
 
 
 class MissingRoutePolicy(Exception):
@@ -41,7 +45,7 @@ class Endpoint:
     """A template, with parameters in braces."""
     handle: Handle
     render_error: Callable[[Request, PlatformError], Response] | None = None
-    """Renders errors, including those of authorization, if they are not the usual JSON."""
+    """Renders errors, including authorization errors, in a format other than the default JSON."""
 
 
 @dataclass(frozen=True)
@@ -113,12 +117,12 @@ def _enforce_policy(
         if policy is None:
             raise _wrong_port_error(port_roles)
         request.scope["route_policy"], request.scope["ports"] = policy, port_roles
-        began = time.monotonic()
+        started_at = time.monotonic()
         recheck = await admit(request, policy) if admit else None
         response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
             response = redact_run_secrets(holder, response)
-        if recheck and policy.method == "GET" and time.monotonic() - began > RECHECK_AFTER_SECONDS:
+        if recheck and policy.method == "GET" and time.monotonic() - started_at > RECHECK_AFTER_SECONDS:
             await recheck()
         if recheck and isinstance(response, StreamingResponse):
             response.body_iterator = _while_authorized(recheck, response.body_iterator)

@@ -15,9 +15,9 @@ logger = logging.getLogger(__name__)
 
 
 class SecretLines(Generic[T]):
-    """Secrets of a file, parsed by `read` line by line and cached until the file changes.
+    """The secrets in a file, parsed line by line with `read` and cached until the file changes.
 
-    `read` returns None for a line without a secret, and raises BadLine for an invalid one, which is logged.
+    `read` returns None for a line without a secret. It raises BadLine for an invalid line, which is logged.
     """
 
     def __init__(self, path: Path, read: Callable[[str], T | None]) -> None:

@@ -26,7 +26,7 @@ from service.logs import fields
 from service.variables import SettingsError
 
 _Version = tuple[int, int]
-"""Modification times of both files, in nanoseconds."""
+"""Modification times of the certificate and key files, in nanoseconds."""
 
 
 _KEEP_ALIVE_SECONDS: Final = 120
@@ -41,30 +41,31 @@ logger = logging.getLogger(__name__)
 
 
 class CertificateUnusable(Exception):
-    """The certificate or its key cannot be used; the message names the files and the reason."""
+    """The certificate or its key is unusable. The message names the files and the reason."""
 
 
 class Certificate:
     """A certificate that is reloaded when its files change, without a restart.
 
-    While the new files cannot be used, such as half-written ones, the last valid certificate stays.
+    If the new files are unusable, for example because they are partially written, the last valid certificate
+    stays in use.
     """
 
     def __init__(self, settings: TlsSettings) -> None:
         self._settings = settings
-        self._loaded_version: _Version = self._version()
+        self._loaded_version: _Version = self._read_file_times()
         self._newest = self._load()
         self.context: Final = self._load()
         """The server's context. It uses the newest certificate for each handshake."""
-        self.context.sni_callback = self._choose
+        self.context.sni_callback = self._select_certificate
 
-    def _choose(self, connection: Any, name: str | None, context: ssl.SSLContext) -> None:
-        """Use the newest certificate; also called for clients that send no server name."""
-        connection.context = self._current()
+    def _select_certificate(self, connection: Any, name: str | None, context: ssl.SSLContext) -> None:
+        """Use the newest certificate. This is also called for clients that send no server name."""
+        connection.context = self._reload_if_changed()
 
-    def _current(self) -> ssl.SSLContext:
+    def _reload_if_changed(self) -> ssl.SSLContext:
         try:
-            version = self._version()
+            version = self._read_file_times()
             if version != self._loaded_version:
                 self._newest, self._loaded_version = self._load(), version
                 logger.info("reloaded the TLS certificate")
@@ -72,7 +73,7 @@ class Certificate:
             logger.warning("failed to reload the TLS certificate", extra=fields(error=str(error)))
         return self._newest
 
-    def _version(self) -> _Version:
+    def _read_file_times(self) -> _Version:
         try:
             certificate, key = (
                 path.stat().st_mtime_ns for path in (self._settings.certificate, self._settings.key)
@@ -102,9 +103,9 @@ def _reject_passphrase() -> str:
 
 
 class Server(uvicorn.Server):
-    """Serves one application. SIGTERM and SIGINT drain it; a second signal ends it at once.
+    """Serves one application.
 
-    Raises CertificateUnusable.
+    SIGTERM and SIGINT drain the server. A second signal stops it immediately. Raises CertificateUnusable.
     """
 
     def __init__(self, app: Starlette, settings: HttpSettings) -> None:
@@ -121,7 +122,7 @@ class Server(uvicorn.Server):
         return [_url(scheme, server) for scheme, server in zip(schemes, self.servers, strict=False)]
 
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
-        """Start, and log the addresses."""
+        """Start listening, and log the addresses."""
         self._loop = asyncio.get_running_loop()
         await super().startup(sockets)
         settings = self._settings
@@ -157,7 +158,7 @@ class Server(uvicorn.Server):
         self.servers.append(server)
 
     def handle_exit(self, sig: int, frame: FrameType | None) -> None:
-        """Handle a signal: the first one drains, a second one ends the process at once."""
+        """Handle a signal. The first one starts draining, and a second one exits immediately."""
         if self._loop is None or self._health.draining:
             self.should_exit = self.force_exit = True
             return

@@ -29,9 +29,9 @@ this header therefore needs no CSRF check.
 """
 
 PERMISSIONS_HEADER: Final = "x-sender-rights"
-"""A forwarded request's header with its sender's comma-separated permissions.
+"""The header of a forwarded request that lists its sender's permissions, separated by commas.
 
-It limits those of the credentials.
+It restricts the permissions of the forwarded credentials.
 """
 
 _COOKIE_FORMAT: Final = re.compile(r"([0-9]{1,12})\.([0-9a-f]{64})")
@@ -51,10 +51,10 @@ class Sessions:
         return self._sign_cookie(digest_of(token), SESSION_SECONDS)
 
     def redeem(self, ticket: str) -> str:
-        """Return the cookie for a sign-in link's ticket. Raises Unauthorized or AccessDenied.
+        """Exchange a sign-in link's ticket for a cookie. Raises Unauthorized or AccessDenied.
 
-        Each replica remembers the tickets that it has redeemed until they expire. Other replicas do not know
-        of them.
+        Each replica remembers the tickets that it has redeemed until they expire. This state is not shared
+        between replicas.
         """
         now, match = self._clock(), sign_in_links.TICKET.fullmatch(ticket)
         self._redeemed = {redeemed: expiry for redeemed, expiry in self._redeemed.items() if expiry > now}
@@ -77,8 +77,9 @@ class Sessions:
     def for_forwarding(self, permission: str, user_permissions: frozenset[str]) -> str:
         """Return a session for forwarding the request of a user who signed in without a token.
 
-        It belongs to the token that has this permission and shares the most permissions with the user. It is
-        empty if there is none. PERMISSIONS_HEADER is sent with it. Browsers never receive it.
+        The session belongs to the token that has this permission and shares the most permissions with the
+        user. The result is empty if there is no such token. The session is sent together with
+        PERMISSIONS_HEADER. Browsers never receive it.
         """
         try:
             candidates = [entry for entry in self._tokens.entries() if permission in entry[1].rights]
@@ -88,9 +89,10 @@ class Sessions:
         return self._sign_cookie(best[0], FORWARDED_SECONDS) if best else ""
 
     def check(self, authorization: str | None, permission: str) -> Holder:
-        """Return the holder of a header's token or forwarded session. Raises Unauthorized or AccessDenied.
+        """Return the holder of a header's token or forwarded session.
 
-        A session is signed with the digest of its token: only someone who knows the token can make one.
+        A session is signed with its token's digest, so creating one requires the token. Raises Unauthorized
+        or AccessDenied.
         """
         if (authorization or "").startswith(SCHEME):
             return self.holder((authorization or "").removeprefix(SCHEME), permission)

@@ -26,5 +26,5 @@ def create_link(page: str, token: str, now: float) -> str:
 
 
 def signature(digest: bytes, expiry: str, nonce: str) -> str:
-    """Return the signature of a ticket by a token's digest."""
+    """Sign a ticket, using a token's digest as the key."""
     return hmac.new(digest, f"ticket {nonce} until {expiry}".encode(), hashlib.sha256).hexdigest()

@@ -1,4 +1,4 @@
-"""Strict JSON parsing: rejects duplicate keys, NaN, infinity and deep nesting. Pure."""
+"""Strict JSON parsing that rejects duplicate keys, NaN, infinity and deep nesting."""
 
 import json
 import math
@@ -7,7 +7,10 @@ from typing import Any, Final, NoReturn
 from automation.untrusted_json import is_deeper_than
 
 MAX_DEPTH: Final = 64
-"""Deepest nesting of objects and lists; far below the interpreter's recursion limit, which varies."""
+"""Maximum nesting depth of objects and lists.
+
+It is far below the interpreter's recursion limit, which varies.
+"""
 
 
 class InvalidJson(ValueError):
@@ -15,7 +18,7 @@ class InvalidJson(ValueError):
 
 
 def loads(text: bytes | str) -> Any:
-    """Return the document, or raise InvalidJson."""
+    """Parse a JSON document. Raises InvalidJson."""
     try:
         value = _DECODER.decode(text.decode("utf-8-sig") if isinstance(text, bytes) else text)
     except InvalidJson:

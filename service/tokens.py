@@ -27,7 +27,7 @@ class Holder:
     """The owner of a token."""
 
     name: str = ""
-    """Empty: the token has no `name=`."""
+    """The token's `name=` value, or an empty string if it has none."""
     also: tuple[str, ...] = ()
     """Other names of the same person."""
     rights: frozenset[str] = _DEFAULT_PERMISSIONS
@@ -41,7 +41,7 @@ class Holder:
 
     @property
     def sees_data(self) -> bool:
-        """Whether the data of recorded invocations is shown. A deployer could log it anyway."""
+        """Whether the holder may see recorded invocation data. A deployer could log it anyway."""
         return not self.rights.isdisjoint((DATA, DEPLOY))
 
     @property
@@ -75,7 +75,7 @@ class Tokens:
 
     @property
     def is_configured(self) -> bool:
-        """Whether there is a file."""
+        """Whether a token file is configured."""
         return self._lines is not None
 
     def check(self, authorization: str | None, permission: str = READ) -> Holder:
@@ -84,7 +84,7 @@ class Tokens:
             raise Unauthorized("missing token; send the header Authorization: Bearer <token>")
         entries = self.entries()
         digest = digest_of((authorization or "")[len(_SCHEME) :])
-        # Every token is compared, by digests of equal length, so that the time taken reveals nothing.
+        # Compare the digest of every token in constant time, so that timing reveals nothing.
         holders = [holder for candidate, holder in entries if hmac.compare_digest(digest, candidate)]
         if not holders:
             raise Unauthorized("invalid token; request a new one")
@@ -107,6 +107,9 @@ def is_bearer(authorization: str | None) -> bool:
 
 
 def _parse_line(line: str) -> tuple[bytes, Holder] | None:
-    """Return a token's digest and its holder; None for a comment. Raises BadLine, without the token."""
+    """Return a token's digest and holder, or None for a comment.
+
+    Raises BadLine, whose message does not include the token.
+    """
     parsed = token(line)
     return (digest_of(parsed.token), Holder(name=parsed.name, rights=parsed.rights)) if parsed else None

@@ -4,15 +4,15 @@ This module is imported only if an endpoint is set. The SDK reads its other vari
 OTEL_SERVICE_NAME, OTEL_RESOURCE_ATTRIBUTES, OTEL_TRACES_SAMPLER, OTEL_BSP_* and OTEL_EXPORTER_OTLP_HEADERS.
 The provider is not registered globally, because Pulumi's SDK would then trace its own calls.
 
-The ten spans of a build.start add 3 to 4 % CPU. One span nearly doubles the cost of an event that is only
-counted, which is why MINOR_SPANS limits those.
+The ten spans of a build.start add 3 to 4% CPU time. One span nearly doubles the cost of a metrics-only event,
+so those spans are rate limited.
 
-The spans of an event's trace:
+An event's trace has these spans:
 - `CloudEvents Process {type}`: from the request's first byte to the reply.
 - `wait in queue`: the wait for the function's earlier events.
 - `process event`: the work, which may continue after the reply.
-- `build`: recorded when the build ends. Its children are `wait for build slot` if it was queued, `wait for
-  pod`, `run kaniko`, and `report` until the control plane has the result.
+- `build`: recorded when the build finishes. Its children are `wait for build slot` if it was queued, `wait
+  for pod`, `run kaniko`, and `report`, which lasts until the control plane has the result.
 - `receive_cloudevent`: an invocation. Calls that the handler makes with its `traceparent` are children of
   `handler_execution`.
 
@@ -20,10 +20,10 @@ Search by `correlation.id`, `error.type` (a build's failure reason), `lambda.fun
 `cloudevents.event_id` (`ce.id` in a function's span) or `faas.coldstart`. In the control plane's spans,
 client errors do not have status ERROR.
 
-Without a collector, 2,048 spans are buffered and the rest is dropped. Events that are only counted
+If the collector is unavailable, 2,048 spans are buffered and the rest are dropped. Metrics-only events
 (`parser.*`, `response.*`) get at most 50 spans per second. Dry runs and background work get none. `baggage`
-is not propagated. A killed process loses its last spans: 5 seconds in the control plane, one second in a
-function.
+is not propagated. A killed process loses its last spans: 5 seconds of them in the control plane, and one
+second in a function.
 """
 
 import contextlib
@@ -51,27 +51,30 @@ from service.rate_limits import Bucket, Rate
 from service.settings import GRPC, TracingSettings
 
 DEFAULT_SERVICE: Final = "knative-lambda-builder"
-"""`service.name` where neither OTEL_SERVICE_NAME nor OTEL_RESOURCE_ATTRIBUTES gives one."""
+"""The `service.name` if neither OTEL_SERVICE_NAME nor OTEL_RESOURCE_ATTRIBUTES sets it."""
 
 MINOR_SPANS: Final = Rate(50, 50)
-"""Recorded spans per second of events that are only counted: a span costs as much as such an event."""
-_UNNAMED: Final = "unknown_service"
-"""The SDK's name of a service without one."""
+"""Span rate limit for metrics-only events. A span costs as much as processing such an event."""
+_SDK_DEFAULT_SERVICE: Final = "unknown_service"
+"""The SDK's default service name."""
 _VERSION_00_CHARACTERS: Final = 55
 _CONTEXT: Final = TraceContextTextMapPropagator()
 _current: ContextVar[Context | None] = ContextVar("span", default=None)
 
 
 class OtlpTracer(Tracer):
-    """Records spans and sends them in batches, in its own thread. Drops spans while the queue is full."""
+    """Records spans and exports them in batches from a background thread.
+
+    Spans are dropped while the queue is full.
+    """
 
     def __init__(self, exporter: SpanExporter) -> None:
         # No exit handler, because it would wait for an unresponsive collector.
-        self._provider = TracerProvider(resource=_resource(), shutdown_on_exit=False)
+        self._provider = TracerProvider(resource=_create_resource(), shutdown_on_exit=False)
         self._provider.add_span_processor(BatchSpanProcessor(exporter))
         self._exporter = exporter
         self._is_parent_based = isinstance(self._provider.sampler, ParentBased)
-        self._minor = Bucket()
+        self._low_priority_bucket = Bucket()
         self._tracer = self._provider.get_tracer("knative-lambda", VERSION)
 
     def span(
@@ -84,11 +87,13 @@ class OtlpTracer(Tracer):
         serves: bool = False,
         minor: bool = False,
     ) -> AbstractContextManager[Span]:
-        """Record a span, see `automation.ports.Tracer`."""
+        """Record a span. See `automation.ports.Tracer`."""
         if parent and self._is_parent_based and _is_unsampled(parent):
             return NULL_SPAN  # Its children keep the sender's context, which is also unsampled.
         context = _parent_context(parent) if parent else _current.get()
-        if (context is None and not serves) or (minor and self._minor.take(MINOR_SPANS, time.monotonic())):
+        if (context is None and not serves) or (
+            minor and self._low_priority_bucket.take(MINOR_SPANS, time.monotonic())
+        ):
             return NULL_SPAN
         kind = SpanKind.SERVER if serves else SpanKind.INTERNAL
         span = self._tracer.start_span(name, context or Context(), kind, attributes, start_time=began_ns)
@@ -104,7 +109,7 @@ class OtlpTracer(Tracer):
         attributes: Attributes | None = None,
         failure: str = "",
     ) -> str | None:
-        """Record a span that has ended, see `automation.ports.Tracer`."""
+        """Record a completed span. See `automation.ports.Tracer`."""
         if not parent or (self._is_parent_based and _is_unsampled(parent)):
             return None
         span = self._tracer.start_span(
@@ -126,7 +131,7 @@ class OtlpTracer(Tracer):
 
 
 class _SdkSpan(Span):
-    """A span of the SDK."""
+    """Wraps a span of the OpenTelemetry SDK."""
 
     def __init__(self, span: trace.Span) -> None:
         self._span = span
@@ -144,7 +149,7 @@ class _SdkSpan(Span):
 
 def create(settings: TracingSettings) -> OtlpTracer:
     """Return a tracer that exports to the configured endpoint and protocol."""
-    return OtlpTracer(_exporter(settings))
+    return OtlpTracer(_create_exporter(settings))
 
 
 def _parent_context(traceparent: str) -> Context:
@@ -156,11 +161,11 @@ def _nanoseconds(timestamp: datetime.datetime) -> int:
 
 
 def _is_unsampled(traceparent: str) -> bool:
-    """Return whether the trace is not sampled: the last bit of the flags, in version 00."""
+    """Return whether a version 00 traceparent has its sampled flag cleared."""
     return len(traceparent) == _VERSION_00_CHARACTERS and traceparent[-1] in "02468ace"
 
 
-def _exporter(settings: TracingSettings) -> SpanExporter:
+def _create_exporter(settings: TracingSettings) -> SpanExporter:
     # Each exporter loads large modules, so only the one in use is imported.
     if settings.protocol == GRPC:
         from opentelemetry.exporter.otlp.proto.grpc.trace_exporter import OTLPSpanExporter as Grpc
@@ -171,9 +176,9 @@ def _exporter(settings: TracingSettings) -> SpanExporter:
     return Http(endpoint=f"{settings.endpoint.rstrip('/')}/v1/traces")
 
 
-def _resource() -> Resource:
+def _create_resource() -> Resource:
     resource = Resource.create({"service.version": VERSION})
-    if str(resource.attributes["service.name"]).startswith(_UNNAMED):
+    if str(resource.attributes["service.name"]).startswith(_SDK_DEFAULT_SERVICE):
         return resource.merge(Resource({"service.name": DEFAULT_SERVICE}))
     return resource
 

@@ -20,7 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
-from automation.adapters.registry_client import ImageName, Repository, repository_of
+from automation.adapters.registry_client import ImageName, Repository, create_repository_client
 from automation.errors import DependencyUnavailable
 from automation.source import image_layers
 from automation.source.image_layers import (
@@ -80,7 +80,7 @@ def push(
 
 
 def _push_layer(repository: Repository, write_layer: Callable[[IO[bytes]], Layer]) -> Layer:
-    """Push a layer that is written to a file. Raises DependencyUnavailable."""
+    """Write a layer to a temporary file and push it. Raises DependencyUnavailable."""
     with tempfile.SpooledTemporaryFile(_SPOOL_BYTES) as file:
         try:
             layer = write_layer(file)
@@ -109,7 +109,7 @@ def main(arguments: Sequence[str], environ: Mapping[str, str]) -> None:
 
             program = compile_context(file, folder, download_compiler(compilers[0], folder, environ))
         with file.open("rb") as archive:
-            pushed = push(repository_of(image, environ), reused, image, archive, program)
+            pushed = push(create_repository_client(image, environ), reused, image, archive, program)
         Path(environ["DIGEST_FILE"]).write_text(pushed.digest)
         result_json = json.dumps({"name": image, "digest": pushed.digest})
         Path(environ["BUILDER_OUTPUT"], "images").write_text(result_json)

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from isal import isal_zlib
 
-from automation.adapters.registry_client import ImageName, Repository, repository_of
+from automation.adapters.registry_client import ImageName, Repository, create_repository_client
 from automation.errors import DependencyUnavailable
 from automation.source import go
 from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
@@ -32,7 +32,7 @@ from automation.source.image_layers import MAX_REUSE_AGE, CompileError, Layer, L
 
 if TYPE_CHECKING or sys.version_info >= (3, 11, 4):
     import tarfile
-else:  # the `data` filter came with that version
+else:  # the `data` filter was added in Python 3.11.4
     from backports import tarfile
 
 _REFRESH_AGE: Final = MAX_REUSE_AGE / 2
@@ -78,7 +78,7 @@ def download_compiler(image: str, folder: Path, environ: Mapping[str, str]) -> M
 
     Raises DependencyUnavailable.
     """
-    repository = repository_of(image, environ)
+    repository = create_repository_client(image, environ)
     manifest = fresh_manifest(repository, ImageName.parse(image).tag, MAX_REUSE_AGE)
     if manifest is None:
         raise DependencyUnavailable("no compiler was cached in the last 24 hours")
@@ -162,7 +162,8 @@ def _is_needed(folder: str, path: str) -> bool:
 
 
 def _unpack(repository: Repository, digest: str, folder: Path) -> None:
-    # Python's tarfile takes several times as long for thousands of files, and tar's gzip twice as long.
+    # For thousands of files, Python's tarfile is several times slower than tar. tar's gzip is twice as slow
+    # as isal.
     with subprocess.Popen(["tar", "-x", "-f", "-", "-C", folder], stdin=subprocess.PIPE) as tar_process:
         assert tar_process.stdin
         decompressor = isal_zlib.decompressobj(wbits=16 + isal_zlib.MAX_WBITS)
@@ -180,12 +181,12 @@ def _unpack(repository: Repository, digest: str, folder: Path) -> None:
 
 def main(image: str, environ: Mapping[str, str], ended: threading.Event) -> None:
     """Cache the compiler of this pod's build, if needed. Raises the errors of `push_compiler`."""
-    repository, tag = repository_of(image, environ), ImageName.parse(image).tag
+    repository, tag = create_repository_client(image, environ), ImageName.parse(image).tag
     if fresh_manifest(repository, tag, _REFRESH_AGE):
         return
     folder = Path(environ["BUILDER_OUTPUT"], COMPILER_ARCHIVES_FOLDER)
     folder.mkdir()
-    folder.chmod(0o777)  # the build's command may be another user's
+    folder.chmod(0o777)  # the build command may run as another user
     while not (folder / COMPLETION_MARKER).exists():
         if ended.wait(_POLL_SECONDS):
             return
@@ -201,4 +202,4 @@ if __name__ == "__main__":
         main(sys.argv[1], os.environ, end)
     except (DependencyUnavailable, OSError, tarfile.TarError) as error:
         print(f"Failed to cache the compiler; the next code change needs a full build: {error}", flush=True)  # noqa: T201
-    end.wait()  # Kubernetes would start it again
+    end.wait()  # Kubernetes would restart the sidecar if it exited

@@ -1,8 +1,8 @@
 """Downloads a build context from S3-compatible storage to a file.
 
-`python -m automation.adapters.context_download s3://bucket/key FILE` is the init container of builds whose
-registry needs other credentials than the storage: Kaniko accepts one set for both. The storage is found by
-the same environment variables that Kaniko reads.
+`python -m automation.adapters.context_download s3://bucket/key FILE` runs as an init container when the
+registry and the storage need different credentials, because Kaniko accepts only one set. The storage is
+configured by the same environment variables that Kaniko reads.
 """
 
 import os

@@ -18,9 +18,9 @@ HISTORY_LIMIT: Final = 20
 
 
 def create(settings: AutomationSettings) -> DeploymentEngine:
-    """Return the functions' stacks.
+    """Create the deployment engine for function stacks.
 
-    Raises ValueError for an unknown engine or backend, and for `automation-api` without Pulumi's CLI.
+    Raises ValueError for an unknown engine or backend, and for `automation-api` without the Pulumi CLI.
     """
     if settings.engine not in ENGINES:
         raise ValueError(f"engine is {settings.engine!r}; set it to one of {', '.join(ENGINES)}")

@@ -51,7 +51,7 @@ from components.manifests.observability.promql import increase_from_zero, select
 
 METRIC: Final = "knative_lambda_function_invocations_total"
 WINDOW: Final = "1h"
-"""Instances that ended earlier do not count."""
+"""Instances that terminated before this window are not counted."""
 PROMETHEUS_TIMEOUT_SECONDS: Final = 5.0
 _MAX_ERROR_CHARACTERS: Final = 200
 _BACKLOG_THRESHOLD: Final = 100
@@ -93,7 +93,7 @@ class Prometheus:
         self._pool.clear()
 
     def _query(self, path: str, what: str, read: Callable[[list[Json]], _Result], **fields: str) -> _Result:
-        """Run a query and return its series as parsed by `parse`. Raises DependencyUnavailable."""
+        """Run a query and return its series as parsed by `read`. Raises DependencyUnavailable."""
         try:
             response = json.loads(self._pool.request("GET", f"{self._url}/{path}", fields=fields).data)
             if response["status"] != "success":
@@ -159,7 +159,7 @@ class PrometheusHistory(Prometheus):
     """See StatisticsSource."""
 
     _day: tuple[float, DailyCounts] | None = None
-    """The end time and data of the last day that was read."""
+    """The end time and data of the most recently read daily counts."""
 
     def history(self, function: FunctionId) -> History:
         start = time.time() - (MINUTES - 1) * _MINUTE
@@ -179,13 +179,13 @@ class PrometheusHistory(Prometheus):
     ) -> _Result:
         """Run a range query with `count` steps and parse its series. Raises DependencyUnavailable."""
 
-        def points(series: list[Json]) -> _Result:
+        def parse_series(series: list[Json]) -> _Result:
             return parse(
                 [_Series(result["metric"], result["values"], start, count, step) for result in series]
             )
 
         times = {"start": f"{start:.3f}", "end": f"{start + (count - 1) * step:.3f}", "step": str(step)}
-        return self._query("query_range", "invocations", points, query=query, **times)
+        return self._query("query_range", "invocations", parse_series, query=query, **times)
 
 
 class _Series(NamedTuple):
@@ -309,10 +309,10 @@ def pod_name_pattern(function: FunctionId, recorded: Callable[[FunctionId], Func
     With a long function name, the pod name is a prefix that other functions may share, followed by a hash for
     each revision. In that case the expression lists the revisions around the last recorded one.
     """
-    first = naming.revision_pods(f"{function.name}-00001")
-    if first.startswith(f"{function.name}-00001"):
-        return first.replace(f"{function.name}-00001", f"{function.name}-[0-9]{{5}}") + ".+"
-    last = max(
+    first_pod_prefix = naming.revision_pods(f"{function.name}-00001")
+    if first_pod_prefix.startswith(f"{function.name}-00001"):
+        return first_pod_prefix.replace(f"{function.name}-00001", f"{function.name}-[0-9]{{5}}") + ".+"
+    last_revision = max(
         (
             int(deployment.revision[-5:])
             for deployment in recorded(function).deployments
@@ -320,7 +320,7 @@ def pod_name_pattern(function: FunctionId, recorded: Callable[[FunctionId], Func
         ),
         default=0,
     )
-    numbers = range(max(1, last - _REVISION_RANGE), last + _REVISION_RANGE)
+    numbers = range(max(1, last_revision - _REVISION_RANGE), last_revision + _REVISION_RANGE)
     return f"({'|'.join(naming.revision_pods(f'{function.name}-{number:05d}') for number in numbers)}).+"
 
 
@@ -335,7 +335,7 @@ class Loki:
 
     def __init__(self, settings: AutomationSettings, recorded: Callable[[FunctionId], FunctionState]) -> None:
         url = settings.functions.loki_uri
-        self._recorded = recorded
+        self._get_state = recorded
         self._url = f"{url.rstrip('/')}/loki/api/v1/query_range"
         self._namespace = settings.namespace
         self._tenant = settings.functions.loki_tenant
@@ -344,7 +344,7 @@ class Loki:
         self._pool = proxied_pool(url, timeout=timeout, retries=False)
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
-        pods, now = pod_name_pattern(function, self._recorded), time.time_ns()
+        pods, now = pod_name_pattern(function, self._get_state), time.time_ns()
         start = max(since + 1, now - MAX_LOOKBACK)
         if tail:
             yield from _visible_lines(self._fetch_page(pods, start, now, min(tail, PAGE_SIZE), "backward"))
@@ -360,8 +360,8 @@ class Loki:
                 return
 
     def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
-        """See StoredLogSource. Invocations longer than a minute lose their first lines."""
-        pods, since = pod_name_pattern(function, self._recorded), max(since, time.time_ns() - MAX_LOOKBACK)
+        """See StoredLogSource. Lines logged over a minute before a match are omitted."""
+        pods, since = pod_name_pattern(function, self._get_state), max(since, time.time_ns() - MAX_LOOKBACK)
         times = sorted(line.at for line in self._fetch_page(pods, since, until, PAGE_SIZE, "backward", text))
         spans = list[tuple[int, int]]()
         for at in times:

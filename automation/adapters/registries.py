@@ -1,4 +1,4 @@
-"""Registries that builds push to: Amazon ECR, or any other one."""
+"""Image registries that builds push to: Amazon ECR and generic OCI registries."""
 
 import json
 import logging
@@ -60,8 +60,8 @@ class OciRegistry(ImageRegistry):
     def find(self, image: str) -> PushedImage | None:
         """See ImageRegistry. Returns None without read permission, and for images of other registries.
 
-        Other registries need other credentials. The local platform's registry address has either no registry
-        or an unrelated one.
+        Other registries need other credentials. On the local platform, the registry address points to nothing
+        or to an unrelated registry.
         """
         host, repository, tag, digest = ImageName.parse(image)
         if self._settings.environment == "local" or host != self._settings.registry:
@@ -92,9 +92,10 @@ class OciRegistry(ImageRegistry):
         )
 
 
-# Amazon ECR as a registry. A push does not create a repository there, so this module does.
+# Amazon ECR. ECR does not create a repository on push, so this module creates it.
 #
-# A new repository gets the same settings as from the Pulumi stack. An existing one is not changed.
+# A new repository gets the same settings as one created by the Pulumi stack. An existing repository is not
+# changed.
 
 EXISTENCE_CACHE_SECONDS: Final = 600.0
 """How long a repository that was found is assumed to exist."""
@@ -107,13 +108,13 @@ _MAX_ERROR_CHARACTERS: Final = 256
 
 
 def create(settings: AutomationSettings) -> ImageRegistry:
-    """Return the destination for the registry in the settings."""
-    cloud = aws_regions.of_registry(settings.registry)
+    """Create the client for the configured registry."""
+    cloud = aws_regions.cloud_from_registry_host(settings.registry)
     return Ecr(settings, cloud) if cloud else OciRegistry(settings)
 
 
 class Ecr(ImageRegistry):
-    """A Destination for the function and layer cache repositories in one AWS account and region."""
+    """An ImageRegistry for the function and layer cache repositories in one AWS account and region."""
 
     def __init__(self, settings: AutomationSettings, cloud: Cloud) -> None:
         self._settings = settings
@@ -134,9 +135,9 @@ class Ecr(ImageRegistry):
         return bool(self._describe_image({"imageTag": ImageName.parse(image).tag}))
 
     def find(self, image: str) -> PushedImage | None:
-        """See ImageRegistry. None without permission to read, and for images of other repositories.
+        """See ImageRegistry. Returns None without read permission, and for other repositories.
 
-        The local platform's builds push nowhere.
+        Builds on the local platform do not push images.
         """
         host, repository, tag, digest = ImageName.parse(image)
         is_function_repository = (host, repository) == (self._settings.registry, self._settings.repository)
@@ -242,20 +243,20 @@ class Ecr(ImageRegistry):
 
     @property
     def _client(self) -> Any:
-        """The client, created on first use: that takes time, and most replicas never need it."""
+        """The ECR client. It is created lazily, because that is slow and most replicas never need it."""
         with self._lock:
             if self._cached_client is None:
                 config = Config(
                     connect_timeout=2, read_timeout=10, retries={"mode": "standard", "max_attempts": 3}
                 )
-                self._cached_client = self._session().client("ecr", config=config)
+                self._cached_client = self._create_session().client("ecr", config=config)
             return self._cached_client
 
-    def _session(self) -> boto3.Session:
-        """Return a session with the credentials for AWS.
+    def _create_session(self) -> boto3.Session:
+        """Return a session with AWS credentials.
 
-        Credentials in the environment are skipped if they belong to other S3 storage, which holds the state.
-        AWS does not know them, and they would hide those of the pod's own role.
+        Credentials in the environment are skipped if they belong to a non-AWS state backend. AWS would reject
+        them, and they would take precedence over the pod's role.
         """
         session = botocore.session.get_session()
         session.set_config_variable("region", self._region)

@@ -45,7 +45,7 @@ AuthProvider = Callable[[], Mapping[str, str]]
 
 
 class ImageName(NamedTuple):
-    """An image's name, such as `host:5000/team/functions:tag@sha256:…`. Parts that it lacks are empty."""
+    """An image name, such as `host:5000/team/functions:tag@sha256:…`. Missing parts are empty."""
 
     host: str
     repository: str
@@ -54,7 +54,7 @@ class ImageName(NamedTuple):
 
     @classmethod
     def parse(cls, image: str) -> Self:
-        """Return the parts of a name with a host."""
+        """Parse an image name that includes a registry host."""
         name, _, digest = image.partition("@")
         host, _, path = name.partition("/")
         repository, _, tag = path.partition(":")
@@ -75,14 +75,14 @@ class Repository:
         self._authorization: Mapping[str, str] = {}
 
     def manifest(self, reference: str) -> dict[str, Any] | None:
-        """Return a manifest by tag or digest; None if there is none. Raises DependencyUnavailable."""
+        """Return a manifest by tag or digest, or None if it is missing. Raises DependencyUnavailable."""
         result = self._fetch_manifest(reference, MANIFEST_TYPES)
         return result and result[1]
 
     def find(self, reference: str) -> PushedImage | None:
-        """Return the digest and the size of an image; an index of several images has no size of its own.
+        """Return the digest and size of an image. An image index has no size.
 
-        Without an image there is no digest. Raises DependencyUnavailable.
+        The digest is empty if the image does not exist. Raises DependencyUnavailable.
         """
         result = self._fetch_manifest(reference, (*MANIFEST_TYPES, *_INDEX_TYPES))
         if result is None:
@@ -134,7 +134,7 @@ class Repository:
         return {"digest": digest, "size": len(encoded)}
 
     def push_manifest(self, tag: str, manifest: Mapping[str, Any]) -> str:
-        """Store a manifest under a tag; return its digest. Raises DependencyUnavailable."""
+        """Push a manifest under a tag and return its digest. Raises DependencyUnavailable."""
         body = json.dumps(manifest, separators=(",", ":")).encode()
         content_type = {"Content-Type": manifest.get("mediaType", MANIFEST_TYPES[0])}
         _check_status(
@@ -143,7 +143,7 @@ class Repository:
         return digest_of(body)
 
     def _fetch_manifest(self, reference: str, accepted: Sequence[str]) -> tuple[str, dict[str, Any]] | None:
-        """Return a manifest with its digest, which is that of its bytes."""
+        """Return a manifest and the digest of its raw bytes."""
         response = self._request("GET", f"manifests/{reference}", headers={"Accept": ", ".join(accepted)})
         return None if response.status == 404 else (digest_of(response.data), _parse_json(response, (200,)))
 
@@ -226,9 +226,12 @@ def _parse_json(response: urllib3.BaseHTTPResponse, expected: Iterable[int]) -> 
 # Registry credentials, from Docker's config.json or, for ECR, from an IAM role.
 
 _RETRY: Final = urllib3.Retry(total=2, status=0, backoff_factor=0.5)
-"""Retries broken connections and counts redirects. After an error status, a full build is as fast."""
+"""Retries broken connections and limits redirects.
+
+Error statuses are not retried, because a full build is just as fast.
+"""
 _HUB_HOSTS: Final = frozenset({"index.docker.io", DOCKER_HUB_API})
-"""Hosts of Docker Hub, in config.json and of its API."""
+"""Docker Hub host names used in config.json and by its API."""
 
 
 def read_docker_auth(file: Path | None, *names: str) -> Mapping[str, str]:
@@ -250,7 +253,7 @@ def read_docker_auth(file: Path | None, *names: str) -> Mapping[str, str]:
     return {}
 
 
-def repository_of(image: str, environ: Mapping[str, str]) -> Repository:
+def create_repository_client(image: str, environ: Mapping[str, str]) -> Repository:
     """Return an image's repository, with the credentials from the build pod's environment."""
     host, name, *_ = ImageName.parse(image)
     http = urllib3.PoolManager(timeout=TIMEOUT, retries=_RETRY)

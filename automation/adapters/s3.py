@@ -45,28 +45,31 @@ _LOG: Final = logging.getLogger(__name__)
 def translate_errors(
     url: str, *, foreign: bool = False, listed: bool = False, ours: bool = False
 ) -> Iterator[None]:
-    """Convert the client's errors to platform errors.
+    """Convert S3 client errors to platform errors.
 
-    `foreign`: the sender chose the bucket and can grant access to it. `listed`: the file was just listed.
-    `ours`: the sender can neither cause nor fix the error.
+    - `sender_bucket`: the sender chose the bucket and can grant access to it.
+    - `was_listed`: the file was just listed.
+    - `internal`: the sender can neither cause nor fix the error.
     """
     try:
         yield
     except ClientError as error:
-        raise _to_platform_error(error, url, foreign=foreign, listed=listed, ours=ours) from error
+        raise _to_platform_error(
+            error, url, sender_bucket=foreign, was_listed=listed, internal=ours
+        ) from error
     except (BotoCoreError, OSError) as error:
         raise DependencyUnavailable(f"storage did not respond for {url}: {_error_text(error)}") from error
 
 
 def _to_platform_error(
-    error: ClientError, url: str, *, foreign: bool, listed: bool, ours: bool
+    error: ClientError, url: str, *, sender_bucket: bool, was_listed: bool, internal: bool
 ) -> PlatformError:
     code = error_code(error)
-    if listed and code in _CHANGED_CODES:
+    if was_listed and code in _CHANGED_CODES:
         return DependencyUnavailable(f"{url} changed while it was being read; resend the event")
-    if code in _NOT_FOUND_CODES and not ours and (foreign or code != "NoSuchBucket"):
+    if code in _NOT_FOUND_CODES and not internal and (sender_bucket or code != "NoSuchBucket"):
         return SourceNotFound(f"no code found at {url}; upload parser.py there and resend the event")
-    if code in _DENIED_CODES and foreign:
+    if code in _DENIED_CODES and sender_bucket:
         return SourceDenied(
             f"the platform is not permitted to read {url}: grant its role s3:GetObject and "
             "s3:ListBucket there, or upload the code to the platform's own bucket"
@@ -119,8 +122,8 @@ class S3Store:
 
     def read(self, source: ObjectLocation) -> Code:
         folder = source.key.rstrip("/") + "/"
-        foreign = source.bucket != self._source_bucket
-        with translate_errors(f"s3://{source.bucket}/{source.key}", foreign=foreign):
+        sender_bucket = source.bucket != self._source_bucket
+        with translate_errors(f"s3://{source.bucket}/{source.key}", foreign=sender_bucket):
             members = self._list(source.bucket, folder)
             code = (
                 select_source_files(self._folder_code(source.bucket, members))
@@ -166,7 +169,7 @@ class S3Store:
     def _read_members(self, bucket: str, members: Sequence[Member]) -> Iterator[Iterable[bytes]]:
         """See code.Opener."""
         if len(members) == 1 and members[0].size <= CHUNK_BYTES:
-            # A single file, the usual case: handing it to a thread and back gains nothing.
+            # A single small file is the common case, and a thread would only add overhead.
             yield [self._read_chunk(bucket, chunk) for chunk in _chunks(members[0])]
             return
         prefetched = self._prefetch(bucket, itertools.chain.from_iterable(map(_chunks, members)))
@@ -204,7 +207,7 @@ class S3Store:
         return Code(members, lambda selected: self._read_members(bucket, selected))
 
     def _read_single_object(self, source: ObjectLocation) -> Code:
-        """Return a single object as code. The request that finds a small object also returns its content."""
+        """Return a single object as code. A small object's content is read in the same request."""
         key = source.key.rstrip("/")
         response = self._s3.client.get_object(Bucket=source.bucket, Key=key)
         member = _to_member(key, response["ContentLength"], response.get("ETag"))
@@ -215,7 +218,7 @@ class S3Store:
         return code
 
     def _list(self, bucket: str, folder: str) -> dict[str, Member]:
-        """Return all files in the folder. Too many raise an error before the whole listing is read."""
+        """List all files in the folder. Fail as soon as the number of files exceeds the limit."""
         members: dict[str, Member] = {}
         for files in self._s3.files(bucket, folder):
             members |= {key.removeprefix(folder): _to_member(key, size, etag) for key, size, etag in files}
@@ -261,16 +264,15 @@ def _create_botocore_client(settings: AutomationSettings, session: botocore.sess
         max_pool_connections=_CONNECTIONS,
         connect_timeout=_CONNECT_SECONDS,
         read_timeout=_READ_SECONDS,
-        # `standard` stops retrying once a few hundred requests had to be repeated.
+        # The `standard` mode stops retrying after a few hundred retries in total.
         retries={"mode": "legacy", "max_attempts": 3},
         s3={"addressing_style": style} if settings.storage.endpoint else {},
-        # The content is addressed by its own SHA-256; further checksums cost time, and not every store
-        # knows them.
+        # The content is addressed by its SHA-256. Additional checksums cost time, and not every store
+        # supports them.
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
         parameter_validation=False,
-        # A fixed user agent: the client would compose its own for each request, which takes as long as
-        # signing it.
+        # Use a fixed user agent. Building one for each request takes as long as signing the request.
         user_agent=_USER_AGENT,
     )
     endpoint = settings.storage.endpoint or None
@@ -292,7 +294,10 @@ def _chunks(member: Member) -> Iterator[Chunk]:
 
 STREAM_BYTES: Final = 64 * 1024
 FIRST_PAGE_SIZE: Final = 100
-"""Keys in the first response. Most callers need only the newest, and a thousand keys take 0.1 seconds."""
+"""Number of keys in the first page.
+
+Most callers need only the newest keys, and listing 1,000 keys takes 0.1 seconds.
+"""
 
 
 class S3Objects:

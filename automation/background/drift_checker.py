@@ -31,10 +31,11 @@ from automation.threads import ThreadSafeCounter
 from components.settings.drift import ALL_KINDS, DriftSettings
 from kn_common.state_storage.system import System
 
-# Checks functions' objects for drift, at one rate for the whole environment, and heals them by policy.
+# Checks functions' objects for drift, and repairs them if the policy allows. One rate limit applies to the
+# whole environment.
 #
-# A check previews a refresh and changes nothing. Drift is recorded by an update of the function's stack, only
-# if the stack still has the checked version: so an update in progress never counts as drift.
+# A check previews a refresh and changes nothing. Drift is recorded by an update of the function's stack, and
+# only if the stack still has the checked version. An update in progress therefore never counts as drift.
 
 DRIFT_SECONDS: Final = 20.0
 """Interval of drift checks. After a pause, at most one minute of missed checks is caught up."""
@@ -45,16 +46,16 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 Apply = Callable[[FunctionId, DriftObserved | DriftHeal, str], bool]
-"""Applies the drift seen at a stack's version; returns whether the state has changed.
+"""Records the drift observed at a stack version, and returns whether the state changed.
 
 Raises PlatformError.
 """
 
 
 class DriftChecker:
-    """Checks for drift. One run at a time, in one thread; `check` may be called by any.
+    """Checks for drift. Call `run_once` from one thread only. `check` is thread-safe.
 
-    A function is healed if the settings name the kinds of all its drifted objects.
+    A function is repaired if the settings list the kinds of all its drifted objects.
     """
 
     def __init__(
@@ -73,7 +74,7 @@ class DriftChecker:
         self._cursor = cursor
         self._apply = apply
         self.counts = ThreadSafeCounter(OUTCOMES, system)
-        """Number of checks of this process by outcome."""
+        """Number of checks that this process ran, by outcome."""
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Check the stacks that are due, and return how many have drifted.
@@ -94,7 +95,7 @@ class DriftChecker:
         return (stack.name for stack in self._stacks.list_stacks(after=after))
 
     def check(self, function: FunctionId) -> None:
-        """Check one function now, and heal it by policy. Raises PlatformError."""
+        """Check one function now, and repair it if the policy allows. Raises PlatformError."""
         self._check_stack(function.stack)
 
     def _try_check_stack(self, stack: str) -> bool:
@@ -104,7 +105,7 @@ class DriftChecker:
         return False
 
     def _check_stack(self, stack: str) -> bool:
-        """Check one stack; return whether it has drifted."""
+        """Check one stack and return whether it has drifted."""
         snapshot = self._stacks.outputs(stack)
         state = snapshot.state()
         if state is None or state.deployment is None:
@@ -114,7 +115,7 @@ class DriftChecker:
             # An earlier repair was interrupted. Complete it.
             self._heal(state.function)
             return True
-        # Without drift before and now there is nothing to record.
+        # There is nothing to record unless drift is present now or was recorded earlier.
         has_drift_to_record = resources or state.drift
         state_changed = has_drift_to_record and self._apply(
             state.function, DriftObserved(resources=resources), snapshot.version
@@ -141,12 +142,11 @@ class DriftChecker:
 def select_due_stacks(
     position: Position, stacks: Callable[[str], Iterable[str]], per_minute: int, now: datetime.datetime
 ) -> tuple[Position, tuple[str, ...]]:
-    """Return the next position, and the stacks to check.
+    """Return the next position and the stacks to check.
 
-    `stacks` returns the sorted names after a given one, and is read only as far as needed.
-
-    After a pause, the stacks of one minute are selected at most, and none twice. Stacks that a replica
-    selected and did not check follow in the next pass.
+    `stacks` lazily returns the sorted names after a given name. After a pause, at most one minute's worth of
+    stacks is selected, without duplicates. Stacks that a replica selected but did not check are checked in
+    the next pass.
     """
     interval = MINUTE / per_minute
     since = max(position.at, now - MINUTE) if position.at else now - MINUTE
@@ -174,7 +174,7 @@ An unavailable registry causes different errors.
 
 
 class Action(enum.StrEnum):
-    """What a restoration does with a function."""
+    """The action that restores a function."""
 
     NONE = "none"
     """The function is intact, or there is nothing to restore."""
@@ -197,22 +197,24 @@ class SurvivingResources:
     has_image: bool | None = None
     """Whether the registry has the image. None if the registry cannot be queried."""
     is_foreign: bool = False
-    """Whether the image is in a registry that builds here do not push to, such as that of a lost region."""
+    """Whether the image is in another environment's registry, such as one in a lost region."""
     code: frozenset[str] = frozenset()
     """Hashes of the code that can be built."""
     has_job: bool = False
     """Whether the Job of its latest build exists, or is not needed."""
     seen: RolloutObserved | None = None
-    """Status of a rollout in progress; None: there is none, or it is not known."""
+    """Status of the rollout in progress. None if there is no rollout or its status is unknown."""
     undelivered: str = ""
-    """Why events do not reach it."""
+    """The reason why events are not delivered to the function."""
     is_cut_off: bool = False
     """Whether delivery has failed for so long that waiting will not help."""
 
     @property
     def gone(self) -> tuple[str, ...]:
         """The missing objects, by kind and name. The drift policy handles modified objects."""
-        return tuple(f"{one.kind} {one.name}" for one in self.drifted if one.change == GONE)
+        return tuple(
+            f"{resource.kind} {resource.name}" for resource in self.drifted if resource.change == GONE
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -222,9 +224,9 @@ class Restoration:
     action: Action
     why: str = ""
     revision: int = 0
-    """Revision whose code is built again; 0: that of the latest build, or none is built."""
+    """The revision to rebuild. 0 means the code of the latest build, or no rebuild."""
     build_seconds: float | None = None
-    """Duration of the last such build; None: not known, or none is needed."""
+    """Duration of the revision's last build. None if it is unknown or no build is needed."""
     has_image: bool | None = None
     """Whether the registry has the image. None if unknown until the function starts."""
     objects: tuple[str, ...] = ()
@@ -233,7 +235,7 @@ class Restoration:
     """The name and key of each required Secret that the platform did not create."""
 
     def as_json(self) -> dict[str, Any]:
-        """Return the fields for users."""
+        """Return the user-facing fields."""
         secrets = [{"secret": secret, "key": key} for secret, key in self.secrets]
         return {**asdict(self), "revision": self.revision or None, "secrets": secrets}
 
@@ -292,7 +294,7 @@ def _is_image_missing(state: FunctionState, surviving: SurvivingResources) -> bo
 
 
 def _rollout_message(state: FunctionState, surviving: SurvivingResources) -> str:
-    """Return why the revision does not run yet."""
+    """Return why the revision is not running yet."""
     return (surviving.seen.message if surviving.seen else "") or (
         state.rollout.failure if state.rollout else ""
     )
@@ -366,7 +368,7 @@ class Restorer:
     look: GetObservation
     triggers: FunctionTriggers
     has_image: Callable[[str], bool | None]
-    """Returns whether an image exists; None: not known."""
+    """Returns whether an image exists, or None if that is unknown."""
     jobs: Callable[[], frozenset[str]]
     """Returns the names of the Jobs of all builds."""
 

@@ -103,7 +103,7 @@ class NetworkPolicyCheck:
         return IGNORED
 
 
-# Makes the RabbitMQ operator retry failed declarations at once, for example after RabbitMQ was recreated.
+# Makes the RabbitMQ operator retry failed declarations immediately, for example after RabbitMQ was recreated.
 #
 # The operator's own backoff grows to 15 minutes. A binding needs its exchange and queue, so bindings can be
 # missing for a long time, and the events that they should route are lost.
@@ -115,7 +115,7 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class TopologyRetries:
-    """Checks the environment's few objects, and all other objects only after one of those failed."""
+    """Retries failed declarations. Checks other objects only after a platform object has failed."""
 
     def __init__(self, topology: Topology) -> None:
         self._topology = topology

@@ -24,14 +24,14 @@ from automation.runs.store import Failures, RunStore
 from components.declarations import Program
 
 FAILURE_CHECK_SECONDS: Final = 30.0
-"""Interval of the check for failed invocations, and minimum interval of the survey."""
-MAX_SURVEY_SECONDS: Final = 900.0
-"""Maximum interval of the survey of all functions."""
+"""Interval of the check for failed invocations, and minimum interval between scans."""
+MAX_SCAN_INTERVAL_SECONDS: Final = 900.0
+"""Maximum interval between scans of all functions."""
 FAILURE_WINDOW: Final = datetime.timedelta(minutes=10)
-"""How long a failed invocation counts."""
+"""Time window in which failed invocations are counted."""
 
 _FUNCTIONS_PER_SECOND: Final = 20
-"""Functions surveyed per second of the interval. Each takes about a millisecond of CPU."""
+"""Functions scanned per second of the interval. Each takes about a millisecond of CPU."""
 _MAX_INSPECTED_FUNCTIONS: Final = 50
 """Number of functions whose latest failures are read, starting with those that fail most."""
 _INSPECTED_RUNS: Final = 3
@@ -87,7 +87,7 @@ class HealthMonitor:
         self.broken: frozenset[FunctionId] = frozenset()
         """Functions whose revision does not start."""
         self.unknown: frozenset[FunctionId] = frozenset()
-        """Functions that are in the cluster, and not in the state."""
+        """Orphaned functions, which exist in the cluster but not in the state."""
 
     def count_failed_invocations(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Count failed invocations, and return the number of affected functions."""
@@ -100,10 +100,10 @@ class HealthMonitor:
         return len(self.failed_calls)
 
     def next_interval(self) -> float:
-        """Return the seconds until the next survey."""
+        """Return the seconds until the next scan."""
         return min(
             max(FAILURE_CHECK_SECONDS, (len(self._summaries) + len(self.unknown)) / _FUNCTIONS_PER_SECOND),
-            MAX_SURVEY_SECONDS,
+            MAX_SCAN_INTERVAL_SECONDS,
         )
 
     def survey(self, should_stop: Callable[[], bool] = lambda: False) -> int:
@@ -144,10 +144,13 @@ class HealthMonitor:
         )
 
     def _count_unresolved(self, function: FunctionId, failures: Failures) -> int:
-        """Count the failures since a function's last change. Return 0 if the latest need no action."""
+        """Count the failures since a function's last change.
+
+        Return 0 if the latest failures need no action.
+        """
         summary, now = self._summaries.get(function, _FunctionSummary()), self._clock()
         latest_runs = () if summary.is_deleted else self._runs.find_all(failures.runs[:_INSPECTED_RUNS])
-        serving = range(summary.revision, sys.maxsize)  # includes revisions that are newer than the survey
+        serving = range(summary.revision, sys.maxsize)  # includes revisions that are newer than the last scan
         if not any(run.state == FAILED and may_recur(run.as_json(), serving, now) for run in latest_runs):
             return 0
         age = (

@@ -33,13 +33,16 @@ SCAN_SECONDS: Final = 60.0
 
 FULL_SCAN_INTERVAL: Final = datetime.timedelta(days=1)
 NEW_IMAGE_INTERVAL: Final = datetime.timedelta(hours=1)
-"""Interval of the check for newly deployed images. Images scanned during their build wait a day."""
+"""Interval of the check for newly deployed images.
+
+Images that were scanned during their build wait for the daily pass.
+"""
 MAX_FUNCTIONS_PER_JOB: Final = 20
 """Maximum number of functions per Job, whose reports must fit into a 10 MiB log."""
 
 _TERMINAL_PHASES: Final = ("Succeeded", "Failed")
 _ROLLOUT_ALLOWANCE: Final = datetime.timedelta(minutes=10)
-"""Time that a rollout may take until the image runs."""
+"""Time allowed for a rollout before the image is running."""
 _NO_RESULT: Final = Scan(status=FAILED, message="the scanner reported no result for this image")
 _LOG: Final = logging.getLogger(__name__)
 
@@ -119,7 +122,7 @@ class ImageScanner:
             )
         ]
         running = self._running_images(names)
-        if running and not self._jobs.create(self._job(running)):
+        if running and not self._jobs.create(self._job_manifest(running)):
             return 0  # the previous Job is still being deleted, or is waiting for a node
         next_pass = position.at if position.last else now + FULL_SCAN_INTERVAL
         last = names[-1] if len(names) == MAX_FUNCTIONS_PER_JOB else ""
@@ -127,7 +130,7 @@ class ImageScanner:
         return len(running)
 
     def _start_job_for_new_images(self, now: datetime.datetime) -> int:
-        """Scan the images deployed since the last check. Any over the limit wait for the daily pass."""
+        """Scan the images deployed since the last check. Images over the limit wait for the daily pass."""
         position = self._new_image_cursor.position()
         since = position.at or now - NEW_IMAGE_INTERVAL
         if now < since + NEW_IMAGE_INTERVAL:
@@ -142,7 +145,7 @@ class ImageScanner:
                 self._running_images(changed, since - _ROLLOUT_ALLOWANCE).items(), MAX_FUNCTIONS_PER_JOB
             )
         )
-        if running and not self._jobs.create(self._job(running)):
+        if running and not self._jobs.create(self._job_manifest(running)):
             self._marks = previous_marks
             return 0
         self._new_image_cursor.advance(replace(position, at=now))
@@ -151,7 +154,7 @@ class ImageScanner:
     def _running_images(
         self, stacks: Iterable[str], since: datetime.datetime | None = None
     ) -> dict[str, str]:
-        """Return the images that functions run, by stack; with `since` those deployed after that time."""
+        """Return the running images by stack. If `since` is set, return only those deployed later."""
         states = ((stack, read_state(self._stacks, stack)) for stack in stacks)
         return {
             stack: state.running_image
@@ -160,7 +163,7 @@ class ImageScanner:
             if since is None or state.serving.deployed_at > since
         }
 
-    def _job(self, running: Mapping[str, str]) -> dict[str, object]:
+    def _job_manifest(self, running: Mapping[str, str]) -> dict[str, object]:
         settings = self._settings
         assert settings.scanner is not None
         return rescan.job(
@@ -179,7 +182,7 @@ class ImageScanner:
         )
 
     def _record(self, stack: str, scans: Mapping[str, Scan]) -> None:
-        """Record the findings of a function's image; one that was not scanned is logged."""
+        """Record the findings of a function's image. Log a warning if the image was not scanned."""
         state = read_state(self._stacks, stack)
         image = state.running_image if state else ""
         if state is None or not image:
@@ -198,7 +201,7 @@ class ImageScanner:
 
 
 def parse_reports(log: str) -> dict[str, Scan]:
-    """Return the scans in the log of a Job, by image. Pure."""
+    """Parse a Job's log into scan results by image."""
     _, *sections = f"\n{log}".split(f"\n{rescan.IMAGE}")
     images = (section.partition("\n") for section in sections)
     return {image: _parse_report(text) for image, _, text in images}

@@ -68,7 +68,7 @@ Json = Mapping[str, Any]
 
 
 class FunctionLogCollector:
-    """Polls the logs of all function pods. Without `store`, another system stores the lines.
+    """Polls the logs of all function pods. If `store` is None, another system stores the lines.
 
     `record` stores failed invocations, and `store_invocations` stores a function's latest invocations. Both
     raise DependencyUnavailable.
@@ -101,8 +101,8 @@ class FunctionLogCollector:
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Read the new lines of all pods, and return the number of pods.
 
-        An error with one pod or function affects no other. Raises DependencyUnavailable if pods cannot be
-        listed.
+        An error with one pod or function does not affect the others. Raises DependencyUnavailable if pods
+        cannot be listed.
         """
         with self._lock:
             if not self._lease.try_acquire():
@@ -128,7 +128,7 @@ class FunctionLogCollector:
         with self._lock:
             for pod in self._pods.values():
                 pod.flush(self._store, now=True)
-            self._flush_invocations(now=True)
+            self._flush_invocations(force=True)
             self._readers.shutdown(wait=False, cancel_futures=True)
 
     def _track_pods(self, pods: Iterable[Json]) -> None:
@@ -167,7 +167,7 @@ class FunctionLogCollector:
                 break
         return last_line_times
 
-    def _flush_invocations(self, *, now: bool = False) -> None:
+    def _flush_invocations(self, *, force: bool = False) -> None:
         """Store the buffered invocations of the functions that are due."""
         cutoff = self._system.monotonic() - INVOCATION_FLUSH_SECONDS
         self._stored_at = {
@@ -179,10 +179,10 @@ class FunctionLogCollector:
 
         def flush_function(function: FunctionId) -> None:
             pods = by_function[function]
-            if now or function not in self._stored_at or any(pod.is_terminating for pod in pods):
+            if force or function not in self._stored_at or any(pod.is_terminating for pod in pods):
                 with (
                     Isolated("failed to store invocations", kl_function=str(function)),
-                    _clearing([pod.calls.clear for pod in pods]),
+                    _clear_unless_retryable([pod.calls.clear for pod in pods]),
                 ):
                     self._store_invocations(
                         function, [call for pod in pods for call in pod.calls.invocations()]
@@ -200,17 +200,16 @@ class FunctionLogCollector:
         for function, pods in by_function.items():
             with (
                 Isolated("failed to store failed invocations", kl_function=str(function)),
-                _clearing([pod.failed.clear for pod in pods]),
+                _clear_unless_retryable([pod.failed.clear for pod in pods]),
             ):
                 self._record(sample_failures(entry for pod in pods for entry in pod.failed))
 
 
 @contextlib.contextmanager
-def _clearing(clear: Iterable[Callable[[], None]]) -> Iterator[None]:
+def _clear_unless_retryable(clear_callbacks: Iterable[Callable[[], None]]) -> Iterator[None]:
     """Clear buffers after an attempt to store them, unless storage is unavailable.
 
-    After any other error they are discarded, because the same content would fail again and block all that
-    follows it.
+    After any other error the content is discarded, because it would fail again and block later content.
     """
     should_retry = False
     try:
@@ -219,7 +218,7 @@ def _clearing(clear: Iterable[Callable[[], None]]) -> Iterator[None]:
         should_retry = True
         raise
     finally:
-        for clear_buffer in () if should_retry else clear:
+        for clear_buffer in () if should_retry else clear_callbacks:
             clear_buffer()
 
 
@@ -240,16 +239,16 @@ class _PodBuffer:
         self._characters = 0
         self._read_budget = BURST_CHARACTERS
         self.is_terminating = False
-        """Whether Kubernetes may soon discard the log, because the pod or its container is ending."""
+        """Whether Kubernetes may soon discard the log, because the pod or its container is terminating."""
         self._restarts = 0
 
     @property
     def has_buffered_data(self) -> bool:
-        """Whether something is still to be stored."""
+        """Whether any data has not been stored yet."""
         return bool(self._lines or self.failed or self.calls)
 
     def read(self, existing_pods: Mapping[str, Json], should_stop: Callable[[], bool]) -> None:
-        """Read new lines. After an error the next round continues from the last line that was read."""
+        """Read new lines. After an error, the next poll resumes from the last line that was read."""
         pod = existing_pods.get(self._name)
         self.is_terminating = pod is None or "deletionTimestamp" in pod["metadata"]
         if pod is None:
@@ -275,7 +274,7 @@ class _PodBuffer:
         if self._lines and (now or due or self.is_terminating or self._characters > FLUSH_CHARACTERS):
             with (
                 Isolated("failed to store log lines", kl_function=str(self.function)),
-                _clearing([self._clear_lines]),
+                _clear_unless_retryable([self._clear_lines]),
             ):
                 if store:
                     store.put(self.function, self._lines)
@@ -290,14 +289,14 @@ class _PodBuffer:
         if has_invocation_history(pod):
             self.calls.feed(lines, self._reader.invocation_records)
         entries = list(self._failures.feed(lines))
-        process_end = None
+        process_exit = None
         if any(entry.message == PROCESS_ENDED for entry in entries):
             with Isolated("failed to parse a pod status", kl_pod=self._name):
-                process_end = last_container_exit([pod], _EPOCH)
+                process_exit = last_container_exit([pod], _EPOCH)
         for entry in entries:
             message = (
-                f"{entry.message}: {process_end.why}"
-                if process_end and entry.message == PROCESS_ENDED
+                f"{entry.message}: {process_exit.why}"
+                if process_exit and entry.message == PROCESS_ENDED
                 else entry.message
             )
             is_attempt = entry.kind == FAILED and is_durable(pod)

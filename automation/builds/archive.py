@@ -39,16 +39,16 @@ def status_of(status: BuildStatus) -> str:
     return status.value if status.value in STATUSES else PENDING
 
 
-# Archive entry of a build, and its keys in the bucket.
+# The archive entry of a build, and its keys in the bucket.
 #
-#     builds/entries/{build id}/{job}.json                                      the entry
-#     builds/index/{time}/{third party}/{parser}/{build id}/{job}/{status}      empty: for lists, newest first
-#     builds/correlated/{correlation id's hash}/{build id}/{job}                empty: to find it by that id
-#     builds/logs/{build id}/{job}.log                                          the log
+#   builds/entries/{build ID}/{job}.json                               the entry
+#   builds/index/{time}/{tenant}/{function}/{build ID}/{job}/{status}  empty; lists builds, newest first
+#   builds/correlated/{correlation ID hash}/{build ID}/{job}           empty; lookup by correlation ID
+#   builds/logs/{build ID}/{job}.log                                   the log
 #
-# Build ids may repeat, names of Jobs are unique. The time counts down, because buckets list keys in ascending
-# order. The index gets a key with the status `started` when the build is recorded, and a second one at its
-# end.
+# Build IDs may repeat, but Job names are unique. The time counts down, because buckets list keys in ascending
+# order. The index gets a key with the status `started` when the build is recorded, and a second key when it
+# finishes.
 
 _BUILDS: Final = "builds/"
 INDEX: Final = f"{_BUILDS}index/"
@@ -59,7 +59,7 @@ _MAX_TIMESTAMP_MS: Final = 10**13
 
 @dataclass(frozen=True, kw_only=True)
 class Entry:
-    """Archive entry of one build. Times are RFC 3339 in UTC; None: not known, or not yet."""
+    """Archive entry of one build. Times are RFC 3339 in UTC. None means unknown or not yet set."""
 
     build_id: str
     job_name: str
@@ -68,27 +68,27 @@ class Entry:
     status: str
     """One of `STATUSES`."""
     image_uri: str
-    """Name of the image, with its tag; with its digest once that is known."""
+    """Image name and tag, plus the digest once it is known."""
     content_hash: str
     correlation_id: str
     requested_at: str
     ended_at: str | None = None
     duration: float | None = None
-    """Duration in seconds as the monitor measured it, else from the Job's start to the recorded end."""
+    """Duration in seconds as measured by the monitor, or else from Job start to the recorded end."""
     cache_hits: int | None = None
-    """Number of Dockerfile commands that were cached; None: not reported."""
+    """Number of cached Dockerfile commands, or None if it was not reported."""
     reason: str | None = None
-    """Class of a failure such as `oom`, or `cancelled`, `superseded` or `deleted`."""
+    """Failure category such as `oom`, or `cancelled`, `superseded` or `deleted`."""
     message: str | None = None
     exit_code: int | None = None
     logs_preview: str | None = None
     """Last lines of the log."""
     pod_events: list[str] | None = None
-    """Kubernetes events of a failed build's pod, latest last; None: not reported."""
+    """Kubernetes events of a failed build's pod, oldest first, or None if they were not reported."""
     image_bytes: int | None = None
-    """Compressed size of the image in the registry, in bytes; None: not known."""
+    """Compressed size of the image in the registry in bytes, or None if it is unknown."""
     scan: dict[str, Any] | None = None
-    """Scan of the image, see `scans.Scan.as_json`."""
+    """The image scan result. See `scans.Scan.as_json`."""
     reused_image: str | None = None
     """The earlier image whose code layer was replaced instead of building. None after a full build."""
 
@@ -99,7 +99,7 @@ class Entry:
 
     @property
     def ended(self) -> bool:
-        """Whether the build has ended; its entry is then final."""
+        """Whether the build has finished, which makes its entry final."""
         return self.status in ENDED
 
     @property
@@ -114,7 +114,7 @@ class Entry:
 
     @property
     def correlated_key(self) -> str:
-        """Key by the correlation id of the event that asked for the build."""
+        """Key for lookups by the correlation ID of the event that requested the build."""
         return f"{builds_of_correlation(self.correlation_id)}{self.build_id}/{self.job_name}"
 
     @property
@@ -134,7 +134,7 @@ class IndexedBuild(NamedTuple):
     build_id: str
     job_name: str
     status: str | None
-    """Final status; None: the index has no end of the build."""
+    """The final status, or None if the index does not record that the build finished."""
 
 
 def entry_key(build_id: str, job_name: str) -> str:
@@ -160,8 +160,10 @@ def parse_index_keys(keys: Iterable[str]) -> Iterable[IndexedBuild]:
         segments = names.split("/")
         if len(segments) == 5:
             final_statuses = [status for key in group if (status := key.rpartition("/")[2]) in ENDED]
-            _, third_party, parser, build, job = segments
-            yield IndexedBuild(third_party, parser, build, job, final_statuses[0] if final_statuses else None)
+            _, tenant, function_name, build, job = segments
+            yield IndexedBuild(
+                tenant, function_name, build, job, final_statuses[0] if final_statuses else None
+            )
 
 
 def entry_of(function: FunctionId, build: Build) -> Entry:
@@ -190,7 +192,7 @@ def entry_of(function: FunctionId, build: Build) -> Entry:
 
 
 def latest_entry(state: FunctionState) -> Entry | None:
-    """Return the entry of a function's latest build, with the deployed image, if this build made it."""
+    """Return the entry of a function's latest build, with its deployed image if it has one."""
     if state.build is None:
         return None
     reused = state.reuse.image if state.reuse else None
@@ -202,7 +204,7 @@ def latest_entry(state: FunctionState) -> Entry | None:
 
 
 def _duration_seconds(build: Build) -> float | None:
-    """Return the seconds from the Job's start, else from the request, to the build's end."""
+    """Return the build duration, measured from the Job's start or else from the request."""
     if build.completed_at is None:
         return None
     started_at = build.started_at or build.requested_at
@@ -219,7 +221,7 @@ def dump_entry(entry: Entry) -> bytes:
 
 
 def load_entry(body: bytes) -> Entry:
-    """Return the entry from the JSON of `dump_entry`, without unknown fields. Raises ValueError."""
+    """Parse the JSON from `dump_entry`, ignoring unknown fields. Raises ValueError."""
     data: dict[str, Any] = json.loads(body)
     field_names = {field.name for field in fields(Entry)}
     try:
@@ -228,7 +230,7 @@ def load_entry(body: bytes) -> Entry:
         raise ValueError(f"invalid build record: {error}") from error
 
 
-# Stores entries and logs of builds in a bucket, whose lifecycle deletes them.
+# Stores build entries and logs in a bucket. The bucket's lifecycle policy deletes them.
 
 MAX_SCANNED: Final = 20_000
 """Maximum number of index keys read for one list. They cover ten thousand builds."""
@@ -238,7 +240,7 @@ _THREADS: Final = 8
 
 
 class Archive:
-    """Archive of builds. Every method but `close` raises DependencyUnavailable."""
+    """Archive of builds. Every method except `close` raises DependencyUnavailable."""
 
     def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
         self.objects = objects
@@ -251,12 +253,12 @@ class Archive:
         self.put_objects(*objects, *((entry.key, dump_entry(entry), "application/json") for entry in entries))
 
     def put_objects(self, *objects: tuple[str, bytes, str]) -> None:
-        """Store objects with these keys, contents and types, in parallel because an event waits for them."""
+        """Store (key, body, content type) objects in parallel, because an event is waiting."""
         for _ in self._threads.map(lambda item: self.objects.put(*item), objects):
             pass  # raises the first error, after all writes were submitted
 
     def find(self, build_id: str) -> Entry | None:
-        """Return the latest build with an id; None if there is none."""
+        """Return the latest build with this ID, or None."""
         keys = islice(self.objects.keys(entries_folder(build_id)), _MAX_ENTRIES_PER_ID)
         return max(self._load(keys), key=lambda entry: entry.requested_at, default=None)
 
@@ -268,11 +270,11 @@ class Archive:
         return sorted(entries, key=lambda entry: entry.requested_at, reverse=True)
 
     def reload(self, entry: Entry) -> Entry | None:
-        """Return the present entry of a build; None if there is none."""
+        """Return the current entry of a build, or None if it does not exist."""
         return next(iter(self._load([entry.key])), None)
 
     def load(self, builds: Iterable[IndexedBuild]) -> list[Entry]:
-        """Return the entries of listed builds, without deleted ones."""
+        """Return the entries of indexed builds, skipping deleted entries."""
         return self._load(entry_key(build.build_id, build.job_name) for build in builds)
 
     def index(self) -> Iterator[IndexedBuild]:
@@ -280,11 +282,11 @@ class Archive:
         yield from parse_index_keys(islice(self.objects.keys(INDEX), MAX_SCANNED))
 
     def put_log(self, entry: Entry, body: bytes) -> None:
-        """Store a build's log, and replace an earlier one."""
+        """Store a build's log, replacing any earlier log."""
         self.objects.put(entry.log_key, body, "text/plain; charset=utf-8")
 
     def open_log(self, entry: Entry) -> ByteStream | None:
-        """Return a build's stored log; None if there is none."""
+        """Return a build's stored log, or None if there is none."""
         return self.objects.stream(entry.log_key)
 
     def close(self) -> None:
@@ -293,7 +295,7 @@ class Archive:
         self.objects.close()
 
     def _load(self, keys: Iterable[str]) -> list[Entry]:
-        """Return the entries with these keys, without deleted ones."""
+        """Return the entries with these keys, skipping deleted entries."""
         return [load_entry(body) for body in self._threads.map(self.objects.get, keys) if body]
 
 
@@ -313,7 +315,7 @@ class BuiltImages:
         self._objects = objects
 
     def find(self, third_party_id: str, below_code: str) -> BuiltImage | None:
-        """Return a tenant's latest image whose layers below the code have this hash."""
+        """Return a tenant's latest image whose base layers have this hash."""
         try:
             body = self._objects.get(_key(third_party_id, below_code))
             if body is None:
@@ -340,5 +342,5 @@ class BuiltImages:
             _LOG.warning("failed to record an image for reuse", extra={"kl_error": str(error)})
 
 
-def _key(third_party_id: str, below_code: str) -> str:
-    return f"{_IMAGES_FOLDER}/{third_party_id}/{below_code}.json"
+def _key(third_party_id: str, base_layers_hash: str) -> str:
+    return f"{_IMAGES_FOLDER}/{third_party_id}/{base_layers_hash}.json"

@@ -31,27 +31,27 @@ from kn_common.state_storage.system import REAL, System
 _LOG: Final = logging.getLogger(__name__)
 
 
-# Archives builds: the log before the Job is deleted, the entry after a change is recorded.
+# Archives builds. The log is stored before the Job is deleted, and the entry after a change is recorded.
 #
 # An event does not fail if the archive cannot be written. The error is logged, and queries use the function's
 # record instead.
 #
-# Entries are written before the reply to the event, because no sender repeats an event after its reply. Logs
-# are read through the API server: a build's pod runs users' code, so it gets no write access to the archive.
+# Entries are written before the reply to the event, because senders do not resend an event after a reply.
+# Logs are read through the API server. A build pod runs user code, so it has no write access to the archive.
 
 
 class UpdateObserver(Protocol):
-    """Called before and after each update that records a change of a function. Raises nothing."""
+    """Called before and after each update that records a function change. Must not raise."""
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """Save data that the update may delete."""
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
-        """Save data that the update has recorded; `event` caused the change, if any did."""
+        """Save data that the update has recorded. `event` is the cause of the change, if any."""
 
 
 class BuildRecorder:
-    """Archives builds and their logs; `clock` returns the time with a time zone."""
+    """Archives builds and their logs. `clock` returns a timezone-aware time."""
 
     def __init__(
         self, archive: Archive, live: LiveLogs, clock: Callable[[], datetime.datetime], system: System = REAL
@@ -79,7 +79,7 @@ class BuildRecorder:
                 self._archive.put_log(archive.entry_of(new.function, new.build), _reuse_log(new))
 
     def _entries(self, old: FunctionState, new: FunctionState, event: Event | None) -> Iterator[Entry]:
-        """Yield the entries of a build that the change has ended early, and of the current build."""
+        """Yield the entries of the build that this change aborted, if any, and of the current build."""
         ended_build = _ended_build(old, new)
         if ended_build and not _is_same_build(ended_build, new.build):
             completed = replace(ended_build, completed_at=self._clock())
@@ -89,13 +89,14 @@ class BuildRecorder:
             yield _with_measurements(entry, event)
 
     def _is_archived(self, entry: Entry) -> bool:
-        """Return whether the archive has the entry already, from an event handled before."""
+        """Return whether an earlier event already archived this entry."""
         stored = self._archive.find(entry.build_id)
         return bool(stored and stored.job_name == entry.job_name and stored.status == entry.status)
 
     def _archive_log(self, entry: Entry, state: FunctionState) -> None:
         live_log = self._live.open(entry.job_name, follow=False)
-        # A Job that only replaces code may end before its node reports its start, and has no log yet.
+        # A Job that only replaces code may finish before its node reports that it started, so it may have no
+        # log yet.
         log = (
             read_tail(live_log.stream, MAX_LOG_BYTES, seconds=LOG_SECONDS, system=self._system).body()
             if live_log
@@ -125,7 +126,7 @@ def _reuse_log(state: FunctionState) -> bytes:
 
 
 def _ended_build(old: FunctionState, new: FunctionState) -> Build | None:
-    """Return the build that the change has ended, if any."""
+    """Return the build that this change finished or aborted, if any."""
     build = old.build
     if build is None or archive.status_of(build.status) in archive.ENDED:
         return None
@@ -156,12 +157,12 @@ def _aborted_entry(function: FunctionId, build: Build, *, deleted: bool) -> Entr
     return replace(archive.entry_of(function, build), status=archive.FAILED, reason=reason, message=message)
 
 
-# Records the spans of a build when the build has ended.
+# Records the spans of a build after the build has finished.
 #
-# The build's pod does not send spans itself: it runs users' code, which must not reach the trace collector.
-# The times come from the function's record and the monitor's event. The event has the container's times from
-# Kubernetes, in whole seconds by the node's clock, so they are adjusted to keep the steps from overlapping. A
-# step is recorded if its start and end are known.
+# The build pod does not send spans itself, because it runs user code, which must not reach the trace
+# collector. The times come from the function's record and the monitor's event. The event has the container's
+# times from Kubernetes, in whole seconds by the node's clock, so they are adjusted to keep the steps from
+# overlapping. A step is recorded if its start and end are known.
 
 _MAX_MESSAGE_CHARACTERS: Final = 256
 
@@ -177,7 +178,7 @@ class Step(NamedTuple):
 def record_spans(
     tracer: Tracer, before: FunctionState, after: FunctionState, event: Event | None, now: datetime.datetime
 ) -> None:
-    """Record the spans of the build that this change has ended, if any."""
+    """Record the spans of the build that this change finished or aborted, if any."""
     previous = before.build
     if previous is None or not previous.is_live or not previous.traceparent:
         return
@@ -203,22 +204,22 @@ def record_spans(
 
 
 def build_steps(build: Build, event: Event | None, now: datetime.datetime) -> Iterator[Step]:
-    """Yield the steps whose start and end are known; `event` is the one that ended the build."""
+    """Yield the steps whose start and end are known. `event` is the event that finished the build."""
     step_start = _recorded_at(build)
     if build.queued_at:
         admitted_at = build.started_at or now
         yield Step("wait for build slot", step_start, admitted_at)
         step_start = admitted_at
     if interval := _executor_interval(event):
-        ended = min(max(step_start, interval[1]), now)
-        began = min(max(step_start, interval[0]), ended)
-        yield Step("wait for pod", step_start, began)
-        yield Step("run kaniko", began, ended)
-        yield Step("report", ended, now)
+        end_time = min(max(step_start, interval[1]), now)
+        start_time = min(max(step_start, interval[0]), end_time)
+        yield Step("wait for pod", step_start, start_time)
+        yield Step("run kaniko", start_time, end_time)
+        yield Step("report", end_time, now)
 
 
 def _executor_interval(event: Event | None) -> tuple[datetime.datetime, datetime.datetime] | None:
-    """Return the start and end of the executor's container from the monitor's event; None if not given."""
+    """Return the executor container's start and end times from the monitor's event, or None."""
     if not isinstance(event, BuildComplete | BuildFailed) or event.duration_seconds is None:
         return None
     never_ended = isinstance(event, BuildFailed) and event.exit_code is None
@@ -228,16 +229,16 @@ def _executor_interval(event: Event | None) -> tuple[datetime.datetime, datetime
 
 
 def _recorded_at(build: Build) -> datetime.datetime:
-    """Return the time when the build was recorded; `queued_at` may be from the build that it replaced."""
+    """Return when the build was recorded. `queued_at` may be inherited from a superseded build."""
     if build.queued_at:
         return max(build.queued_at, build.requested_at)
     return build.started_at or build.requested_at
 
 
-# Queries builds: ended ones from the archive, running ones from their functions' records.
+# Queries builds. Finished builds come from the archive, and running builds from their functions' records.
 #
-# A list reads the index, with one request for a thousand keys. It reads a function's stack only if the index
-# has no end of the build, which is usually still running.
+# Listing reads the index, with one request per 1,000 keys. A function's stack is read only if the index has
+# no final status for the build, which usually means that it is still running.
 
 DEFAULT_LIMIT: Final = 30
 MAX_LIMIT: Final = 100
@@ -261,9 +262,10 @@ class Query:
 
 
 class BuildQueries:
-    """Reads builds and their logs; `state_of` returns a function's record.
+    """Reads builds and their logs. `state_of` returns a function's record.
 
-    Coroutines are for one event loop, and raise Saturated if too many wait. All raise DependencyUnavailable.
+    Use the coroutines from one event loop only. They raise Saturated if too many are waiting. All methods
+    raise DependencyUnavailable.
     """
 
     def __init__(
@@ -283,11 +285,11 @@ class BuildQueries:
         self._logs = OpenLogs(max_followers, system)
 
     async def list(self, query: Query) -> list[Entry]:
-        """Return builds, latest request first."""
+        """Return builds, most recently requested first."""
         return await self._readers.run(lambda: [*islice(self._matching(query), query.limit)])
 
     async def find(self, build_id: str, *, preview: bool = False) -> Entry | None:
-        """Return the latest build with an id, with the end of its log if asked; None if there is none."""
+        """Return the latest build with this ID, or None. `preview` includes the end of its log."""
         return await self._readers.run(lambda: self._find(build_id, preview=preview))
 
     async def latest(self, function: FunctionId) -> Build | None:
@@ -295,10 +297,10 @@ class BuildQueries:
         return await self._readers.run(lambda: self._state_of(function).build)
 
     def log(self, entry: Entry, *, after: int = 0) -> Log[LogChunk]:
-        """Return a build's log, from the line after number `after`. Raises Saturated."""
+        """Return a build's log, starting after line number `after`. Raises Saturated."""
 
         def reload_entry() -> Entry | None:
-            stored = self._archive.reload(entry)  # by its Job, because ids may repeat
+            stored = self._archive.reload(entry)  # look up by Job name, because build IDs may repeat
             return self._refresh(stored) if stored else None
 
         return self._logs.open(
@@ -306,7 +308,7 @@ class BuildQueries:
         )
 
     def close(self) -> None:
-        """Close all open logs; the archive and the clients for live logs stay open."""
+        """Close all open logs. The archive and the live log clients stay open."""
         self._logs.close()
         self._readers.close()
 
@@ -329,7 +331,7 @@ class BuildQueries:
             yield from (build for build in refreshed if query.status in ("", build.status))
 
     def _refresh(self, entry: Entry) -> Entry:
-        """Return the entry; if the build has not ended, update it from the function's record."""
+        """Return the entry, updated from the function's record if the build has not finished."""
         if entry.ended:
             return entry
         latest = archive.latest_entry(self._state_of(entry.function))
@@ -349,7 +351,7 @@ class BuildQueries:
 
 
 def _may_match(build: IndexedBuild | Entry, query: Query) -> bool:
-    """Return whether the build may match by its index keys; without an end there, any status may."""
+    """Return whether a build may match. A build without a final status matches any status."""
     return (
         query.third_party_id in ("", build.third_party_id)
         and query.parser_id in ("", build.parser_id)

@@ -27,7 +27,10 @@ MAX_LINE_BYTES: Final = 16 * 1024
 """Maximum number of bytes in a line. Longer lines are split."""
 
 MAX_KEY_LINES: Final = 256
-"""Lines that are masked after the start of a private key that never ends. An 8192-bit RSA key has 100."""
+"""Number of lines to mask after the start of an unterminated private key.
+
+An 8192-bit RSA key has 100 lines.
+"""
 
 _LINE_BREAK: Final = re.compile(rb"\r\n|\r|\n")
 _KEY_BEGIN: Final = re.compile(r"-----BEGIN [A-Z ]*PRIVATE KEY-----")
@@ -39,7 +42,7 @@ class Line(NamedTuple):
     """One line of a log."""
 
     number: int
-    """Number of the line, from 1."""
+    """Line number, starting at 1."""
     text: str
     """Text without line break and control characters, with secrets masked."""
 
@@ -84,7 +87,7 @@ class LineSplitter:
             yield Line(self._count, text)
 
     def _mask_secrets(self, text: str) -> str:
-        """Return a line with secrets masked, also within a private key of several lines."""
+        """Mask the secrets in a line, including the lines of a multi-line private key."""
         if self.is_in_key:
             self._key_lines_left = 0 if _KEY_END.search(text) else self._key_lines_left - 1
             return MASK
@@ -94,13 +97,16 @@ class LineSplitter:
 
 
 POLL_SECONDS: Final = 0.5
-"""Pause between two checks for a container that has not started, or an end that is not recorded."""
+"""Polling interval while waiting for the container to start or for the result to be recorded."""
 POLLS_PER_DIAGNOSIS: Final = 10
 """Number of polls between two checks of why the build's pod is not scheduled."""
 OUTCOME_TIMEOUT_SECONDS: Final = 150.0
-"""Maximum wait for the recorded result after the container ends. A lost report is replaced by then."""
+"""Time to wait for the recorded result after the container exits.
+
+A lost report is replaced within this time.
+"""
 MAX_FAILURES: Final = 5
-"""Failures in a row after which reading ends with an error; the client may resume after its last line."""
+"""Consecutive failures after which reading fails. The client may resume after its last line."""
 MAX_FOLLOWERS: Final = 16
 """Maximum number of logs that are read in parallel, each in a mostly idle thread."""
 _T = TypeVar("_T")
@@ -112,9 +118,12 @@ class LogChunk:
     """The next part of a log."""
 
     lines: tuple[Line, ...] = ()
-    """New lines; empty: none yet."""
+    """New lines. Empty if there are none yet."""
     ended: Entry | None = None
-    """Entry of the build at the end of the log; its status is `running` if no end was reported in time."""
+    """The build's entry, set at the end of the log.
+
+    Its status is `running` if no result was reported in time.
+    """
     waits: str = ""
     """Why the build's pod is not scheduled yet. Empty if it is, or if that was already reported."""
 
@@ -141,7 +150,7 @@ class LogFollower:
         self._stream: ByteStream | None = None
         self._lines = LineSplitter()
         self._complete = False
-        """Whether the present stream contains the container's whole log."""
+        """Whether the current stream contains the container's whole log."""
         self._ended_at: float | None = None
         self._failures = 0
         self._closed = False
@@ -149,7 +158,7 @@ class LogFollower:
         self._last_reason = ""
 
     def read(self) -> LogChunk:
-        """Wait for the next part and return it. Raises DependencyUnavailable."""
+        """Wait for the next chunk and return it. Raises DependencyUnavailable."""
         try:
             return self._read()
         except PlatformError as error:
@@ -160,7 +169,7 @@ class LogFollower:
             return self._sleep()
 
     def close(self) -> None:
-        """End a waiting `read`."""
+        """Interrupt a blocked `read`."""
         self._closed = True
         stream = self._stream
         if stream:
@@ -185,7 +194,7 @@ class LogFollower:
             self._complete = True
             return self._start_stream(self._archive.open_log(self._entry)) or LogChunk(ended=self._entry)
         if self._entry.image_uri != previous.image_uri:
-            # No image could be reused, and another pod builds one: its log follows.
+            # No image could be reused, so another pod builds one. Continue with that pod's log.
             self._complete, self._last_line, self._ended_at = False, 0, None
         if self._complete:
             return self._await_outcome()
@@ -240,14 +249,14 @@ class LogReader(Protocol[_Chunk_co]):
     """Reads a log for one client. `read` and `close` may be called from different threads."""
 
     def read(self) -> _Chunk_co:
-        """Wait for the next part and return it. Raises DependencyUnavailable."""
+        """Wait for the next chunk and return it. Raises DependencyUnavailable."""
 
     def close(self) -> None:
-        """End a waiting `read`."""
+        """Interrupt a blocked `read`."""
 
 
 class Log(Generic[_T]):
-    """An open log. For one event loop; the caller must call `close`."""
+    """An open log. Use it from one event loop only. The caller must call `close`."""
 
     def __init__(self, reader: LogReader[_T], pool: Executor, release: Callable[[], None]) -> None:
         self._reader = reader
@@ -256,7 +265,7 @@ class Log(Generic[_T]):
         self._next: Future[_T] | None = None
 
     async def read(self, patience_seconds: float) -> _T | None:
-        """Return the next part; None if none arrives within the time. Raises DependencyUnavailable."""
+        """Return the next chunk, or None on timeout. Raises DependencyUnavailable."""
         self._next = self._next or self._pool.submit(self._reader.read)
         waiting = asyncio.wrap_future(self._next)
         done, _ = await asyncio.wait((waiting,), timeout=patience_seconds)
@@ -266,7 +275,7 @@ class Log(Generic[_T]):
         return waiting.result()
 
     def close(self) -> None:
-        """Stop reading. The log counts towards the limit until its thread has ended."""
+        """Stop reading. The log counts toward the limit until its thread has finished."""
         self._reader.close()
         if self._next is None or self._next.cancel():
             self._release()
@@ -276,7 +285,7 @@ class Log(Generic[_T]):
 
 
 class OpenLogs:
-    """The logs that are being read, each in a thread. For one event loop."""
+    """The logs that are being read, each in its own thread. Use it from one event loop only."""
 
     def __init__(self, max_followers: int = MAX_FOLLOWERS, system: System = REAL) -> None:
         self._max_followers = max_followers
@@ -300,9 +309,9 @@ class OpenLogs:
 # Limits on the part of a build's log that is archived.
 
 MAX_LOG_BYTES: Final = 2 * 1024 * 1024
-"""Maximum stored size of a log. A longer log is stored without its beginning."""
+"""Maximum stored size of a log. A longer log is truncated at the beginning."""
 LOG_SECONDS: Final = 15.0
-"""Longest time that copying a log may delay the function's events."""
+"""Maximum time that copying a log may delay the function's events."""
 
 
 @dataclass
@@ -322,13 +331,13 @@ class Tail:
             self._bytes -= _size(self._lines.popleft())
 
     def body(self) -> bytes:
-        """Return the lines as UTF-8, after a line with the number of omitted ones, if any."""
+        """Return the lines as UTF-8, preceded by a note if earlier lines were omitted."""
         first = self._lines[0].number if self._lines else 1
         note = f"[{first - 1} earlier lines are left out]\n" if first > 1 else ""
         return f"{note}{self.text()}".encode()
 
     def text(self) -> str:
-        """Return the lines without that note."""
+        """Return the lines without the note about omitted lines."""
         return "".join(f"{line.text}\n" for line in self._lines)
 
 

@@ -80,13 +80,13 @@ def source_locations(event: BuildRequest, settings: AutomationSettings) -> list[
 # Constraints that cannot be parsed are left to the tools, which read their own files during the build.
 
 _SINGLE_VERSION: Final = re.compile(r"(?:cpython-|python-|v|=)?\s*(\d+(?:\.\d+){0,2})")
-"""One version, as version managers write it."""
+"""Matches a single version in the format of version managers."""
 _PYTHON_REQUIRES: Final = re.compile(r"""\bpython_requires\s*=\s*["']?([^"'\n#]+)""")
 _NODE_LTS_VERSIONS: Final = {
     **{"lts/fermium": "14", "lts/gallium": "16", "lts/hydrogen": "18"},
     **{"lts/iron": "20", "lts/jod": "22", "lts/krypton": "24"},
 }
-"""Names of Node.js' long-term versions in .nvmrc."""
+"""Node.js LTS aliases in .nvmrc."""
 _SPACE_AFTER_OPERATOR: Final = re.compile(r"([<>=~^]) +")
 _RELEASES: Final = range(60)
 """The minor and patch numbers to try. No version has had more releases."""
@@ -105,7 +105,7 @@ def version_constraints(code: Mapping[str, bytes], language: Language, entry: st
     """Return the constraints in the entry file's folder, or else in the nearest parent folder."""
     read = {PYTHON.name: _python_declarations, NODEJS.name: _nodejs_declarations}.get(language.name)
     if read is None:
-        return []  # Go's own files are read by `go`
+        return []  # the `go` command reads Go's version files itself
     for folder in PurePosixPath(entry).parents:
         declarations = [(name, text, parse(text)) for name, text, parse in read(code, folder) if text]
         if constraints := [
@@ -325,10 +325,10 @@ def _constraint_keys(constraints: list[VersionConstraint]) -> list[tuple[str, st
     return [(posixpath.basename(constraint.file), constraint.text) for constraint in constraints]
 
 
-# Reads an event's code, and makes a build context from it.
+# Reads an event's code and creates a build context from it.
 
 Wrappers = Mapping[str, Mapping[str, bytes]]
-"""Files of the runtimes' wrappers: by language, then by path."""
+"""Runtime wrapper files by language and path."""
 
 
 @dataclass(frozen=True)
@@ -350,7 +350,7 @@ def prepare(
     wrappers: Wrappers,
     destination: ImageRegistry = NULL_REGISTRY,
 ) -> PreparedContext:
-    """Read the code and make its build context; nothing is stored. Raises PlatformError."""
+    """Read the code and create its build context without storing anything. Raises PlatformError."""
     event, limits, repeated = request.event, settings.source_limits, request.repeated
     inline_code = event.code if isinstance(event, FunctionDeploy) else None
     locations = source_locations(event, settings)
@@ -416,7 +416,7 @@ def _warnings(code: Code, detected: DetectedHandler, requested: str, runtime: st
 
 
 def name_entry_file(code: Code, language: str | None) -> Code:
-    """Return the files; a single object without a name becomes the language's entry file, or Python's."""
+    """Rename a single unnamed object to the language's entry file. The default language is Python."""
     entry = LANGUAGES.get(language or PYTHON.name, PYTHON).entries[0]
     return (
         code.subset({entry: languages.DEFAULT_OBJECT_NAME})
@@ -494,7 +494,7 @@ def _base_layers_hash(context: build_context.BuildContext, settings: AutomationS
     return prefix + hashlib.sha256("\n".join((context.below_code, *build_settings)).encode()).hexdigest()
 
 
-# Reads the runtime wrappers as files. They are packed into images, and never imported.
+# Reads the runtime wrappers as files. They are copied into images and never imported.
 
 _SUFFIXES = {".py", ".json", ".mod", ".go", ".js", ".mjs"}
 

@@ -43,7 +43,7 @@ Json = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class QueueSnapshot:
-    """The queue at a time, and the admissions that it was read with."""
+    """A snapshot of the queue and of the admissions that were read with it."""
 
     at: datetime.datetime
     queue: BuildQueue
@@ -63,7 +63,7 @@ class BuildQueueReader:
         self._released: dict[str, datetime.datetime] = {}
 
     def read_if_limited(self) -> BuildQueue | None:
-        """Return the queue; None if the environment has no limits. Raises DependencyUnavailable."""
+        """Return the queue, or None if the environment has no limits. Raises DependencyUnavailable."""
         return self.read() if self.limits.are_set else None
 
     def read_for_new_build(self, third_party_id: str) -> BuildQueue | None:
@@ -99,7 +99,7 @@ class BuildQueueReader:
         self._cached = None
 
     def admissions(self) -> Admissions:
-        """Return the recorded admissions; to be read before the Jobs, so that no build is missed."""
+        """Return the recorded admissions. Read them before the Jobs, so that no build is missed."""
         now, recorded = self._clock(), self._observer.admissions()
         self._released = {
             name: released_at
@@ -109,17 +109,17 @@ class BuildQueueReader:
         return replace(recorded, reserved=self.active_reservations(recorded.reserved))
 
     def active_reservations(self, reserved: Iterable[Reservation]) -> tuple[Reservation, ...]:
-        """Return the reservations that still count."""
+        """Return the reservations that have not expired or been released."""
         now = self._clock()
-        fresh = (reservation for reservation in reserved if now - reservation.at < RESERVATION_TTL)
+        unexpired = (reservation for reservation in reserved if now - reservation.at < RESERVATION_TTL)
         return tuple(
             reservation
-            for reservation in fresh
+            for reservation in unexpired
             if reservation.at > self._released.get(reservation.job_name, _EPOCH)
         )
 
     def release(self, job_name: str) -> None:
-        """No longer count this process's reservation for a build: its Job exists, or will not."""
+        """Release this process's reservation for a build whose Job was created or abandoned."""
         self._released[job_name] = self._clock()
 
 
@@ -129,9 +129,9 @@ def build_queue(
     admitted: frozenset[str] = frozenset(),
     reserved: Iterable[Reservation] = (),
 ) -> BuildQueue:
-    """Return the builds whose Jobs have not ended, and those of `reserved` whose Jobs are not there yet.
+    """Return the queue of unfinished build Jobs and of reservations that have no Job yet.
 
-    The latter, and the Jobs in `admitted`, count as running.
+    These reservations and the Jobs in `admitted` count as running.
     """
     existing = [job for job in map(_build_job, jobs) if job]
     names = {job.name for job in existing}
@@ -153,7 +153,7 @@ def suspended_job_names(jobs: Iterable[Json]) -> frozenset[str]:
 
 
 def _build_job(job: Json) -> BuildJob | None:
-    """Return the build of a Job; None if the Job has ended, is being deleted, or builds no function."""
+    """Return a Job's build, or None if the Job has finished, is being deleted or has no function."""
     metadata, labels = job["metadata"], job["metadata"].get("labels") or {}
     tenant, function_name = (
         labels.get(f"build.notifi.network/{label}-id") for label in ("third-party", "parser")
@@ -172,10 +172,10 @@ def _build_job(job: Json) -> BuildJob | None:
     )
 
 
-# Starts new builds that need not wait, and queued ones when capacity is free.
+# Starts new builds immediately if a slot is free, and queued builds when a slot becomes free.
 #
-# A build that waits has a suspended Job, which a second update of the function's stack starts. With a
-# reserved slot the Job may run from the first update on.
+# A queued build has a suspended Job, which a second update of the function's stack resumes. With a reserved
+# slot, the first update creates a running Job.
 
 _MAX_ATTEMPTS: Final = 5
 """Attempts to reserve a slot while other replicas change the admissions."""
@@ -204,9 +204,9 @@ class BuildSlots:
     def reserve(
         self, function: FunctionId, job_name: str, *, small: bool = False
     ) -> Iterator[BuildQueue | None]:
-        """Reserve a slot while the Job of a new build is created; yield None.
+        """Reserve a slot while the Job of a new build is created, and yield None.
 
-        If none is free by now, yield the queue in which the build has to wait. `small` is as in
+        If no slot is free, yield the queue that the build must wait in. `small` is passed to
         `BuildQueue.has_capacity`. Raises DependencyUnavailable.
         """
         with self._lock:
@@ -243,11 +243,11 @@ WAITING_SECONDS: Final = 5.0
 _LOG: Final = logging.getLogger(__name__)
 
 Admit = Callable[[FunctionId, str], bool]
-"""Starts the build of this Job; returns False if it is not queued any more. Raises PlatformError."""
+"""Starts this Job's build. Returns False if it is no longer queued. Raises PlatformError."""
 
 
 class BuildStarter:
-    """Starts queued builds. One run at a time, in one thread."""
+    """Starts queued builds. Not thread-safe."""
 
     def __init__(
         self,
@@ -267,15 +267,15 @@ class BuildStarter:
         return WAITING_SECONDS if self._waiting else None
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
-        """Start all queued builds that the limits allow; return how many.
+        """Start as many queued builds as the limits allow, and return their number.
 
-        Without limits these are all queued builds. Raises DependencyUnavailable.
+        Without limits, all queued builds start. Raises DependencyUnavailable.
         """
         started, skipped = 0, frozenset[str]()
         for _ in range(_MAX_ATTEMPTS):
             admitted = self._record_admissions(skipped)
             if admitted is None:
-                continue  # another replica has admitted builds meanwhile
+                continue  # another replica admitted builds concurrently
             results = {
                 name: self._try_start(function, name) for function, name in admitted if not should_stop()
             }
@@ -287,7 +287,7 @@ class BuildStarter:
         return started
 
     def _record_admissions(self, skipped: frozenset[str]) -> list[tuple[FunctionId, str]] | None:
-        """Record admissions, and return the builds to start; None if another replica has changed them."""
+        """Record admissions and return the builds to start, or None on a write conflict."""
         # Admissions are read before Jobs, so that a build that starts meanwhile still counts.
         admissions = self._queue.admissions()
         now, jobs = self._clock(), self._observer.jobs()
@@ -318,7 +318,7 @@ class BuildStarter:
         return frozenset(job.name for job in jobs if self._try_start(job.function, job.name) is None)
 
     def _try_start(self, function: FunctionId, job_name: str) -> bool | None:
-        """Start a build; return False if it is not queued any more, None to retry it in the next run."""
+        """Start a build. Return False if it is no longer queued, or None to retry in the next run."""
         with Isolated("failed to start a build", kl_function=str(function), kl_job=job_name):
             return self._start(function, job_name)
         return False
@@ -328,7 +328,7 @@ class BuildStarter:
         try:
             started = self._admit(function, job_name)
         except (DependencyUnavailable, StackBusy) as error:
-            # Another replica may be starting it, so it keeps its capacity.
+            # Another replica may be starting the build, so it keeps its slot.
             _LOG.info("cannot start a build yet", extra={**extra, "kl_error": error.message})
             return None
         except PlatformError as error:

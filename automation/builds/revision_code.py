@@ -42,7 +42,7 @@ class RevisionCodeStore:
         """See UpdateObserver."""
 
     def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
-        """See UpdateObserver. The code of a deleted function stays as long as its stack."""
+        """See UpdateObserver. A deleted function's code is retained until its stack is removed."""
         unreferenced = old.content_hashes - new.content_hashes if new.deleted_at is None else ()
         try:
             self._copy_from_context(new.function, new.content_hashes - old.content_hashes)
@@ -89,7 +89,7 @@ def read_code(store: SourceStore, settings: AutomationSettings, function: Functi
     """Return a compressed build context by its hash. Raises SourceNotFound and the store's errors."""
     try:
         return store.read(revision_code_location(settings, function, digest))
-    except SourceNotFound:  # no revision has it: its build has not ended, or has failed
+    except SourceNotFound:  # not a revision's code: its build is still running or has failed
         return store.read(context_location(settings, function, digest))
 
 
@@ -109,7 +109,7 @@ def revision_code_location(settings: AutomationSettings, function: FunctionId, d
 
 
 def context_location(settings: AutomationSettings, function: FunctionId, digest: str) -> ObjectLocation:
-    """Return where a build finds its context."""
+    """Return the location of a build's context."""
     key = naming.context_key(function.third_party_id, function.parser_id, digest)
     return ObjectLocation(bucket=settings.context_bucket, key=key)
 
@@ -130,7 +130,7 @@ _MAX_QUEUED_TRANSFERS: Final = 16
 
 
 class CodeArchive:
-    """Code archives of functions. For one event loop.
+    """Code archives of functions. Use it from one event loop only.
 
     `find_state` returns a function's state. Every method except `location` and `close` raises
     DependencyUnavailable or Saturated.
@@ -153,7 +153,7 @@ class CodeArchive:
         )
 
     def location(self, function: FunctionId, sha256: str) -> ObjectLocation:
-        """Return the location for an archive with this digest, stored or not."""
+        """Return the location for an archive with this digest, whether or not it exists."""
         folder = naming.context_folder(function.third_party_id, function.parser_id)
         return ObjectLocation(bucket=self._settings.context_bucket, key=f"{folder}code/{sha256}")
 
@@ -162,7 +162,7 @@ class CodeArchive:
         return await self._readers.run(lambda: location.key in self._store.keys(location))
 
     async def put(self, location: ObjectLocation, archive: IO[bytes]) -> None:
-        """Store an archive, whole or not at all. Storing it again renews its lifetime in the bucket."""
+        """Store an archive atomically. Storing it again resets its expiry in the bucket."""
         await self._readers.run(lambda: self._store.put_context(location.key, archive))
 
     async def open_revision(self, function: FunctionId, number: int) -> IO[bytes]:
@@ -170,7 +170,7 @@ class CodeArchive:
         return await self._readers.run(lambda: self._open_revision(self._find_state(function), number))
 
     def close(self) -> None:
-        """Stop all transfers; the store stays open."""
+        """Stop all transfers. The store stays open."""
         self._readers.close()
 
     def _open_revision(self, state: FunctionState, number: int) -> IO[bytes]:

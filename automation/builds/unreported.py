@@ -44,7 +44,10 @@ LatestBuild = Callable[[FunctionId], model.Build | None]
 """Returns the build in a function's record. Raises PlatformError."""
 
 GRACE: Final = datetime.timedelta(seconds=60)
-"""Time for the monitor to report before the platform does: twice its longest pause between two tries."""
+"""Time for the monitor to report before the control plane does.
+
+This is twice the monitor's maximum retry backoff.
+"""
 
 _JOB_DELAY: Final = datetime.timedelta(minutes=15)
 """Maximum time between an update's decision and the creation of its Job."""
@@ -62,11 +65,11 @@ class OverdueResult:
     uid: str
     """UID of the pod, or of the Job if there is no pod left."""
     pod: str
-    """The pod's name, for its log; empty if there is no pod left."""
+    """The pod's name, used to read its log. Empty if the pod no longer exists."""
 
 
 class UnreportedBuilds:
-    """Reports overdue builds, one round at a time, in one thread."""
+    """Reports overdue builds. Not thread-safe."""
 
     def __init__(
         self, observer: BuildObserver, latest_build: LatestBuild, clock: Callable[[], datetime.datetime]
@@ -75,7 +78,7 @@ class UnreportedBuilds:
         self._latest_build = latest_build
         self._clock = clock
         self._recorded: frozenset[str] = frozenset()
-        """UIDs of Jobs whose end is recorded; later rounds skip them."""
+        """UIDs of Jobs whose result is recorded. Later runs skip them."""
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
         """Report all overdue builds and return their number.
@@ -112,7 +115,7 @@ class UnreportedBuilds:
         return False
 
     def _read_log(self, result: OverdueResult) -> str:
-        """Return the end of a failed build's log; empty if it cannot be read: the report matters more."""
+        """Return the end of a failed build's log, or "" if it is unreadable, so the report is still sent."""
         if result.verdict.diagnosis is None or result.verdict.exit_code is None:
             return ""
         try:
@@ -123,7 +126,7 @@ class UnreportedBuilds:
 
 
 def overdue_result(found: BuildObjects, now: datetime.datetime) -> OverdueResult | None:
-    """Return a build's overdue result; None if it is not overdue, or its Job is being deleted."""
+    """Return a build's overdue result, or None if it is not overdue or its Job is being deleted."""
     try:
         build = build_from(_monitor_environment(found.job))
     except InvalidSettings:  # a Job without the platform's monitor
@@ -132,7 +135,7 @@ def overdue_result(found: BuildObjects, now: datetime.datetime) -> OverdueResult
         return None
     function = FunctionId(build.third_party_id, build.parser_id)
     for pod in found.pods:
-        result = _pod_verdict(pod, now, _rules(found.job, pod), _grace(found.job))
+        result = _pod_verdict(pod, now, _rules(found.job, pod), _success_grace_period(found.job))
         if result:
             metadata = pod["metadata"]
             return OverdueResult(function, build, result, str(metadata["uid"]), str(metadata["name"]))
@@ -141,9 +144,10 @@ def overdue_result(found: BuildObjects, now: datetime.datetime) -> OverdueResult
 
 
 def lost_build_event(state: FunctionState, now: datetime.datetime, jobs: frozenset[str]) -> Message | None:
-    """Return the failure of a build that will get no other result; None if there is none.
+    """Return a failure event for a lost build, or None if the build is not lost.
 
-    Its result is long overdue, or it waits in the queue and its Job is not in `jobs`, the names of all Jobs.
+    A build is lost if its result is long overdue, or if it is queued and its Job is missing. `jobs` contains
+    the names of all Jobs.
     """
     build = state.build
     if build is None:
@@ -166,7 +170,7 @@ def lost_build_event(state: FunctionState, now: datetime.datetime, jobs: frozens
 
 
 def _monitor_build(function: FunctionId, build: model.Build) -> Build:
-    """Return the description of a build that its monitor gets."""
+    """Return the build description that is passed to the monitor."""
     return Build(
         third_party_id=function.third_party_id,
         parser_id=function.parser_id,
@@ -181,13 +185,16 @@ def _monitor_build(function: FunctionId, build: model.Build) -> Build:
 
 
 def _monitor_environment(job: Json) -> dict[str, str]:
-    """Return the plain variables of a Job's monitor."""
+    """Return the literal environment variables of a Job's monitor container."""
     containers: Iterable[Json] = job["spec"]["template"]["spec"]["containers"]
     return next((plain_values(container) for container in containers if container["name"] == MONITOR), {})
 
 
 def _rules(job: Json, pod: Pod) -> Rules:
-    """Return the monitor's rules, with extra time for it to report; a pod without a node runs no monitor."""
+    """Return the monitor's rules, with a grace period for its report.
+
+    An unscheduled pod gets no grace period, because its monitor is not running.
+    """
     environment = _monitor_environment(job)
     grace = datetime.timedelta(0) if unscheduled_reason(pod) else GRACE
     return Rules(
@@ -198,8 +205,8 @@ def _rules(job: Json, pod: Pod) -> Rules:
     )
 
 
-def _grace(job: Json) -> datetime.timedelta:
-    """Return the monitor's time to report a success; with a scanner it reports after the scan."""
+def _success_grace_period(job: Json) -> datetime.timedelta:
+    """Return the time allowed for the monitor to report a success, including any image scan."""
     scan = _duration(_monitor_environment(job), "SCAN_TIMEOUT_SECONDS", 0)
     return GRACE + scan + datetime.timedelta(seconds=START_SECONDS if scan else 0)
 
@@ -210,9 +217,10 @@ def _duration(environment: Mapping[str, str], name: str, default: int) -> dateti
 
 
 def _pod_verdict(pod: Pod, now: datetime.datetime, rules: Rules, grace: datetime.timedelta) -> Verdict | None:
-    """Return a pod's result; None while it runs, or while its monitor has time to report."""
+    """Return a pod's result, or None while it is running or its monitor may still report."""
     wait = track_waiting(pod, now, rules, None)
-    # No earlier state is known: a pod may have waited since its creation, for an image since it got a node.
+    # No earlier state is known. Assume that the pod has waited since its creation, or, for an image pull,
+    # since it was scheduled.
     since = wait and Waiting(wait.pull, (_scheduled_at(pod) if wait.pull else created_at(pod)) or now)
     result = evaluate(pod, now, rules, wait=since)
     if not isinstance(result, Verdict):
@@ -222,7 +230,7 @@ def _pod_verdict(pod: Pod, now: datetime.datetime, rules: Rules, grace: datetime
 
 
 def _scheduled_at(pod: Pod) -> datetime.datetime | None:
-    """Return when the pod got a node. It may wait longer for a node than for an image."""
+    """Return when the pod was scheduled. It may wait longer for a node than for an image."""
     start_time = pod.get("status", {}).get("startTime")
     return datetime.datetime.fromisoformat(start_time) if start_time else created_at(pod)
 

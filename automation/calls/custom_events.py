@@ -98,7 +98,7 @@ class DeadLetterSink(Protocol):
 
 
 class CustomEventRouter:
-    """Forwards events to their subscribers. For one event loop."""
+    """Forwards events to their subscribers. Use it from one event loop only."""
 
     def __init__(
         self,
@@ -122,7 +122,7 @@ class CustomEventRouter:
         )
 
     def may_have_subscribers(self, event_type: str, *, holds_events: bool) -> bool:
-        """Return whether an event is worth reading. Raises DependencyUnavailable."""
+        """Return whether an event may have subscribers and must be read. Raises DependencyUnavailable."""
         self._watcher.require_loaded()
         return holds_events or self._subscribers.may_match(event_type)
 
@@ -140,7 +140,7 @@ class CustomEventRouter:
         return unsubscribed_type_error(attributes["type"], self._subscribers.types_of(tenant_of(attributes)))
 
     def preview_routing(self, event: FunctionDeploy) -> list[str]:
-        """Describe for a plan who else subscribes to a function's input events and to its responses.
+        """Describe, for a plan, which functions subscribe to a function's input events and responses.
 
         Raises InvalidEvent if the functions would form a cycle that none of them allows.
         """
@@ -152,12 +152,12 @@ class CustomEventRouter:
         )
         if not subscriptions[event.function].answers and not event.meta.dry_run:
             return []  # a function that emits no events cannot close a cycle
-        links = {
+        types_by_function = {
             function: chains.parse_event_types(*subscription)
             for function, subscription in subscriptions.items()
         }
-        chains.reject_cycle(event.function, links)
-        return chains.describe_routing(event.function, links) if event.meta.dry_run else []
+        chains.reject_cycle(event.function, types_by_function)
+        return chains.describe_routing(event.function, types_by_function) if event.meta.dry_run else []
 
     def connections(self, function: FunctionId) -> tuple[list[chains.EventRoute], list[chains.EventRoute]]:
         """Return the current event routes into and out of a function."""
@@ -170,7 +170,7 @@ class CustomEventRouter:
         )
 
     async def route(self, event: DeadLetter, trace: TraceContext) -> list[FunctionId]:
-        """Publish everything that follows from an event, and return its subscribers.
+        """Publish all events derived from an event, and return its subscribers.
 
         A redelivered event produces events with the same IDs. Raises PlatformError.
         """
@@ -204,7 +204,7 @@ class CustomEventRouter:
         await self._deliveries.run(send)
 
     def close(self) -> None:
-        """Accept no more events."""
+        """Stop accepting events."""
         self._watcher.close()
         self._deliveries.close()
 
@@ -305,7 +305,10 @@ def contains_events(response: ResponseEvent) -> bool:
 
 
 def are_events(result: Any) -> bool:
-    """Return whether a handler's result is an event, or a list of them; functions' wrappers ask the same."""
+    """Return whether a handler's result is an event or a list of events.
+
+    The runtime wrappers use the same check.
+    """
     events = result if isinstance(result, list) else [result]
     return bool(events) and all(
         isinstance(event, dict) and event.get("specversion") == "1.0" and event.get("type")
@@ -356,8 +359,8 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
 def _content(event: DeadLetter) -> dict[str, Any]:
     """Return an event's data with its content type.
 
-    Binary-mode data is base64-encoded, never embedded as it is, because invalid JSON could inject attributes
-    into the start event.
+    Binary-mode data is always base64-encoded, because embedding invalid JSON could inject attributes into the
+    start event.
     """
     if not event.structured:
         content_type = event.content_type or "application/json"
@@ -405,7 +408,7 @@ def to_invocation(event: DeadLetter, meta: EventMeta) -> Invocation:
 
 
 def _target_function(attributes: Mapping[str, str]) -> FunctionId:
-    """Return the function that source and subject name."""
+    """Return the function identified by the event's source and subject."""
     event_type, source, function_name = (attributes.get(name, "") for name in ("type", "source", "subject"))
     tenant = source.removeprefix(start_source(""))
     if event_type != START_EVENT or not tenant or tenant == source or not function_name:

@@ -114,8 +114,8 @@ class SignedInvocations:
     def _claim(self, key: str, marker: bytes) -> bytes | None:
         """Create the object unless it exists, and return its content.
 
-        A PUT whose response is lost ends in an error, or in a conflict when the client retries it. The marker
-        is unique, so the content shows whether it was written.
+        If the response to a PUT is lost, the result is an error, or a conflict when the client retries. The
+        marker is unique, so the content shows whether the write succeeded.
         """
         try:
             return marker if self._objects.create(key, marker) else self._objects.get(key)
@@ -165,7 +165,7 @@ PROCESS_EXIT_POLL_SECONDS: Final = 10.0
 Json = Mapping[str, Any]
 
 RESTART_SECONDS: Final = 300.0
-"""Longest time that Kubernetes waits before it starts a container again."""
+"""Maximum backoff before Kubernetes restarts a container."""
 STATUS_DELAY_SECONDS: Final = 3.0
 """Time until an exit appears in a pod's status. The kubelet polls every second."""
 _PAUSE_SECONDS: Final = 0.2
@@ -216,23 +216,25 @@ class ProcessExits:
         If `revision` is set, exits of other Knative revisions are ignored.
         """
         with self._lock:
-            exits = [end for end in self._exits.get(name, ()) if end.at <= until]
-        return max((end for end in exits if revision in ("", end.revision)), default=None)
+            exits = [process_exit for process_exit in self._exits.get(name, ()) if process_exit.at <= until]
+        return max(
+            (process_exit for process_exit in exits if revision in ("", process_exit.revision)), default=None
+        )
 
     def count(self, name: str, since: datetime.datetime) -> int:
         """Return the number of known exits since a time. `name` is the function's Kubernetes name."""
         with self._lock:
-            return sum(end.at >= since for end in self._exits.get(name, ()))
+            return sum(process_exit.at >= since for process_exit in self._exits.get(name, ()))
 
     def _record(self, pods: Iterable[Json]) -> None:
         with self._lock:
             for pod in pods:
                 name = pod["metadata"].get("labels", {}).get(_SERVICE_LABEL, "")
                 with Isolated("failed to parse a pod status", kl_pod=pod["metadata"].get("name", "")):
-                    for end in process_exits(pod):
+                    for process_exit in process_exits(pod):
                         exits = self._exits.setdefault(name, deque(maxlen=_MAX_EXITS_PER_FUNCTION))
-                        if end.at not in [recorded.at for recorded in exits]:
-                            exits.append(end)
+                        if process_exit.at not in [recorded.at for recorded in exits]:
+                            exits.append(process_exit)
 
 
 # Invokes functions through the Broker, or directly if the sender waits for the response.
@@ -245,8 +247,7 @@ MAX_QUEUED_PUBLISHES: Final = 256
 """Maximum number of invocations being published or queued. Further ones are rejected."""
 
 MARGIN_SECONDS: Final = 0.5
-"""Extra wait for a response beyond the function's own time limit, so that the function's own timeout error
-arrives."""
+"""Extra wait beyond the function's time limit, so that its own timeout error can arrive."""
 
 
 class FunctionClient(Protocol):
@@ -255,19 +256,19 @@ class FunctionClient(Protocol):
     def call(
         self, name: str, message: Message, seconds: float, max_bytes: int = MAX_RESPONSE_BYTES
     ) -> FunctionResponse | None:
-        """Post to a function by the name of its Kubernetes objects; None: no response in time.
+        """Post to a function by its Kubernetes name. Return None on timeout.
 
-        Raises ResponseWithheld, InvocationInterrupted, and DependencyUnavailable if the function was not
-        reached.
+        Raises ResponseWithheld and InvocationInterrupted. Raises DependencyUnavailable if the function was
+        not reached.
         """
 
     def unreachable_reason(self, name: str, path: str) -> str:
         """Return why the gateway cannot reach a function, or an empty string. Runs no handler."""
 
     def probe(self, name: str, headers: Mapping[str, str]) -> int:
-        """Return the status with which a function responds to `GET /`.
+        """Return the status of a function's response to `GET /`.
 
-        Raises DependencyUnavailable if only a gateway responds, or nothing does.
+        Raises DependencyUnavailable if there is no response, or if the response comes from a gateway.
         """
 
     def close(self) -> None:
@@ -278,11 +279,11 @@ class DurableInvoker(Protocol):
     """Starts runs of durable functions."""
 
     def call(self, call: Invocation, state: FunctionState, seconds: float) -> Reply:
-        """Start a run and wait up to `seconds` for it to end. Raises PlatformError."""
+        """Start a run and wait up to `seconds` for it to finish. Raises PlatformError."""
 
 
 class Invoker:
-    """Invokes functions. For one event loop.
+    """Invokes functions. Use it from one event loop only.
 
     `find_state` reads a function's state and raises PlatformError. `require_trigger` raises PlatformError
     while the Broker would lose the function's events.
@@ -309,10 +310,10 @@ class Invoker:
         self._durable = durable
         self._require_trigger = require_trigger
         self._seconds = seconds
-        """Maximum wait of a sender."""
+        """Maximum time that a sender waits for a response."""
         self._slots = InvocationSlots(MAX_CONCURRENT_INVOCATIONS, system)
         self._nested_slots = InvocationSlots(MAX_CONCURRENT_INVOCATIONS, system)
-        """Slots for invocations by functions, whose own invocations hold the other slots meanwhile."""
+        """Slots for nested invocations, whose callers already hold regular slots."""
         self._publishers = BoundedExecutor(
             MAX_CONCURRENT_PUBLISHES, MAX_QUEUED_PUBLISHES, "invocations are being published", system
         )

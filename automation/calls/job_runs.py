@@ -59,7 +59,7 @@ class JobCluster(Protocol):
         """Create a Job. Return False if one with this name exists."""
 
     def jobs(self) -> Sequence[Json]:
-        """Return the Jobs of all runs whose end is not recorded."""
+        """Return the Jobs of all runs whose result is not recorded."""
 
     def pod(self, job: str) -> Json | None:
         """Return the pod of a Job, or None if it has none."""
@@ -93,7 +93,7 @@ class JobCluster(Protocol):
 
 
 def run_queue(jobs: Iterable[Json], limits: BuildLimits) -> BuildQueue:
-    """Return the runs whose Jobs have not ended."""
+    """Return the queue of runs whose Jobs have not finished."""
     return BuildQueue(
         jobs=tuple(_to_queue_entry(job) for job in jobs if not job_end(job)), limits=limits, what="runs"
     )
@@ -118,7 +118,7 @@ def _to_queue_entry(job: Json) -> BuildJob:
     return BuildJob(
         name=job["metadata"]["name"],
         function=FunctionId.from_labels(job),
-        since=datetime.datetime.fromisoformat(job["metadata"]["annotations"][job_run.ASKED_AT]),
+        since=datetime.datetime.fromisoformat(job["metadata"]["annotations"][job_run.REQUESTED_AT]),
         waits=bool(job["spec"].get("suspend")),
     )
 
@@ -157,11 +157,11 @@ class JobRuns:
 
     @property
     def limits(self) -> BuildLimits:
-        """Limits for the number of Jobs."""
+        """Limits on the number of Jobs."""
         return limits_of(self._settings)
 
     def start(self, event: JobStart) -> Reply | None:
-        """Start a run, once for each event; None if the function allows no Jobs."""
+        """Start a run, once per event. Return None if the function has not enabled Jobs."""
         state = self._find_state(event.function)
         if state.jobs is None:
             return None
@@ -204,7 +204,7 @@ class JobRuns:
         )
 
     def cancel(self, run: Run, by: str) -> bool:
-        """Cancel a run; return False if it has ended."""
+        """Cancel a run. Return False if it has already finished."""
         if run.state not in (WAITING, RUNNING):
             return False
         self._store.add([replace(run.entry, kind=CANCELLED, at=self._now(), by=by, lines=(), stack="")])
@@ -219,7 +219,7 @@ class JobRuns:
         return scheduling_wait_message(pod) if pod else self._cluster.rejection_reason(job)
 
     def retry(self, run: Run, by: str) -> None:
-        """Retry a run that has ended, with the current revision and limits."""
+        """Retry a finished run with the current revision and limits."""
         state, message = self._find_state(run.function), self._store.event(run.id)
         if message is None or state.jobs is None:
             raise FunctionNotReady(f"Jobs are no longer enabled for {run.function}: add `jobs` to its spec")
@@ -303,7 +303,7 @@ def job_name(run: str, number: int) -> str:
 
 
 def limits_of(settings: AutomationSettings) -> BuildLimits:
-    """Return the limits for the number of Jobs."""
+    """Return the limits on the number of Jobs."""
     return BuildLimits(
         running=settings.functions.job_limit,
         third_party=settings.functions.third_party_job_limit,
@@ -312,7 +312,7 @@ def limits_of(settings: AutomationSettings) -> BuildLimits:
 
 
 def max_concurrent_jobs(settings: AutomationSettings) -> int:
-    """Return how many Jobs of one function may run at one time."""
+    """Return how many Jobs of one function may run concurrently."""
     limits = limits_of(settings)
     return min(filter(None, (limits.running, limits.third_party)), default=MAX_WAITING)
 
@@ -333,7 +333,7 @@ RUN_SECONDS: Final = 3.0
 LEASE_DURATION: Final = datetime.timedelta(seconds=15)
 """Time after which another replica takes over from an unresponsive one."""
 MIN_RETRYABLE_STATUS: Final = 500
-"""Response statuses from this one up are retryable."""
+"""Lowest response status that is retryable."""
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 
 
@@ -393,7 +393,7 @@ class JobRunWatcher:
             response = self._cluster.read_response(pod["metadata"]["name"])
         outcome = attempt_outcome(job, pod, response)
         number = int(annotations[job_run.TRY])
-        if outcome.may_help and number < int(annotations[job_run.LAST_TRY]):
+        if outcome.may_help and number < int(annotations[job_run.LAST_ATTEMPT]):
             name = f"{job['metadata']['name'].rpartition('-')[0]}-{number + 1}"
             self._cluster.create(job_run.retry_job(dict(job), name))
         else:
@@ -412,7 +412,7 @@ class AttemptOutcome(NamedTuple):
 
     at: datetime.datetime
     message: str
-    """Why it failed; empty: it succeeded."""
+    """The failure message. Empty if the attempt succeeded."""
     code: str = ""
     result: str = ""
     """What the handler returned, as JSON."""
@@ -421,7 +421,7 @@ class AttemptOutcome(NamedTuple):
 
 
 def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> AttemptOutcome:
-    """Return the outcome of a finished Job. Pure."""
+    """Return the outcome of a finished Job."""
     condition = job_end(job)
     assert condition is not None
     at = datetime.datetime.fromisoformat(condition["lastTransitionTime"])
@@ -439,7 +439,7 @@ def attempt_outcome(job: Json, pod: Json | None, response: Json | None) -> Attem
         return AttemptOutcome(
             at, message, str(error.get("code", "")), may_help=response["status"] >= MIN_RETRYABLE_STATUS
         )
-    if condition["type"] == "Complete":  # its pod is gone, and the result with it
+    if condition["type"] == "Complete":  # the pod was deleted, so the result is lost
         return AttemptOutcome(at, "")
     if condition.get("reason") == "DeadlineExceeded":
         return AttemptOutcome(at, "the Job exceeded jobs.timeoutSeconds", "TIMEOUT_ERROR")

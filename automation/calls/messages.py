@@ -32,7 +32,7 @@ from kn_common.state_storage.system import REAL, System
 MAX_RESPONSE_BYTES: Final = 4 * 1024 * 1024
 """Maximum size of a response. It bounds the memory that concurrent invocations use."""
 MIN_ERROR_STATUS: Final = 400
-"""Statuses from this one up mean that an invocation failed."""
+"""Lowest response status that indicates a failed invocation."""
 _GATEWAY_ERRORS: Final = frozenset({502, 503})
 """Statuses that come from a gateway, the activator or queue-proxy, unless the response is an event."""
 _RETRYABLE_STATUSES: Final = frozenset({408, 425, 429})
@@ -55,7 +55,7 @@ class ResponseWithheld(Exception):
 
 
 class InvocationInterrupted(Exception):
-    """The function may have run but did not respond. The message says what is known."""
+    """The function may have run but did not respond. The message has any known details."""
 
 
 def raise_for_gateway_error(name: str, response: FunctionResponse) -> None:
@@ -80,9 +80,9 @@ def _was_reached(response: FunctionResponse) -> bool:
 
 
 def has_no_revision(response: FunctionResponse, state: FunctionState) -> bool:
-    """Return whether a 404 is the gateway's, because no revision is ready.
+    """Return whether a 404 comes from the gateway because no revision is ready.
 
-    Responses of our wrappers always have an event type.
+    Responses from the runtime wrappers always have an event type.
     """
     has_wrapper = state.deployment is not None and bool(state.deployment.content_hash)
     return has_wrapper and response.status == 404 and "ce-type" not in response.headers
@@ -309,7 +309,7 @@ SCHEDULER_BREAKER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=60.0)
 
 
 class SchedulerCallbacks:
-    """Reports to the scheduler. For one event loop."""
+    """Reports results to the scheduler. Use it from one event loop only."""
 
     def __init__(self, scheduler: GuardedSink, system: System = REAL) -> None:
         self._scheduler = scheduler
@@ -326,6 +326,6 @@ class SchedulerCallbacks:
             ) from error
 
     def close(self) -> None:
-        """Send no more reports."""
+        """Stop sending reports."""
         self._readers.close()
         self._scheduler.sink.close()

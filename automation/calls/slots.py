@@ -1,7 +1,7 @@
-"""Limits the synchronous invocations that one replica waits for, so that none of them starves another.
+"""Limits concurrent synchronous invocations on one replica, to prevent starvation.
 
-A waiting invocation holds a thread, and its handler may invoke other functions. So neither a tenant nor one
-of its functions may take the last free threads.
+A waiting invocation holds a thread, and its handler may invoke other functions. No tenant or function may
+therefore use the last free threads.
 """
 
 from collections import Counter
@@ -15,11 +15,14 @@ from kn_common.state_storage.system import REAL, System
 
 _T = TypeVar("_T")
 _SHARES: Final = 3
-"""A function's invocations count three times: as its own, as its tenant's, and against the free slots."""
+"""Each invocation counts three times: for its function, for its tenant, and against free slots."""
 
 
 class InvocationSlots:
-    """Runs invocations in threads. A function alone gets `limit` slots. For one event loop."""
+    """Runs invocations in threads. Use it from one event loop only.
+
+    A single function gets at most `limit` slots.
+    """
 
     def __init__(self, limit: int, system: System = REAL) -> None:
         self._slots = _SHARES * limit
@@ -48,5 +51,5 @@ class InvocationSlots:
             self._by_tenant -= Counter([tenant])
 
     def close(self) -> None:
-        """Accept no more invocations."""
+        """Stop accepting invocations."""
         self._threads.close()

@@ -17,11 +17,11 @@ from kn_common.state_storage.system import REAL, System
 # Invocation statistics for the console: per minute for one function, and per hour for all functions.
 
 MINUTES: Final = 60
-"""Length of a history, with one point for each minute."""
+"""Number of one-minute data points in a history."""
 CACHE_SECONDS: Final = 10.0
 """How long a query result is cached."""
 HOURS: Final = 24
-"""Length of a day, with one point for each hour."""
+"""Number of hourly data points in the daily counts."""
 SLOT_SECONDS: Final = 300
 """Interval at which invocations are summed. A day ends with the last complete interval."""
 MAX_WAIT_SECONDS: Final = 0.5
@@ -31,7 +31,7 @@ _READERS: Final = 2
 _MAX_WAITING: Final = 32
 
 Points = Sequence[float]
-"""One value for each minute or hour, the present one last; NaN: no value."""
+"""One value for each minute or hour, oldest first. NaN means no data."""
 
 _Result = TypeVar("_Result")
 
@@ -70,7 +70,7 @@ class DailyCounts:
     functions: Mapping[str, HourlyCounts]
     """The functions that were invoked, by Kubernetes name."""
     since: datetime.datetime | None = None
-    """When counting began, if that was in this day."""
+    """When counting began, if within the last 24 hours."""
 
 
 class StatisticsSource(Protocol):
@@ -80,14 +80,14 @@ class StatisticsSource(Protocol):
         """Return a function's history, even if it was never invoked. Raises PlatformError."""
 
     def day(self) -> DailyCounts:
-        """Return the last day of all functions. Raises PlatformError."""
+        """Return the last 24 hours of counts for all functions. Raises PlatformError."""
 
     def close(self) -> None:
-        """Release connections; the source cannot be used afterwards."""
+        """Release connections. The source cannot be used afterwards."""
 
 
 class InvocationStatistics:
-    """Caches a source's results, so that many readers cause few queries. For one event loop."""
+    """Caches a source's results, so that readers share queries. Use it from one event loop only."""
 
     def __init__(self, source: StatisticsSource, system: System = REAL) -> None:
         self._system = system
@@ -103,11 +103,14 @@ class InvocationStatistics:
         return await self._get(function, lambda: self._source.history(function))
 
     async def day(self) -> DailyCounts:
-        """Return the last day of all functions within MAX_WAIT_SECONDS. Raises PlatformError."""
+        """Return the last 24 hours of counts for all functions within MAX_WAIT_SECONDS.
+
+        Raises PlatformError.
+        """
         return await self._get(None, self._source.day)
 
     def close(self) -> None:
-        """Stop all queries; the source stays open."""
+        """Stop all queries. The source stays open."""
         self._readers.close()
 
     async def _get(self, key: FunctionId | None, read: Callable[[], _Result]) -> _Result:
@@ -142,14 +145,14 @@ class _CachedQuery(Generic[_Result]):
 
     @property
     def result(self) -> _Result | None:
-        """What the query returned; None if it is running or has failed."""
+        """The query result, or None if the query is running or has failed."""
         done = self.task.done() and not self.task.cancelled() and self.task.exception() is None
         return self.task.result() if done else None
 
     def _on_done(self, task: asyncio.Task[_Result]) -> None:
         self._finished_at = self._system.monotonic()
         if not task.cancelled():
-            task.exception()  # marks the error as read, in case no reader waits any more
+            task.exception()  # marks the error as retrieved, in case no reader is waiting
 
 
 # Counts invocations where there is no Prometheus, as on the local platform.
@@ -158,7 +161,7 @@ class _CachedQuery(Generic[_Result]):
 # day.
 
 POLL_SECONDS: Final = 10.0
-"""Seconds between two polls; shorter than an idle instance lives."""
+"""Polling interval. It is shorter than the idle timeout of an instance."""
 _MINUTE: Final = 60.0
 _SLOTS_PER_HOUR: Final = 3600 // SLOT_SECONDS
 
@@ -203,24 +206,24 @@ class InvocationCounter:
         self._lock = system.lock()
         self._last_counts: dict[str, tuple[float, Durations]] = {}
         """By pod. Includes pods that missed the last poll, so that no invocation is counted twice."""
-        self._spans: dict[FunctionId, deque[tuple[float, _Interval]]] = {}
+        self._intervals: dict[FunctionId, deque[tuple[float, _Interval]]] = {}
         self._sums = defaultdict[int, Counter[tuple[FunctionId, str]]](Counter)
         """Invocations by function and status, for each SLOT_SECONDS of a day."""
         self._started_at = self._clock()
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
-        """Poll all instances once; return how many there are. Raises DependencyUnavailable."""
+        """Poll all instances once and return their number. Raises DependencyUnavailable."""
         instances = list(self._instances.scrape())
-        spans = defaultdict[FunctionId, _Interval](_Interval)
+        intervals = defaultdict[FunctionId, _Interval](_Interval)
         for instance in instances:
-            spans[instance.function].pods.add(instance.pod)
+            intervals[instance.function].pods.add(instance.pod)
             _, previous = self._last_counts.get(instance.pod, (0, {}))
-            spans[instance.function].calls += _increase(previous, instance.durations)
+            intervals[instance.function].calls += _increase(previous, instance.durations)
             self._last_counts[instance.pod] = self._clock(), instance.durations
         with self._lock:
-            for function, span in spans.items():
-                self._spans.setdefault(function, deque()).append((self._clock(), span))
-                for (status, bound), count in span.calls.items():
+            for function, interval in intervals.items():
+                self._intervals.setdefault(function, deque()).append((self._clock(), interval))
+                for (status, bound), count in interval.calls.items():
                     if count and math.isinf(bound):
                         self._sums[self._slot()][function, status] += count
             self._evict_expired()
@@ -230,11 +233,11 @@ class InvocationCounter:
         minutes = [_Interval() for _ in range(MINUTES)]
         now = self._clock()
         with self._lock:
-            for polled_at, span in self._spans.get(function, ()):
+            for polled_at, interval in self._intervals.get(function, ()):
                 age = int((now - polled_at) / _MINUTE)
                 if age < MINUTES:
-                    minutes[-1 - age].calls += span.calls
-                    minutes[-1 - age].pods |= span.pods
+                    minutes[-1 - age].calls += interval.calls
+                    minutes[-1 - age].pods |= interval.pods
         return History(
             calls=[sum(_bucket_counts(minute.calls, math.inf)) for minute in minutes],
             errors=[minute.calls["error", math.inf] for minute in minutes],
@@ -266,11 +269,11 @@ class InvocationCounter:
     def _evict_expired(self) -> None:
         oldest = self._clock() - MINUTES * _MINUTE
         self._last_counts = {pod: counts for pod, counts in self._last_counts.items() if counts[0] >= oldest}
-        for function, spans in list(self._spans.items()):
-            while spans and spans[0][0] < oldest:
-                spans.popleft()
-            if not spans:
-                del self._spans[function]
+        for function, intervals in list(self._intervals.items()):
+            while intervals and intervals[0][0] < oldest:
+                intervals.popleft()
+            if not intervals:
+                del self._intervals[function]
         for slot in [slot for slot in self._sums if slot <= self._slot() - HOURS * _SLOTS_PER_HOUR]:
             del self._sums[slot]
 

@@ -175,9 +175,9 @@ def _is_own_response(function: FunctionId, event: Attributes) -> bool:
     return bool(event["source"] == f"io.knative.lambda/{function.name}")
 
 
-# Analyses chains of functions that invoke each other: their routes, cycles and maximum length.
+# Analyzes chains of functions that invoke each other: their routes, cycles and maximum length.
 #
-# The chains follow from `spec.on` and `spec.answers`. Only types are compared, because the other filter
+# The chains are derived from `spec.on` and `spec.answers`. Only types are compared, because the other filter
 # conditions need an actual event. Only functions of the same tenant are connected.
 
 HOPS: Final = "hops"
@@ -208,7 +208,7 @@ class EventRoute:
 def parse_event_types(on: str, answers: str) -> EventTypes:
     """Parse a function's `on` and `answers` JSON strings. The result is empty if they are invalid.
 
-    It is cached because every deployment parses those of all functions, and few have changed.
+    Results are cached, because every deployment parses the strings of all functions, and they rarely change.
     """
     try:
         declared = json.loads(answers or "{}")
@@ -219,11 +219,11 @@ def parse_event_types(on: str, answers: str) -> EventTypes:
 
 
 def describe_routing(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -> list[str]:
-    """Return sentences on who else subscribes to a function's events, and to its responses."""
+    """Describe which other functions subscribe to a function's events and to its responses."""
     types = links[function]
     others = _in_same_tenant(function, links)
     co_subscribers = {
-        event_type: _subscribers_of(event_type, others, but=function) for event_type in types.takes
+        event_type: _subscribers_of(event_type, others, exclude=function) for event_type in types.takes
     }
     downstream = {returned_type: _subscribers_of(returned_type, others) for returned_type in types.answers}
     return [
@@ -300,18 +300,22 @@ def _format_functions(functions: Iterable[FunctionId]) -> str:
 
 
 def _in_same_tenant(
-    function: FunctionId, links: Mapping[FunctionId, EventTypes]
+    function: FunctionId, types_by_function: Mapping[FunctionId, EventTypes]
 ) -> dict[FunctionId, EventTypes]:
-    return {other: types for other, types in links.items() if other.third_party_id == function.third_party_id}
+    return {
+        other: types
+        for other, types in types_by_function.items()
+        if other.third_party_id == function.third_party_id
+    }
 
 
 def _subscribers_of(
-    event_type: str, links: Mapping[FunctionId, EventTypes], but: FunctionId | None = None
+    event_type: str, types_by_function: Mapping[FunctionId, EventTypes], exclude: FunctionId | None = None
 ) -> list[FunctionId]:
     return sorted(
         function
-        for function, types in links.items()
-        if function != but and _any_overlap((event_type,), types.takes)
+        for function, types in types_by_function.items()
+        if function != exclude and _any_overlap((event_type,), types.takes)
     )
 
 
@@ -335,14 +339,14 @@ def _as_tuple(value: Any) -> tuple[str, ...]:
 
 _LOG: Final = logging.getLogger(__name__)
 
-# Keeps the subscription index in sync with the cluster, in a thread of its own.
+# Keeps the subscription index in sync with the cluster, in a dedicated thread.
 #
 # Every replica does this, because any of them may receive the next event. Events are rejected for redelivery
 # until the first list is read. After that, the last known state applies while the API server is unavailable,
 # since nothing can change then.
 
 _WATCH_SECONDS: Final = 240.0
-"""After this time all functions are listed again."""
+"""Interval at which all functions are listed again."""
 _INITIAL_BACKOFF_SECONDS: Final = 0.5
 _MAX_BACKOFF_SECONDS: Final = 10.0
 
@@ -404,10 +408,10 @@ class SubscriptionWatcher:
             except DependencyUnavailable as error:
                 if not self._closed.is_set():
                     _LOG.warning("failed to watch event subscriptions", extra={"kl_error": error.message})
-            except Exception:  # a defect must not end the thread
+            except Exception:  # a bug must not stop the thread
                 _LOG.exception("failed to watch event subscriptions")
             if self._system.monotonic() - started > _MAX_BACKOFF_SECONDS:
-                backoff = _INITIAL_BACKOFF_SECONDS  # reconnect at once, so that no change is missed
+                backoff = _INITIAL_BACKOFF_SECONDS  # reconnect immediately, so that no change is missed
             else:
                 self._closed.wait(backoff)
                 backoff = min(2 * backoff, _MAX_BACKOFF_SECONDS)

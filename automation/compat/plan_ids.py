@@ -1,4 +1,4 @@
-"""Recognizes the plan IDs of earlier releases, so that their pending plans can still be approved. Pure."""
+"""Recognizes plan IDs from earlier releases, so that their pending plans can be approved."""
 
 from collections.abc import Sequence
 
@@ -32,11 +32,11 @@ def matches_legacy_approval(pending: PendingApproval, meta: EventMeta, plan: Pla
         return False
     event = (meta.plan_id, meta.source, meta.id, meta.type)
     is_same_event = event == (pending.plan_id, pending.source, pending.id, pending.type)
-    rights = [str(right) for right in plan.rights[0] if not right.configured]
+    permissions = [str(permission) for permission in plan.rights[0] if not permission.configured]
     # Recording a state may reorder the stack's resources, and with them the steps.
     recorded = (dict(pending.changes), sorted(pending.steps), list(pending.rights_gained))
     return is_same_event and recorded == (
         plan.counts,
         sorted(recorded_steps(plan)),
-        rights[:MAX_RECORDED_ITEMS],
+        permissions[:MAX_RECORDED_ITEMS],
     )

@@ -34,7 +34,7 @@ class Feature:
 
     since: Version
     marker_port: str = ""
-    """A container port that came with the feature. It identifies replicas that have no version label."""
+    """A container port added with the feature. It identifies replicas without a version label."""
 
     def is_supported_by(self, replica: Replica) -> bool:
         """Return whether a replica supports the feature."""

@@ -39,15 +39,14 @@ from kn_common.state_storage.system import REAL, System
 
 # The local platform's dead-letter store, which keeps one file per dead letter in a folder.
 #
-# Each file is `{"received": time, "event": CloudEvent as JSON}`, as local.emulator.eventing writes it.
-# Replays are
-# posted to a Broker. A file lock admits one process at a time. Each call reads all files, which is fast
-# enough for hundreds of dead letters but not for thousands.
+# Each file is `{"received": time, "event": CloudEvent as JSON}`, as written by local.emulator.eventing.
+# Replays are posted to a Broker. A file lock admits one process at a time. Each call reads all files, which
+# is fast enough for hundreds of dead letters but not for thousands.
 
 _LOCK_FILE: Final = ".desk"
 _TIMEOUT_SECONDS: Final = 10.0
 _RETRIES: Final = 5
-"""Retries of local Triggers, as in a cluster; only reported, in `x-death-count`."""
+"""Retry count of local Triggers, the same as in a cluster. Used only for `x-death-count`."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -160,7 +159,7 @@ def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[
     messages = {}
     try:
         for path in sorted(settings.folder.glob("[!.]*.json")):
-            message = _message(json.loads(path.read_bytes()))
+            message = _document_to_message(json.loads(path.read_bytes()))
             is_poison = replay_count(structured_attributes(message.body)) >= settings.most_replays
             if is_poison == (place is DeadLetterQueue.POISON):
                 messages[path] = message
@@ -169,10 +168,10 @@ def read_dead_letters(settings: FolderSettings, place: DeadLetterQueue) -> dict[
     return messages
 
 
-def _message(document: dict[str, Any]) -> Message:
-    letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(document["event"]).encode())
-    now = datetime.datetime.fromisoformat(document["received"])
-    return to_stored_message(letter, retries=_RETRIES, most_replays=1, now=now)
+def _document_to_message(document: dict[str, Any]) -> Message:
+    dead_letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(document["event"]).encode())
+    received_at = datetime.datetime.fromisoformat(document["received"])
+    return to_stored_message(dead_letter, retries=_RETRIES, most_replays=1, now=received_at)
 
 
 def _event(message: Message) -> dict[str, Any]:
@@ -216,5 +215,5 @@ def _unwrap_event(response: DeadLetter) -> DeadLetter:
     error_data = json.dumps(data, ensure_ascii=False, separators=(",", ":")).encode("utf-8", "replace")
     trace = {name: response.attributes[name] for name in TRACE if name in response.attributes}
     attributes = {**trace, **event, **failure_attributes(rejected["status"], function, error_data)}
-    letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(attributes).encode())
-    return dataclasses.replace(letter, content_type=content_type, body=body, structured=False)
+    dead_letter = parse_dead_letter([("content-type", STRUCTURED)], json.dumps(attributes).encode())
+    return dataclasses.replace(dead_letter, content_type=content_type, body=body, structured=False)

@@ -35,7 +35,7 @@ from automation.dead_letters.views import (
 from kn_common.state_storage.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
-"""Maximum size of the bodies in memory at one time. Further dead letters wait for the next call."""
+"""Maximum total size of the bodies in memory. Further dead letters wait for the next call."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -48,7 +48,7 @@ class ReplayPolicy:
     """Delay before the first scheduled replay of a dead letter. It doubles after each replay."""
     longest_wait_seconds: float = 6 * 3600.0
     most_waiting: int = 100
-    """Maximum number of events in the target's queue; above it, replays stop."""
+    """Maximum number of events in the target queue. Replays stop above this limit."""
     gap_seconds: float = 0.1
     """Pause between two replays, so that receivers keep up."""
     batch: int = 10
@@ -75,7 +75,7 @@ class ReplayMetrics(Protocol):
     """Metrics of replays and purges."""
 
     def count_replay(self, category: str, outcome: str) -> None:
-        """Count a replay; its outcome is `success` or `failure`."""
+        """Count a replay. `outcome` is `success` or `failure`."""
 
     def count_purge(self, count: int) -> None:
         """Count purged dead letters."""
@@ -100,7 +100,7 @@ class ReplayReport:
         return not (self.replayed or self.failed or self.denied or self.stopped)
 
     def document(self) -> dict[str, Any]:
-        """Return it as JSON."""
+        """Return the report as JSON."""
         failures = self.failed + self.denied
         return {
             "replayed": len(self.replayed),
@@ -132,7 +132,7 @@ class CauseSummary:
                 names.append(stored.attributes[name])
 
     def document(self) -> dict[str, Any]:
-        """Return it as JSON."""
+        """Return the summary as JSON."""
         oldest, newest = [time.isoformat() for time in self.times] or (None, None)
         names = {"subjects": self.subjects, "types": self.types}
         return {"count": self.count, "oldest": oldest, "newest": newest, **names}
@@ -227,7 +227,7 @@ class DeadLetterManager:
     async def replay_due(self, admit: Admit = _admit_all) -> ReplayReport:
         """Replay the transient dead letters whose delay has passed.
 
-        One event may have crashed its receiver while it handled the others. A receiver that went down
+        One event may have crashed the receiver while it was handling the others. A receiver that was down
         therefore gets one dead letter at a time.
         """
         now = self._system.now()
@@ -292,7 +292,7 @@ class DeadLetterManager:
             report.replayed.append(ids)
 
     def _backpressure_reason(self, waiting: int, initial_waiting: int, consumers: int) -> str | None:
-        """Return why the target should get no events now; None if it is ready."""
+        """Return why the target cannot accept events now, or None if it is ready."""
         if consumers == 0:
             return "the target queue has no consumers"
         if waiting > self._policy.most_waiting:

@@ -23,7 +23,7 @@ RETRIES_EXHAUSTED: Final = "retry_exhausted"
 REJECTED: Final = "rejected"
 UNDELIVERED: Final = "undelivered"
 REASONS: Final = (RETRIES_EXHAUSTED, REJECTED, UNDELIVERED)
-"""All retries failed; permanently rejected by the receiver; unknown."""
+"""Dead-letter reasons: all retries failed, the receiver rejected it permanently, or unknown."""
 
 _RABBITMQ_REASONS: Final[Mapping[str, str]] = {
     "rejected": UNDELIVERED,
@@ -98,7 +98,7 @@ def last_death(headers: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def cause_of(attributes: Mapping[str, str]) -> str:
-    """Return the cause from an event's attributes about its failed delivery."""
+    """Return the cause from an event's delivery failure attributes."""
     if cause := _cause_in_response(attributes.get("knativeerrordata", "")):
         return cause
     code = attributes.get("knativeerrorcode", "")
@@ -127,7 +127,10 @@ def _cause_in_response(encoded: str) -> str:
 
 
 MAX_ATTRIBUTES_BYTES: Final = 64 * 1024
-"""Maximum size of all attributes together: RabbitMQ accepts headers in one frame, of 128 KiB by default."""
+"""Maximum total size of the attributes.
+
+RabbitMQ requires all headers to fit in one frame, which is 128 KiB by default.
+"""
 
 
 WAITING_KEY: Final = "dlq"
@@ -135,8 +138,10 @@ POISON_KEY: Final = "poison"
 """Routing key prefixes for waiting dead letters, and for those that exceeded the replay limit."""
 
 REPLAY_COUNT_ATTRIBUTE: Final = "replaycount"
-"""Extension attribute: number of replays. It is part of the event, so that every store recognizes an event
-that fails again."""
+"""Extension attribute with the number of replays.
+
+It is part of the event, so that every store recognizes an event that fails again.
+"""
 FAILURE_ATTRIBUTES: Final = frozenset(("knativeerrorcode", "knativeerrordest", "knativeerrordata"))
 """Extension attributes for a failed delivery (Knative Eventing, kncloudevents)."""
 REJECTION_ATTRIBUTE: Final = "deadletter"
@@ -155,7 +160,7 @@ class DeadLetter:
     attributes: Mapping[str, str]
     """Context attributes and extensions, with all of REQUIRED."""
     content_type: str
-    """Content type of the body; empty if the sender gave none."""
+    """Content type of the body. Empty if the sender did not set one."""
     body: bytes
     """As received."""
     structured: bool
@@ -181,7 +186,7 @@ class DeadLetter:
         return cause_of(self.attributes)
 
     def age_seconds(self, now: datetime.datetime) -> float | None:
-        """Return the seconds since the event's `time`; None if that is missing or invalid."""
+        """Return the seconds since the event's `time`, or None if that is missing or invalid."""
         try:
             event_time = datetime.datetime.fromisoformat(self.attributes.get("time", ""))
         except ValueError:
@@ -195,12 +200,12 @@ class Message:
 
     routing_key: str
     message_id: str | None
-    """The event's id; None if it is not set, or too long for AMQP."""
+    """The event ID, or None if it is not set or is too long for AMQP."""
     content_type: str | None
     headers: Mapping[str, Any]
     body: bytes
     timestamp: datetime.datetime | None
-    """Time when it was stored; None: unknown."""
+    """When the message was stored, or None if that is unknown."""
 
     @property
     def beside(self) -> dict[str, Any]:
@@ -210,10 +215,10 @@ class Message:
 
 
 def parse_dead_letter(headers: Iterable[tuple[str, str]], body: bytes) -> DeadLetter:
-    """Return the dead letter in an HTTP message, with header names in lower case.
+    """Parse an HTTP message into a dead letter. Header names must be in lower case.
 
-    Any content type is accepted. Raises InvalidEvent with every problem if the message is no CloudEvent, or
-    its attributes are too large.
+    Any content type is accepted. Raises InvalidEvent, listing all problems, if the message is not a
+    CloudEvent or its attributes are too large.
     """
     fields = dict(headers)
     content_type = fields.get("content-type", "")
@@ -243,7 +248,7 @@ def is_retryable_status(status: int) -> bool:
 
 
 def replay_count(attributes: Mapping[str, str]) -> int:
-    """Return the number of replays in these attributes; an invalid one counts as 0."""
+    """Return the replay count in these attributes. An invalid value counts as 0."""
     text = attributes.get(REPLAY_COUNT_ATTRIBUTE, "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 10 else 0
 
@@ -253,7 +258,8 @@ def to_stored_message(
 ) -> Message:
     """Return the message to store for a dead letter. `retries` is the delivery's retry count.
 
-    An event that fails again after `max_replays` replays is poison, and is routed to a separate queue.
+    An event that fails again after the maximum number of replays is poison, and is routed to a separate
+    queue.
     """
     reason = letter.reason
     death_headers: dict[str, str | int] = {
@@ -275,16 +281,16 @@ def to_stored_message(
     )
 
 
-def _routing_key(letter: DeadLetter, queue_prefix: str) -> str:
-    """Return the queue's prefix and the event's type without our prefixes, such as `dlq.build.start`."""
-    event_type = letter.attributes["type"]
+def _routing_key(dead_letter: DeadLetter, queue_prefix: str) -> str:
+    """Return the queue prefix plus the event type without its namespace, as in `dlq.build.start`."""
+    event_type = dead_letter.attributes["type"]
     for prefix in _PREFIXES:
         event_type = event_type.removeprefix(prefix)
     return f"{queue_prefix}.{event_type}".encode()[:_MAX_SHORT_BYTES].decode(errors="ignore")
 
 
 def structured_attributes(body: bytes) -> dict[str, str]:
-    """Return the attributes of a structured event; empty if the body is not one."""
+    """Return the attributes of a structured event. Empty if the body is not a structured event."""
     try:
         document: Any = json.loads(body)
     except (ValueError, RecursionError):
@@ -305,11 +311,11 @@ def _short_string(text: str) -> str | None:
 # Adds Knative's extension attributes for a failed delivery to an event.
 
 _MAX_ERROR_DATA_BYTES: Final = 768
-"""Stored bytes of a response: 1024 characters as base64, as in Knative."""
+"""Number of response bytes to store. This is 1024 characters in base64, as in Knative."""
 
 
 def failure_attributes(status: int, destination: str, data: bytes) -> dict[str, str]:
-    """Return the extension attributes for a failed delivery; status 0 means no response."""
+    """Return the extension attributes for a failed delivery. Status 0 means no response."""
     return {
         "knativeerrorcode": str(status or 500),
         "knativeerrordest": destination,
@@ -334,22 +340,22 @@ def add_failure_attributes(
     Header names are in lower case. Headers that do not belong to the event are dropped. Raises InvalidEvent
     for an event that cannot be stored.
     """
-    letter = parse_dead_letter(headers.items(), body)
+    dead_letter = parse_dead_letter(headers.items(), body)
     event_headers = {
         name: value
         for name, value in headers.items()
         if name.startswith(PREFIX) or name in ("content-type", *TRACE)
     }
-    if not letter.structured:
+    if not dead_letter.structured:
         return {**event_headers, **{PREFIX + name: value for name, value in failure.items()}}, body
-    return event_headers, with_failure(letter, failure).body
+    return event_headers, with_failure(dead_letter, failure).body
 
 
 # Interfaces of the dead letter store, and its errors.
 
 
 class DeadLetterQueueFull(DependencyUnavailable):
-    """The dead letter queue is full; nothing was stored."""
+    """The dead-letter queue is full, and nothing was stored."""
 
 
 class DeadLetterStoreUnavailable(DependencyUnavailable):
@@ -422,7 +428,7 @@ class ReplayTarget:
     waiting: int
     """Events in the queue."""
     takers: int
-    """Consumers of the queue; without one, events would only wait."""
+    """Number of consumers of the queue. Without a consumer, replayed events are not delivered."""
 
 
 class QueueSession(Protocol):

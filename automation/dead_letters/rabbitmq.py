@@ -37,7 +37,7 @@ _Result = TypeVar("_Result")
 
 CONNECT_SECONDS: Final = 5.0
 CONFIRM_TIMEOUT_SECONDS: Final = 5.0
-"""Timeout for the confirmation of a message, which comes once a quorum of nodes has it on disk."""
+"""Timeout for a publisher confirm, which arrives once a quorum of nodes has stored the message."""
 
 HEARTBEAT_SECONDS: Final = 10
 """A dead connection is closed after three missed heartbeats. RabbitMQ's default interval is 60 seconds."""
@@ -51,11 +51,11 @@ class Server:
     """Address and credentials of RabbitMQ."""
 
     url: str
-    """amqp:// or amqps:// with host and port; credentials are not part of it."""
+    """An amqp:// or amqps:// URL with host and port, and without credentials."""
     username_file: Path
     password_file: Path
     ca_file: Path | None = None
-    """CA certificates that RabbitMQ's certificate is checked against; None: the system's."""
+    """CA certificates for verifying RabbitMQ's certificate. None means the system's CAs."""
     certificate_file: Path | None = None
     """Client certificate, with its key in `key_file`. None means password authentication only."""
     key_file: Path | None = None
@@ -85,13 +85,16 @@ async def open_channel(
 
 
 class ReconnectingConnection:
-    """A connection that opens on first use and reopens after an error; for one event loop."""
+    """A connection that opens on first use and reopens after an error.
+
+    Use it from one event loop only.
+    """
 
     def __init__(self, server: Server) -> None:
         self._server = server
         self._connection: AbstractConnection | None = None
-        self._publishing: AbstractChannel | None = None
-        self._connecting = asyncio.Lock()
+        self._publish_channel: AbstractChannel | None = None
+        self._connect_lock = asyncio.Lock()
 
     async def publish(
         self, message: aio_pika.Message, exchange: str, routing_key: str, *, mandatory: bool
@@ -113,7 +116,7 @@ class ReconnectingConnection:
         return await open_channel(await self.ensure_connected())
 
     async def _with_reconnect(self, request: Callable[[], Awaitable[_Result]]) -> _Result:
-        """Send a request, and once more on a new connection if an existing one turns out to be closed."""
+        """Send a request. Retry it once on a new connection if the existing one was closed."""
         is_reused = self._connection is not None
         try:
             return await request()
@@ -128,35 +131,35 @@ class ReconnectingConnection:
     async def _publish(
         self, message: aio_pika.Message, exchange: str, routing_key: str, *, mandatory: bool
     ) -> None:
-        channel = await self._channel()
+        channel = await self._ensure_publish_channel()
         target = await channel.get_exchange(exchange, ensure=False)
         await target.publish(message, routing_key, mandatory=mandatory, timeout=CONFIRM_TIMEOUT_SECONDS)
 
     async def ensure_connected(self) -> AbstractConnection:
         """Return the connection, and open it if necessary. Raises one of AMQP_ERRORS."""
-        async with self._connecting:
+        async with self._connect_lock:
             # `is_closed` is True only for connections that this side has closed.
             if self._connection is None or not self._connection.connected.is_set():
-                self._publishing = None
+                self._publish_channel = None
                 self._connection = await connect(self._server)
             return self._connection
 
     async def disconnect(self) -> None:
-        """Close the connection; the next call opens a new one."""
-        connection, self._connection, self._publishing = self._connection, None, None
+        """Close the connection. The next call opens a new one."""
+        connection, self._connection, self._publish_channel = self._connection, None, None
         if connection is not None:
             with suppress(*AMQP_ERRORS):  # the connection is not used again
                 async with asyncio.timeout(CONNECT_SECONDS):
                     await connection.close()
 
-    async def _channel(self) -> AbstractChannel:
+    async def _ensure_publish_channel(self) -> AbstractChannel:
         connection = await self.ensure_connected()
-        async with self._connecting:
-            if self._publishing is None or self._publishing.is_closed:
-                self._publishing = await open_channel(
+        async with self._connect_lock:
+            if self._publish_channel is None or self._publish_channel.is_closed:
+                self._publish_channel = await open_channel(
                     connection, publisher_confirms=True, on_return_raises=True
                 )
-            return self._publishing
+            return self._publish_channel
 
 
 def _connection_url(server: Server) -> str:
@@ -198,15 +201,15 @@ def _ssl_context(server: Server) -> ssl.SSLContext | None:
 # seconds for 10,000. A separate index would be faster still, but could disagree with the queue.
 
 LOCK_SUFFIX: Final = ".desk"
-"""Suffix of the lock's name, after that of the exchange."""
+"""Suffix that is appended to the exchange name to form the name of the lock."""
 LOCK_SECONDS: Final = 8.0
 """Maximum wait for the lock."""
 SCAN_TIMEOUT_SECONDS: Final = 15.0
 """Timeout for scanning a queue. It is enough for tens of thousands of dead letters."""
 IDLE_TIMEOUT_SECONDS: Final = 2.0
-"""Wait for the next message. After it, the remaining expected messages are assumed to be gone."""
+"""Time to wait for the next message before assuming that no more will arrive."""
 _MAX_PREFETCH: Final = 65_535
-"""Prefetch count: AMQP's maximum, and more than the queue holds."""
+"""Prefetch count. This is AMQP's maximum, and exceeds the queue's capacity."""
 _RETRY_SECONDS: Final = 0.2
 
 
@@ -224,21 +227,23 @@ class RabbitmqSettings:
     target_exchange: str
     """Topic exchange for replayed events."""
     target_queue: str
-    """Queue of replayed events; only its length and its consumers are read."""
+    """Queue of replayed events. Only its length and consumer count are read."""
 
 
 class RabbitmqDeadLetterStore:
-    """See DeadLetterStore. For one event loop."""
+    """See DeadLetterStore. Use it from one event loop only."""
 
     def __init__(self, settings: RabbitmqSettings) -> None:
         self._settings = settings
-        self._link = ReconnectingConnection(settings.server)
+        self._connection = ReconnectingConnection(settings.server)
 
     async def put(self, message: Message) -> None:
         """Publish, and return when a quorum of nodes has the message."""
         async with self._translate_errors():
             exchange = self._settings.exchange
-            await self._link.publish(to_pika_message(message), exchange, message.routing_key, mandatory=True)
+            await self._connection.publish(
+                to_pika_message(message), exchange, message.routing_key, mandatory=True
+            )
 
     async def depth(self) -> int:
         return await self._message_count(self._settings.queue)
@@ -247,7 +252,7 @@ class RabbitmqDeadLetterStore:
         async with (
             self._translate_errors(),
             asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
-            await self._link.channel() as channel,
+            await self._connection.channel() as channel,
         ):
             queue = await channel.get_queue(name, ensure=True)
             return queue.declaration_result.message_count or 0
@@ -261,12 +266,12 @@ class RabbitmqDeadLetterStore:
         async with (
             self._translate_errors(),
             asyncio.timeout(CONFIRM_TIMEOUT_SECONDS),
-            await self._link.channel() as channel,
+            await self._connection.channel() as channel,
         ):
             await channel.get_exchange(self._settings.exchange, ensure=True)
 
     async def close(self) -> None:
-        await self._link.disconnect()
+        await self._connection.disconnect()
 
     @asynccontextmanager
     async def _translate_errors(self) -> AsyncIterator[None]:
@@ -278,12 +283,12 @@ class RabbitmqDeadLetterStore:
         except DeliveryError as error:
             raise DeadLetterQueueFull("the dead-letter queue in RabbitMQ is full") from error
         except AMQP_ERRORS as error:
-            await self._link.disconnect()
+            await self._connection.disconnect()
             raise DeadLetterStoreUnavailable("RabbitMQ request failed") from error
 
 
 def to_pika_message(message: Message) -> aio_pika.Message:
-    """Return a message in the client's type."""
+    """Convert a message to aio-pika's type."""
     return aio_pika.Message(
         message.body,
         headers=dict(message.headers),
@@ -343,14 +348,14 @@ class RabbitmqSession:
         self._connection = connection
         self._settings = settings
         self._queue = queue
-        self._reading: AbstractChannel | None = None
-        self._publishing: AbstractChannel | None = None
+        self._consume_channel: AbstractChannel | None = None
+        self._publish_channel: AbstractChannel | None = None
         self._unacknowledged: set[int] = set()
 
     async def scan(self, visitor: Callable[[Message], Visit]) -> tuple[list[SelectedMessage], bool]:
-        self._reading = await open_channel(self._connection)
-        await self._reading.set_qos(prefetch_count=_MAX_PREFETCH)
-        queue = await self._reading.get_queue(self._queue, ensure=True)
+        self._consume_channel = await open_channel(self._connection)
+        await self._consume_channel.set_qos(prefetch_count=_MAX_PREFETCH)
+        queue = await self._consume_channel.get_queue(self._queue, ensure=True)
         queue_scan = _QueueScan(visitor, queue.declaration_result.message_count or 0)
         tag = await queue.consume(queue_scan.on_message)
         await queue_scan.wait()
@@ -366,11 +371,11 @@ class RabbitmqSession:
 
     async def replay(self, selected: SelectedMessage, message: Message) -> None:
         """Publish an event, and acknowledge its dead letter once RabbitMQ has confirmed it."""
-        if self._publishing is None:
-            self._publishing = await open_channel(
+        if self._publish_channel is None:
+            self._publish_channel = await open_channel(
                 self._connection, publisher_confirms=True, on_return_raises=True
             )
-        exchange = await self._publishing.get_exchange(self._settings.target_exchange, ensure=False)
+        exchange = await self._publish_channel.get_exchange(self._settings.target_exchange, ensure=False)
         try:
             await exchange.publish(
                 to_pika_message(message), message.routing_key, mandatory=True, timeout=CONFIRM_TIMEOUT_SECONDS
@@ -388,16 +393,18 @@ class RabbitmqSession:
 
     async def requeue_remaining(self) -> None:
         """Requeue the dead letters that were not removed, in their original order."""
-        if self._reading is None:
+        if self._consume_channel is None:
             return
         channel = await self._channel()
         for tag in sorted(self._unacknowledged):
             await channel.basic_nack(tag, requeue=True)
-        await self._reading.close()
+        await self._consume_channel.close()
 
     async def _channel(self) -> aiormq.abc.AbstractChannel:
-        assert self._reading is not None, "the channel must be open while a dead letter is unacknowledged"
-        return await self._reading.get_underlay_channel()
+        assert self._consume_channel is not None, (
+            "the channel must be open while a dead letter is unacknowledged"
+        )
+        return await self._consume_channel.get_underlay_channel()
 
 
 class _QueueScan:

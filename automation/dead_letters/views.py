@@ -37,7 +37,12 @@ TRANSIENT: Final = "transient"
 PERMANENT: Final = "permanent"
 POISON: Final = "poison"
 CATEGORIES: Final = (TRANSIENT, PERMANENT, POISON)
-"""A replay may succeed; fails until something is changed; failed again after too many replays."""
+"""Dead-letter categories.
+
+- transient: a replay may succeed.
+- permanent: a replay fails until something is changed.
+- poison: the event failed again after too many replays.
+"""
 
 WORDS: Final[Mapping[str, str]] = {
     model.SUBSCRIBER_DOWN: "The subscriber did not respond",
@@ -58,7 +63,7 @@ WORDS: Final[Mapping[str, str]] = {
 CAUSES: Final = tuple(WORDS)
 
 MAX_NAMED: Final = 6
-"""Maximum number of subjects, and of types, listed for a cause: a queue may hold thousands."""
+"""Maximum number of subjects and of types listed for a cause. A queue may hold thousands."""
 
 _REMOVED_ON_REPLAY: Final = FAILURE_ATTRIBUTES | {REJECTION_ATTRIBUTE}
 """Attributes that a replay removes.
@@ -74,7 +79,7 @@ class DeadLetterInfo:
     """Metadata of a dead letter, without its body."""
 
     id: str
-    """Equal for all copies: a hash of the event's source and id, and of the receiver that failed."""
+    """A hash of the event's source, its ID and the failed receiver. All copies have the same ID."""
     attributes: Mapping[str, str]
     """Readable attributes of the event, including those of its failed delivery."""
     reason: str
@@ -84,9 +89,9 @@ class DeadLetterInfo:
     replays: int
     """Number of replays before it was stored."""
     kept_at: datetime.datetime | None
-    """Time when it was stored; None: unknown."""
+    """When it was stored, or None if that is unknown."""
     routing_key: str
-    """Routing key of its replay: the event's type."""
+    """Routing key for a replay, which is the event type."""
     size_bytes: int
     """Size of the body."""
 
@@ -124,11 +129,11 @@ class DeadLetterInfo:
         }
 
     def age_seconds(self, now: datetime.datetime) -> float:
-        """Return the seconds since it was stored; 0 if that time is unknown."""
+        """Return the seconds since it was stored, or 0 if that time is unknown."""
         return max(0.0, (now - self.kept_at).total_seconds()) if self.kept_at else 0.0
 
     def document(self, now: datetime.datetime) -> dict[str, Any]:
-        """Return it as JSON."""
+        """Return the metadata as JSON."""
         return {
             "id": self.id,
             "event_id": self.attributes.get("id"),
@@ -150,11 +155,11 @@ class DeadLetterInfo:
 
 
 class NotReplayable(ValueError):
-    """The dead letter holds no valid event and cannot be replayed; the text says why."""
+    """The dead letter holds no valid event and cannot be replayed. The message gives the reason."""
 
 
 def describe(message: Message, *, most_replays: int) -> DeadLetterInfo:
-    """Return the metadata of a dead letter; it is poison after `most_replays` replays."""
+    """Return a dead letter's metadata. It is poison once it reaches the replay limit."""
     attributes = _attributes(message)
     replays = replay_count(attributes)
     reason = reason_of(message.headers)
@@ -195,10 +200,11 @@ def detail(message: Message, info: DeadLetterInfo, now: datetime.datetime) -> di
 
 
 def to_replay_message(message: Message, info: DeadLetterInfo) -> Message:
-    """Return the original event with the same id and source, and one more replay. Raises NotReplayable.
+    """Return the original event with its replay count incremented. Raises NotReplayable.
 
-    Attributes from delivery and dead-lettering are removed, so that its retries are counted from 0. An event
-    without a time gets the time when it was stored: it must not undo later decisions.
+    The ID and source are unchanged. Attributes from delivery and dead-lettering are removed, so that retries
+    are counted from 0. An event without a time gets the time when it was stored, so that it cannot undo later
+    changes.
     """
     if missing := [name for name in ("id", "source", "type") if not info.attributes.get(name)]:
         raise NotReplayable(
@@ -245,7 +251,8 @@ def _dead_letter_id(attributes: Mapping[str, str], message: Message) -> str:
 def _replay_body(body: bytes, added: Mapping[str, str]) -> bytes:
     document = {name: value for name, value in json.loads(body).items() if name not in _REMOVED_ON_REPLAY}
     text = json.dumps({**document, **added}, ensure_ascii=False, separators=(",", ":"))
-    return text.encode("utf-8", "backslashreplace")  # an unpaired surrogate stays the JSON escape that it was
+    # an unpaired surrogate is written as its original JSON escape
+    return text.encode("utf-8", "backslashreplace")
 
 
 def _decode_error_data(encoded: str) -> str | None:
@@ -256,13 +263,14 @@ def _decode_error_data(encoded: str) -> str | None:
         return encoded or None
 
 
-# Selects dead letters by the filter and the ages in a request.
+# Selects dead letters by the filter and the age limits in a request.
 #
-#     filter   `category=transient,type=network.notifi.lambda.build.start`: all conditions must match
-#     maxAge   `24h`, `30m`, `90s`, `7d`: maximum age; minAge likewise
+#   filter   `category=transient,type=network.notifi.lambda.build.start`: all conditions must match
+#   maxAge   `24h`, `30m`, `90s`, `7d`: maximum age
+#   minAge   minimum age, in the same format
 #
-# Keys of a filter: category (or class), reason, cause, type, source, third_party, id (of the event), letter
-# (id of the dead letter). A value that ends in `*` matches a prefix.
+# Filter keys: category (or class), reason, cause, type, source, third_party, id (the event ID) and letter
+# (the dead letter's ID). A value that ends in `*` matches a prefix.
 
 MAX_COUNT: Final = 1000
 """Maximum number of dead letters that one request may list, replay or purge."""
@@ -289,7 +297,7 @@ class Query:
     """Conditions for dead letters, and their maximum number."""
 
     wanted: Mapping[str, str] = field(default_factory=dict)
-    """Values by key; all of them must match."""
+    """Required values by key. All of them must match."""
     max_age_seconds: float | None = None
     min_age_seconds: float = 0.0
     count: int = 10
@@ -304,9 +312,9 @@ class Query:
 
 
 def parse_query(fields: Mapping[str, Any], *, count: int, also: frozenset[str] = frozenset()) -> Query:
-    """Return the query in a request's fields; `also` names further allowed fields.
+    """Parse the query in a request's fields. Raises InvalidEvent, listing all problems.
 
-    `count` is the default number of letters. Raises InvalidEvent with every problem.
+    `count` is the default number of dead letters. `also` names further allowed fields.
     """
     problems = [
         f"{name}: unknown field; allowed: {', '.join(sorted({*_FIELDS, *also}))}"
@@ -427,7 +435,7 @@ def data_of(letter: Json) -> Any:
 
 
 def _decode_base64(encoded: Any) -> Any:
-    """Return the JSON or text in base64, or a note if it is neither."""
+    """Decode base64 as JSON or text. Return a short description for binary data."""
     try:
         data = base64.b64decode(encoded)
         return _parse_json_or_text(data.decode())

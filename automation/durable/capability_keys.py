@@ -1,8 +1,8 @@
-"""Capability keys of durable runs. Anyone who has one may use it, without any other permission.
+"""Capability keys of durable runs. Holding a key is sufficient permission to use it.
 
 A checkpoint token lets an invocation record the handler's progress. A callback ID lets anyone complete the
-callback. Both are the base64 encoding of the run's ID and two more dot-separated parts. Nothing else has
-this form, so `redact_keys` finds them in any text, including what functions return, forward and log.
+callback. Both are the base64 encoding of the run's ID and two more dot-separated parts. Nothing else has this
+form, so `redact_keys` finds them in any string, including what functions return, forward and log.
 """
 
 import base64
@@ -54,7 +54,7 @@ def parse_callback_id(text: str) -> tuple[str, str]:
 
 
 def redact_keys(text: str) -> str:
-    """Replace the keys in a text with placeholders. Equal keys get equal placeholders."""
+    """Replace the keys in a string with placeholders. Equal keys get equal placeholders."""
     return _KEY.sub(_placeholder, text)
 
 

@@ -23,7 +23,7 @@ def resolve_targets(
 
 
 def result_for_parent(execution: Execution) -> dict[str, Any]:
-    """Return an ended run's result, as data for its parent's INVOKED entry."""
+    """Return a finished run's result as data for its parent's INVOKED entry."""
     status, error = execution.status, execution.error
     if status == "TIMED_OUT":
         error = {"ErrorType": "ChainedInvoke.Timeout", "ErrorMessage": "CHAINED_INVOKE timed out"}
@@ -31,7 +31,7 @@ def result_for_parent(execution: Execution) -> dict[str, Any]:
 
 
 def _require_json(text: str | None, subject: str) -> None:
-    """Raise RequestRejected if a function cannot be invoked with this string."""
+    """Raise RequestRejected if this payload is not valid JSON."""
     try:
         json.loads(text or "null")
     except (ValueError, RecursionError) as error:

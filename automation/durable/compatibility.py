@@ -1,7 +1,7 @@
 """Checks which durable runs are compatible with new code, and moves them to it.
 
-The latest revision replays each run without side effects, and the replays decide. For code that is not
-deployed yet, the client performs the replays.
+The latest revision replays each run without side effects, and the results determine compatibility. For code
+that is not deployed yet, the client performs the replays.
 """
 
 import enum
@@ -83,7 +83,7 @@ class Verdict(NamedTuple):
 
 
 def history_shape(run: Execution) -> tuple[tuple[str, ...], ...]:
-    """Return everything except data that determines the course of a replay."""
+    """Return the structure of a run's history, which determines how it replays, without its data."""
     return tuple(
         (
             operation.id,
@@ -148,7 +148,7 @@ def redact_report(report: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _outcome(replay: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return how a replay ended; branches reach what is next in any order."""
+    """Return a replay's outcome. Next operations are sorted, because branches run in any order."""
     return (
         replay["status"],
         replay["error"],
@@ -267,7 +267,7 @@ _Replay = Callable[[Sequence[_Candidate], float], Mapping[str, Verdict]]
 
 
 class CompatibilityChecker:
-    """Checks and moves durable runs. For one event loop. Methods raise PlatformError."""
+    """Checks and moves durable runs. Use it from one event loop only. Methods raise PlatformError."""
 
     def __init__(
         self,
@@ -287,7 +287,7 @@ class CompatibilityChecker:
         return await self._threads.run(lambda: self._check(function, None))
 
     async def move(self, function: FunctionId, by: str) -> dict[str, Any]:
-        """Replay every such run, and move the compatible ones to the latest revision."""
+        """Replay all runs on earlier revisions, and move the compatible ones to the latest revision."""
         return await self._threads.run(lambda: self._check(function, by))
 
     async def replay_inputs(self, function: FunctionId) -> list[dict[str, Any]]:
@@ -339,13 +339,13 @@ class CompatibilityChecker:
         return self._report(names, replay, newest.number, by)
 
     def _report(
-        self, names: list[str], replay: _Replay, revision: int = 0, by: str | None = None
+        self, run_ids: list[str], replay: _Replay, revision: int = 0, by: str | None = None
     ) -> dict[str, Any]:
         """Return the report for these runs. With `by`, move the compatible ones to `revision`."""
         deadline = self._system.monotonic() + CHECK_TIMEOUT_SECONDS
         checked, moved, by_shape = list[_Checked](), 0, defaultdict[Any, list[Verdict]](list)
-        while names and (remaining_seconds := deadline - self._system.monotonic()) > 1:
-            batch, names = self._read_running(names[:_BATCH_SIZE]), names[_BATCH_SIZE:]
+        while run_ids and (remaining_seconds := deadline - self._system.monotonic()) > 1:
+            batch, run_ids = self._read_running(run_ids[:_BATCH_SIZE]), run_ids[_BATCH_SIZE:]
             verdicts = replay(batch if by is not None else _sample(batch, by_shape), remaining_seconds)
             for candidate in batch:
                 if candidate.run.id in verdicts:
@@ -357,10 +357,10 @@ class CompatibilityChecker:
                     moved += self._functions.move(candidate.run, revision, by)
         return {
             "revision": revision,
-            "count": len(checked) + len(names),
+            "count": len(checked) + len(run_ids),
             "replayed": sum(map(len, by_shape.values())),
             "moved": moved,
-            "verdicts": _verdict_rows(checked, len(names)),
+            "verdicts": _verdict_rows(checked, len(run_ids)),
         }
 
     def _latest_deployment(self, function: FunctionId) -> Deployment:
@@ -369,9 +369,9 @@ class CompatibilityChecker:
             raise FunctionNotReady(f"{function}: the latest revision is not ready yet; retry later")
         return deployment
 
-    def _read_running(self, names: Sequence[str]) -> list[_Candidate]:
+    def _read_running(self, run_ids: Sequence[str]) -> list[_Candidate]:
         with self._system.executor(_BATCH_SIZE, "checks") as threads:
-            runs = list(threads.map(self._functions.journal.read, names))
+            runs = list(threads.map(self._functions.journal.read, run_ids))
         return [_Candidate(run, history_shape(run)) for run in runs if run and run.is_running]
 
     def _replay(
@@ -444,7 +444,7 @@ def _sample(batch: Sequence[_Candidate], by_shape: Mapping[Any, Sequence[Verdict
 
 
 def _shared_verdict(verdicts: Sequence[Verdict]) -> Verdict:
-    """Return the verdict of runs that were not replayed, by those of others with the same steps."""
+    """Infer the verdict for a run that was not replayed from runs with the same steps."""
     if not verdicts:
         return _CHANGED
     return verdicts[0] if len(set(verdicts)) == 1 else _OTHERS_DIFFER

@@ -67,7 +67,7 @@ OUTCOMES: Final = ("begun", "succeeded", "failed", "timed_out", "stopped")
 AWS: Final = "aws"
 """Source of the runs that AWS clients start."""
 _NOT_RUN_STATUSES: Final = frozenset({404, 429, 503})
-"""Statuses of functions that have not run: no revision is ready, or all instances are busy."""
+"""Statuses that mean the function did not run: no revision is ready, or all instances are busy."""
 _COPIED_ON_RETRY: Final = ("input", "correlation_id", "traceparent", "metadata")
 _ACCOUNT: Final = "000000000000"
 _INVOKE: Final = f"{NEWER}invoke.async"
@@ -102,7 +102,7 @@ class DurableFunctions:
         self._objects = journals
         self.open_runs = OpenRuns(journals, system)
         self.outcomes = dict.fromkeys(OUTCOMES, 0)
-        """Number of runs of this process by outcome."""
+        """Number of runs that this process handled, by outcome."""
         self.journal = Journal(journals, system)
         self.executions = Orchestrator(self.journal, self, system)
 
@@ -266,13 +266,13 @@ class DurableFunctions:
         if callbacks := [
             operation for operation in execution.operations.values() if operation.type == CALLBACK
         ]:
-            asks = execution.is_running and any(operation.is_open for operation in callbacks)
+            is_awaiting = execution.is_running and any(operation.is_open for operation in callbacks)
             self.open_runs.set_awaiting_callback(
-                FunctionId(*execution.origin["function"]), execution.id, asks=asks
+                FunctionId(*execution.origin["function"]), execution.id, asks=is_awaiting
             )
 
     def on_ended(self, execution: Execution) -> None:
-        """See RunEnvironment. The result is recorded and published like that of any invocation."""
+        """See RunEnvironment. The result is recorded and published as for any other invocation."""
         kind = {SUCCEEDED: ENDED_WELL, "STOPPED": CANCELLED}.get(execution.status, FAILURE_RESPONSE)
         error = execution.error or {}
         message = str(error.get("ErrorMessage") or ("the run timed out" if kind == FAILURE_RESPONSE else ""))
@@ -303,7 +303,9 @@ class DurableFunctions:
 
     def stop_all(self, function: FunctionId) -> None:
         """Stop the runs of a function that was deleted."""
-        self.executions.stop_all((one.run for one in self.open_runs.list_for(function)), FUNCTION_DELETED)
+        self.executions.stop_all(
+            (open_run.run for open_run in self.open_runs.list_for(function)), FUNCTION_DELETED
+        )
 
     def on_expired(self, execution: Execution) -> None:
         for key in list(self._objects.keys(f"{ROOTS[1]}{entries_prefix(execution.id)}")):
@@ -393,7 +395,7 @@ class DurableFunctions:
 
 
 def _parse_result(result: str | None) -> Any:
-    """Return a result, which is JSON unless the handler serializes it in its own way."""
+    """Parse a result as JSON. A result in the handler's own format is returned unchanged."""
     try:
         return json.loads(result or "null")
     except (ValueError, RecursionError):
@@ -401,7 +403,7 @@ def _parse_result(result: str | None) -> Any:
 
 
 def _short_name(name: str) -> str:
-    """Return the name in a function's ARN, or without its version."""
+    """Return the function name without its ARN prefix or version."""
     return name.rpartition(":function:")[2].partition(":")[0]
 
 
@@ -411,7 +413,7 @@ def _limits(state: FunctionState) -> Durable | None:
 
 
 def _outcome(http_response: FunctionResponse, *, durable: bool) -> InvocationOutcome:
-    """Return what a function's response means for its run."""
+    """Convert a function's response to an invocation outcome."""
     if (
         http_response.status in _NOT_RUN_STATUSES and "ce-type" not in http_response.headers
     ) or http_response.status in (429, 503):

@@ -38,9 +38,9 @@ class InvocationSlots:
         return self._register(execution.tenant) if acquired else ""
 
     def release(self, call: str, *, reassign: bool) -> list[tuple[str, str]]:
-        """End an invocation. Return each waiting run that receives a slot, with its new invocation ID.
+        """Release an invocation's slot. Return the runs that get a slot, with their invocation IDs.
 
-        Without `reassign`, the slot is not used again.
+        If `reassign` is False, the slot is not reused.
         """
         tenant = self._tenants.pop(call)
         if not reassign:

@@ -56,7 +56,7 @@ _JSON: Final = "application/json"
 
 
 class Timer(NamedTuple):
-    """When a replica must process a run. Other replicas do so if it has exited or none is named."""
+    """When a replica must process a run. Any replica may do so if the owner is unset or has exited."""
 
     at_ms: int
     """Milliseconds since 1970."""
@@ -88,7 +88,7 @@ class Journal:
         self._threads = system.executor(_THREADS, "journals")
 
     def append(self, run: str, number: int, entry: Entry) -> bool:
-        """Add an entry; return False if there is another one with its number."""
+        """Append an entry. Return False if another entry already has this number."""
         key, body = _key(run, number), entry.dumps()
         for _ in range(_MAX_WRITE_ATTEMPTS):
             if self._objects.create(key, body):
@@ -98,11 +98,11 @@ class Journal:
         raise DependencyUnavailable(f"storage rejected the write of {key}, but the object does not exist")
 
     def has(self, run: str) -> bool:
-        """Return whether there is such a run."""
+        """Return whether the run exists."""
         return self._objects.get(_key(run, 0)) is not None
 
     def read(self, run: str) -> Execution | None:
-        """Return a run; None if there is none."""
+        """Return a run, or None if it does not exist."""
         first = self._objects.get(_key(run, 0))
         if first is None:
             return None
@@ -115,7 +115,7 @@ class Journal:
         The result is a new object if it was restored from a snapshot. If the storage fails midway, the run
         has the entries read so far, and the next call continues after them.
         """
-        entries_before, entries = execution.entries, self._entries(execution.id, execution.entries)
+        entries_before, entries = execution.entries, self._read_entries(execution.id, execution.entries)
         _apply_entries(execution, islice(entries, _ENTRIES_BEFORE_SNAPSHOT))
         if execution.entries == entries_before + _ENTRIES_BEFORE_SNAPSHOT:
             from_snapshot = self._load_snapshot(execution.id, execution.begun)
@@ -125,10 +125,10 @@ class Journal:
         return execution
 
     def history(self, run: str) -> list[dict[str, Any]]:
-        """Return the events of a run, as AWS's GetDurableExecutionHistory has them."""
+        """Return the events of a run in the format of AWS's GetDurableExecutionHistory."""
         events: list[dict[str, Any]] = []
         if first := self._objects.get(_key(run, 0)):
-            _apply_entries(Execution(run, Entry.loads(first), events), self._entries(run, 1))
+            _apply_entries(Execution(run, Entry.loads(first), events), self._read_entries(run, 1))
         return events
 
     def put_snapshot(self, execution: Execution) -> None:
@@ -137,14 +137,14 @@ class Journal:
         self._objects.put(f"{JOURNALS}{execution.id}/{_SNAPSHOT}", body, _JSON)
 
     def delete(self, run: str) -> None:
-        """Delete a run that has a final snapshot. Concurrent readers find it either ended or missing."""
+        """Delete a run that has a final snapshot. Concurrent readers see it as finished or missing."""
         keys = list(self._objects.keys(f"{JOURNALS}{run}/"))
         list(self._threads.map(self._objects.delete, keys[1:-1]))
         for key in (*keys[:1], *keys[1:][-1:]):
             self._objects.delete(key)
 
     def delete_remains(self, run: str) -> None:
-        """Delete what an interrupted `delete` has left, unless a run with this id has begun meanwhile."""
+        """Delete objects left by an interrupted `delete`, unless a new run with this ID has started."""
         keys = list(self._objects.keys(f"{JOURNALS}{run}/"))
         if _key(run, 0) not in keys:
             list(self._threads.map(self._objects.delete, keys))
@@ -189,7 +189,7 @@ class Journal:
         self._objects.close()
 
     def _load_snapshot(self, run: str, first_entry: Entry) -> Execution | None:
-        """Return a run from its snapshot; None if there is none, or one of a version with other fields."""
+        """Restore a run from its snapshot. Return None if the snapshot is missing or incompatible."""
         body = self._objects.get(f"{JOURNALS}{run}/{_SNAPSHOT}")
         data = json.loads(body) if body else {}
         if data.get("secret") != first_entry.data["secret"]:  # it belongs to a deleted run with the same name
@@ -199,8 +199,8 @@ class Journal:
         except (KeyError, TypeError):
             return None
 
-    def _entries(self, run: str, number: int) -> Iterator[Entry]:
-        """Yield a run's entries from a number on, in batches that grow exponentially."""
+    def _read_entries(self, run: str, number: int) -> Iterator[Entry]:
+        """Yield a run's entries starting at `number`, reading in exponentially growing batches."""
         count = 1
         while True:
             keys = [_key(run, index) for index in range(number, number + count)]
@@ -365,9 +365,9 @@ class ReplicaLiveness:
         self._count = 0
         self._heartbeat_at = -HEARTBEAT_TIMEOUT_SECONDS
         self._stable_since = 0.0
-        """Since when this replica has written its heartbeats without a gap."""
+        """Start of the current period of uninterrupted heartbeats."""
         self._watching_until = 0.0
-        """Until when this replica writes heartbeats only to test the storage."""
+        """Time until which this replica writes heartbeats only to test the storage."""
         self._heartbeat_lock = system.lock()
         self._peers: dict[str, _PeerStatus] = {}
         self._start_lock = system.lock()
@@ -383,7 +383,7 @@ class ReplicaLiveness:
             return self._replica_id
 
     def is_own(self, replica: str) -> bool:
-        """Return whether this is the id of this replica, or was it."""
+        """Return whether this is a current or former ID of this replica."""
         return replica.startswith(self._id_prefix)
 
     def is_alive(self, replica: str) -> bool:
@@ -404,9 +404,10 @@ class ReplicaLiveness:
         return alive
 
     def is_storage_stable(self) -> bool:
-        """Return whether this replica's own heartbeats were prompt for the last timeout period.
+        """Return whether this replica's own heartbeats were on time for the last timeout period.
 
-        Otherwise missing heartbeats of others prove nothing, because the storage may have delayed them too.
+        If they were not, missing heartbeats from other replicas are inconclusive, because the storage may
+        have delayed them too.
         """
         now = self._system.monotonic()
         self._watching_until = now + 2 * HEARTBEAT_TIMEOUT_SECONDS
@@ -442,7 +443,7 @@ class ReplicaLiveness:
         self._replica_id = f"{self._id_prefix}-{self._count}"
         self._write_heartbeat()
         if old_id and old_id not in self._callers():
-            with suppress(DependencyUnavailable):  # it only wastes space
+            with suppress(DependencyUnavailable):  # a leftover heartbeat only wastes space
                 self._journal.delete_heartbeat(old_id)
 
     def _has_gap(self) -> bool:

@@ -24,9 +24,9 @@ MOVED: Final = "moved"
 """The run continues on another revision."""
 STOPPED_BY: Final = "stopped"
 FENCED: Final = "fenced"
-"""Changes nothing. It takes the next number, so that a write that is still in flight is rejected."""
+"""A no-op entry. It uses the next number, so that a write that is still in flight is rejected."""
 REPORTED: Final = "told"
-"""The result was delivered to everyone who waits for it."""
+"""The result was delivered to all its consumers."""
 
 
 class Entry(NamedTuple):
@@ -38,13 +38,13 @@ class Entry(NamedTuple):
     data: Json
 
     def dumps(self) -> bytes:
-        """Return it as JSON."""
+        """Serialize the entry as JSON."""
         return json.dumps({"kind": self.kind, "at": self.at, **self.data}, ensure_ascii=False).encode(
             "utf-8", "surrogatepass"
         )
 
     @classmethod
     def loads(cls, text: bytes) -> "Entry":
-        """Read an entry."""
+        """Parse an entry."""
         data: dict[str, Any] = json.loads(text.decode("utf-8", "surrogatepass"))
         return cls(data.pop("kind"), data.pop("at"), data)

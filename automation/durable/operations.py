@@ -1,6 +1,7 @@
-"""Operations of a durable run as AWS's SDKs record them: steps, waits, callbacks and others. Pure.
+"""Operations of a durable run as recorded by AWS's SDKs, such as steps, waits and callbacks.
 
-The names and values are those of AWS Lambda's API (version 2015-03-31, CheckpointDurableExecution).
+The names and values follow the AWS Lambda API (version 2015-03-31, CheckpointDurableExecution). This module
+has no side effects.
 """
 
 import json
@@ -10,7 +11,7 @@ from typing import Any, Final, Self
 
 from automation import untrusted_json
 
-# Limits of durable runs: their operations, what these return, and how long they wait.
+# Limits on the operations, results and wait times of durable runs.
 
 MAX_OPERATIONS: Final = 30_000
 """Maximum number of operations in one run."""
@@ -45,7 +46,7 @@ FAILED: Final = "FAILED"
 TIMED_OUT: Final = "TIMED_OUT"
 STOPPED: Final = "STOPPED"
 OPEN: Final = frozenset({STARTED, PENDING, READY})
-"""States of operations that have not ended."""
+"""Statuses of operations that have not finished."""
 
 MILLISECONDS: Final = 1000
 """Handlers receive times in milliseconds. API responses use seconds."""
@@ -94,14 +95,14 @@ class Operation:
     input: str | None = None
     """The input of the run, or of a function that it invokes."""
     payload: str | None = None
-    """Its result, or the state that a condition waits with."""
+    """The result, or the current state of a wait-for-condition step."""
     error: Json | None = None
     failure: Json | None = None
     """The last error of a step that eventually succeeded."""
     attempt: int = 0
-    """Number of ended attempts of a step."""
+    """Number of completed attempts of a step."""
     due_at: float | None = None
-    """When it changes by itself: a wait ends, a step is retried, or a callback times out."""
+    """When the operation is due: a wait elapses, a step is retried, or a callback times out."""
     seconds: int = 0
     """Duration of a wait, or heartbeat timeout of a callback."""
     silent_at: float | None = None
@@ -116,23 +117,23 @@ class Operation:
 
     @property
     def is_open(self) -> bool:
-        """Whether it has not ended."""
+        """Whether the operation has not finished."""
         return self.status in OPEN
 
     @property
     def next_at(self) -> float | None:
-        """When it changes by itself."""
+        """The time of the operation's next timer-driven change."""
         due_times = [at for at in (self.due_at, self.silent_at) if at is not None]
         return min(due_times, default=None)
 
     def end(self, status: str, at: float, payload: str | None = None, error: Json | None = None) -> None:
-        """End with a result or an error."""
+        """Complete the operation with a result or an error."""
         self.failure = None if error else self.error
         self.status, self.ended_at, self.payload, self.error = status, at, payload, error
         self.due_at = self.silent_at = None
 
     def to_wire(self, unit: int = 1) -> dict[str, Any]:
-        """Return it in the format of AWS's API, with `unit` ticks per second."""
+        """Return the operation in the format of the AWS API, with `unit` ticks per second."""
 
         def time(at: float | None) -> float | int | None:
             return at if at is None or unit == 1 else int(at * unit)
@@ -167,7 +168,7 @@ class Operation:
         return {}
 
     def as_json(self) -> dict[str, Any]:
-        """Return all that is known, for a snapshot."""
+        """Return all non-default fields, for a snapshot."""
         values = {spec.name: (getattr(self, spec.name), spec.default) for spec in fields(self)}
         return {name: value for name, (value, default) in values.items() if value != default}
 
@@ -178,7 +179,7 @@ def _without_none(values: Mapping[str, Any]) -> dict[str, Any]:
 
 @dataclass(frozen=True, kw_only=True)
 class Update:
-    """One change that the SDK asks for."""
+    """One change that the SDK requests."""
 
     id: str
     type: str
@@ -213,13 +214,13 @@ class Update:
             action=action,
             payload=payload,
             error=validate_error(data.get("Error")),
-            options=_options(kind, data),
+            options=_parse_options(kind, data),
             **texts,
         )
 
     def seconds(self, name: str, minimum: int = 0) -> int:
-        """Return a number of seconds among the options."""
-        return _seconds(self.options, name, minimum)
+        """Return an option that is a number of seconds."""
+        return _parse_seconds(self.options, name, minimum)
 
 
 def byte_size(text: str | None) -> int:
@@ -243,20 +244,20 @@ def validate_error(error: Any) -> Json | None:
 _STRING_FIELDS: Final = {"name": "Name", "sub_type": "SubType", "parent_id": "ParentId"}
 
 
-def _options(kind: str, data: Json) -> Json:
+def _parse_options(kind: str, data: Json) -> Json:
     options = (kind in TYPE_NAMES and data.get(f"{TYPE_NAMES[kind]}Options")) or {}
     if not isinstance(options, dict):
         raise RequestRejected(f"{TYPE_NAMES[kind]}Options must be an object.")
     if kind == WAIT:
-        _seconds(options, "WaitSeconds", 1)
+        _parse_seconds(options, "WaitSeconds", 1)
     if kind == STEP and data["Action"] == "RETRY":
-        _seconds(options, "NextAttemptDelaySeconds", 1)
+        _parse_seconds(options, "NextAttemptDelaySeconds", 1)
     if kind == CHAINED_INVOKE and not isinstance(options.get("FunctionName"), str):
         raise RequestRejected("ChainedInvokeOptions.FunctionName is required.")
     return options
 
 
-def _seconds(options: Json, name: str, minimum: int) -> int:
+def _parse_seconds(options: Json, name: str, minimum: int) -> int:
     value = options.get(name) or 0
     if type(value) is not int or not minimum <= value <= MAX_WAIT_SECONDS:
         raise RequestRejected(f"{name}: {value!r} is not allowed; allowed: {minimum} to {MAX_WAIT_SECONDS}.")

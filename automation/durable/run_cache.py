@@ -45,7 +45,7 @@ class CachedRun:
 
 
 class RunCache:
-    """Loads runs and appends their entries, so that a cached run follows its journal. Thread-safe."""
+    """Loads runs and appends their entries, keeping the cache in sync with the journal. Thread-safe."""
 
     def __init__(self, journal: Journal, slots: InvocationSlots, system: System = REAL) -> None:
         self._journal = journal
@@ -90,7 +90,7 @@ class RunCache:
         return cached
 
     def add(self, execution: Execution, replaces: CachedRun | None = None) -> CachedRun:
-        """Cache a run. If another thread was faster, return its cached run."""
+        """Cache a run. If another thread cached it first, return that entry."""
         run, system = execution.id, self._system
         cached = CachedRun(
             execution, system.reentrant_lock(), system.monotonic(), snapshot_entries=execution.entries
@@ -136,7 +136,7 @@ class RunCache:
                 pass
 
     def _is_valid(self, cached: CachedRun) -> bool:
-        """Return whether a run in memory still has its journal, which `refresh` cannot detect."""
+        """Return whether a cached run's journal still exists. `refresh` cannot detect a deletion."""
         if self._system.monotonic() - cached.used_at < CACHE_TTL_SECONDS:
             return True
         return self._slots.is_in_flight(cached.execution.call) and self._journal.has(cached.execution.id)

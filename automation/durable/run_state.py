@@ -76,7 +76,7 @@ class Execution:
         self.entries = 1
         """Number of entries applied."""
         self.revisions: list[int] = [data.get("revision", 0)]
-        """The revisions that it has run on, latest last."""
+        """The revisions that it has run on, oldest first."""
         self.secret: str = data["secret"]
         self.started_at = self.now = begun.at
         self.ends_at: float = begun.at + data["seconds"]
@@ -97,7 +97,7 @@ class Execution:
         self._by_change = dict(self.operations)
         """The operations in the order of their last change."""
         self._due_heap: list[tuple[float, int, str]] = []
-        """A heap of the times at which operations change by themselves. It may have stale items."""
+        """A heap of the times at which operations are due. It may contain stale items."""
         self._changes = 1
         self._has_external_change = False
         """Whether anything other than the handler has changed the run during the current invocation."""
@@ -119,7 +119,7 @@ class Execution:
         )
 
     def snapshot(self) -> dict[str, Any]:
-        """Return all but the history as JSON, for `restore`."""
+        """Return all state except the history as JSON, for `restore`."""
         attributes = {name: getattr(self, name) for name in _SNAPSHOT_ATTRIBUTES}
         return {
             **attributes,
@@ -149,7 +149,7 @@ class Execution:
 
     @property
     def arn(self) -> str:
-        """Its name for AWS's SDK."""
+        """The run's ARN, as used by the AWS SDK."""
         return f"{self.origin['function_arn']}/durable-execution/{self.name}/{self.id}"
 
     @property
@@ -174,12 +174,12 @@ class Execution:
 
     @property
     def is_running(self) -> bool:
-        """Whether it has not ended."""
+        """Whether the run has not finished."""
         return self.status == RUNNING
 
     @property
     def token(self) -> str:
-        """The token that the next checkpoint has to name."""
+        """The token that the next checkpoint must present."""
         call = self.call or CurrentInvocation(id="", at=0.0)
         return checkpoint_token(self.id, call.id, call.checkpoints)
 
@@ -233,7 +233,7 @@ class Execution:
         return needed
 
     def _changed_since(self, change: int) -> list[Operation]:
-        """Return the operations that changed after a change."""
+        """Return the operations that changed after the given change number."""
         latest = takewhile(lambda operation: operation.changed > change, reversed(self._by_change.values()))
         return list(latest)[::-1]
 
@@ -353,7 +353,7 @@ class Execution:
         self._last_request = request_digest(token, updates), previous_change
         self.call.checkpoints += 1
         self.renewed_at = self.now
-        if updates:  # a run that makes progress is not failed, however often its invocations fail
+        if updates:  # progress resets the failure count, however often invocations fail
             self.failures = 0
         self._seen = self._changes
         return self._changed_since(previous_change)
@@ -439,7 +439,7 @@ class Execution:
             self._close(TIMED_OUT)
 
     def _mark_changed(self, operation: Operation, *, is_news: bool = False) -> None:
-        """Number a change so that the handler receives it. `is_news` means that it is external."""
+        """Assign a sequence number to a change, so that the handler receives it."""
         self._changes += 1
         self._has_external_change = self._has_external_change or is_news
         operation.changed = self._changes
@@ -580,7 +580,7 @@ class Execution:
         )
 
     def _record_event(self, kind: str, operation: Operation | None, **details: Any) -> None:
-        """Add an event to the history, as AWS's GetDurableExecutionHistory has it."""
+        """Add an event to the history in the format of AWS's GetDurableExecutionHistory."""
         if self._history is None:
             return
         event = {
@@ -645,5 +645,5 @@ def _result_details(update: Update) -> dict[str, Any]:
 
 
 def request_digest(token: str, updates: Iterable[Any]) -> str:
-    """Return the digest by which a retried checkpoint is recognized."""
+    """Return the digest that identifies a retried checkpoint."""
     return hashlib.sha256(json.dumps([token, list(updates)]).encode()).hexdigest()

@@ -60,5 +60,6 @@ class RunTimers:
             self._resume(execution.id)
             return
         for timer in timers:
-            cached.timers.discard(timer)  # first, because a deletion that raises may still take effect
+            # discard it first, because a deletion that raises may still take effect
+            cached.timers.discard(timer)
             self._journal.delete_timer(timer)

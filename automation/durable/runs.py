@@ -65,7 +65,7 @@ def find_open_callback(run: Execution, step: str) -> Operation:
 
 
 def _last_completion_note(run: Execution) -> str:
-    """Describe who completed the last callback, for someone who comes second."""
+    """Describe who completed the last callback, for the error message of a late response."""
     if not run.answered_by:
         return ""
     operation, by = list(run.answered_by.items())[-1]
@@ -118,7 +118,7 @@ _FINAL_STATES: Final = {SUCCEEDED: "succeeded", FAILED: "failed", TIMED_OUT: "fa
 
 @dataclass(frozen=True, kw_only=True)
 class Step:
-    """One step; `vars` of it is JSON."""
+    """One step of a run. Its `vars()` can be serialized as JSON."""
 
     type: str
     state: str
@@ -127,13 +127,13 @@ class Step:
     id: str = ""
     """Empty for a pseudo-step that is not in the user's code."""
     parent: str | None = None
-    """The step that it is a part of."""
+    """The ID of the parent step."""
     name: str | None = None
     ended_at: str | None = None
     until: str | None = None
     """When it resumes or times out."""
     attempts: int = 0
-    """Attempts that have ended."""
+    """Number of completed attempts."""
     question: str | None = None
     """The result of the step that submitted the callback's ID, if it is a string."""
     by: str | None = None
@@ -144,7 +144,7 @@ class Step:
     is_cut: bool = False
     """Whether `result` is truncated."""
     error: Json | None = None
-    """`code` and `message`. For a step that eventually succeeded, those of its last failure."""
+    """`code` and `message` of the error. For a step that succeeded on retry, its last failure."""
 
 
 def describe_steps(run: Execution) -> dict[str, Any]:
@@ -152,7 +152,7 @@ def describe_steps(run: Execution) -> dict[str, Any]:
     return {
         "data": untrusted_json.loads_or_text(run.operations[run.id].input or "null"),
         "steps": list(map(vars, steps_of(run))),
-        "ends_at": _time(run.ends_at),
+        "ends_at": _format_time(run.ends_at),
         "retention_days": run.origin["retention_days"],
         **(progress_of(run) or _final_status(run)),
     }
@@ -164,7 +164,7 @@ def awaited_callback(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
 
 
 def progress_of(run: Execution) -> dict[str, Any]:
-    """Return a run's state, and what it waits for, as JSON; empty if it has ended."""
+    """Return a run's state and the steps that it waits for as JSON. Empty if it has finished."""
     if not run.is_running:
         return {}
     waits = list(map(vars, waits_of(run)))
@@ -175,7 +175,7 @@ def _final_status(run: Execution) -> dict[str, Any]:
     ended_at = run.ended_at or run.now
     return {
         "state": _FINAL_STATES[run.status],
-        "ended_at": _time(ended_at),
+        "ended_at": _format_time(ended_at),
         "duration_ms": (ended_at - run.started_at) * 1000,
         "result": decode_payload(run.result),
         "error": {**_error(run.error or {}), "frames": [], "stack": ""},
@@ -203,8 +203,8 @@ def steps_of(run: Execution) -> list[Step]:
 def waits_of(run: Execution) -> list[Step]:
     """Return the steps that a run waits for, at most MAX_WAITS."""
     if run.is_running and run.call is None and run.failures:
-        began, until = _time(run.now), _time(run.next_at)
-        return [Step(type=HANDLER, state=WAITING, began_at=began, until=until, attempts=run.failures)]
+        started_at, until = _format_time(run.now), _format_time(run.next_at)
+        return [Step(type=HANDLER, state=WAITING, began_at=started_at, until=until, attempts=run.failures)]
     return [step for step in _steps(run) if step.state == WAITING][:MAX_WAITS]
 
 
@@ -245,29 +245,29 @@ def _step(run: Execution, operation: Operation, children: Sequence[Operation]) -
         else operation
     )
     callback = next((child for child in children if child.type == CALLBACK), operation)
-    result, is_cut = _truncated_result(callback.payload)
+    result, is_truncated = _truncated_result(callback.payload)
     error = current.error or operation.failure
     return Step(
         type=_STEP_TYPES.get(operation.sub_type, operation.type.lower()),
         state=_FINAL_STATES.get(operation.status) or (_open_state(current) if run.is_running else CANCELLED),
-        began_at=_time(operation.started_at),
+        began_at=_format_time(operation.started_at),
         id=operation.id,
         parent=operation.parent_id or None,
         name=operation.name or ("/".join(operation.target["function"]) if operation.target else None),
-        ended_at=_time(operation.ended_at) if operation.ended_at else None,
-        until=_time(due_at) if run.is_running and (due_at := current.next_at) else None,
+        ended_at=_format_time(operation.ended_at) if operation.ended_at else None,
+        until=_format_time(due_at) if run.is_running and (due_at := current.next_at) else None,
         attempts=(submitter or operation).attempt,
         question=callback_prompt(submitter),
         by=run.answered_by.get(callback.id),
         input=_truncated_result(operation.input)[0],
         result=result,
-        is_cut=is_cut,
+        is_cut=is_truncated,
         error=_error(error) if error else None,
     )
 
 
 def _error(error: Json) -> Json:
-    """Return an error with the name of its class; the Python SDK adds the class's module."""
+    """Return an error with its unqualified class name. The Python SDK includes the module."""
     code, message = (str(error.get(name) or "") for name in ("ErrorType", "ErrorMessage"))
     return {"code": code.rpartition(".")[2] if " " not in code else code, "message": message}
 
@@ -284,7 +284,7 @@ def _truncated_result(text: str | None) -> tuple[Any, bool]:
     return decode_payload(text), False
 
 
-def _time(at: float) -> str:
+def _format_time(at: float) -> str:
     return datetime.datetime.fromtimestamp(at, datetime.UTC).isoformat()
 
 
@@ -322,14 +322,14 @@ class RunStarter(Protocol):
 
     @property
     def outcomes(self) -> Mapping[str, int]:
-        """Number of runs of this process by outcome."""
+        """Number of runs that this process handled, by outcome."""
 
 
 class DurableMetrics(NamedTuple):
     """Metrics of durable runs."""
 
     outcomes: Mapping[str, int]
-    """Number of runs of this process by outcome."""
+    """Number of runs that this process handled, by outcome."""
     overdue: int
     """Number of runs that are more than a minute overdue."""
     is_storage_unsafe: bool = False
@@ -337,7 +337,7 @@ class DurableMetrics(NamedTuple):
 
 
 class DurableRuns:
-    """Serves requests about durable runs. For one event loop.
+    """Serves requests about durable runs. Use it from one event loop only.
 
     Methods raise PlatformError and RequestRejected.
     """
@@ -478,7 +478,7 @@ class DurableRuns:
         await self._handlers.run(lambda: self._starter.stop_all(function))
 
     async def describe(self, run: str) -> dict[str, Any]:
-        """Return a run as AWS's GetDurableExecution has it."""
+        """Return a run in the format of AWS's GetDurableExecution."""
         return await self._handlers.run(lambda: self._orchestrator.read(run, _to_aws_execution))
 
     async def function_of(self, run: str) -> FunctionId:
@@ -489,7 +489,7 @@ class DurableRuns:
         return FunctionId(*origin["function"])
 
     async def history(self, run: str) -> list[dict[str, Any]]:
-        """Return the events of a run as AWS's GetDurableExecutionHistory has them."""
+        """Return the events of a run in the format of AWS's GetDurableExecutionHistory."""
         return await self._handlers.run(lambda: self._orchestrator.history(run))
 
     async def stop(self, run: str, error: Mapping[str, Any] | None) -> float:

@@ -13,7 +13,7 @@ from kn_common.state_storage.system import REAL, System
 LOOKAHEAD_SECONDS: Final = 15.0
 """How far ahead a scan looks for timers."""
 TAKEOVER_JITTER_SECONDS: Final = 1.0
-"""Maximum random delay before taking over a run, so that two replicas rarely start at once."""
+"""Maximum random delay before taking over a run, so that replicas rarely start simultaneously."""
 MAX_SCHEDULED_TIMERS: Final = 10_000
 """Maximum number of timers that are scheduled in memory."""
 OVERDUE_SECONDS: Final = 60.0
@@ -21,7 +21,7 @@ _HOUR: Final = 3600.0
 
 
 class TimerScanner:
-    """Finds the timers that are due soon, and passes each to `on_due` at its time.
+    """Finds the timers that are due soon, and passes each to `on_due` when it is due.
 
     `on_due` must return quickly. The scanner skips the timer until `unschedule` is called for it.
     """

@@ -25,7 +25,7 @@ class Wakeups:
         return len(self._heap)
 
     def add(self, at: float, action: Action) -> None:
-        """Run `action` at a Unix time, or at once if that time has passed."""
+        """Run `action` at a Unix time, or immediately if that time has passed."""
         with self._changed:
             heapq.heappush(self._heap, (at, next(self._order), action))
             self._thread = self._thread or self._system.spawn(self._run, "wakeups")

@@ -25,7 +25,7 @@ class InvalidExpression(ValueError):
 
 
 class EvaluationError(Exception):
-    """The expression failed for this event: `kind` is the specification's name of the error."""
+    """The expression failed for this event. `kind` is the error name in the specification."""
 
     def __init__(self, kind: str, value: Value) -> None:
         super().__init__(kind)
@@ -63,7 +63,7 @@ def compile_expression(text: str) -> Expression:
 
 
 def evaluates_true(expression: Expression, event: Attributes) -> bool:
-    """Return whether an event passes: the value is true, without any error."""
+    """Return whether the expression evaluates to true for an event, without errors."""
     try:
         return expression(event) is True
     except EvaluationError:
@@ -133,7 +133,7 @@ class _Parser:
         self._next += 1
         return token
 
-    def _at_sign(self, text: str) -> bool:
+    def _at_symbol(self, text: str) -> bool:
         return self.current.kind == "sign" and self.current.text == text
 
     def _parse_prefix(self) -> Expression:
@@ -144,12 +144,12 @@ class _Parser:
             if token.text == "-":
                 return _apply(lambda value: _check_int32(-value), (int,), 0, operand)
             return _apply(lambda value: not value, (bool,), False, operand)
-        if self._at_sign("("):
+        if self._at_symbol("("):
             self._consume()
             inner = self.expression(0)
             self._consume(")")
             return inner
-        if self._at_sign("EXISTS"):
+        if self._at_symbol("EXISTS"):
             self._consume()
             name = self._parse_attribute()
             return lambda event: event.get(name) is not None
@@ -202,31 +202,31 @@ class _Parser:
 
     def _parse_list(self, *, may_be_empty: bool) -> list[Expression]:
         self._consume("(")
-        items = [] if may_be_empty and self._at_sign(")") else [self.expression(0)]
-        while items and self._at_sign(","):
+        items = [] if may_be_empty and self._at_symbol(")") else [self.expression(0)]
+        while items and self._at_symbol(","):
             self._consume()
             items.append(self.expression(0))
         self._consume(")")
         return items
 
-    def _parse_infix(self, left: Expression, sign: str, precedence: int) -> Expression:
-        if sign == "NOT":
+    def _parse_infix(self, left: Expression, operator_name: str, precedence: int) -> Expression:
+        if operator_name == "NOT":
             test = self._parse_infix(left, self._consume("LIKE", "IN").text, precedence)
             return _apply(lambda value: not value, (bool,), False, test)
-        if sign == "LIKE":
+        if operator_name == "LIKE":
             if self.current.kind != "text":
                 raise self.syntax_error("a quoted string")
             pattern = _like_pattern(_unquote(self._consume().text))
             return _apply(lambda text: pattern.fullmatch(text) is not None, (str,), False, left)
-        if sign == "IN":
+        if operator_name == "IN":
             return _in(left, self._parse_list(may_be_empty=False))
         # Logical operators are right-associative, as in the grammar.
         right = self.expression(precedence if precedence == _LOGIC else precedence + 1)
         if precedence == _LOGIC:
-            return _logic(sign, left, right)
+            return _logic(operator_name, left, right)
         if precedence == _COMPARISON:
-            return _comparison(sign, left, right)
-        return _apply(_ARITHMETIC[sign], (int, int), 0, left, right)
+            return _comparison(operator_name, left, right)
+        return _apply(_ARITHMETIC[operator_name], (int, int), 0, left, right)
 
 
 def _apply(
@@ -241,7 +241,7 @@ def _apply(
     `explicit` is for functions, which also cast integers to booleans.
     """
 
-    def value(event: Attributes) -> Value:
+    def evaluate(event: Attributes) -> Value:
         try:
             values = [operand(event) for operand in operands]
         except EvaluationError as failure:
@@ -256,7 +256,7 @@ def _apply(
             raise EvaluationError(failure.kind, run(False)) from None
         return run(*arguments)
 
-    return value
+    return evaluate
 
 
 def cast(value: Value, kind: type, *, explicit: bool = False) -> Value:
@@ -283,18 +283,18 @@ def _check_int32(number: int) -> int:
     return number
 
 
-def _logic(sign: str, left: Expression, right: Expression) -> Expression:
-    def value(event: Attributes) -> Value:
+def _logic(operator_name: str, left: Expression, right: Expression) -> Expression:
+    def evaluate(event: Attributes) -> Value:
         try:
             first = cast(left(event), bool)
-            if (sign, first) in (("AND", False), ("OR", True)):
+            if (operator_name, first) in (("AND", False), ("OR", True)):
                 return first
             second = cast(right(event), bool)
         except EvaluationError as failure:
             raise EvaluationError(failure.kind, False) from None
-        return first != second if sign == "XOR" else second
+        return first != second if operator_name == "XOR" else second
 
-    return value
+    return evaluate
 
 
 _COMPARISONS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
@@ -308,10 +308,10 @@ _COMPARISONS: Final[Mapping[str, Callable[[Any, Any], bool]]] = {
 }
 
 
-def _comparison(sign: str, left: Expression, right: Expression) -> Expression:
-    compare, is_equality = _COMPARISONS[sign], sign in ("=", "!=", "<>")
+def _comparison(operator_name: str, left: Expression, right: Expression) -> Expression:
+    compare, is_equality = _COMPARISONS[operator_name], operator_name in ("=", "!=", "<>")
 
-    def value(event: Attributes) -> Value:
+    def evaluate(event: Attributes) -> Value:
         try:
             first, second = left(event), right(event)
             kind = type(second) if is_equality else int
@@ -319,18 +319,18 @@ def _comparison(sign: str, left: Expression, right: Expression) -> Expression:
         except EvaluationError as failure:
             raise EvaluationError(failure.kind, False) from None
 
-    return value
+    return evaluate
 
 
 def _in(left: Expression, candidates: list[Expression]) -> Expression:
-    def value(event: Attributes) -> Value:
+    def evaluate(event: Attributes) -> Value:
         try:
             needle = left(event)
             return any(cast(candidate(event), type(needle)) == needle for candidate in candidates)
         except EvaluationError as failure:
             raise EvaluationError(failure.kind, False) from None
 
-    return value
+    return evaluate
 
 
 def _divide(x: int, y: int) -> int:
@@ -396,13 +396,13 @@ def _right(text: str, length: int) -> str:
     return text[-length:] if length else ""
 
 
-def _substring(text: str, begin: int, length: int = MAX_INTEGER) -> str:
+def _substring(text: str, position: int, length: int = MAX_INTEGER) -> str:
     """Return a substring. The first character is 1 and the last is -1. Position 0 is empty."""
-    if length < 0 or abs(begin) > len(text):
+    if length < 0 or abs(position) > len(text):
         raise EvaluationError("functionEvaluation", "")
-    if begin == 0:
+    if position == 0:
         return ""
-    start = begin - 1 if begin > 0 else len(text) + begin
+    start = position - 1 if position > 0 else len(text) + position
     return text[start : start + length]
 
 

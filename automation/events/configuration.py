@@ -41,7 +41,7 @@ class Schedule:
     cron: str
     """Cron expression, see `automation.events.cron`."""
     time_zone: str = ""
-    """Time zone from the IANA database; empty: the cluster's."""
+    """Time zone from the IANA database. If it is empty, the cluster's time zone applies."""
     payload: str = "null"
     """Input of the handler, as JSON text."""
 
@@ -63,9 +63,12 @@ class RolloutPolicy:
     """Steps in which a new revision gets traffic, and the limits at which it is rolled back."""
 
     steps: tuple[int, ...] = ()
-    """Shares of the traffic in percent, ascending, below 100; empty: all traffic once it is ready."""
+    """Ascending traffic percentages below 100.
+
+    If there are none, the revision gets all traffic once it is ready.
+    """
     pause_seconds: int = 0
-    """Seconds between two steps; 0: each step needs an event that promotes the revision."""
+    """Seconds between two steps. If it is 0, each step requires a promote event."""
     ready_within_seconds: int = 600
     """Seconds in which the revision must become ready: Knative's progress deadline."""
     failures: FailureLimit | None = None
@@ -73,7 +76,7 @@ class RolloutPolicy:
 
 
 AT_ONCE: Final = RolloutPolicy()
-"""All of the traffic for a new revision as soon as it is ready."""
+"""The policy that gives a new revision all traffic as soon as it is ready."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -83,7 +86,7 @@ class Durable:
     timeout_seconds: int = 366 * 24 * 3600
     """Maximum duration of a run, including its waits."""
     retention_days: int = 14
-    """Days for which a run is kept after its end."""
+    """Number of days for which a finished run is retained."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -93,7 +96,7 @@ class Public:
     token_from: str = ""
     """Name of the environment variable with the bearer tokens."""
     signature_from: str = ""
-    """Name of the environment variable with the keys of signatures."""
+    """Name of the environment variable with the signing keys."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -127,17 +130,20 @@ class Configuration:
     See `components.manifests.function_connections`.
     """
     durable: Durable | None = None
-    """Limits of its runs if the handler is durable; None: it is not."""
+    """Run limits of a durable handler, or None if the handler is not durable."""
     http: bool | None = None
     """True if the handler serves HTTP requests. None means only if it is a web application."""
     calls: HistorySettings | None = None
-    """Invocation history settings. None means the environment's."""
+    """Invocation history settings. None means the environment's default."""
     public: Public | None = None
     """Its public access settings. None means that it is reachable only inside the cluster."""
     rollout: RolloutPolicy | None = None
-    """Rollout policy of the function; None: the environment's."""
+    """Rollout policy of the function. None means the environment's default."""
     failures: FailureLimit | None = None
-    """Limit for failed invocations, which overrides the one in `rollout`. None means the environment's."""
+    """Limit for failed invocations, which overrides the limit in `rollout`.
+
+    None means the environment's default.
+    """
 
     @property
     def variables(self) -> frozenset[str]:
@@ -166,7 +172,7 @@ class Configuration:
 
     @property
     def settings(self) -> frozenset[str]:
-        """Names of all that is set: of fields, and `env.NAME` for variables."""
+        """Names of all settings that are set: field names, and `env.NAME` for variables."""
         field_names = (
             name
             for name in ALL_FIELDS - {"env", "secrets"}
@@ -188,10 +194,10 @@ class Configuration:
 
 
 EMPTY_CONFIGURATION: Final = Configuration()
-"""Configuration of a function that sets none."""
+"""A configuration with no settings."""
 
 NEW_FUNCTION_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "data"),))
-"""Configuration that new functions begin with."""
+"""The initial configuration of new functions."""
 
 MIXED_EVENT_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "mixed"),))
 """The initial configuration for code that reads event attributes from the handler's first argument."""
@@ -211,7 +217,10 @@ ALL_FIELDS: Final = frozenset(field.name for field in fields(Configuration))
 
 @dataclass(frozen=True, kw_only=True)
 class Layers:
-    """Where the settings come from, see `functions.setting_layers`. Names are those of `settings`."""
+    """The source of each setting. See `functions.setting_layers`.
+
+    Names have the format of `Configuration.settings`.
+    """
 
     file: Configuration = EMPTY_CONFIGURATION
     in_file: frozenset[str] | None = None

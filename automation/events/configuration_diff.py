@@ -32,7 +32,7 @@ _LABELS_AND_DEFAULTS: Final[Mapping[str, tuple[str, object]]] = {
 
 
 def changed_variables(old: Configuration, new: Configuration) -> Iterator[str]:
-    """Yield the variables that differ."""
+    """Describe the changes to environment variables."""
     before, after = _variable_descriptions(old), _variable_descriptions(new)
     for name in sorted({*before, *after}):
         if name not in after:
@@ -52,7 +52,7 @@ def _variable_descriptions(configuration: Configuration) -> dict[str, str]:
 
 
 def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
-    """Yield what differs in scale, resources, time limit and rollout."""
+    """Describe the changes to scaling, resources, timeout and rollout settings."""
     for name, (label, default) in _LABELS_AND_DEFAULTS.items():
         before, after = (getattr(configuration, name) for configuration in (old, new))
         before, after = (default if value in (None, "") else value for value in (before, after))
@@ -85,7 +85,7 @@ def changed_settings(old: Configuration, new: Configuration) -> Iterator[str]:
 
 
 def changed_jobs(old: JobLimits | None, new: JobLimits | None) -> Iterator[str]:
-    """Yield what changes in runs as Jobs."""
+    """Describe the changes to Job settings."""
     if new is None and old:
         yield "Jobs are disabled"
     elif new and new != old:
@@ -97,7 +97,7 @@ def changed_jobs(old: JobLimits | None, new: JobLimits | None) -> Iterator[str]:
 
 
 def changed_schedules(old: Configuration, new: Configuration) -> Iterator[str]:
-    """Yield the schedules that differ."""
+    """Describe the changes to schedules."""
     before, after = (
         {schedule.name: schedule for schedule in configuration.schedules} for configuration in (old, new)
     )

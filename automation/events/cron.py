@@ -1,4 +1,4 @@
-"""Cron schedules as Knative's PingSource reads them, following robfig/cron v3. Pure.
+"""Parses cron schedules as Knative's PingSource does, following robfig/cron v3.
 
 A schedule has five fields, or six with seconds first. Names of months and weekdays are supported, as are
 `@daily` and similar. `@every`, `L`, `W` and `#` are not. The control plane rejects schedules that cannot be
@@ -24,7 +24,7 @@ _MACROS: Final = {
     "@hourly": "0 * * * *",
 }
 _SEARCH_LIMIT: Final = datetime.timedelta(days=5 * 366)
-"""The search for the next time ends after this period: 30 February never comes."""
+"""How far ahead to search for the next time. Some dates, such as 30 February, never occur."""
 _ENTRY: Final = re.compile(
     r"(?:[*?]|(?P<low>\w+)(?:-(?P<high>\w+))?)(?:/0*(?P<step>[1-9][0-9]{0,8}))?", re.ASCII
 )
@@ -41,7 +41,7 @@ class CronError(ValueError):
 
 @dataclass(frozen=True)
 class Cron:
-    """A schedule by the wall clock of a time zone."""
+    """A schedule in the local time of a time zone."""
 
     seconds: frozenset[int]
     minutes: frozenset[int]
@@ -51,7 +51,7 @@ class Cron:
     weekdays: frozenset[int]
     """0 is Sunday."""
     either: bool
-    """Whether a match of day or weekday is enough, which is so if both fields are restricted."""
+    """Whether matching either the day or the weekday is enough. True if both fields are restricted."""
     zone: zoneinfo.ZoneInfo | datetime.timezone
 
     def next_after(self, start: datetime.datetime) -> datetime.datetime | None:
@@ -117,7 +117,7 @@ def parse(text: str, zone: str = "") -> Cron:
 
 
 def time_zone(name: str) -> zoneinfo.ZoneInfo | datetime.timezone:
-    """Return a zone of this machine's IANA database, UTC for no name. Raises CronError."""
+    """Return a time zone from the IANA database, or UTC for an empty name. Raises CronError."""
     try:
         return zoneinfo.ZoneInfo(name) if name and name != "UTC" else datetime.UTC
     except (ValueError, OSError, zoneinfo.ZoneInfoNotFoundError):
@@ -125,7 +125,7 @@ def time_zone(name: str) -> zoneinfo.ZoneInfo | datetime.timezone:
 
 
 def _is_any(field: str) -> bool:
-    """Return whether a field has no restriction: one of its entries is a star without a step."""
+    """Return whether a field is unrestricted, which means that it has a `*` without a step."""
     return any(
         entry.partition("/")[0] in "*?" and entry.partition("/")[2] in ("", "1") for entry in field.split(",")
     )

@@ -1,4 +1,4 @@
-"""Encodes the CloudEvents that the control plane sends, with the CloudEvents SDK. Pure."""
+"""Encodes the CloudEvents that the control plane sends, using the CloudEvents SDK."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -23,10 +23,10 @@ class _Attributes(CloudEvent):
 
     def __init__(self, attributes: Mapping[str, Any]) -> None:
         present = {name: value for name, value in attributes.items() if value is not None}
-        self._given = {"specversion": SPECVERSION_V1_0, **present}
+        self._event_attributes = {"specversion": SPECVERSION_V1_0, **present}
 
     def get_attributes(self) -> dict[str, Any]:
-        return self._given
+        return self._event_attributes
 
     def get_data(self) -> None:
         return None

@@ -17,10 +17,10 @@ from components import naming
 # Formats of the strings in events, such as image and bucket names, with descriptions for errors.
 
 MAX_KEY_BYTES: Final = 1024
-"""Longest object key, in UTF-8 bytes: the limit of S3."""
+"""Maximum length of an object key in UTF-8 bytes. This is the S3 limit."""
 
 MAX_ATTRIBUTE_CHARACTERS: Final = 1024
-"""Longest CloudEvents attribute that is accepted, several times the length that senders need."""
+"""Maximum length of a CloudEvents attribute. It is several times what senders need."""
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
 
@@ -31,7 +31,7 @@ def is_printable(text: str) -> bool:
 
 
 def is_object_key(key: str) -> bool:
-    """Return whether the text is an object key that stays in its bucket, even if the bucket is a folder."""
+    """Return whether a string is an object key that cannot escape its bucket or backing folder."""
     return (
         0 < len(key.encode("utf-8", "replace")) <= MAX_KEY_BYTES
         and not key.startswith("/")
@@ -95,11 +95,11 @@ PRINTABLE: Final = Syntax(
 )
 
 
-# Reads and checks the fields of an event's data; a problem is recorded and does not stop the parsing.
+# Reads and validates the fields of an event's data. Problems are recorded and do not stop parsing.
 #
-# Pure, standard library only. `automation.events.parser` composes these readers into events. A reader that
-# records a problem returns a placeholder of the right type; the caller drops the event when there are
-# problems.
+# These readers have no side effects and use only the standard library. `automation.events.parser` composes
+# them into events. A reader that records a problem returns a placeholder of the right type. The caller drops
+# the event if there are problems.
 
 MAX_SHOWN_CHARACTERS: Final = 80
 """Length to which error messages truncate a rejected value, which may be of any size."""
@@ -109,7 +109,7 @@ _ESCAPED: Final = re.compile(r"\\(.)")
 
 
 def parse_time(value: Any) -> datetime.datetime | None:
-    """Return a time in UTC; None for an invalid time, one without a zone, or one outside the calendar."""
+    """Parse a time and convert it to UTC. Return None if it is invalid, naive or out of range."""
     try:
         parsed = datetime.datetime.fromisoformat(value) if isinstance(value, str) else value
         aware = isinstance(parsed, datetime.datetime) and parsed.tzinfo is not None
@@ -121,7 +121,7 @@ def parse_time(value: Any) -> datetime.datetime | None:
 def as_utf8(value: str) -> str:
     """Decode an HTTP header's value, which was read as latin-1, as UTF-8 if it is valid UTF-8.
 
-    CloudEvents' SDK for Go, and so all of Knative, sends attributes without percent-encoding.
+    The CloudEvents SDK for Go, which all of Knative uses, sends attributes without percent-encoding.
     """
     try:
         return value.encode("latin-1").decode()
@@ -140,7 +140,7 @@ def header_text(value: str) -> str:
 
 
 def header_attributes(headers: Mapping[str, str]) -> dict[str, str]:
-    """Return the attributes of an event in binary mode; headers have them percent-encoded or as UTF-8."""
+    """Return the attributes of a binary-mode event. Headers may be percent-encoded or raw UTF-8."""
     return {
         name.removeprefix(PREFIX): unquote(header_text(value))
         for name, value in headers.items()
@@ -156,7 +156,7 @@ def as_integer(value: Any) -> int | None:
 
 
 def format_value(value: Any) -> str:
-    """Return a JSON value for an error message: ASCII, short, never a whole document."""
+    """Format a JSON value for an error message as short ASCII text, never as a whole document."""
     if isinstance(value, dict):
         return "an object"
     if isinstance(value, list):
@@ -179,7 +179,7 @@ def _all_spellings(names: tuple[str, ...]) -> tuple[str, ...]:
 
 
 class Fields:
-    """The fields of one JSON object under their snake_case names; camelCase spellings are found as well.
+    """The fields of one JSON object, looked up by snake_case name or its camelCase spelling.
 
     `null` counts as absent. Problems are appended to the caller's list.
     """
@@ -188,10 +188,10 @@ class Fields:
         self.data = data
         self.problems = problems
         self._where = where
-        """Path of the object in problems, such as `spec.scaling`; empty for the event's data itself."""
+        """Path of the object in error messages, such as `spec.scaling`. Empty for the top-level data."""
 
     def path(self, name: str) -> str:
-        """Return a field's path for problems: in camelCase, as in the docs, for fields of inner objects."""
+        """Return a field's path for error messages. Nested fields use camelCase, as in the docs."""
         return f"{self._where}.{spellings(name)[-1]}" if self._where else name
 
     def add_problem(self, name: str, problem: str) -> None:
@@ -212,9 +212,9 @@ class Fields:
         return any(self.data.get(spelling) is not None for spelling in _all_spellings(names))
 
     def value(self, *names: str) -> Any:
-        """Return the value of a field that has several names, None if absent.
+        """Return the value of a field that has several names, or None if it is absent.
 
-        Different values under two of the names are a problem; `1` and `true` are different.
+        Different values under two of the names are recorded as a problem. `1` and `true` are different.
         """
         present = [
             (spelling, value)
@@ -253,7 +253,7 @@ class Fields:
         return self.text(*names, syntax=one_of(*allowed))
 
     def integer(self, *names: str, minimum: int, maximum: int) -> int | None:
-        """Return an optional integer within bounds, both included."""
+        """Return an optional integer within inclusive bounds."""
         value = self.value(*names)
         if value is None:
             return None
@@ -264,7 +264,7 @@ class Fields:
         return None
 
     def flag(self, *names: str) -> bool:
-        """Return a boolean; absent is False."""
+        """Return a boolean, or False if the field is absent."""
         value = self.value(*names)
         if value is None or isinstance(value, bool):
             return bool(value)
@@ -282,7 +282,7 @@ class Fields:
         return tuple(line[:limit].encode("utf-8", "replace").decode("utf-8") for line in value[-most:])
 
     def free_text(self, *names: str, limit: int) -> str:
-        """Return the last `limit` characters of a free text; a value of another type is a problem."""
+        """Return the last `limit` characters of a free-form string. Other types are rejected."""
         value = self.value(*names)
         if value is None:
             return ""
@@ -304,7 +304,7 @@ def section(fields: Fields, name: str, *allowed: str) -> Fields:
 
 
 def without_none(**values: Any) -> dict[str, Any]:
-    """Return the values that an event has, so that the others keep their defaults."""
+    """Return the values that are not None, so that the other fields keep their defaults."""
     return {name: value for name, value in values.items() if value is not None}
 
 
@@ -357,7 +357,7 @@ class Rule:
 
 
 def validation_error(problems: list[str]) -> InvalidEvent:
-    """Return the error for an event with these problems, at least one; it lists the first MAX_PROBLEMS."""
+    """Return the error for a non-empty list of problems. It lists the first MAX_PROBLEMS."""
     unique = tuple(dict.fromkeys(problems))
     message = unique[0] if len(unique) == 1 else f"the event has {len(unique)} problems; see details"
     return InvalidEvent(message, details=unique[:MAX_PROBLEMS])
@@ -377,7 +377,7 @@ _LEGACY_SOURCE: Final = re.compile(r"network\.notifi\.(.+)")
 TENANT_ATTRIBUTE: Final = "thirdpartyid"
 """Extension attribute that names an event's tenant if its source does not."""
 LABEL: Final = r"[A-Za-z0-9](?:[A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
-"""Pattern of the values of Kubernetes' labels."""
+"""Pattern of Kubernetes label values."""
 NAME: Final = Syntax(
     "1 to 63 letters, digits, '.', '-' and '_', starting and ending with a letter or digit, without '..'",
     lambda text: re.fullmatch(LABEL, text) is not None and ".." not in text,
@@ -413,12 +413,12 @@ def from_name(meta: EventMeta, fields: Fields, field: str = "name") -> FunctionI
     name, namespace = fields.text(field, syntax=_PAIR), fields.text("namespace", syntax=NAME)
     if fields.has("third_party_id", "organization_id", "parser_id"):
         return from_ids(meta, fields)
-    tenant, parser = from_envelope(meta)
+    tenant, function_name = from_envelope(meta)
     if name and "/" in name:
         namespace, _, name = name.partition("/")
     return FunctionId(
         third_party_id=namespace or _fallback_value(fields, "namespace", tenant, _NAMESPACE),
-        parser_id=name or _fallback_value(fields, field, parser, _PARSER),
+        parser_id=name or _fallback_value(fields, field, function_name, _PARSER),
     )
 
 
@@ -428,11 +428,11 @@ def _fallback_value(fields: Fields, name: str, envelope: str | None, syntax: Syn
 
 
 def if_named(meta: EventMeta, fields: Fields) -> FunctionId | None:
-    """Return the function that a notice names in its data, or else in source and subject; None if none."""
-    tenant, parser = from_envelope(meta)
+    """Return the function that a notice names in its data or its envelope, or None."""
+    tenant, function_name = from_envelope(meta)
     names = (
         fields.text("third_party_id", "organization_id", syntax=NAME) or tenant or "",
-        fields.text("parser_id", syntax=NAME) or parser or "",
+        fields.text("parser_id", syntax=NAME) or function_name or "",
     )
     return FunctionId(*names) if all(map(NAME.accepts, names)) else None
 
@@ -451,8 +451,8 @@ def from_envelope(meta: EventMeta) -> tuple[str | None, str | None]:
     """Return the unvalidated tenant and function from source and subject. A missing ID is None."""
     subject = meta.subject
     if subject and subject.count("/") == 1:
-        tenant, _, parser = subject.partition("/")
-        return tenant, parser
+        tenant, _, function_name = subject.partition("/")
+        return tenant, function_name
     pair = _NEWER_SOURCE.fullmatch(meta.source) or _PARSER_SOURCE.fullmatch(meta.source)
     if pair:
         return pair[1], pair[2]

@@ -1,4 +1,4 @@
-"""Event filters in the dialects of the CloudEvents Subscriptions API, as in Knative Triggers. Pure.
+"""Event filters in the dialects of the CloudEvents Subscriptions API, as in Knative Triggers.
 
 A missing attribute never matches. The control plane and the local broker both use these filters.
 """
@@ -27,7 +27,7 @@ class InvalidFilter(ValueError):
 
 
 def parse_filter(spec: Any) -> Filter:
-    """Return the filter of an expression of the Subscriptions API. Raises InvalidFilter."""
+    """Parse a Subscriptions API filter expression. Raises InvalidFilter."""
     if not isinstance(spec, Mapping) or len(spec) != 1:
         raise InvalidFilter(f"a filter must be an object with one of the keys {', '.join(DIALECTS)}")
     ((name, inner),) = spec.items()
@@ -75,7 +75,7 @@ def _sql_filter(name: str, text: Any) -> Filter:
 
 
 def all_of(filters: list[Filter]) -> Filter:
-    """Return the filter of events that match each of these."""
+    """Return a filter that matches events that match all of these filters."""
     if len(filters) == 1:
         return filters[0]
 

@@ -1,4 +1,4 @@
-"""Parses the commands that deploy, update, promote, roll back and delete functions. Pure.
+"""Parses the commands that deploy, update, promote, roll back and delete functions.
 
 `deploy` takes a complete spec, and omitted fields get the environment's defaults. `update` replaces each
 section of `spec` that it contains. `function_spec` parses the sections.
@@ -40,7 +40,7 @@ _FIELDS_BY_SECTION: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """Fields of the configuration that each section of `spec` sets."""
 
-_TRIAL: Final = matching(r"[0-9a-f]{8}", "a replay test ID of 8 hexadecimal digits")
+_REPLAY_TEST_ID: Final = matching(r"[0-9a-f]{8}", "a replay test ID of 8 hexadecimal digits")
 _COMMIT: Final = matching(r"[0-9a-f]{7,64}", "7 to 64 hexadecimal digits")
 _COMMIT_CHARACTERS: Final = 256
 MAX_REASON_CHARACTERS: Final = 2048
@@ -58,7 +58,7 @@ def deploy(context: ParseContext) -> FunctionDeploy | FunctionRestart:
     """Parse a restart, or a complete specification, whose omitted fields get the environment's defaults."""
     fields = context.fields
     if not fields.flag("restart"):
-        return _deploy(context, is_complete=True)
+        return _parse_deploy(context, is_complete=True)
     if fields.value("spec") not in (None, {}):
         fields.add_problem("spec", "a restart cannot change settings; omit either spec or restart")
     reason = fields.free_text("reason", limit=MAX_REASON_CHARACTERS)
@@ -66,8 +66,8 @@ def deploy(context: ParseContext) -> FunctionDeploy | FunctionRestart:
 
 
 def update(context: ParseContext) -> FunctionDeploy:
-    """Parse the sections to change; the others stay as they are."""
-    return _deploy(context, is_complete=False)
+    """Parse the sections to change. Other sections are left unchanged."""
+    return _parse_deploy(context, is_complete=False)
 
 
 def promote(context: ParseContext) -> FunctionPromote:
@@ -76,13 +76,13 @@ def promote(context: ParseContext) -> FunctionPromote:
         meta=context.meta,
         function=context.required_function,
         percent=context.fields.integer("percent", minimum=1, maximum=100) or 100,
-        trial=context.fields.text("trial", syntax=_TRIAL) or "",
+        trial=context.fields.text("trial", syntax=_REPLAY_TEST_ID) or "",
         reason=context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
     )
 
 
 def rollback(context: ParseContext) -> FunctionRollback:
-    """Parse a request to roll back to an earlier revision; `revision` may be a number or a text."""
+    """Parse a request to roll back to an earlier revision. `revision` is a number or a string."""
     revision = context.fields.value("revision")
     number = as_integer(revision)
     fields = Fields({"revision": revision if number is None else str(number)}, context.fields.problems)
@@ -100,7 +100,7 @@ def service_delete(context: ParseContext) -> ServiceDelete:
     return ServiceDelete(meta=context.meta, function=context.required_function, reason=reason)
 
 
-def _deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy:
+def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy:
     fields = context.fields
     if not fields.has("spec"):
         fields.add_problem(
@@ -144,11 +144,11 @@ def _deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy:
         keeps_jobs=not is_complete and not spec.has("jobs"),
         force=build.flag("force_rebuild", "force"),
         reason=fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
-        commit=_commit(section(fields, "commit")) if fields.has("commit") else None,
+        commit=_parse_commit(section(fields, "commit")) if fields.has("commit") else None,
     )
 
 
-def _commit(fields: Fields) -> Commit:
+def _parse_commit(fields: Fields) -> Commit:
     return Commit(
         id=fields.required("id", syntax=_COMMIT),
         author=" ".join(fields.free_text("author", limit=_COMMIT_CHARACTERS).split()),

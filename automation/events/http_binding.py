@@ -1,4 +1,4 @@
-"""The CloudEvents 1.0 HTTP binding: media types, and attributes as headers. Pure.
+"""The CloudEvents 1.0 HTTP binding: media types, and attributes as headers.
 
 Each receiver decides which events it accepts. The control plane accepts only JSON, a broker accepts any data,
 and the dead-letter sink accepts even invalid events.
@@ -13,7 +13,7 @@ REQUIRED: Final = ("id", "source", "specversion", "type")
 PREFIX: Final = "ce-"
 """Prefix of headers that are attributes, also in eventing-rabbitmq's messages."""
 TRACE: Final = ("traceparent", "tracestate")
-"""Attributes that are also sent as headers of their own: W3C's Trace Context."""
+"""W3C Trace Context attributes, which are also sent as unprefixed headers."""
 
 
 UNQUOTED: Final = "".join(chr(code) for code in range(0x21, 0x7F) if chr(code) not in '"%')
@@ -26,5 +26,5 @@ def media_type(content_type: str) -> str:
 
 
 def is_structured(content_type: str | None) -> bool:
-    """Return whether a body is one event with its attributes."""
+    """Return whether a content type denotes a single event in structured mode."""
     return (content_type or "").lower().startswith(STRUCTURED)

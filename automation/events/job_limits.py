@@ -21,7 +21,7 @@ class JobLimits:
     memory: str = "1Gi"
     """Kubernetes quantities for both request and limit, so that a long run is isolated from other pods."""
     devices: tuple[tuple[str, int], ...] = ()
-    """Extended resources of nodes with their number, sorted."""
+    """Extended resources and their counts, sorted by name."""
     node_selector: tuple[tuple[str, str], ...] = ()
     """Labels of the nodes that it may run on, sorted."""
     tries: int = 3
@@ -51,7 +51,7 @@ class JobLimits:
 
 @dataclass(frozen=True, kw_only=True)
 class JobChanges:
-    """Limits that one event sets for its run; None: those of the function."""
+    """Limits that one event sets for its run. None means that the function's limit applies."""
 
     timeout_seconds: int | None = None
     cpu: str | None = None

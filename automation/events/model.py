@@ -32,7 +32,7 @@ def to_json_text(value: Any) -> JsonText:
 
 
 def encode(document: Mapping[str, Any]) -> JsonText:
-    """Return an object as compact text; members that are JsonText are inserted unchanged."""
+    """Serialize an object as compact JSON. Members that are JsonText are inserted unchanged."""
     members = (
         to_json_text(name) + b":" + (value if isinstance(value, JsonText) else to_json_text(value))
         for name, value in document.items()
@@ -102,7 +102,7 @@ class FunctionId:
 class Batch:
     """Events that were sent in one request.
 
-    If an event of a function must be sent again, its later events must be, too. That keeps their order.
+    If an event of a function must be resent, so must its later events. This preserves their order.
     """
 
     def __init__(self) -> None:
@@ -122,11 +122,11 @@ class Sender:
     """Access token that an event was sent with."""
 
     name: str = ""
-    """Name of the token; empty: none."""
+    """Name of the token. Empty if there is none."""
     also: tuple[str, ...] = ()
-    """Other names of the same person, such as an address that the identity provider has."""
+    """Other names of the same user, such as an email address from the identity provider."""
     deploys: bool = True
-    """Whether the token may change functions; of an event's sender, whether it may send that event."""
+    """Whether the token may change functions. For an event's sender, whether it may send the event."""
     operates: bool = True
     """Whether the token may retry and cancel what others have requested."""
     approves: bool = False
@@ -135,14 +135,14 @@ class Sender:
 
 @dataclass(frozen=True, kw_only=True)
 class Commit:
-    """The Git commit of a function's code, as its sender names it."""
+    """The Git commit of a function's code, as reported by the sender."""
 
     id: str
     author: str = ""
     subject: str = ""
     """First line of the message."""
     files: int = 0
-    """Number of the function's files that it changed; 0: not given."""
+    """Number of the function's files that the commit changed, or 0 if not provided."""
     edited: bool = False
     """Whether the code has changes that were not committed."""
 
@@ -157,7 +157,7 @@ class EventMeta:
     """The type as the sender wrote it."""
     subject: str | None = None
     time: datetime.datetime | None = None
-    """Time of the event by the sender's clock, with a time zone; None: not given."""
+    """Timezone-aware time of the event by the sender's clock, or None if not provided."""
     correlation_id: str
     traceparent: str | None = None
     tracestate: str = ""
@@ -167,15 +167,18 @@ class EventMeta:
     plan_id: str | None = None
     """Process the event only if its changes match this plan. None means always."""
     batch: Batch | None = field(default=None, compare=False, repr=False)
-    """Events sent in the same request; None: sent alone."""
+    """The batch that the event was sent in, or None if it was sent alone."""
     position: int = field(default=0, compare=False, repr=False)
     """Index of the event in its batch."""
     is_nested: bool = field(default=False, compare=False, repr=False)
     """Whether a function sent it to invoke another function."""
     sender: Sender | None = None
-    """Token of the event; None: it came through the Broker, was signed, or needed no authentication."""
+    """The event's token.
+
+    None if the event came through the Broker, was signed, or needed no authentication.
+    """
     message_id: str = ""
-    """`webhook-id` of the signed message that brought the event; empty: it was not signed."""
+    """`webhook-id` of the signed message that carried the event. Empty if it was not signed."""
 
     @property
     def user(self) -> str:
@@ -235,24 +238,24 @@ class BuildComplete:
     job_name: str | None = None
     build_id: str | None = None
     duration_seconds: float | None = None
-    """Duration of the build by the sender's clock; None: not given."""
+    """Duration of the build by the sender's clock, or None if not provided."""
     cache_hits: int | None = None
-    """Number of Dockerfile commands that were cached; None: not given."""
+    """Number of cached Dockerfile commands, or None if not provided."""
     image_bytes: int | None = None
-    """Compressed size of the image in the registry, in bytes; None: not known."""
+    """Compressed size of the image in the registry in bytes, or None if unknown."""
     scan: Scan | None = None
-    """Scan of the image; None: not given."""
+    """The image scan result, or None if not provided."""
 
 
 MAX_POD_EVENTS: Final = 10
 
 POD_EVENT_CHARACTERS: Final = 500
-"""Longest line. The lines are stored in the function's stack."""
+"""Maximum length of a pod event line. The lines are stored in the function's stack."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class BuildFailed:
-    """A build failed; `reason` is a class such as `oom`, `message` is for people."""
+    """A build failed. `reason` is a category such as `oom`, and `message` is for users."""
 
     meta: EventMeta
     function: FunctionId
@@ -264,11 +267,11 @@ class BuildFailed:
     job_name: str | None = None
     build_id: str | None = None
     duration_seconds: float | None = None
-    """Duration of the build by the sender's clock; None: not given."""
+    """Duration of the build by the sender's clock, or None if not provided."""
     pod_name: str | None = None
-    """Name of the build's pod; None: not given."""
+    """Name of the build's pod, or None if not provided."""
     pod_events: tuple[str, ...] = ()
-    """Kubernetes events of the pod, latest last."""
+    """Kubernetes events of the pod, oldest first."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -287,7 +290,7 @@ class BuildCancel:
     meta: EventMeta
     function: FunctionId
     build_id: str | None = None
-    """Id of the build to cancel; None: the current one."""
+    """ID of the build to cancel. None means the current build."""
     reason: str = ""
 
 
@@ -298,7 +301,10 @@ class FunctionRollback:
     meta: EventMeta
     function: FunctionId
     revision: str | None = None
-    """Number, image digest, build id, content hash or event id; None: the last earlier one that worked."""
+    """A revision number, image digest, build ID, content hash or event ID.
+
+    None means the most recent earlier revision that worked.
+    """
     reason: str = ""
 
 
@@ -309,39 +315,39 @@ class FunctionDeploy:
     meta: EventMeta
     function: FunctionId
     image: str = ""
-    """Image that was built elsewhere, deployed unchanged; empty: none."""
+    """A prebuilt image to deploy unchanged. Empty if there is none."""
     code: Mapping[str, bytes] | None = None
-    """Source files in the event, by path; None: none."""
+    """Inline source files by path, or None if there are none."""
     source_bucket: str | None = None
     source_prefix: str | None = None
     """As in BuildStart."""
     source_endpoint: str = ""
-    """S3 endpoint of the bucket as the sender gave it; empty: not given."""
+    """S3 endpoint of the bucket as provided by the sender. Empty if not provided."""
     has_source: bool = True
-    """Whether the event specifies code or an image; if not, it changes only the configuration."""
+    """Whether the event specifies code or an image. If not, it changes only the configuration."""
     language: str | None = None
     runtime: str | None = None
     handler: str | None = None
-    """Handler that the wrapper calls; empty: detected in the code; None: unchanged."""
+    """The handler that the wrapper calls. Empty means auto-detect, and None means unchanged."""
     configuration: Configuration = EMPTY_CONFIGURATION
     said: frozenset[str] = ALL_FIELDS
-    """Names of the configuration fields that the event sets; the others stay unchanged."""
+    """Names of the configuration fields that the event sets. Other fields are left unchanged."""
     layers: Layers | None = None
     """Where the settings come from, which determines what is retained. None if not given."""
     canary: tuple[int, ...] = ()
-    """Shares of the traffic for the new revision alone, in percent; empty: as configured."""
+    """Canary traffic percentages for this revision only. If empty, the configured steps apply."""
     tries: bool = False
     """Whether to run a replay test, and block the rollout unless all responses match."""
     jobs: JobLimits | None = None
-    """Limits of runs as Jobs; None: none are allowed."""
+    """Limits of Job runs, or None if Jobs are disabled."""
     keeps_jobs: bool = False
-    """Whether those limits stay as they are."""
+    """Whether the existing Job limits are left unchanged."""
     build_id: str | None = None
     force: bool = False
     priority: str = Priority.NORMAL
     reason: str = ""
     commit: Commit | None = None
-    """Git commit of the code; None: not given."""
+    """Git commit of the code, or None if not provided."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -379,14 +385,14 @@ class SchedulerResult:
 
 @dataclass(frozen=True, kw_only=True)
 class Notice:
-    """Start or end of a Job or parser run; it is counted and acknowledged, and changes nothing."""
+    """The start or end of a Job or function run. It is only counted and acknowledged."""
 
     meta: EventMeta
     kind: str
     """`job.start`, `parser.start`, `parser.complete` or `parser.failed`."""
     function: FunctionId | None = None
     execution: SchedulerResult | None = None
-    """Result from a response event, to report to the scheduler; None: no report is wanted."""
+    """The result to report to the scheduler, from a response event. None if no report is needed."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -404,11 +410,11 @@ class Invocation:
     invocation_id: str
     """ID of the invocation, included in the response."""
     correlation_id: str
-    """Correlation id from the data, else from the envelope."""
+    """Correlation ID from the data, or else from the envelope."""
     metadata: Mapping[str, Any] = field(default_factory=dict)
     """Metadata for the handler: `deadlineAt`, `retryCount` and the sender's own fields."""
     deadline: datetime.datetime | None = None
-    """Time of `deadlineAt`, after which the response is useless; None: not given."""
+    """The `deadlineAt` time, after which the response is no longer needed. None if not provided."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -428,9 +434,9 @@ class CustomEvent:
 
     meta: EventMeta
     attributes: Mapping[str, Any]
-    """All of its attributes, those of `meta` included."""
+    """All attributes of the event, including those in `meta`."""
     payload: JsonText | None
-    """Its data; None: it has none."""
+    """The event data, or None if there is none."""
     function: None = None
 
 
@@ -455,7 +461,7 @@ Event = FunctionEvent | Invocation | JobStart | Notice | CustomEvent
 
 @dataclass(frozen=True, kw_only=True)
 class ResponseEvent:
-    """Response of a function, passed on unchanged: an event in binary mode."""
+    """A function's response as a binary-mode event. It is forwarded unchanged."""
 
     status: int
     """HTTP status: 5xx if a retry may succeed, 4xx if not."""
@@ -474,11 +480,11 @@ class Reply:
     kind: str = "reply"
     """Last part of the reply's event type."""
     decided: bool = True
-    """Whether the event took effect; repeated and outdated events do not."""
+    """Whether the event took effect. Duplicate and outdated events do not."""
     repeated: bool = False
     """Whether the event is a duplicate of one that was handled or is in progress."""
     answer: ResponseEvent | None = None
-    """Response of a function whose sender waits; it replaces all other fields."""
+    """The function's response to a synchronous invocation. It replaces all other fields."""
     public: str = ""
     """The message for senders without read permission. Empty means the same as `message`."""
 
@@ -496,14 +502,14 @@ _NAMESPACE: Final = uuid.uuid5(uuid.NAMESPACE_DNS, "emitted.knative.lambda")
 
 
 class Kind(enum.StrEnum):
-    """Category of an event; events are only made for categories that are enabled."""
+    """Category of an event. Events are created only for enabled categories."""
 
     LIFECYCLE = delivery.LIFECYCLE
     ALERTS = delivery.ALERTS
     AUDIT = delivery.AUDIT
     CDEVENTS = delivery.CDEVENTS
     CALLBACKS = "callbacks"
-    """Callbacks to Notifi's scheduler. They are no CloudEvents and do not go to the Broker."""
+    """Callbacks to Notifi's scheduler. They are not CloudEvents and do not go to the Broker."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -511,7 +517,7 @@ class OutboxEvent:
     """An event to send, without the attributes that are derived from its function."""
 
     id: str
-    """Id derived from the cause, so it stays equal when the event is made or sent again."""
+    """An ID derived from the cause, so that it is stable when the event is recreated or resent."""
     type: str
     at: datetime.datetime
     """Time of the decision that caused the event."""
@@ -519,22 +525,22 @@ class OutboxEvent:
     kind: Kind
     correlation_id: str = ""
     causation_id: str = ""
-    """Id of the event that caused this one."""
+    """ID of the event that caused this one."""
     traceparent: str = ""
     tracestate: str = ""
 
 
 def derive_event_id(function: str, cause_source: str, cause_id: str, type: str) -> str:
-    """Return the event's id. One cause leads to at most one event of a type in a function."""
+    """Derive an event ID. One cause produces at most one event of each type per function."""
     return str(uuid.uuid5(_NAMESPACE, "\n".join((function, cause_source, cause_id, type))))
 
 
-# The folder in which builds and runs are found by the correlation id of their event.
+# The folder that indexes builds and runs by the correlation ID of their event.
 
 CORRELATED: Final = "correlated/"
 
 
 def correlated_folder(correlation_id: str) -> str:
-    """Return the folder's key, relative to that of all builds or runs. Its length is fixed."""
+    """Return the folder's fixed-length key, relative to the builds or runs prefix."""
     digest = hashlib.sha256(correlation_id.encode("utf-8", "surrogatepass")).hexdigest()[:32]
     return f"{CORRELATED}{digest}/"

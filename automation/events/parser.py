@@ -59,8 +59,8 @@ _MAX_FINDING_COUNT: Final = 1_000_000
 _MAX_SCAN_MESSAGE_CHARACTERS: Final = 500
 
 
-def _scan(fields: Fields) -> Scan | None:
-    """Return the scan in a build's result; None without one."""
+def _parse_scan(fields: Fields) -> Scan | None:
+    """Return the scan in a build result, or None if there is none."""
     if not fields.has("scan"):
         return None
     block = section(fields, "scan")
@@ -72,18 +72,18 @@ def _scan(fields: Fields) -> Scan | None:
         status=block.required("status", syntax=one_of(*STATUSES)),
         scanner=block.text("scanner", syntax=PRINTABLE) or "",
         message=block.free_text("message", limit=_MAX_SCAN_MESSAGE_CHARACTERS),
-        counts=_counts(section(block, "counts")),
-        fixable=_counts(section(block, "fixable")),
-        findings=tuple(_finding(finding, fields.problems) for finding in findings),
+        counts=_parse_counts(section(block, "counts")),
+        fixable=_parse_counts(section(block, "fixable")),
+        findings=tuple(_parse_finding(finding, fields.problems) for finding in findings),
     )
 
 
-def _counts(block: Fields) -> dict[str, int]:
+def _parse_counts(block: Fields) -> dict[str, int]:
     counts = {name: block.integer(name, minimum=0, maximum=_MAX_FINDING_COUNT) for name in SEVERITIES}
     return {name: count or 0 for name, count in counts.items()} if block.names else {}
 
 
-def _finding(value: Any, problems: list[str]) -> Finding:
+def _parse_finding(value: Any, problems: list[str]) -> Finding:
     block = Fields(value if isinstance(value, dict) else {}, problems, "scan.findings")
     if not isinstance(value, dict):
         block.reject("scan.findings", value, "an object")
@@ -113,7 +113,7 @@ FAILURE_REASONS: Final = (
     NOT_SCANNED,
     "error",
 )
-"""Reasons that the build monitor and the scan policy report; other senders may use others."""
+"""Reasons that the build monitor and the scan policy report. Other senders may use other values."""
 
 _ANY_RUNTIME: Final = tuple(runtime for runtimes in RUNTIMES.values() for runtime in runtimes)
 _FAILURE_STATUSES: Final = ("failed", "failure", "error", "timeout", "cancelled")
@@ -126,17 +126,18 @@ _MAX_IMAGE_BYTES: Final = 2**53
 """JSON numbers are exact up to this value."""
 
 
-def build_start(reading: ParseContext) -> BuildStart:
+def build_start(context: ParseContext) -> BuildStart:
     """Parse a build request: source, language and priority.
 
-    An `ecr_repository` is ignored: a sender that chooses the repository could overwrite others' images.
+    An `ecr_repository` is ignored, because a sender that chooses the repository could overwrite other
+    tenants' images.
     """
-    fields = reading.fields
+    fields = context.fields
     language = fields.choice("language", allowed=tuple(RUNTIMES))
     runtime = fields.choice("runtime", allowed=RUNTIMES[language] if language else _ANY_RUNTIME)
     return BuildStart(
-        meta=reading.meta,
-        function=reading.required_function,
+        meta=context.meta,
+        function=context.required_function,
         source_bucket=fields.text("s3_bucket", syntax=field_readers.BUCKET),
         source_prefix=fields.text("s3_prefix", syntax=field_readers.OBJECT_KEY),
         language=language or next((name for name, runtimes in RUNTIMES.items() if runtime in runtimes), None),
@@ -150,32 +151,32 @@ def build_start(reading: ParseContext) -> BuildStart:
     )
 
 
-def build_retry(reading: ParseContext) -> BuildStart:
-    """Parse a retry. It names at most a build; the other fields of a build.start come from the last build."""
-    return replace(build_start(reading), retry=True)
+def build_retry(context: ParseContext) -> BuildStart:
+    """Parse a retry. It may name a build. The other build.start fields come from the last build."""
+    return replace(build_start(context), retry=True)
 
 
-def versioned_build_start(reading: ParseContext) -> BuildStart:
-    """Parse a build.start with the fields that its data version requires; v0 requires only the two ids."""
-    fields, version = reading.fields, reading.version
+def versioned_build_start(context: ParseContext) -> BuildStart:
+    """Parse a build.start with the fields that its data version requires. v0 requires only the IDs."""
+    fields, version = context.fields, context.version
     if version != UNVERSIONED:
         fields.required("build_id", syntax=field_readers.BUILD_ID)
         fields.required("context_id", syntax=PRINTABLE)
     if version == types.SECOND_VERSION:
         fields.required("organization_id", syntax=field_readers.NAME)
         fields.required("priority", syntax=_PRIORITY)
-    return build_start(reading)
+    return build_start(context)
 
 
-def successful_build(reading: ParseContext) -> BuildComplete:
+def successful_build(context: ParseContext) -> BuildComplete:
     """Parse a `build.complete`, whose `status` has to be `success`."""
-    reading.fields.required("status", syntax=_SUCCESS)
-    return build_complete(reading)
+    context.fields.required("status", syntax=_SUCCESS)
+    return build_complete(context)
 
 
-def build_complete(reading: ParseContext) -> BuildComplete:
+def build_complete(context: ParseContext) -> BuildComplete:
     """Parse the result of a build that produced an image."""
-    fields = reading.fields
+    fields = context.fields
     image = fields.required("image_uri", "imageURI", syntax=field_readers.IMAGE)
     digest = fields.text("image_digest", "digest", syntax=field_readers.DIGEST)
     pinned = image.partition("@")[2]
@@ -185,28 +186,28 @@ def build_complete(reading: ParseContext) -> BuildComplete:
             f"{format_value(digest)} conflicts with image_uri {format_value(image)}; the digests must match",
         )
     return BuildComplete(
-        meta=reading.meta,
-        function=reading.required_function,
+        meta=context.meta,
+        function=context.required_function,
         image_uri=image,
         image_digest=digest or pinned or None,
         content_hash=fields.text("content_hash", syntax=field_readers.CONTENT_HASH),
         job_name=fields.text("job_name", syntax=field_readers.OBJECT_NAME),
         build_id=fields.text("build_id", syntax=PRINTABLE),
-        duration_seconds=_duration(fields),
+        duration_seconds=_parse_duration(fields),
         cache_hits=fields.integer("cache_hits", minimum=0, maximum=_MAX_CACHE_HITS),
         image_bytes=fields.integer("image_bytes", minimum=0, maximum=_MAX_IMAGE_BYTES),
-        scan=_scan(fields),
+        scan=_parse_scan(fields),
     )
 
 
-def build_failed(reading: ParseContext) -> BuildFailed:
+def build_failed(context: ParseContext) -> BuildFailed:
     """Parse the result of a build that produced no image, with the reason."""
-    fields = reading.fields
+    fields = context.fields
     fields.choice("status", allowed=_FAILURE_STATUSES)
-    reason, message = _failure_cause(reading.meta, fields)
+    reason, message = _failure_cause(context.meta, fields)
     return BuildFailed(
-        meta=reading.meta,
-        function=reading.required_function,
+        meta=context.meta,
+        function=context.required_function,
         reason=reason,
         message=message,
         exit_code=fields.integer("exit_code", minimum=-255, maximum=2**31 - 1),
@@ -214,14 +215,14 @@ def build_failed(reading: ParseContext) -> BuildFailed:
         content_hash=fields.text("content_hash", syntax=field_readers.CONTENT_HASH),
         job_name=fields.text("job_name", syntax=field_readers.OBJECT_NAME),
         build_id=fields.text("build_id", syntax=PRINTABLE),
-        duration_seconds=_duration(fields),
+        duration_seconds=_parse_duration(fields),
         pod_name=fields.text("pod_name", syntax=field_readers.OBJECT_NAME),
         pod_events=fields.lines("pod_events", most=MAX_POD_EVENTS, limit=POD_EVENT_CHARACTERS),
     )
 
 
 def _failure_cause(meta: EventMeta, fields: Fields) -> tuple[str, str]:
-    """Return reason and message; `error` is an object from some senders and a text from others."""
+    """Return the reason and the message. `error` may be an object or a string."""
     reason = fields.text("reason", syntax=field_readers.TOKEN)
     message = fields.free_text("message", limit=MAX_REASON_CHARACTERS)
     error = fields.value("error")
@@ -231,18 +232,18 @@ def _failure_cause(meta: EventMeta, fields: Fields) -> tuple[str, str]:
     return reason or ("deadline" if timed_out else "error"), message or fallback
 
 
-def _duration(fields: Fields) -> float | None:
+def _parse_duration(fields: Fields) -> float | None:
     milliseconds = fields.integer("duration_ms", minimum=0, maximum=_MAX_DURATION_MS)
     return None if milliseconds is None else milliseconds / 1000
 
 
-def build_cancel(reading: ParseContext) -> BuildCancel:
+def build_cancel(context: ParseContext) -> BuildCancel:
     """Parse a request to cancel a build."""
     return BuildCancel(
-        meta=reading.meta,
-        function=reading.required_function,
-        build_id=reading.fields.text("build_id", syntax=PRINTABLE),
-        reason=reading.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
+        meta=context.meta,
+        function=context.required_function,
+        build_id=context.fields.text("build_id", syntax=PRINTABLE),
+        reason=context.fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
     )
 
 
@@ -250,31 +251,31 @@ def build_cancel(reading: ParseContext) -> BuildCancel:
 
 
 def scheduler_result(data: Any, *, succeeded: bool) -> SchedulerResult | None:
-    """Return the outcome of a run from the data of its response event; None without a `contextId`.
+    """Return the outcome of a run from its response event's data, or None without a `contextId`.
 
-    Only runs with a context id have a scheduler that waits for them. The entries are `eventEntries` of the
-    result's body, or the body itself if it is a list.
+    The scheduler waits only for runs with a context ID. The entries are the `eventEntries` of the result's
+    body, or the body itself if it is a list.
     """
-    response = _mapping(data)
-    context = response.get("contextId")
-    if not isinstance(context, str) or not context:
+    response = _as_mapping(data)
+    context_id = response.get("contextId")
+    if not isinstance(context_id, str) or not context_id:
         return None
-    body = _mapping(response.get("result")).get("body")
-    entries = _mapping(body).get("eventEntries", body)
-    message = _mapping(response.get("error")).get("message")
+    body = _as_mapping(response.get("result")).get("body")
+    entries = _as_mapping(body).get("eventEntries", body)
+    message = _as_mapping(response.get("error")).get("message")
     return SchedulerResult(
-        context_id=context,
+        context_id=context_id,
         succeeded=succeeded,
         entries=to_json_text(entries) if isinstance(entries, list) else EMPTY_LIST,
         error="" if succeeded else str(message or "the function failed"),
     )
 
 
-def _mapping(value: Any) -> Mapping[str, Any]:
+def _as_mapping(value: Any) -> Mapping[str, Any]:
     return value if isinstance(value, Mapping) else {}
 
 
-def _notice(kind: str, *, succeeded: bool | None = None) -> Rule:
+def _notice_rule(kind: str, *, succeeded: bool | None = None) -> Rule:
     """Return the rule for a type that is only counted. `succeeded` is set for function responses."""
 
     def build(reading: ParseContext) -> Notice:
@@ -286,11 +287,11 @@ def _notice(kind: str, *, succeeded: bool | None = None) -> Rule:
 
 _NOTICES: Final[Mapping[str, Rule]] = {
     LEGACY + "job.start": Rule(from_ids, jobs.job_start, any_data=True),
-    LEGACY + "parser.start": _notice("parser.start"),
-    LEGACY + "parser.complete": _notice("parser.complete"),
-    NEWER + "response.success": _notice("parser.complete", succeeded=True),
-    NEWER + "response.error": _notice("parser.failed", succeeded=False),
-    NEWER + "response.timeout": _notice("parser.failed", succeeded=False),
+    LEGACY + "parser.start": _notice_rule("parser.start"),
+    LEGACY + "parser.complete": _notice_rule("parser.complete"),
+    NEWER + "response.success": _notice_rule("parser.complete", succeeded=True),
+    NEWER + "response.error": _notice_rule("parser.failed", succeeded=False),
+    NEWER + "response.timeout": _notice_rule("parser.failed", succeeded=False),
 }
 
 
@@ -343,14 +344,14 @@ def _is_base64(payload: Any) -> bool:
     return True
 
 
-def _derive_invocation_id(reading: ParseContext) -> str:
+def _derive_invocation_id(context: ParseContext) -> str:
     """Derive an invocation ID from the event, so that a duplicate event is the same invocation."""
-    meta = reading.meta
-    return identity_of(str(reading.function), meta.source, meta.id, "invocation")
+    meta = context.meta
+    return identity_of(str(context.function), meta.source, meta.id, "invocation")
 
 
 def _metadata(fields: Fields) -> tuple[Mapping[str, Any], datetime.datetime | None]:
-    """Return the metadata, its deadline in the format that all wrappers read, and the deadline itself."""
+    """Return the metadata and its deadline. `deadlineAt` is normalized for the runtime wrappers."""
     metadata = fields.value("metadata")
     if metadata is None:
         return {}, None
@@ -358,11 +359,11 @@ def _metadata(fields: Fields) -> tuple[Mapping[str, Any], datetime.datetime | No
         allowed = f"an object of at most {MAX_METADATA_BYTES} bytes; put larger data in payload"
         fields.reject("metadata", metadata, allowed)
         return {}, None
-    deadline = _time(fields, "metadata.deadlineAt", metadata.get("deadlineAt"))
+    deadline = _parse_time_field(fields, "metadata.deadlineAt", metadata.get("deadlineAt"))
     return ({**metadata, "deadlineAt": deadline.isoformat()} if deadline else metadata), deadline
 
 
-def _time(fields: Fields, name: str, value: Any) -> datetime.datetime | None:
+def _parse_time_field(fields: Fields, name: str, value: Any) -> datetime.datetime | None:
     parsed = parse_time(value)
     if value is not None and parsed is None:
         text = str(value) if isinstance(value, datetime.datetime) else value
@@ -465,14 +466,14 @@ def _meta(attributes: Mapping[str, Any], problems: list[str], **meta_fields: Any
         source=fields.required("source", syntax=field_readers.ATTRIBUTE),
         type=fields.required("type", syntax=field_readers.ATTRIBUTE),
         subject=fields.text("subject", syntax=field_readers.ATTRIBUTE),
-        time=_time(fields, "time", attributes.get("time")),
-        dry_run=_dry_run(fields),
+        time=_parse_time_field(fields, "time", attributes.get("time")),
+        dry_run=_parse_dry_run(fields),
         plan_id=fields.text("planid", syntax=field_readers.PLAN_ID),
         **meta_fields,
     )
 
 
-def _dry_run(fields: Fields) -> bool:
+def _parse_dry_run(fields: Fields) -> bool:
     """Read the extension `dryrun`, which is a string in HTTP headers and may be a boolean in JSON."""
     value = fields.value("dryrun")
     if value not in (None, True, False, "true", "false"):
@@ -516,4 +517,4 @@ MUTATING_TYPES: Final = (
 """Types that may change a function or its resources. The others invoke functions or report on them."""
 
 UNACCEPTED_TYPES: Final = frozenset(TYPES) - frozenset(ACCEPTED_TYPES)
-"""Platform types that are not accepted. The error for them says so."""
+"""Platform types that are not accepted as input. They get a specific error message."""

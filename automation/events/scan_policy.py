@@ -1,4 +1,4 @@
-"""Image scans, and the policy that blocks images with vulnerabilities. Pure."""
+"""Image scans, and the policy that blocks images with vulnerabilities."""
 
 import datetime
 from collections.abc import Iterable, Mapping
@@ -14,11 +14,11 @@ STATUSES: Final = (COMPLETE, FAILED)
 MAX_FINDINGS: Final = 20
 """Maximum number of findings in an event."""
 MAX_STORED_FINDINGS: Final = 10
-"""Maximum number of findings in a function's record, which keeps the worst."""
+"""Maximum number of findings in a function's record. The most severe are retained."""
 
 VULNERABILITIES: Final = "vulnerabilities"
 NOT_SCANNED: Final = "not_scanned"
-"""Reasons for a rejection, also used as classes of build failures."""
+"""Reasons for a rejection, which are also used as build failure categories."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,7 +31,7 @@ class Finding:
     """One of SEVERITIES."""
     installed: str = ""
     fixed: str = ""
-    """First version with a fix; empty: none."""
+    """First version with a fix. Empty if there is no fix."""
 
     def __str__(self) -> str:
         remedy = f"fixed in {self.fixed}" if self.fixed else "no fix available"
@@ -48,14 +48,14 @@ class Scan:
     message: str = ""
     """Message of a failed scan."""
     counts: Mapping[str, int] = field(default_factory=dict)
-    """Number of findings by severity; a missing severity has none. Empty: not reported."""
+    """Number of findings by severity. A missing severity means zero. Empty if not reported."""
     fixable: Mapping[str, int] = field(default_factory=dict)
     """Number of findings with a fix, by severity."""
     findings: tuple[Finding, ...] = ()
-    """Worst findings, worst first."""
+    """The most severe findings, in descending order of severity."""
 
     def as_json(self) -> dict[str, Any]:
-        """Return the fields for readers of builds."""
+        """Return the scan as JSON for the builds API."""
         return {**asdict(self), "findings": [asdict(finding) for finding in self.findings]}
 
 
@@ -67,7 +67,7 @@ class Exposure:
     found_at: datetime.datetime
     """Time when the first of them was found."""
     findings: tuple[Finding, ...]
-    """Worst findings, worst first."""
+    """The most severe findings, in descending order of severity."""
 
 
 ALLOW_ALL: Final = ScanSettings()

@@ -23,11 +23,11 @@ from components.manifests.function import START_EVENT
 
 MAX_SCHEDULES: Final = 20
 MAX_PAYLOAD_BYTES: Final = 16 * 1024
-"""Limit for all schedules together: the state stores them with every revision that it keeps."""
+"""Total limit for all schedules, because the state stores them with every retained revision."""
 
 
 def is_schedule(text: str) -> bool:
-    """Return whether the text is a cron schedule with 5 fields, with 6 (seconds first), or a short name."""
+    """Return whether a string is a cron schedule: 5 fields, 6 with seconds first, or a macro."""
     try:
         cron.parse(cron.normalize(text))
     except cron.CronError:
@@ -43,7 +43,7 @@ _NAME: Final = matching(
 
 
 def _is_time_zone(text: str) -> bool:
-    """Return whether the text is `UTC` or a time zone in this machine's IANA database."""
+    """Return whether a string is `UTC` or a time zone in this machine's IANA database."""
     try:
         return bool(text and cron.time_zone(text))
     except cron.CronError:
@@ -63,7 +63,7 @@ def schedules(spec: Fields) -> tuple[Schedule, ...]:
         if not isinstance(entry, dict):
             spec.reject("spec.schedules", entry, "an object")
             continue
-        schedule = _schedule(Fields(entry, spec.problems, f"spec.schedules[{number}]"))
+        schedule = _parse_schedule(Fields(entry, spec.problems, f"spec.schedules[{number}]"))
         if schedule.name in by_name:
             spec.add_problem(
                 "spec.schedules", f"duplicate schedule name {schedule.name}; choose another name"
@@ -78,7 +78,7 @@ def schedules(spec: Fields) -> tuple[Schedule, ...]:
     return tuple(by_name[name] for name in sorted(by_name))
 
 
-def _schedule(fields: Fields) -> Schedule:
+def _parse_schedule(fields: Fields) -> Schedule:
     reject_unknown_fields(fields, "spec.schedules", "name", "schedule", "time_zone", "payload")
     return Schedule(
         name=fields.required("name", syntax=_NAME),
@@ -118,7 +118,7 @@ def types_of(entry: Json) -> tuple[str, ...]:
 
 
 def _types_in_filters(filters: Any, name: str) -> Iterator[str]:
-    """Yield the types in filters of a dialect that all have to match."""
+    """Yield the types in the required filters of one dialect."""
     for spec in filters:
         ((dialect, inner),) = spec.items()
         if dialect == name and "type" in inner:
@@ -149,7 +149,7 @@ def _one_of(name: str, patterns: tuple[str, ...]) -> Filter:
 
 MAX_ENTRIES: Final = 20
 MAX_BYTES: Final = 16 * 1024
-"""Limit for all entries together: the state stores them with every revision that it keeps."""
+"""Total limit for all entries, because the state stores them with every retained revision."""
 _ALLOWED: Final = "a list of event types, or of objects with type, source, subject or filters"
 
 
@@ -163,7 +163,9 @@ def subscriptions(spec: Fields) -> str:
     if not isinstance(value, list):
         spec.reject("spec.on", value, _ALLOWED)
         return ""
-    entries = [entry for index, raw in enumerate(value) if (entry := _entry(spec, f"spec.on[{index}]", raw))]
+    entries = [
+        entry for index, raw in enumerate(value) if (entry := _parse_entry(spec, f"spec.on[{index}]", raw))
+    ]
     text = _to_json(entries)
     if len(value) > MAX_ENTRIES or len(text) > MAX_BYTES:
         spec.add_problem(
@@ -191,7 +193,7 @@ def _to_json(entries: list[dict[str, Any]]) -> str:
     return json.dumps(entries, separators=(",", ":")) if entries else ""
 
 
-def _entry(spec: Fields, path: str, raw: Any) -> dict[str, Any] | None:
+def _parse_entry(spec: Fields, path: str, raw: Any) -> dict[str, Any] | None:
     """Parse an entry. A string is an event type."""
     if isinstance(raw, str):
         raw = {"type": raw}
@@ -203,7 +205,7 @@ def _entry(spec: Fields, path: str, raw: Any) -> dict[str, Any] | None:
     if not fields.has(*SHORTHAND_ATTRIBUTES, FILTERS):
         spec.add_problem(path, "does not select any events; send type, source, subject or filters")
     entry = {name: texts for name in SHORTHAND_ATTRIBUTES if (texts := _string_or_list(fields, name))}
-    if filters := _filters(fields):
+    if filters := _parse_filters(fields):
         entry[FILTERS] = filters
     return entry
 
@@ -231,7 +233,7 @@ def _string_or_list(fields: Fields, name: str) -> Any:
     return value
 
 
-def _filters(fields: Fields) -> list[Any]:
+def _parse_filters(fields: Fields) -> list[Any]:
     value = fields.value(FILTERS)
     specs = [value] if isinstance(value, dict) else value or []
     if not isinstance(specs, list):

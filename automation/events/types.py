@@ -8,10 +8,11 @@ from typing import Any, Final
 
 from automation.events.field_readers import Fields, format_value, spellings
 
-# All event types of the platform: name, direction and versions of the data.
+# All event types of the platform, with their names, directions and data versions.
 #
-# Pure, standard library only. The schemas of the data are in `automation.schemas` (a file a type and
-# version), the rules for accepted types in `automation.events.parser`.
+# This module has no side effects and uses only the standard library. The data schemas are in
+# `automation.schemas`, with one file per type and version. The rules for accepted types are in
+# `automation.events.parser`.
 
 LEGACY: Final = "network.notifi.lambda."
 NEWER: Final = "io.knative.lambda."
@@ -21,7 +22,7 @@ PING: Final = "dev.knative.sources.ping"
 
 FIRST_VERSION: Final = "v1.0"
 UNVERSIONED: Final = "v0"
-"""Data version of a build.start that names no version: only the ids are required."""
+"""Data version of a build.start that names no version. Only the IDs are required."""
 
 
 class Direction(Enum):
@@ -42,7 +43,7 @@ class EventType:
     name: str
     direction: Direction
     versions: tuple[str, ...] = (FIRST_VERSION,)
-    """Versions of the data, oldest first; the platform sends the last one."""
+    """Data versions, oldest first. The platform sends the last one."""
 
     @property
     def latest(self) -> str:
@@ -90,9 +91,9 @@ RESERVED: Final[Mapping[str, str]] = MappingProxyType(
 """Types that have a schema but are neither accepted nor sent, each with the source to use instead."""
 
 
-# Versions of event data: finds the version of an event, and converts a build.start to another.
+# Determines the data version of an event, and converts a build.start between versions.
 #
-# A version is the last part of the path in `dataschema`.
+# The version is the last path segment of `dataschema`.
 
 BUILD_START: Final = LEGACY + "build.start"
 SECOND_VERSION: Final = "v2.0"
@@ -101,10 +102,10 @@ _SCHEMA_PATH: Final = "/schemas/"
 
 
 def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
-    """Return the version that the event's `dataschema` names; an unknown one is a problem in `fields`.
+    """Return the version in the event's `dataschema`. An unknown version is recorded in `fields`.
 
-    The `dataschema` of a build.start always has to name a version. Other types may have a schema of the
-    sender's own: it is checked only if it ends in `/schemas/{type}/{version}` with a type of this platform.
+    The `dataschema` of a build.start must name a version. Other types may use the sender's own schema, which
+    is checked only if it ends in `/schemas/{type}/{version}` with a platform type.
     """
     kind = TYPES[event_type]
     if dataschema is None:
@@ -114,37 +115,39 @@ def version_of(event_type: str, dataschema: Any, fields: Fields) -> str:
     if described in TYPES and described != event_type:
         fields.add_problem(
             "dataschema",
-            f"{format_value(str(dataschema))} describes a different event type; allowed: {_allowed(kind)}",
+            f"{format_value(str(dataschema))} describes a different event type; allowed: "
+            f"{_describe_allowed_schemas(kind)}",
         )
     elif version not in kind.versions and (described == event_type or event_type == BUILD_START):
         fields.add_problem(
             "dataschema",
-            f"{format_value(str(dataschema))} does not name a known version; allowed: {_allowed(kind)}",
+            f"{format_value(str(dataschema))} does not name a known version; allowed: "
+            f"{_describe_allowed_schemas(kind)}",
         )
     return version if version in kind.versions else kind.versions[0]
 
 
-def _allowed(kind: EventType) -> str:
+def _describe_allowed_schemas(kind: EventType) -> str:
     return f"no dataschema, or a URI whose last path segment is {' or '.join(kind.versions)}"
 
 
 def convert(data: Mapping[str, Any], source: str, target: str) -> dict[str, Any]:
-    """Return a build.start's data converted to another version. Raises KeyError for an unknown version.
+    """Convert a build.start's data to another version. Raises KeyError for an unknown version.
 
-    To v2.0 `thirdPartyId` becomes `organizationId` and `priority` becomes normal. From v2.0 the id gets its
-    old name and the priority is dropped. v0 accepts both names of the id. Other fields stay.
+    Converting to v2.0 renames `thirdPartyId` to `organizationId` and sets `priority` to normal. Converting
+    from v2.0 restores the old name and drops the priority. v0 accepts both names. Other fields are unchanged.
     """
     if not {source, target} <= set(TYPES[BUILD_START].versions):
         raise KeyError((source, target))
     if source == target or (source, target) == (FIRST_VERSION, UNVERSIONED):
         return dict(data)
     if target == SECOND_VERSION:
-        return {**_renamed(data, "third_party_id", "organization_id"), "priority": "normal"}
-    renamed = _renamed(data, "organization_id", "third_party_id")
+        return {**_rename_field(data, "third_party_id", "organization_id"), "priority": "normal"}
+    renamed = _rename_field(data, "organization_id", "third_party_id")
     return {name: value for name, value in renamed.items() if name != "priority" or source == UNVERSIONED}
 
 
-def _renamed(data: Mapping[str, Any], name: str, other: str) -> dict[str, Any]:
+def _rename_field(data: Mapping[str, Any], name: str, new_name: str) -> dict[str, Any]:
     """Return the data with a field renamed, in the spelling (snake_case or camelCase) that it had."""
-    names = dict(zip(spellings(name), spellings(other), strict=True))
+    names = dict(zip(spellings(name), spellings(new_name), strict=True))
     return {names.get(key, key): value for key, value in data.items()}

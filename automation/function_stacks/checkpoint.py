@@ -19,25 +19,25 @@ from kn_common.state_storage.system import REAL, System
 Json = dict[str, Any]
 
 VERSIONS: Final = (3, 4)
-"""Versions of checkpoints that can be read. A new one has the first."""
+"""Checkpoint versions that can be read. New checkpoints use the first."""
 CREATING: Final = "creating"
 UPDATING: Final = "updating"
 DELETING: Final = "deleting"
 _STACK: Final = "pulumi:pulumi:Stack"
 _PROVIDER: Final = "pulumi:providers:kubernetes"
 _PULUMI_VERSION: Final = "v3.272.0"
-"""The version of Pulumi that a new state names as its writer."""
+"""The Pulumi version that is recorded in the manifest of a new state."""
 _WORKER: Final = "knative-lambda-worker"
-"""Member of the deployment's metadata with the lease of the process that changes the objects."""
+"""Metadata key for the lease of the process that is changing the objects."""
 _UNRECORDED: Final = "knative-lambda-unrecorded"
 _UNCONFIRMED: Final = "knative-lambda-unconfirmed"
-"""Members for the attributes `has_unrecorded_changes` and `unconfirmed`."""
+"""Metadata keys for the attributes `has_unrecorded_changes` and `unconfirmed`."""
 _MESSAGE: Final = "knative-lambda-message"
 """Metadata key for the message of the last update."""
 
 
 class Checkpoint:
-    """The state of one stack. `data` is the file; None: there is none."""
+    """The state of one stack. `data` is the checkpoint file, or None if there is none."""
 
     def __init__(
         self, stack: StackRef, config: Mapping[str, str], data: bytes | None, system: System = REAL
@@ -59,7 +59,7 @@ class Checkpoint:
         self._config = {key.removeprefix("kubernetes:"): text for key, text in config.items()}
         self.is_new = data is None
         self.version = checkpoint_version(data) if data and resources else ""
-        """Changes with each write; empty: nothing is deployed."""
+        """Changes with each write. Empty if nothing is deployed."""
         self.outputs: Mapping[str, Any] = {}
         self.objects: dict[str, Json] = {}
         """Pulumi's records of the objects, by their names in their components."""
@@ -81,16 +81,16 @@ class Checkpoint:
                 self._components[entry["urn"]] = entry
         self._metadata: Json = self._latest.get("metadata") or {}
         self.worker: Json | None = self._metadata.get(_WORKER)
-        """The lease of the process that changes the objects; None: there is none."""
+        """The lease of the process that is changing the objects, or None."""
         self.has_unrecorded_changes = bool(self._metadata.get(_UNRECORDED))
         """Whether an update has changed objects but has not replaced the outputs yet."""
         self.is_unfinished = bool(self.has_unrecorded_changes or self.pending or self.worker)
-        """Whether an update had begun and not succeeded when the checkpoint was written."""
+        """Whether an update had started but not succeeded when the checkpoint was written."""
         self.unconfirmed: list[Json] = self._metadata.get(_UNCONFIRMED) or []
         """Requests that may still create an object, each with its `resource` and its expiry `until`."""
 
     def snapshot(self) -> Snapshot:
-        """Return what callers know of the stack."""
+        """Return the caller-visible state of the stack."""
         pending = {name: resource for name, (_, resource) in self.pending.items()}
         return Snapshot(
             outputs=self.outputs,
@@ -126,7 +126,10 @@ class Checkpoint:
         }
 
     def encode(self, components: Sequence[Component], message: str) -> bytes:
-        """Return the file, with the objects in these components. Others keep the component that they had."""
+        """Serialize the checkpoint, with the objects in these components.
+
+        Other objects keep their previous parent component.
+        """
         root = self._entry(_STACK, f"{self._stack.project}-{self._stack.name}")
         resources = [{**root, "custom": False, "outputs": self.outputs}, *self._providers]
         parents = dict(self._components)
@@ -173,7 +176,7 @@ class Checkpoint:
         return json.dumps(document, separators=(",", ":"), ensure_ascii=False).encode()
 
     def _provider(self, version: str) -> Json:
-        """Return Pulumi's default provider for objects that name this version of its plugin."""
+        """Return Pulumi's default provider for this plugin version, and add it if it is missing."""
         name = f"default_{version.replace('.', '_')}" if version else "default"
         for provider in self._providers:
             if name_of(provider) == name:

@@ -1,8 +1,8 @@
 """Lists functions page by page. It reads only stacks that have changed since they were cached.
 
-A page starts after the last name that the page before has examined, so functions that are added or deleted
-meanwhile do not shift the others. A cached stack is used only while the listing shows it unchanged, so all
-replicas return equal lists.
+A page starts after the last name that the previous page examined, so functions that are added or deleted in
+between do not shift the others. A cached stack is used only while the listing shows it unchanged, so all
+replicas return the same list.
 """
 
 import datetime
@@ -36,7 +36,7 @@ MAX_CACHED: Final = 20_000
 _LOG: Final = logging.getLogger(__name__)
 
 _READERS: Final = 8
-"""Stacks read in parallel; each takes some ten milliseconds from a bucket."""
+"""Number of stacks read in parallel. Each read from a bucket takes tens of milliseconds."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,7 +50,7 @@ class Query:
     """One of `automation.functions.state.Phase`."""
     limit: int = DEFAULT_LIMIT
     after: str = ""
-    """The `Page.after` of the page before; empty: from the beginning."""
+    """The `Page.after` of the previous page. Empty for the first page."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -58,9 +58,9 @@ class Page:
     """One page of the list, sorted by the stacks' names."""
 
     functions: tuple[dict[str, Any], ...]
-    """Results of `summary`; there may be fewer than requested even if more pages follow."""
+    """Results of `summary`. There may be fewer than requested even if more pages follow."""
     after: str
-    """Start of the next page; empty: no further page."""
+    """Cursor for the next page. Empty if this is the last page."""
 
 
 class FunctionList:
@@ -83,14 +83,14 @@ class FunctionList:
         listed_count, read_count, last = 0, 0, ""
         with self._system.executor(_READERS, "directory") as pool:
             while batch := list(islice(stacks, min(max(query.limit, _READERS), MAX_READ))):
-                cached = [self._cached(stack) for stack in batch]
+                cached = [self._get_cached_summary(stack) for stack in batch]
                 read_count += cached.count(None)
                 listed_count += len(batch)
-                fresh = pool.map(
+                loaded = pool.map(
                     self._read, (entry for entry, text in zip(batch, cached, strict=True) if text is None)
                 )
                 for stack, text in zip(batch, cached, strict=True):
-                    function_summary = json.loads(next(fresh) if text is None else text)
+                    function_summary = json.loads(next(loaded) if text is None else text)
                     if len(functions) == query.limit:
                         return Page(functions=tuple(functions), after=last)
                     last = stack.name
@@ -119,12 +119,12 @@ class FunctionList:
                 return
             query = replace(query, after=page.after)
 
-    def _cached(self, stack: StackEntry) -> str | None:
+    def _get_cached_summary(self, stack: StackEntry) -> str | None:
         mark, text = self._cache.get(stack.name, ("", ""))
         return text if mark and mark == stack.mark else None
 
     def _read(self, stack: StackEntry) -> str:
-        """Read a stack, and return its summary as JSON; `null` if it holds no function."""
+        """Read a stack and return its summary as JSON, which is `null` if it holds no function."""
         return self.cache_summary(stack, read_state(self._engine, stack.name))
 
     def cache_summary(self, stack: StackEntry, state: FunctionState | None) -> str:
@@ -140,7 +140,7 @@ class FunctionList:
 
 
 def summary(state: FunctionState) -> dict[str, Any]:
-    """Return a function's list entry, with the status that follows from its record."""
+    """Return a function's list entry, with the status derived from its record."""
     deployment, build, description = state.deployment, state.build, describe(state)
     status = status_of(description)
     return {
@@ -180,11 +180,11 @@ def read_states(
 
 
 def read_state(engine: DeploymentEngine, stack: str) -> FunctionState | None:
-    """Return a stack's state; None if it has none that can be read. Raises DependencyUnavailable."""
+    """Return a stack's state, or None if it is missing or unreadable. Raises DependencyUnavailable."""
     try:
         return engine.outputs(stack).state()
     except serialization.UnreadableRecord as error:
-        # A request for this function reports the error; here it would hide all other functions.
+        # A request for this function reports the error. Raising it here would hide all other functions.
         _LOG.warning(
             "omitted an unreadable function from the list", extra={"kl_stack": stack, "kl_error": str(error)}
         )

@@ -27,12 +27,12 @@ Json = dict[str, Any]
 # Computes the steps from a stack's recorded objects to the declared ones.
 
 _SIMPLE_KEY: Final = re.compile(r"[^.\[\]\"]+")
-"""Matches keys that a path has without quotes, as Pulumi writes them."""
+"""Matches keys that need no quotes in a Pulumi property path."""
 JOB: Final = "kubernetes:batch/v1:Job"
 
 
 class PlannedStep(NamedTuple):
-    """A step, and the declared object that it is for; None: an object is deleted."""
+    """A step and its declared object. `declared` is None for a deletion."""
 
     step: Step
     declared: Resource | None
@@ -47,8 +47,8 @@ def plan_steps(
 ) -> Iterator[PlannedStep]:
     """Yield the steps, deletions last. `recorded` are Pulumi's records of the objects, by name.
 
-    The objects in `unsure` are updated even if they seem equal, because others may have changed them. With
-    `restore`, all objects are. Jobs are exempt, because a finished and deleted Job would run again.
+    The objects in `unsure` are updated even if they appear unchanged. With `restore`, all objects
+    are updated. Jobs are exempt, because a finished and deleted Job would run again.
     """
     remaining = dict(recorded)
     for new in (resource for component in components for resource in component.resources):
@@ -107,7 +107,7 @@ def name_of(recorded: Json) -> str:
 
 
 def differences(before: Any, after: Any, only: Any = None, path: str = "") -> Iterator[Difference]:
-    """Yield the differences between two values. `only` restricts them to the fields that it has."""
+    """Yield the differences between two values. `only` restricts the comparison to its own fields."""
     if before == after:  # most of a manifest is equal, and building paths costs more than comparing
         return
     if isinstance(before, Mapping) and isinstance(after, Mapping):
@@ -125,9 +125,9 @@ def differences(before: Any, after: Any, only: Any = None, path: str = "") -> It
 def merge_patch(before: Mapping[str, Any], after: Mapping[str, Any], *, whole: bool) -> Json:
     """Return the JSON merge patch from one manifest to another, with null for removed fields.
 
-    A `whole` patch has all of `after`, which reverts changes by others. Otherwise equal fields are omitted,
-    because the API server would compare them with what a webhook made of them, and reject changes to
-    immutable ones.
+    A `whole` patch contains all of `after`, which reverts external changes. Otherwise equal fields are
+    omitted, because the API server would compare them with the values that a webhook has mutated, and reject
+    changes to immutable fields.
     """
     patch: Json = dict.fromkeys(before.keys() - after.keys())
     for key, value in after.items():
@@ -142,7 +142,7 @@ def merge_patch(before: Mapping[str, Any], after: Mapping[str, Any], *, whole: b
 
 
 def with_fields_of(manifest: Mapping[str, Any], other: Mapping[str, Any]) -> Json:
-    """Return a manifest with the fields that only the other one has, at any depth that a patch merges."""
+    """Return a manifest with the fields that only the other one has added, recursively."""
     merged = {**other, **manifest}
     for key, value in manifest.items():
         if isinstance(value, Mapping) and isinstance(other.get(key), Mapping):
@@ -151,7 +151,7 @@ def with_fields_of(manifest: Mapping[str, Any], other: Mapping[str, Any]) -> Jso
 
 
 def _apply_ignore_changes(new: Resource, old: Mapping[str, Any]) -> Json:
-    """Return the declared object. Fields whose changes are ignored (`spec.template`) stay as they were."""
+    """Return the declared object, with ignored fields (`spec.template`) at their old values."""
     manifest = dict(new.inputs)
     for path in new.ignore_changes:
         section, _, field = path.partition(".")
@@ -176,11 +176,11 @@ _MANAGER: Final = "pulumi-kubernetes"
 _CHANGE_ATTEMPTS: Final = 8
 """Attempts to change an object whose controller keeps writing its status."""
 UPDATE_ID: Final = "build.notifi.network/update-id"
-"""Annotation with the id of the update that has created or last changed an object."""
+"""Annotation with the ID of the update that created or last changed an object."""
 _ENGINE_ID: Final = "engine.notifi.network/creation-id"
-"""Annotation with the id of a creation by `engine`."""
+"""Annotation with the ID of a creation by `engine`."""
 _PENDING_ID: Final = "__updateId"
-"""Output of a pending resource with the same id."""
+"""Output of a pending resource that holds its update ID."""
 
 
 class ObjectRequestFailed(Exception):
@@ -191,11 +191,11 @@ class ObjectRequestFailed(Exception):
         self.is_unanswered = is_unanswered
         """Whether the request may have taken effect anyway."""
         self.is_unavailable = is_unavailable or is_unanswered
-        """Whether the cause is the cluster's condition, and not the object."""
+        """Whether the cause is the state of the cluster rather than the object."""
 
 
 class ObjectGone(ObjectRequestFailed):
-    """An object that must exist does not."""
+    """A required object does not exist."""
 
 
 class Writer(NamedTuple):
@@ -207,7 +207,7 @@ class Writer(NamedTuple):
 
 
 def with_update_id(resource: Json, writer: Writer) -> Json:
-    """Return the record of a pending resource, with the id by which its object is recognised."""
+    """Return the record of a pending resource, with the update ID that identifies its object."""
     return {**resource, "outputs": {**resource["outputs"], _PENDING_ID: writer.update_id}}
 
 
@@ -221,17 +221,17 @@ def is_written_by(live: Json, pending: Json) -> bool:
 
 
 def uid_of(recorded: Json) -> str:
-    """Return the uid of a recorded object; empty if it is not known."""
+    """Return the UID of a recorded object, or an empty string if it is unknown."""
     return str(_precondition(recorded).get("uid", ""))
 
 
 def _with_annotations(manifest: Mapping[str, Any]) -> Json:
-    """Return a manifest that has the map of annotations, so that a patch removes its keys one by one."""
+    """Return a manifest with an annotations map, so that a patch removes keys individually."""
     return {**manifest, "metadata": {"annotations": {}, **manifest["metadata"]}}
 
 
 def _annotate(body: Mapping[str, Any], writer: Writer, **metadata: str) -> Json:
-    """Return a manifest or a patch with the id of its update, and with further metadata."""
+    """Return a manifest or a patch with its update ID and additional metadata."""
     current = body.get("metadata", {})
     annotations = {**(current.get("annotations") or {}), UPDATE_ID: writer.update_id}
     return {**body, "metadata": {**current, **metadata, "annotations": annotations}}
@@ -245,7 +245,7 @@ class ObjectClient:
         self._system = system
 
     def create(self, manifest: Mapping[str, Any], writer: Writer) -> Json:
-        """Create an object. If one of the same name is being deleted, wait for that."""
+        """Create an object. If an object with the same name is being deleted, wait for the deletion."""
         with _translate_errors("create", manifest):
             for pause in (*_DELETION_WAIT_PAUSES, None):
                 writer.confirm()
@@ -254,7 +254,7 @@ class ObjectClient:
                         _collection_path(manifest), _annotate(manifest, writer), fieldManager=_MANAGER
                     )
                 except AlreadyExists:
-                    live = self._live(manifest)
+                    live = self._find_live(manifest)
                     if pause is None or (live and "deletionTimestamp" not in live["metadata"]):
                         raise
                     self._system.sleep(pause)
@@ -265,8 +265,9 @@ class ObjectClient:
     ) -> Json:
         """Update a recorded object. A missing object is created, unless `must_exist` is set.
 
-        A merge patch ignores field managers: it reverts others' changes to declared fields, and keeps what
-        they added. The patch names the resource version that was read while the lease was held.
+        A merge patch ignores field managers. It reverts external changes to declared fields, and keeps fields
+        that were added externally. The patch names the resource version that was read while the lease was
+        held.
         """
         patch = merge_patch(
             _with_annotations(recorded["inputs"]), _with_annotations(manifest), whole=recorded["type"] != JOB
@@ -306,7 +307,7 @@ class ObjectClient:
     def live(self, manifest: Mapping[str, Any]) -> Json | None:
         """Return the live object, or None if it does not exist."""
         with _translate_errors("read", manifest):
-            return self._live(manifest)
+            return self._find_live(manifest)
 
     def drifted_fields(self, recorded: Json, live: Json) -> tuple[Difference, ...]:
         """Return the declared fields that differ from their records.
@@ -335,11 +336,11 @@ class ObjectClient:
         self._client.close()
 
     def is_replaced(self, recorded: Json) -> bool:
-        """Return whether there is another object under the name of the recorded one."""
+        """Return whether a different object now has the name of the recorded one."""
         uid, live = _precondition(recorded).get("uid"), self.live(recorded["inputs"])
         return bool(uid and live and live["metadata"]["uid"] != uid)
 
-    def _live(self, manifest: Mapping[str, Any]) -> Json | None:
+    def _find_live(self, manifest: Mapping[str, Any]) -> Json | None:
         with contextlib.suppress(NotFound):
             return self._client.get(_path(manifest))
         return None
@@ -369,7 +370,7 @@ def _precondition(recorded: Json) -> Json:
 
 
 def _collection_path(manifest: Mapping[str, Any]) -> str:
-    """Return the address of the object's collection. The plurals of a function's kinds are regular."""
+    """Return the API path of the object's collection. All kinds used here have regular plurals."""
     version, namespace = manifest["apiVersion"], manifest["metadata"]["namespace"]
     root = f"/apis/{version}" if "/" in version else f"/api/{version}"
     return f"{root}/namespaces/{namespace}/{manifest['kind'].lower()}s"

@@ -55,20 +55,24 @@ class Record:
 
     stack: str
     version: str
-    """Version of the stack; empty: there is none."""
+    """Version of the stack. Empty if the stack does not exist."""
     state: FunctionState
     is_known: bool = True
-    """Whether anything is recorded of the function."""
+    """Whether the function has a record."""
     is_behind: bool = False
-    """Whether its objects may be ahead of it: an update is in progress, has failed or was interrupted."""
+    """Whether the objects may be ahead of the record.
+
+    This happens when an update is in progress, has failed or was interrupted.
+    """
     has_address: bool = False
     """Whether the stack has a DomainMapping, or may have created one."""
 
 
 def read(stacks: DeploymentEngine, function: FunctionId) -> Record:
-    """Return the record of a function; an unknown one is absent.
+    """Return the record of a function. The state of an unknown function is absent.
 
-    Raises DependencyUnavailable, DeployFailed if the record cannot be read or belongs to another function.
+    Raises DependencyUnavailable. Raises DeployFailed if the record is unreadable or belongs to another
+    function.
     """
     stack = function.stack
     snapshot = stacks.outputs(stack)

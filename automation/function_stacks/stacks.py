@@ -3,16 +3,16 @@
 Every write of a stack's state is conditional on the version that it was derived from. A process that has
 written its lease into the state therefore owns the stack until it releases the lease or the lease expires.
 
-- If a stack has changed (`If-Match`), the event is decided again at once, up to 8 times. If another process
-  holds the stack, it is tried 4 times within about a second, and then the response is 409.
+- If a stack has changed (`If-Match`), the event is reprocessed immediately, up to 8 times. If another process
+  holds the stack, there are 4 attempts within about a second, and then the response is 409.
 - An object that was deleted manually is recreated by the next event that changes it, or by drift repair. If
-  it is the Knative Service, the event is decided again without its revisions. A finished Job is never
-  recreated, because that would build again. An object that someone else created is not touched.
+  it is the Knative Service, the event is reprocessed without its revisions. A finished Job is never
+  recreated, because that would repeat the build. An object that someone else created is not touched.
 
 `pulumi`, `python -m engine` and 0.1.0 replicas take Pulumi's lock files and then read the state. The control
 plane therefore checks for locks before its first write and after its last one (see
 `kn_common/state_storage/stack_files.py`). A lock that appears in between may belong to a process that
-overwrites the record, so the event is decided again. If the storage ignores conditional writes, the control
+overwrites the record, so the event is reprocessed. If the storage ignores conditional writes, the control
 plane takes such locks itself and raises the alert StateStorageUnsafe.
 """
 
@@ -118,7 +118,7 @@ class FunctionStacks:
             if state.objects or state.pending:
                 self._new_update(ref, state, "removed").apply(Program())
             if not state.is_new:
-                # Storage deletes without a condition. The long lease keeps others from writing meanwhile.
+                # Deletes are unconditional. The long lease blocks other writers until the delete completes.
                 state.worker = {"host": self._holder}
                 self._storage.remove(ref, last_write=state.encode((), "removed"))
             return ""
@@ -138,7 +138,7 @@ class FunctionStacks:
         return self._is_ordered() is False
 
     def close(self, grace_seconds: float) -> None:
-        del grace_seconds  # nothing runs by itself
+        del grace_seconds  # there are no background operations
         self._objects.close()
 
     def _read(self, ref: StackRef, *, is_held: bool = False) -> Checkpoint:
@@ -177,9 +177,9 @@ class FunctionStacks:
             raise
 
     def _discard(self, stack: str, created: list[Json]) -> None:
-        """Delete what an update has created after it lost its lease.
+        """Delete the objects that an update created after it lost its lease.
 
-        The process that took over watches for these objects too, but only for some minutes.
+        The process that took over also watches for these objects, but only for a few minutes.
         """
 
         def change(ref: StackRef) -> str:
@@ -195,7 +195,7 @@ class FunctionStacks:
             _LOG.warning("failed to delete the objects of an interrupted update; will retry", extra=extra)
 
     def _run_exclusively(self, stack: str, change: Callable[[StackRef], str]) -> str:
-        """Change a stack exclusively of other threads, replicas and tools, and return its new version."""
+        """Change a stack while excluding other threads, replicas and tools. Return its new version."""
         ref = StackRef(self._project, stack)
         with translate_errors(stack), self._stack_mutexes.acquire(ref):
             for is_last_attempt in (False, True):
@@ -206,8 +206,8 @@ class FunctionStacks:
                 except ConcurrentUpdateError:
                     if is_last_attempt or not self._storage.cancel_abandoned(ref, ABANDONED_LOCK_SECONDS):
                         raise
-                    # Its holder was killed. Without this, the function would be blocked until an operator
-                    # acts.
+                    # The lock's holder was killed. Without this, the function would be blocked until an
+                    # operator removes the lock.
                     _LOG.warning("removing a stale stack lock", extra={"kl_stack": stack})
         return version
 

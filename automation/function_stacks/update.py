@@ -38,11 +38,11 @@ from kn_common.state_storage.stack_names import StackRef
 from kn_common.state_storage.system import System
 
 LEASE_SECONDS: Final = 12
-"""Time after its last write for which an update keeps other processes from changing the stack."""
+"""Time after its last write during which an update blocks other processes."""
 _RENEWAL_SECONDS: Final = 4.0
 """Age at which the lease is renewed before the next request."""
 _LATE_CREATION_SECONDS: Final = 600.0
-"""Time for which other processes watch for the object of a creation that got no response."""
+"""How long other processes watch for an object whose create request got no response."""
 
 
 class Update:
@@ -81,7 +81,7 @@ class Update:
     def apply(self, program: Program, *, restore: bool = False) -> str:
         """Apply the program's components and outputs, and return the state's version.
 
-        With `restore`, changes by others are reverted. Raises ObjectRequestFailed.
+        With `restore`, external changes are reverted. Raises ObjectRequestFailed.
         """
         state, self._program = self._state, program
         was_settled, unconfirmed = not state.is_unfinished, state.unconfirmed
@@ -147,9 +147,9 @@ class Update:
                 self._complete_deletion(declared[name])
 
     def _complete_deletion(self, resource: Resource) -> None:
-        """Delete an object that may be gone or about to go, so that it is recreated."""
+        """Finish deleting an object that may be missing or terminating, so that it is recreated."""
         state = self._state
-        # A Job that has finished stays recorded even if it is gone: a new one would build again.
+        # A finished Job stays recorded even if it no longer exists, because a new one would repeat the build.
         if "spec" not in resource.ignore_changes:
             self._objects.delete(state.objects[resource.name], self._writer)
             del state.objects[resource.name]
@@ -162,10 +162,10 @@ class Update:
         self._state.unconfirmed = [*self._state.unconfirmed, *added]
 
     def _delete_unrecorded(self) -> None:
-        """Delete the objects that requests without a response have created.
+        """Delete the objects that were created by requests that got no response.
 
-        They are not adopted, because a Job may have finished meanwhile and its result was discarded as that
-        of an unknown build.
+        They are not adopted, because a Job may already have finished, and its result was then discarded as
+        belonging to an unknown build.
         """
         state, now = self._state, self._system.time()
         recorded = set(map(uid_of, state.objects.values()))
@@ -236,8 +236,8 @@ class Update:
             del state.objects[name], state.pending[name]
 
     def _confirm_lease(self) -> None:
-        """Return if no other process can have taken the stack so far. Raises Replaced if one has."""
-        # A monotonic clock stands still while a machine is suspended, and the wall clock can be set back.
+        """Ensure that this update still holds the lease. Raises Replaced if another process took it."""
+        # A monotonic clock stops while a machine is suspended, and the wall clock can be set back.
         monotonic, wall = self._renewed_at
         if max(self._system.monotonic() - monotonic, self._system.time() - wall) > _RENEWAL_SECONDS:
             self._renew_lease()

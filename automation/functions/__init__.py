@@ -1,4 +1,5 @@
-"""A function's recorded state, and how events change it. No I/O.
+"""A function's recorded state, and how events change it. This package performs no I/O.
 
-`state_machine.decide(state, stimulus, now)` returns the next state and the commands that lead to it.
+`state_machine.decide` takes a state, an input and the current time. It returns the next state and the
+commands that lead to it.
 """

@@ -1,4 +1,4 @@
-"""Who may invoke a function at its public address, and how configuration changes affect that. Pure.
+"""Who may invoke a function at its public address, and how configuration changes affect that.
 
 Each revision's wrapper enforces authentication, but authentication belongs to the address. These rules keep
 the two consistent. Traffic is never shared with a revision that admits more callers than the newest one, and
@@ -24,7 +24,7 @@ def admits_more(configuration: Configuration, other: Configuration) -> bool:
 
 
 def _credentials(configuration: Configuration) -> frozenset[Credential]:
-    """Return the credentials that the public address accepts; none if the function is private."""
+    """Return the credentials that the public address accepts. Empty if the function is private."""
     public = configuration.public
     if public is None:
         return frozenset()
@@ -41,12 +41,12 @@ def _credentials(configuration: Configuration) -> frozenset[Credential]:
 
 
 def current_policy(state: FunctionState) -> Configuration:
-    """Return the configuration that says who may call the function now."""
+    """Return the configuration that currently controls access to the function."""
     return EMPTY_CONFIGURATION if is_withdrawn(state) else _intended_policy(state)
 
 
 def _intended_policy(state: FunctionState) -> Configuration:
-    """Return the configuration that says who may call the function once its rollout is complete."""
+    """Return the configuration that controls access once the rollout is complete."""
     if state.deployment is None or state.configuration.public is None:
         return EMPTY_CONFIGURATION
     return state.deployment.configuration
@@ -86,7 +86,7 @@ def with_authentication_of(configuration: Configuration, policy: Configuration) 
 
 
 def describe_widening(before: FunctionState, after: FunctionState) -> str:
-    """Return how a change widens access from the internet; empty if it does not."""
+    """Describe how a change widens access from the internet. Empty if it does not."""
     old, new = current_policy(before), _intended_policy(after)
     if new.public is None or not admits_more(new, old):
         return ""
@@ -99,7 +99,7 @@ def describe_widening(before: FunctionState, after: FunctionState) -> str:
 
 
 def restores_credentials(before: FunctionState, after: FunctionState) -> bool:
-    """Whether an address that requires authentication before and after accepts additional credentials."""
+    """Whether an address that stays authenticated accepts additional credentials after a change."""
     old, new = current_policy(before), _intended_policy(after)
     return old.public is not None and _ANONYMOUS not in _credentials(new) and admits_more(new, old)
 
@@ -158,7 +158,7 @@ def is_verified(deployment: Deployment, state: FunctionState) -> bool:
 
 
 def needs_probe(state: FunctionState) -> bool:
-    """Whether the newest deployment is a public image from elsewhere that has not passed the probe."""
+    """Whether the newest deployment is a public prebuilt image that has not passed the probe."""
     newest = state.deployment
     if newest is None or newest.content_hash or newest.configuration.public is None:
         return False

@@ -1,4 +1,4 @@
-"""Decides whether a public address is ready, and whether its host can get a certificate. Pure.
+"""Determines whether a public address is ready, and whether its host can get a certificate.
 
 A DomainMapping without a certificate has `Ready=True` unless the cluster redirects all HTTP. Only the reason
 `HTTPDowngrade` of `CertificateProvisioned` shows that the certificate is missing (knative/serving,
@@ -18,7 +18,7 @@ from components.settings.functions import KEEP, SHORTEN, FunctionSettings
 Json = Mapping[str, Any]
 
 ListObjects = Callable[[str, str], Sequence[Json]]
-"""Returns a namespace's objects by apiVersion and kind; empty if they cannot be read."""
+"""Returns a namespace's objects by apiVersion and kind. Empty if they cannot be read."""
 
 OVERDUE_AFTER: Final = datetime.timedelta(minutes=10)
 """ACME normally issues a certificate within minutes, including DNS propagation."""
@@ -37,7 +37,7 @@ class AddressProblem:
     host: str
     waits_for_certificate: bool
     message: str
-    """The reason that cert-manager or Knative reports. Empty: there is none yet."""
+    """The reason that cert-manager or Knative reports. Empty if there is none yet."""
     since: str
     overdue: bool
     """Whether it has lasted so long that waiting is unlikely to help."""
@@ -48,10 +48,11 @@ class AddressProblem:
 
 
 def find_problem(mapping: Json, list_objects: ListObjects, now: datetime.datetime) -> AddressProblem | None:
-    """Return why a DomainMapping does not serve requests; None if it does."""
+    """Return why a DomainMapping does not serve requests, or None if it does."""
     host = mapping["metadata"]["name"]
     ready, certificate = condition(mapping, "Ready"), condition(mapping, "CertificateProvisioned")
-    # Every reason that Knative gives for a missing certificate; a condition without one is not evaluated yet.
+    # Covers every reason that Knative gives for a missing certificate. A condition without a reason has not
+    # been evaluated yet.
     lacks_certificate = certificate.get("reason") == "HTTPDowngrade" or (
         certificate.get("status") != "True" and bool(certificate.get("reason"))
     )
@@ -83,7 +84,8 @@ def find_problem(mapping: Json, list_objects: ListObjects, now: datetime.datetim
 def check_host_length(state: FunctionState, settings: FunctionSettings) -> list[str]:
     """Return an error if a function is about to get a host that is too long for a certificate.
 
-    A function that has been public keeps its host: a wildcard certificate on the gateway may cover it.
+    A function that was already public keeps its host, because a wildcard certificate on the gateway may cover
+    it.
     """
     name, domain = state.function.name, settings.domain
     host = public_host(name, domain, shorten=settings.long_hosts == SHORTEN)

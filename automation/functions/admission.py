@@ -1,4 +1,4 @@
-"""Admission checks for function specs: images, storage, Secrets, connections and more. Pure."""
+"""Admission checks for function specs: images, storage, Secrets, connections and more."""
 
 from dataclasses import replace
 from urllib.parse import urlsplit
@@ -14,7 +14,7 @@ from components.manifests.function_connections import FUNCTIONS
 
 
 def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
-    """Raise InvalidEvent, with every problem, if this environment cannot run the specification."""
+    """Raise InvalidEvent, listing all problems, if this environment cannot run the spec."""
     problems = [
         *_image_problems(event.image, event.function, settings),
         *_endpoint_problems(event.source_endpoint, settings),
@@ -37,7 +37,7 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
 def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> BuildComplete:
     """Validate that a build result's image is in the platform's repository. Raises InvalidEvent.
 
-    Where functions may not run each other's code, a result that names no build is accepted by its tag alone.
+    If code is isolated by function, a result that names no build is accepted by its tag only.
     """
     repository, image = settings.image_repository, event.image_uri
     if not image.startswith((f"{repository}:", f"{repository}@")):
@@ -113,7 +113,7 @@ def _secret_problems(event: FunctionDeploy, settings: AutomationSettings) -> lis
 
 
 def _connection_problems(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
-    """Reject unknown connections. The local platform restricts nothing, so it accepts any."""
+    """Reject unknown connections. The local platform has no restrictions, so it accepts any."""
     allowed = [
         connection.name
         for connection in settings.functions.places

@@ -1,4 +1,4 @@
-"""The rules of approval gates: plan IDs, which gates a plan trips, and who may approve it. Pure.
+"""The rules of approval gates: plan IDs, which gates a plan triggers, and who may approve it.
 
 A pending approval is part of its function's record, along with a digest of the function when it was planned.
 """
@@ -69,14 +69,14 @@ def plan_contents(
     desired = _approver_view(after)
     if code is not None:
         desired = {**desired, "image": None, "building": code}
-    shares = _traffic_percent(after) if _promotes(before, after) else list(canary)
-    return [_approver_view(before), desired, shares, *_permission_and_demand_changes(plan)]
+    percentages = _traffic_percent(after) if _promotes(before, after) else list(canary)
+    return [_approver_view(before), desired, percentages, *_permission_and_demand_changes(plan)]
 
 
 def build_outcome_digest(ended: FunctionState, canary: Sequence[int], plan: Plan) -> str:
-    """Return a digest of what an approver sees of a build's outcome. The build does not change it.
+    """Return a digest of a build's outcome as the approver sees it. The build does not change it.
 
-    `ended` is the state after the build, to which `plan` leads. `canary` are the traffic steps of its
+    `ended` is the state after the build, which `plan` leads to. `canary` are the traffic steps of its
     deployment.
     """
     return json_digest(
@@ -112,7 +112,7 @@ def _approver_view(state: FunctionState) -> dict[str, Any]:
 
 
 def _promotes(before: FunctionState, after: FunctionState) -> bool:
-    """Whether only the share of the newest revision changes."""
+    """Whether only the traffic percentage of the newest revision changes."""
     numbers = [state.deployment.number if state.deployment else 0 for state in (before, after)]
     return numbers[0] == numbers[1] and _traffic_percent(before) != _traffic_percent(after)
 
@@ -122,7 +122,7 @@ def _traffic_percent(state: FunctionState) -> int:
 
 
 def json_digest(contents: object) -> str:
-    """Return a digest of a JSON value, in the length of a plan ID."""
+    """Return a digest of a JSON value, truncated to the length of a plan ID."""
     return hashlib.sha256(json.dumps(contents, sort_keys=True).encode()).hexdigest()[:_DIGITS]
 
 
@@ -144,11 +144,11 @@ class ApprovalOutcome:
 
 
 def matching_rules(rules: Iterable[Rule], plan: Plan) -> tuple[str, ...]:
-    """Return the names of the rules that a plan trips, in the rules' order."""
-    return tuple(rule.name for rule in rules if _trips(rule, plan))
+    """Return the names of the rules that a plan triggers, in rule order."""
+    return tuple(rule.name for rule in rules if _matches_rule(rule, plan))
 
 
-def _trips(rule: Rule, plan: Plan) -> bool:
+def _matches_rule(rule: Rule, plan: Plan) -> bool:
     steps = (step for step in plan.steps if not rule.kinds or step.kind in rule.kinds)
     counted = [step for step in steps if step.op in rule.steps]
     strands_runs = rule.runs_above is None or sum(plan.runs.values()) > rule.runs_above
@@ -187,7 +187,7 @@ def new_pending_approval(
     seconds: int,
     summary: Iterable[SummaryLine] = (),
 ) -> PendingApproval:
-    """Return the pending approval of an event; it expires after `seconds`."""
+    """Create the pending approval of an event. It expires after `seconds`."""
     summary = sorted(summary, key=lambda line: not line.attention)  # lists show only the first lines
     return PendingApproval(
         source=meta.source,
@@ -225,8 +225,8 @@ def denial_reason(
 ) -> str:
     """Return why a sender may not approve a plan, or an empty string.
 
-    `pending` is the plan if it is pending approval. `rules` are the gates that it trips, so that a plan from
-    a dry run cannot bypass them.
+    `pending` is the plan if it is pending approval. `rules` are the gates that it triggers, so that a plan
+    from a dry run cannot bypass them.
     """
     if pending is None and rules:
         names = ", ".join(rules)
@@ -245,9 +245,9 @@ def denial_reason(
 
 
 def is_same_person(names: Iterable[str], others: Iterable[str]) -> bool:
-    """Whether two lists of names have a person in common. An empty name matches nobody.
+    """Whether two lists of names have a person in common. An empty name never matches.
 
-    A person's name depends on how they signed in: it is a token's name or an address. Case, surrounding
+    A person's name is a token name or an email address, depending on how they signed in. Case, surrounding
     spaces and Unicode normalization are ignored.
     """
     return not set(map(_normalize_name, names)).isdisjoint({_normalize_name(name) for name in others} - {""})
@@ -261,7 +261,7 @@ def _normalize_name(name: str) -> str:
 def with_expiry(state: FunctionState, now: datetime.datetime) -> FunctionState:
     """Return the state with an expired approval recorded as a handled event.
 
-    Every reader computes this from the time; the stack's record follows with its next update.
+    Every reader computes this from the current time. The stack's record is changed by its next update.
     """
     pending = state.parked
     if pending is None or now < pending.expires_at:
@@ -272,7 +272,7 @@ def with_expiry(state: FunctionState, now: datetime.datetime) -> FunctionState:
 def with_rejection(
     state: FunctionState, plan_id: str, outcome: ApprovalOutcome, now: datetime.datetime
 ) -> FunctionState:
-    """Return the state with the plan rejected; unchanged if the plan does not wait for approval."""
+    """Return the state with the plan rejected, or unchanged if the plan is not pending."""
     pending = state.parked
     return (
         state
@@ -310,11 +310,11 @@ def superseded_approval(before: FunctionState, decided: FunctionState) -> Pendin
     return None if _has_taken_effect(previous, decided) else previous
 
 
-def _has_taken_effect(pending: PendingApproval, decided: FunctionState) -> bool:
-    """Return whether the event itself has taken effect, as it does once no gate applies to it."""
+def _has_taken_effect(pending: PendingApproval, after_event: FunctionState) -> bool:
+    """Return whether the pending event was applied, which happens once no gate applies to it."""
     return any(
         (handled.source, handled.id) == (pending.source, pending.id) and handled.status != SUPERSEDED
-        for handled in decided.handled
+        for handled in after_event.handled
     )
 
 
@@ -356,7 +356,7 @@ def with_approval(decided: FunctionState, approved: str) -> FunctionState:
 
 
 def superseded_reply(pending: PendingApproval | None, meta: EventMeta) -> Reply | None:
-    """Return the reply to an event that is older than the one that waits for approval; else None."""
+    """Return the reply to an event that is older than the one pending approval, or else None."""
     if pending is None or (pending.source, pending.id) == (meta.source, meta.id):
         return None
     if meta.time is None or meta.time >= pending.time:
@@ -366,7 +366,7 @@ def superseded_reply(pending: PendingApproval | None, meta: EventMeta) -> Reply 
 
 
 def pending_reply(planned: Reply, pending: PendingApproval) -> Reply:
-    """Return the reply to an event that waits for approval: its plan, the rules it trips and its expiry."""
+    """Return the reply to an event that needs approval, with its plan, gates and expiry."""
     document = pending.as_json()
     gates, expires_at = document["gates"], document["expires_at"]
     names = ", ".join(pending.rules)

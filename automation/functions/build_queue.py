@@ -1,8 +1,8 @@
-"""An environment's build queue: its limits, and the order in which queued builds start. Pure.
+"""An environment's build queue: its limits, and the order in which queued builds start.
 
 The tenant with the fewest running builds goes next, so that one tenant's 500 builds do not delay the others.
-Among equals, the build that has waited longest goes next. A priority adds to or subtracts from the waiting
-time, so a low-priority build eventually starts too.
+Ties go to the build that has waited longest. A priority adds to or subtracts from the waiting time, so a
+low-priority build eventually starts too.
 
 A burst may exceed the limit of queued builds for 5 seconds. `GET /functions/…` shows a build's position under
 `build.queue`.
@@ -29,7 +29,7 @@ _HEAD_START: Final[Mapping[str, datetime.timedelta]] = {
 
 @dataclass(frozen=True, kw_only=True)
 class BuildJob:
-    """A build whose Job has not ended."""
+    """A build whose Job has not finished."""
 
     name: str
     function: FunctionId
@@ -41,7 +41,7 @@ class BuildJob:
 
     @property
     def rank(self) -> tuple[datetime.datetime, str]:
-        """Sort key among tenants with equally many running builds. The smallest goes first."""
+        """Sort key among tenants with the same number of running builds. The smallest goes first."""
         return self.since - _HEAD_START.get(self.priority, datetime.timedelta(0)), self.name
 
 
@@ -66,26 +66,26 @@ class BuildQueue:
 
     @cached_property
     def order(self) -> tuple[BuildJob, ...]:
-        """Waiting builds in the order in which they will start, if no build is added or ends."""
+        """Queued builds in the order in which they will start, if the queue does not change."""
         return tuple(_in_start_order(self.jobs, self.running))
 
     def has_capacity(self, third_party_id: str, *, small: bool = False) -> bool:
-        """Return whether a tenant's new build could start at once, with no other ahead of it.
+        """Return whether a tenant's new build could start immediately, with no other ahead of it.
 
         A small build only replaces an image's code, and takes a second or two and few resources. It bypasses
         queued builds, and its limits are doubled.
         """
         if small:
             tenant_count, total = self.running[third_party_id], self.running.total()
-            return _below(total, 2 * self.limits.running) and _below(
+            return _is_below_limit(total, 2 * self.limits.running) and _is_below_limit(
                 tenant_count, 2 * self.limits.third_party
             )
         ahead = self.running[third_party_id] + self.waiting[third_party_id]
         total = self.running.total() + self.waiting.total()
-        return _below(total, self.limits.running) and _below(ahead, self.limits.third_party)
+        return _is_below_limit(total, self.limits.running) and _is_below_limit(ahead, self.limits.third_party)
 
     def position(self, job_name: str) -> Mapping[str, int] | None:
-        """Return a waiting build's position, from 1, with the queue's counts; None if it does not wait."""
+        """Return a queued build's 1-based position and the queue's counts, or None if it is not queued."""
         names = [job.name for job in self.order]
         if job_name not in names:
             return None
@@ -100,13 +100,13 @@ class BuildQueue:
         """Return why the queue accepts no more builds of a tenant, or None."""
         tenant_count, total = self.waiting[third_party_id], self.waiting.total()
         counts = f"running {self.what}: {self.running.total()} (limit {self.limits.running})"
-        if not _below(tenant_count, self.limits.third_party_waiting):
+        if not _is_below_limit(tenant_count, self.limits.third_party_waiting):
             tenant_summary = (
                 f"queued {self.what} of tenant {third_party_id}: {tenant_count} (limit "
                 f"{self.limits.third_party_waiting})"
             )
             return f"the queue is full: {tenant_summary}; {counts}; retry later"
-        if not _below(total, self.limits.waiting):
+        if not _is_below_limit(total, self.limits.waiting):
             total_summary = f"queued {self.what}: {total} (limit {self.limits.waiting})"
             return f"the queue is full: {total_summary}; {counts}; retry later"
         return None
@@ -117,20 +117,20 @@ class BuildQueue:
         admitted: list[BuildJob] = []
         for job in self.order:
             tenant = job.function.third_party_id
-            if not _below(running.total(), self.limits.running):
+            if not _is_below_limit(running.total(), self.limits.running):
                 break
-            if job.name not in skipped and _below(running[tenant], self.limits.third_party):
+            if job.name not in skipped and _is_below_limit(running[tenant], self.limits.third_party):
                 running[tenant] += 1
                 admitted.append(job)
         return tuple(admitted)
 
 
-def _below(count: int, limit: int) -> bool:
+def _is_below_limit(count: int, limit: int) -> bool:
     return not limit or count < limit
 
 
 def _in_start_order(jobs: Iterable[BuildJob], running: Mapping[str, int]) -> Iterator[BuildJob]:
-    """Yield waiting builds in the order in which they start; a yielded build counts as running."""
+    """Yield queued builds in start order. Each yielded build counts as running."""
     started, waiting = Counter(running), defaultdict[str, deque[BuildJob]](deque)
     for job in sorted((job for job in jobs if job.waits), key=lambda job: job.rank):
         waiting[job.function.third_party_id].append(job)

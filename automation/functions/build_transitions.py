@@ -1,4 +1,4 @@
-"""State transitions of builds: started, queued, cancelled, superseded, failed or rolled out. Pure."""
+"""State transitions of builds: started, queued, cancelled, superseded, failed or rolled out."""
 
 import datetime
 from dataclasses import replace
@@ -41,7 +41,10 @@ from components.manifests.function_variables import RESERVED_IF_DURABLE, reserve
 from components.settings.scan import ScanSettings
 
 _RESULT_DELAY: Final = datetime.timedelta(minutes=5)
-"""Time after a Job's deadline in which its result is still expected; covers all retries of the broker."""
+"""Time after a Job's deadline during which its result is still expected.
+
+It covers all retries of the Broker.
+"""
 
 _MAX_CANCELLATIONS: Final = 8
 _CANCELLATION_TTL: Final = datetime.timedelta(hours=24)
@@ -51,9 +54,9 @@ _MAX_MESSAGE_CHARACTERS: Final = 1000
 
 
 def code_request(transition: Transition) -> CodeRequest | None:
-    """Return the code to read before the decision; None if the event changes nothing.
+    """Return the code to read before the decision, or None if the event changes nothing.
 
-    Raises Saturated if the build queue is full, InvalidEvent for a retry without an earlier build.
+    Raises Saturated if the build queue is full, and InvalidEvent for a retry without an earlier build.
     """
     request, state, event = transition.request, transition.state, transition.build_request
     if transition.outdated or _was_cancelled(state, event):
@@ -68,7 +71,7 @@ def code_request(transition: Transition) -> CodeRequest | None:
 
 
 def start_build(transition: Transition) -> Decision:
-    """Build the code, unless the same content is being built or runs already."""
+    """Build the code, unless the same content is being built or is already running."""
     state, queue = transition.state, transition.request.build_queue
     if _was_cancelled(state, transition.build_request):
         return replies.cancelled_before(state, transition.meta)
@@ -132,9 +135,9 @@ def start_queued_build(transition: Transition) -> Decision:
 
 
 def cancel_build(transition: Transition) -> Decision:
-    """Cancel the queued or running build, and remove its Job; the running function is not changed.
+    """Cancel the queued or running build, and remove its Job. The running function is unchanged.
 
-    Without such a build the cancellation is recorded: its build.start may arrive later.
+    If there is no such build, the cancellation is recorded, because its build.start may arrive later.
     """
     event, state = transition.event(BuildCancel), transition.state
     build = state.build
@@ -164,7 +167,7 @@ def _with_contexts(build: Build, event: BuildRequest) -> Build:
 
 
 def _is_in_progress(build: Build | None, now: datetime.datetime) -> TypeGuard[Build]:
-    """Whether a build is queued, or runs and its result can still arrive."""
+    """Whether a build is queued, or is running and its result can still arrive."""
     return build is not None and build.is_live and not build.is_lost(now)
 
 
@@ -196,7 +199,7 @@ def _retry_code_request(code: CodeRequest, event: BuildStart, state: FunctionSta
 
 
 def _build_of(deployment: Deployment, latest: Build) -> Build:
-    """Return what is known of the build of an earlier deployment."""
+    """Reconstruct the build of an earlier deployment from the known fields."""
     return replace(
         latest,
         build_id=deployment.build_id,
@@ -243,7 +246,7 @@ def _failing_since(latest: Build | None) -> datetime.datetime | None:
 
 
 def _with_hash(hashes: tuple[str, ...], new_hash: str, state: FunctionState) -> tuple[str, ...]:
-    """Return content hashes with that of a new build context, without those that cannot run any more."""
+    """Add a new content hash, and drop the hashes of code that can no longer run."""
     needed = state.content_hashes | ({state.build.content_hash} if state.build else set())
     return (
         *(content_hash for content_hash in hashes if content_hash in needed and content_hash != new_hash),
@@ -257,7 +260,7 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
     ids = (function.third_party_id, function.parser_id)
     build = Build(
         build_id=build_id,
-        # Senders may use a build id twice, but a Job's name must be unique.
+        # Senders may reuse a build ID, but a Job's name must be unique.
         job_name=naming.job_name(*ids, build_id, meta.source, meta.id),
         content_hash=prepared.content_hash,
         context_key=prepared.context_key,
@@ -285,7 +288,8 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
             build, started_at=transition.now, lost_at=_lost_at(transition.now, prepared.deadline_seconds)
         )
     previous = transition.state.build
-    # A newer build of the function takes the queued one's place, so that a correction costs no waiting time.
+    # A newer build inherits the queue position of the function's queued build, so that a correction does not
+    # wait longer.
     since = previous.queued_at if previous and previous.is_queued else transition.now
     return replace(build, status=BuildStatus.QUEUED, queued_at=since)
 
@@ -321,13 +325,13 @@ def complete_build(transition: Transition) -> Decision:
 
 
 def awaited_build(state: FunctionState, event: BuildComplete) -> Build | None:
-    """Return the build that an event would have rolled out; None if it changes nothing, or names no build."""
+    """Return the build that an event would roll out. None if it changes nothing or names no build."""
     build = None if state.has_handled(event.meta) else _matching_build(state, event)
     return None if build and build.status in {*ABORTED_STATUSES, BuildStatus.SUCCEEDED} else build
 
 
 def _matching_build(state: FunctionState, event: BuildComplete) -> Build | None:
-    """Return the function's build if the event names it, by its image if by nothing else."""
+    """Return the function's build if the event identifies it by ID, or else by image."""
     build = state.build
     if build is None:
         return None
@@ -338,7 +342,7 @@ def _matching_build(state: FunctionState, event: BuildComplete) -> Build | None:
 
 
 def _is_overtaken(state: FunctionState, build: Build) -> bool:
-    """Whether other code was rolled out after the build had ended, so that its late success is ignored."""
+    """Whether other code was rolled out after the build finished, so its late success is ignored."""
     if build.completed_at is None or state.deployment is None:
         return False
     earlier_images = [
@@ -354,7 +358,7 @@ def skip_late_result(transition: Transition) -> Decision:
 
 
 def fail_build(transition: Transition) -> Decision:
-    """Record why the current build failed, and remove its Job; the running function is not changed."""
+    """Record why the current build failed, and remove its Job. The running function is unchanged."""
     event, state = transition.event(BuildFailed), transition.state
     build = state.build
     if build is None or (names_build(event) and not is_result_of(event, build)):
@@ -379,7 +383,7 @@ def names_build(event: BuildComplete | BuildFailed) -> bool:
 
 
 def is_result_of(event: BuildComplete | BuildFailed, build: Build) -> bool:
-    """Whether every field by which the result names its build is this build's."""
+    """Whether all identifying fields in the result match this build."""
     ids = {"job_name": event.job_name, "build_id": event.build_id, "content_hash": event.content_hash}
     return all(value == getattr(build, name) for name, value in ids.items() if value)
 
@@ -398,9 +402,9 @@ def _check_and_roll_out(transition: Transition, build: Build, event: BuildComple
 
 
 def _reject_image(transition: Transition, build: Build, rejection: scan_policy.ScanRejection) -> Decision:
-    """Record the build as failed; the running function is not changed.
+    """Record the build as failed. The running function is unchanged.
 
-    An image that reuses an older one is built in full first, as there may be fixes by now.
+    If the image reuses an older one, a full build runs first, because fixes may be available by now.
     """
     state = transition.state
     if state.reuse:
@@ -413,8 +417,8 @@ def _reject_image(transition: Transition, build: Build, rejection: scan_policy.S
 
 
 def _as_failed(build: Build, reason: str, message: str, now: datetime.datetime) -> Build:
-    ended = replace(build, status=BuildStatus.FAILED, completed_at=now, reason=reason, message=message)
-    return replace(ended, failing_since=build.failing_since or now)
+    failed = replace(build, status=BuildStatus.FAILED, completed_at=now, reason=reason, message=message)
+    return replace(failed, failing_since=build.failing_since or now)
 
 
 def _roll_out(transition: Transition, build: Build) -> Decision:
@@ -446,7 +450,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
 
 
 def _reason(state: FunctionState, build: Build) -> str:
-    """Return the reason of the event that requested a build; empty if none is recorded any more."""
+    """Return the reason of the event that requested a build. Empty if it is no longer recorded."""
     event = (build.cause_source, build.cause)
     return next((handled.reason for handled in state.handled if (handled.source, handled.id) == event), "")
 
@@ -493,7 +497,7 @@ def _origin(build: Build, reuse: ImageReuse | None) -> Origin | None:
 
 
 def _image_by_digest(image: str, digest: str | None) -> str:
-    """Return the image by digest; by tag if no digest was reported."""
+    """Return the image reference by digest, or by tag if no digest was reported."""
     name = image.partition("@")[0]
     if not digest:
         return image
@@ -566,7 +570,7 @@ def apply_configuration(transition: Transition, event: BuildRequest) -> Function
 
 
 def handler_of(event: BuildRequest, state: FunctionState) -> str | None:
-    """Return the handler that the event names, else the one named before."""
+    """Return the handler that the event names, or else the previously named handler."""
     event_handler = event.handler if isinstance(event, FunctionDeploy) else None
     return state.handler if event_handler is None else event_handler
 
@@ -578,9 +582,9 @@ def reconfigure(
     handler: str = "",
     configuration: Configuration | None = None,
 ) -> Decision:
-    """Roll out the running image with the desired configuration, or with the given handler and configuration.
+    """Roll out the running image with the desired or the given configuration and handler.
 
-    The event's canary shares apply if that makes a new revision.
+    The event's canary steps apply if this creates a new revision.
     """
     configuration = configuration or state.configuration
     desired = replace(running, configuration=configuration, handler=handler or running.handler, restored=0)

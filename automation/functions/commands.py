@@ -1,4 +1,4 @@
-"""The commands that the state machine returns and `automation.event_processor` executes. Pure."""
+"""The commands that the state machine returns and `automation.event_processor` executes."""
 
 from dataclasses import dataclass
 
@@ -9,7 +9,7 @@ from automation.events.model import (
 
 @dataclass(frozen=True, kw_only=True)
 class StoreContext:
-    """Store the build context that was made last in the bucket."""
+    """Store the prepared build context in the bucket."""
 
     key: str
 
@@ -19,18 +19,18 @@ class RemoveContexts:
     """Remove all build contexts of the function, or one of them."""
 
     key: str = ""
-    """Key of the one context to remove; empty: all that the function's record knows."""
+    """Key of the context to remove. If it is empty, all contexts in the function's record are removed."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ApplyStack:
-    """Bring the function's stack to the decided state and record that state in it."""
+    """Update the function's stack to the next state, and record that state in it."""
 
     message: str
     restore: bool = False
     """Refresh the stack first, and restore objects that have drifted."""
     records: bool = False
-    """Only record the state, and leave all objects as they are."""
+    """Record the state without changing any objects."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -1,7 +1,7 @@
-"""Corrects function states that earlier releases recorded. Pure.
+"""Corrects function states that earlier releases recorded.
 
-The state machine calls this module, so it cannot be in `automation.compat`. Old wordings of stored texts are
-in `compat_texts` and `compat_plan_lines`, which the state's own types import.
+The state machine calls this module, so it cannot be in `automation.compat`. Old wordings of stored messages
+are in `compat_texts` and `compat_plan_lines`, which the state's own types import.
 """
 
 from automation.functions.state import FunctionState
@@ -10,8 +10,15 @@ from automation.functions.untested_settings import without_candidate_settings
 
 def remove_untested_settings(state: FunctionState) -> FunctionState:
     """Return the state without the untested settings that version 0.2.0 recorded as the function's own."""
-    trial, running = state.trial, state.deployment
-    if trial is None or running is None or trial.revision or (state.build and state.build.is_live):
+    replay_test, running = state.trial, state.deployment
+    if (
+        replay_test is None
+        or running is None
+        or replay_test.revision
+        or (state.build and state.build.is_live)
+    ):
         return state
-    has_untested_settings = state.configuration == trial.candidate.configuration != running.configuration
-    return without_candidate_settings(state) if has_untested_settings and trial.is_open else state
+    has_untested_settings = (
+        state.configuration == replay_test.candidate.configuration != running.configuration
+    )
+    return without_candidate_settings(state) if has_untested_settings and replay_test.is_open else state

@@ -1,4 +1,4 @@
-"""Removes error texts from the summary lines that version 0.2.0 stored with pending plans. Pure."""
+"""Removes error messages from the summary lines that version 0.2.0 stored with pending plans."""
 
 import re
 from typing import Final
@@ -14,7 +14,7 @@ _SECTION_END: Final = re.compile(r"\)?(?:, and others)?(?:, |; it is slower: \d+
 
 
 def summarize_plan_line(line: str) -> str:
-    """Return a line of a pending plan without error texts: 0.2.0 stored whole verdicts in these lines."""
+    """Return a pending plan's line without error messages. Version 0.2.0 stored whole verdicts."""
     topic, separator, verdict = line.partition(": ")
     if topic != "calls":
         return line
@@ -23,7 +23,7 @@ def summarize_plan_line(line: str) -> str:
     for heading, text in zip(sections[::2], sections[1::2], strict=True):
         kind = DIFFERS if heading.endswith("(") else FAILS if " fail" in heading else UNJUDGED
         end = _SECTION_END.search(text)
-        assert end is not None  # the pattern also matches nothing
+        assert end is not None  # the pattern also matches the empty string
         ending = end[0] if kind == DIFFERS else end[0].removeprefix(")")
         parts += [heading, summarize(kind, text[: len(text) - len(ending)]), ending]
     return "".join(parts)

@@ -1,4 +1,4 @@
-"""Wordings that earlier releases stored in records, and that must still be recognized. Pure."""
+"""Wordings that earlier releases stored in records, and that must still be recognized."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""The types of a status condition, for functions and environments. Pure."""
+"""Status condition types for functions and environments."""
 
 import enum
 from collections.abc import Mapping
@@ -17,7 +17,7 @@ class Level(enum.StrEnum):
     ASKS = "asks"
     """Nothing is broken, but a user has to decide."""
     WAITS = "waits"
-    """The platform continues by itself."""
+    """The platform continues without user action."""
 
 
 class Reason(enum.StrEnum):
@@ -61,11 +61,11 @@ class Remedy:
 
     label: str
     command: str = ""
-    """Arguments of `kn-lambda`; empty: there is no such command."""
+    """Arguments of `kn-lambda`. Empty if there is no such command."""
     page: str = ""
     """A path in the console, or empty."""
     event: str = ""
-    """Type of the event that does it, without the platform's prefix; empty: none does."""
+    """Type of the event that performs the action, without the platform's prefix. May be empty."""
     data: Json = field(default_factory=dict)
 
     @property
@@ -76,24 +76,24 @@ class Remedy:
 
 @dataclass(frozen=True, kw_only=True)
 class Condition:
-    """One thing that is wrong, waits for a user, or is in progress."""
+    """A problem, a pending user action or an operation in progress."""
 
     reason: Reason
     level: Level = Level.FAILED
     title: str
     cause: str = ""
-    """The error, the question, or what it waits for; it may have several lines."""
+    """The error, the prompt, or what is being waited for. It may have several lines."""
     note: str = ""
-    """A sentence that helps to decide."""
+    """A sentence that helps the user decide."""
     since: str | None = None
     revision: int | None = None
-    """The revision that it began with."""
+    """The revision with which the condition started."""
     by: str | None = None
-    """Who made the change that it began with."""
+    """The author of the change with which the condition started."""
     place: Json | None = None
     """`revision`, `file` and `line` of the code that failed."""
     remedies: tuple[Remedy, ...] = ()
-    """The most likely one first."""
+    """Suggested actions, most likely first."""
 
     @property
     def headline(self) -> str:
@@ -110,6 +110,6 @@ class Condition:
         return ": ".join(filter(None, (self.title[:1].lower() + self.title[1:], self.headline)))
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON for the REST API."""
+        """Return the condition as JSON for the REST API."""
         remedies = list(map(asdict, self.remedies))
         return {**asdict(self), "headline": self.headline, "line": self.line, "remedies": remedies}

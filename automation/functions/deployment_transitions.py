@@ -1,4 +1,4 @@
-"""State transitions of deployments: deploy, restart, roll back, delete and repair drift. Pure."""
+"""State transitions of deployments: deploy, restart, roll back, delete and repair drift."""
 
 import datetime
 from dataclasses import replace
@@ -34,12 +34,15 @@ def deploy(transition: Transition) -> Decision:
 
 
 def _resolve_handler(event: FunctionDeploy, current: Deployment | Build | None) -> str:
-    """Return the handler that an event without code names; a web application named again stays one."""
+    """Return the handler that an event without code names.
+
+    If it names the current web application, the handler remains a web application.
+    """
     return current.handler if current and current.handler == f"{WEB}{event.handler}" else event.handler or ""
 
 
 def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
-    """Roll out an image from outside; a build in progress is superseded."""
+    """Roll out a prebuilt image. A build in progress is superseded."""
     build_transitions.reject_unscanned_image(transition.request.scan_policy, None, event.image)
     state, running = apply_configuration(transition, event), transition.state.deployment
     state = replace(state, build=supersede(state.build, transition.now), deleted_at=None)
@@ -59,7 +62,8 @@ def _deploy_configuration(transition: Transition, event: FunctionDeploy) -> Deci
         build = replace(build, handler=_resolve_handler(event, build))
         state = replace(state, build=build)
     if running and build and build.is_live and state.build_needs_replay_test:
-        # The settings that came with the build wait for its replay test: only this event's apply now.
+        # The settings that came with the build wait for its replay test. Only this event's settings apply
+        # now.
         without_build = replace(transition.state, configuration=running.configuration)
         event_configuration = apply_configuration(
             replace(transition, state=without_build), event
@@ -76,15 +80,17 @@ def _deploy_configuration(transition: Transition, event: FunctionDeploy) -> Deci
 
 
 def restart(transition: Transition) -> Decision:
-    """Roll out the newest deployment again, so that all instances are new.
+    """Roll out the newest deployment again, so that all instances are replaced.
 
-    It leaves a build, a replay test and a pending approval as they are. During a canary rollout the stable
-    revision restarts first. Then the canary restarts, and gets the share that it had.
+    Builds, replay tests and pending approvals are not affected. During a canary rollout, the stable revision
+    restarts first. The canary then restarts and gets its previous traffic percentage.
     """
     state, running, rollout = transition.state, transition.state.deployment, transition.state.rollout
     if running is None:
         raise InvalidEvent(f"cannot restart {state.function}: it is {state.phase}; deploy it first")
-    is_canary = rollout is not None and any(0 < share < 100 for share in (rollout.percent, *rollout.steps))
+    is_canary = rollout is not None and any(
+        0 < percent < 100 for percent in (rollout.percent, *rollout.steps)
+    )
     restarted = replace(running, restored=0, reason=transition.reason or "restart")
     state = rollouts.start_rollout(transition, state, restarted, at_once=not is_canary)
     if rollout and is_canary:
@@ -95,16 +101,16 @@ def restart(transition: Transition) -> Decision:
     return transition.commit(state, replies.restarted(state))
 
 
-# Deletions, and how long a deleted function is remembered.
+# Deletions, and the retention of tombstones.
 
 TOMBSTONE_TTL: Final = datetime.timedelta(hours=24)
-"""Time for which a deleted function is remembered."""
+"""How long a deleted function's tombstone is retained."""
 
 
 def delete(transition: Transition) -> Decision:
-    """Delete the function, and record that even if it did not exist.
+    """Delete the function. The deletion is recorded even if the function did not exist.
 
-    An earlier build.start may arrive later.
+    An earlier build.start may still arrive later.
     """
     state = transition.state
     # Handled events are retained. An event without a time counts as new, so a duplicate would recreate the
@@ -130,7 +136,7 @@ def delete(transition: Transition) -> Decision:
     )
     if state.is_gone:
         return Decision(recorded, commands)
-    # After the update: a failed clean-up must not keep the function running.
+    # Clean up after the update, so that a failed cleanup does not keep the function running.
     return Decision(recorded, (*commands[:-1], RemoveContexts(), commands[-1]))
 
 
@@ -154,7 +160,7 @@ def remove_tombstone(transition: Transition) -> Decision:
 def rollback(transition: Transition) -> Decision:
     """Roll out an earlier deployment again.
 
-    A build in progress is superseded, or it would undo the rollback.
+    A build in progress is superseded, because it would undo the rollback.
     """
     event, state = transition.event(FunctionRollback), transition.state
     running = state.deployment
@@ -212,7 +218,7 @@ def reconcile(transition: Transition) -> Decision:
 
 
 def record_drift(transition: Transition) -> Decision:
-    """Record which objects have drifted; the objects are not changed."""
+    """Record which objects have drifted, without changing them."""
     state, observation = transition.state, transition.stimulus
     assert isinstance(observation, DriftObserved)
     previous = state.drift or Drift(found_at=transition.now, resources=())

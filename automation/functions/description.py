@@ -1,4 +1,4 @@
-"""Describes a function as JSON: its phase, build, revisions and handled events. Pure."""
+"""Describes a function as JSON: its phase, build, revisions and handled events."""
 
 import dataclasses
 import datetime
@@ -13,13 +13,16 @@ from automation.functions.state import Author, Build, Deployment, FunctionState,
 
 
 def describe(state: FunctionState) -> dict[str, Any]:
-    """Return the whole state; times are RFC 3339 in UTC, revisions and events newest first."""
+    """Return the whole state as JSON.
+
+    Times are RFC 3339 in UTC. Revisions and events are listed newest first.
+    """
     return {
         "third_party_id": state.function.third_party_id,
         "parser_id": state.function.parser_id,
         "phase": state.visible_phase.value,
-        "desired_at": _time(state.desired_at),
-        "deleted_at": _time(state.deleted_at),
+        "desired_at": _format_time(state.desired_at),
+        "deleted_at": _format_time(state.deleted_at),
         "deleted_revision": state.removed.deployment.number if state.removed and state.deleted_at else None,
         "build": _build(state.build, state) if state.build else None,
         "revision": state.deployment.number if state.deployment else None,
@@ -29,9 +32,9 @@ def describe(state: FunctionState) -> dict[str, Any]:
         "trial": describe_replay_test(state.trial) if state.trial else None,
         "revisions": [_revision(deployment, state) for deployment in reversed(state.deployments)],
         "parked": state.parked.as_json() if state.parked else None,
-        "drift": _drift(state.drift) if state.drift else None,
-        "healed_at": _time(state.healed_at),
-        "exposure": _exposure(state.current_exposure) if state.current_exposure else None,
+        "drift": _describe_drift(state.drift) if state.drift else None,
+        "healed_at": _format_time(state.healed_at),
+        "exposure": _describe_exposure(state.current_exposure) if state.current_exposure else None,
         "deceivable": state.has_forgeable_history,
         "outdated_wrapper": public_access.has_outdated_wrapper(state),
         "events": [_event(handled) for handled in reversed(state.handled)],
@@ -39,7 +42,7 @@ def describe(state: FunctionState) -> dict[str, Any]:
 
 
 def describe_latest_deployment(state: FunctionState) -> dict[str, Any] | None:
-    """Return who made the newest revision, when, and what for; None if there is none."""
+    """Return the author, time and reason of the newest revision, or None if there is none."""
     if state.deployment is None:
         return None
     newest = _revision(state.deployment, state)
@@ -66,10 +69,10 @@ def _build(build: Build, state: FunctionState) -> dict[str, Any]:
         "image_uri": build.image,
         "content_hash": build.content_hash,
         "priority": build.priority,
-        "requested_at": _time(build.requested_at),
-        "queued_at": _time(build.queued_at),
-        "started_at": _time(build.started_at),
-        "completed_at": _time(build.completed_at),
+        "requested_at": _format_time(build.requested_at),
+        "queued_at": _format_time(build.queued_at),
+        "started_at": _format_time(build.started_at),
+        "completed_at": _format_time(build.completed_at),
         "correlation_id": build.correlation_id,
         "reason": build.reason or None,
         "message": build.message or None,
@@ -91,7 +94,7 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "content_hash": deployment.content_hash or None,
         "build_id": deployment.build_id or None,
         "handler": deployment.handler,
-        "deployed_at": _time(deployment.deployed_at),
+        "deployed_at": _format_time(deployment.deployed_at),
         "event_id": deployment.cause or None,
         "restored": state.original_number(deployment) if deployment.restored else None,
         "reason": deployment.reason or None,
@@ -99,7 +102,7 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "approved_by": author.approver or None,
         "commit": dataclasses.asdict(author.commit) if author.commit else None,
         "knative_revision": deployment.revision or None,
-        "ready_at": _time(deployment.ready_at),
+        "ready_at": _format_time(deployment.ready_at),
         "failure": deployment.failure or None,
         "configuration": describe_configuration(deployment.configuration),
     }
@@ -112,8 +115,8 @@ def describe_rollout(rollout: Rollout) -> dict[str, Any]:
         "steps": list(rollout.steps),
         "pause_seconds": rollout.policy.pause_seconds,
         "stable": rollout.stable or None,
-        "began_at": _time(rollout.began_at),
-        "ready_at": _time(rollout.step_at),
+        "began_at": _format_time(rollout.began_at),
+        "ready_at": _format_time(rollout.step_at),
         "failures": dataclasses.asdict(rollout.policy.failures) if rollout.policy.failures else None,
         "failure": rollout.failure or None,
     }
@@ -129,28 +132,28 @@ def describe_replay_test(test: Trial) -> dict[str, Any]:
         "revision": test.revision or None,
         "build_id": test.candidate.build_id if test.is_built else None,
         "by": (test.author and test.author.name) or None,
-        "began_at": _time(test.began_at),
+        "began_at": _format_time(test.began_at),
         "verdict": test.verdict.as_json() if test.verdict else None,
     }
 
 
-def _drift(drift: Drift) -> dict[str, Any]:
+def _describe_drift(drift: Drift) -> dict[str, Any]:
     return {
-        "found_at": _time(drift.found_at),
+        "found_at": _format_time(drift.found_at),
         "resources": [resource.as_json() for resource in drift.resources],
     }
 
 
-def _exposure(exposure: Exposure) -> dict[str, Any]:
+def _describe_exposure(exposure: Exposure) -> dict[str, Any]:
     return {
-        "found_at": _time(exposure.found_at),
+        "found_at": _format_time(exposure.found_at),
         "image_uri": exposure.image,
         "findings": [dataclasses.asdict(finding) for finding in exposure.findings],
     }
 
 
 def describe_configuration(config: Configuration) -> dict[str, Any]:
-    """Return the fields that the function sets itself."""
+    """Return the fields that the function sets explicitly."""
     document = {name: _to_dicts(value) for name, value in vars(config).items()}
     document["env"] = dict(config.env)
     document["schedules"] = [
@@ -184,10 +187,10 @@ def _event(handled: HandledEvent) -> dict[str, Any]:
         "source": handled.source,
         "type": handled.type,
         "status": handled.status,
-        "handled_at": _time(handled.at),
+        "handled_at": _format_time(handled.at),
         "reason": handled.reason or None,
     }
 
 
-def _time(timestamp: datetime.datetime | None) -> str | None:
+def _format_time(timestamp: datetime.datetime | None) -> str | None:
     return timestamp.astimezone(datetime.UTC).isoformat() if timestamp else None

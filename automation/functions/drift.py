@@ -1,7 +1,7 @@
-"""Drift of a function: objects that were deleted or changed, with the properties that differ. Pure.
+"""Drift of a function: objects that were deleted or changed, with the properties that differ.
 
-A function's record stores it, so lists and values have a size limit. Data and environment variables are
-masked, because values that were added by hand may be secrets.
+The function's record stores the drift, so lists and values have a size limit. Data and environment variables
+are masked, because values that were added manually may be secrets.
 """
 
 import datetime
@@ -22,12 +22,12 @@ _MAX_PROPERTIES: Final = 20
 _MAX_VALUE_CHARACTERS: Final = 200
 _CONFIDENTIAL: Final = re.compile(r"(^|[.\]])(data|stringData|binaryData|env)($|[.\[])")
 _BUILD_KIND: Final = "Job"
-"""The kind of builds' objects. They expire, and reconciliation handles them."""
+"""The kind of build objects. They expire, and reconciliation handles them."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Property:
-    """A property that differs. Values are JSON texts, shortened if long; empty: no value."""
+    """A property that differs. Values are JSON strings, truncated if long. Empty means no value."""
 
     path: str
     """Path such as `spec.filter.attributes.type`."""
@@ -54,7 +54,7 @@ class DriftedResource:
     change: str
     """CHANGED or GONE."""
     properties: tuple[Property, ...] = ()
-    """First properties that differ."""
+    """The first properties that differ."""
 
     def as_json(self) -> dict[str, Any]:
         """Return the fields for events and users."""
@@ -67,17 +67,17 @@ class Drift:
     """Objects of a function that have drifted and are not restored yet."""
 
     found_at: datetime.datetime
-    """Time when drift was first found."""
+    """When the drift was first detected."""
     resources: tuple[DriftedResource, ...]
 
     def as_json(self) -> dict[str, Any]:
-        """Return the fields for events and users; times are RFC 3339 in UTC."""
+        """Return the fields for events and users. Times are RFC 3339 in UTC."""
         found_at = self.found_at.astimezone(datetime.UTC).isoformat()
         return {"foundAt": found_at, "resources": [resource.as_json() for resource in self.resources]}
 
     @property
     def names(self) -> str:
-        """Kind, name and change of each object, as text for people."""
+        """Kind, name and change of each object, in human-readable form."""
         return ", ".join(f"{resource.kind} {resource.name} {resource.change}" for resource in self.resources)
 
 
@@ -108,19 +108,22 @@ def _from_step(step: Step) -> DriftedResource:
 def _encode_value(path: str, value: Any) -> str:
     if value is None:
         return ""
-    visible = MASKED if _CONFIDENTIAL.search(path) else _masked(value)
+    visible = MASKED if _CONFIDENTIAL.search(path) else _mask_confidential(value)
     return json.dumps(visible, sort_keys=True)[:_MAX_VALUE_CHARACTERS]
 
 
-def _masked(value: Any) -> Any:
+def _mask_confidential(value: Any) -> Any:
     """Return the value with confidential parts masked at every depth."""
     if isinstance(value, Mapping):
-        return {key: MASKED if _CONFIDENTIAL.search(key) else _masked(item) for key, item in value.items()}
-    return [_masked(item) for item in value] if isinstance(value, list) else value
+        return {
+            key: MASKED if _CONFIDENTIAL.search(key) else _mask_confidential(item)
+            for key, item in value.items()
+        }
+    return [_mask_confidential(item) for item in value] if isinstance(value, list) else value
 
 
 def _decode_value(text: str) -> Any:
-    """Return the value of a JSON text; a shortened text is returned as it is, with an ellipsis."""
+    """Parse a JSON string. A truncated string is returned unparsed, with an ellipsis."""
     try:
         return json.loads(text) if text else None
     except ValueError:

@@ -1,4 +1,4 @@
-"""The status of an environment: problems of the dependencies that all functions share. Pure."""
+"""The status of an environment: problems with the dependencies that all functions share."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -29,7 +29,7 @@ class EnvironmentObservations:
     backlog: Mapping[str, int] = field(default_factory=dict)
     """Large event backlogs, by function, or by Trigger if it belongs to no function."""
     unknown: Sequence[str] = ()
-    """Functions that are in the cluster, and not in the state."""
+    """Orphaned functions, which exist in the cluster but not in the state."""
     failing_tasks: Sequence[Json] = ()
     """Background tasks that keep failing, each with `task`, `since` and `error`."""
     dead_letters: int = 0

@@ -1,4 +1,4 @@
-"""Groups failed invocations by error. Pure. The input is runs as the REST API returns them."""
+"""Groups failed invocations by error. The input is runs as the REST API returns them."""
 
 import datetime
 from collections import Counter
@@ -29,7 +29,7 @@ class FailureGroup:
 
     @property
     def kind(self) -> tuple[str, str]:
-        """What equal errors have in common."""
+        """The key by which errors are grouped."""
         return _group_key(self.last)
 
     @property
@@ -53,7 +53,7 @@ class FailureGroup:
         return [run for run in self.runs if run["kind"] == "call"]
 
     def has(self, run: str) -> bool:
-        """Return whether a run is among them."""
+        """Return whether a run is in the group."""
         return any(member["id"] == run for member in self.runs)
 
     @property
@@ -65,7 +65,7 @@ class FailureGroup:
 def group_failures(
     runs: Iterable[Mapping[str, Any]], states: Container[str] = ("failed",)
 ) -> list[FailureGroup]:
-    """Return the errors of runs in these states, which are given newest first; the newest error is first."""
+    """Group the runs that are in these states by error. Runs and groups are ordered newest first."""
     groups: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     for run in runs:
         if run["state"] in states:
@@ -107,6 +107,6 @@ def frame_of(run: Mapping[str, Any]) -> Mapping[str, Any] | None:
 
 
 def location_of(run: Mapping[str, Any]) -> str:
-    """Format that frame, such as `prices.py, line 14`."""
+    """Format the innermost frame in the function's own code, such as `prices.py, line 14`."""
     frame = frame_of(run)
     return f"{frame['file']}, line {frame['line']}" if frame else ""

@@ -1,4 +1,4 @@
-"""The inputs of the state machine: events with their server-side data, and observations. Pure."""
+"""The inputs of the state machine: events with their server-side data, and observations."""
 
 import datetime
 from dataclasses import dataclass, field
@@ -25,23 +25,23 @@ from components.settings.scan import ScanSettings
 
 @dataclass(frozen=True, kw_only=True)
 class CodeRequest:
-    """Code to read and make into a build context before the decision on an event."""
+    """The code to read and turn into a build context before an event is decided."""
 
     event: BuildRequest
-    """The event; a retry has the source of the build that it repeats."""
+    """The event. A retry has the source of the build that it repeats."""
     handler: str | None = ""
     """Name of the handler in the code, as in FunctionState."""
     running: str = ""
-    """Handler of the running deployment, used if none is recorded; empty: none."""
+    """Handler of the running deployment, if any. It is used if no handler is recorded."""
     last: Build | None = None
-    """Last build of the function; None: there was none."""
+    """The function's last build, or None if there was none."""
     repeated: Build | None = None
-    """Build whose context holds the code; None: the event contains or locates it."""
+    """The build whose context holds the code. None if the event contains or locates the code."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class PreparedBuild:
-    """A build whose context is made from an event's code and not stored yet."""
+    """A build whose context was created from an event's code but is not stored yet."""
 
     event: BuildRequest
     """The event, with the source and runtime of the context."""
@@ -52,17 +52,17 @@ class PreparedBuild:
     """Name of the image, with its tag."""
     handler: str
     named: str = ""
-    """Handler as this event or an earlier one named it; empty: detected in the code."""
+    """The handler that this or an earlier event named. Empty if it was detected in the code."""
     deadline_seconds: int
-    """Longest run of the build's Job."""
+    """Maximum duration of the build's Job."""
     location: str = ""
-    """Location of the code, `s3://bucket/key`; empty: in the event."""
+    """Location of the code as `s3://bucket/key`. Empty for inline code."""
     below_code: str = ""
-    """As in BuiltImage; empty: the image can only be built in full."""
+    """As in BuiltImage. Empty if the image needs a full build."""
     alike: BuiltImage | None = None
-    """Image of another function that differs in its code only, if one is known and needed."""
+    """Another function's image that differs only in its code, if one is known and needed."""
     in_full: bool = False
-    """Whether it has to be built, as no earlier image could be reused."""
+    """Whether a full build is required, because no earlier image could be reused."""
     unfit: bool = False
     """As in BuiltImage."""
     notes: tuple[str, ...] = ()
@@ -73,14 +73,14 @@ class PreparedBuild:
 
 @dataclass(frozen=True, kw_only=True)
 class EventInput:
-    """An event to decide on; `superseded` are the queued build.starts that it replaces."""
+    """An event to process. `superseded` are the queued build.starts that it replaces."""
 
     event: FunctionEvent
     build: PreparedBuild | None = None
     """Build of the event's code, if the event needs a CodeRequest."""
     superseded: tuple[EventMeta, ...] = ()
     build_queue: BuildQueue | None = None
-    """All builds of the environment, for a build request; None: running builds have no limit."""
+    """The environment's build queue, for a build request. None if running builds have no limit."""
     waits: bool = False
     """Whether a new build has to wait in the queue."""
     policy: RolloutPolicy = AT_ONCE
@@ -88,11 +88,11 @@ class EventInput:
     scan_policy: ScanSettings = ALLOW_ALL
     """Policy that decides which images the environment rolls out."""
     architecture: str = ""
-    """CPU architecture of the environment's nodes for functions; empty: any."""
+    """CPU architecture of the environment's function nodes. Empty means any."""
     parked_by: str = ""
     """The original sender, if this event approves a pending plan. Otherwise empty."""
     awaited: frozenset[int] = frozenset()
-    """Numbers of the revisions on which durable runs have not ended."""
+    """Numbers of the revisions that have unfinished durable runs."""
     not_durable: str = ""
     """Why the event cannot make a function durable, or empty."""
     differing_calls: int | None = None
@@ -107,7 +107,7 @@ class BuildAdmitted:
 
     job_name: str
     deadline_seconds: int
-    """Longest run of its Job."""
+    """Maximum duration of the build's Job."""
 
 
 @dataclass(frozen=True)
@@ -123,7 +123,7 @@ class BlockedRoute:
     ready_revision: str
     """Name of the newest revision, which is ready."""
     percent: int
-    """Share of the traffic that the newest revision has."""
+    """Traffic percentage of the newest revision."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -133,11 +133,14 @@ class RolloutObserved:
     number: int
     """Number of the deployment."""
     ready: bool
-    """Whether the revision is ready and the traffic is split as wanted."""
+    """Whether the revision is ready and the traffic has the desired split."""
     revision: str = ""
-    """Name of the Knative revision that has the traffic: the deployment's own if ready; empty: none."""
+    """Name of the Knative revision that receives the traffic, or empty if there is none.
+
+    This is the deployment's own revision if it is ready.
+    """
     failed_since: datetime.datetime | None = None
-    """Time from which Knative has reported the revision as failed; None: it does not."""
+    """When Knative first reported the revision as failed, or None if it has not failed."""
     final: bool = False
     """Whether it has failed in a way that a restart cannot fix."""
     cut_off: bool = False
@@ -148,18 +151,18 @@ class RolloutObserved:
     message: str = ""
     """Message from Knative about a revision that is not ready."""
     at: datetime.datetime | None = None
-    """Time of the observation, which a busy replica may process minutes later; None: now."""
+    """Time of the observation, which a busy replica may process minutes later. None means now."""
     spec_version: str = field(default="", compare=False)
-    """The Service's uid and generation; empty: not known."""
+    """The Service's UID and generation. Empty if unknown."""
     calls: int = 0
-    """Counted invocations of the revision."""
+    """Number of invocations of the revision."""
     failed_calls: int = 0
-    """Failed invocations among them."""
+    """Number of those invocations that failed."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class ServiceLost:
-    """An update has found that the function's Knative Service is gone."""
+    """An update found that the function's Knative Service no longer exists."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -172,7 +175,7 @@ class DriftObserved:
     """Result of a drift check of the function's objects."""
 
     resources: tuple[DriftedResource, ...]
-    """Objects that differ from their applied state; empty: none."""
+    """Objects that differ from their applied state."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -180,7 +183,7 @@ class DriftHeal:
     """Restore the objects that have drifted."""
 
     resources: tuple[DriftedResource, ...] = ()
-    """Objects that are gone, where their drift was not recorded before; empty: the recorded ones."""
+    """Missing objects whose drift was not recorded. If it is empty, the recorded drift is used."""
     renew: bool = False
     """Whether to apply the environment's current settings even if nothing has drifted."""
 
@@ -191,7 +194,7 @@ class ImageScanned:
 
     image: str
     findings: tuple[Finding, ...]
-    """Findings for which it would not be rolled out today, worst first."""
+    """Findings that would block the image's rollout today, most severe first."""
 
 
 @dataclass(frozen=True, kw_only=True)

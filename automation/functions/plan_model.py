@@ -1,4 +1,4 @@
-"""The data model of a plan: its steps, code changes, permissions and resource demand. Pure.
+"""The data model of a plan: its steps, code changes, permissions and resource demand.
 
 A plan consists of the steps that the engine previews for the state after the event and its build.
 """
@@ -35,7 +35,7 @@ class Permission:
     """The role, account or function that has the permission."""
     what: str
     configured: bool = False
-    """Whether the function's configuration names it, as Secrets in variables and connections."""
+    """Whether it comes from the function's configuration, such as a Secret or a connection."""
 
     def __str__(self) -> str:
         return f"{self.holder}: {self.what}"
@@ -101,7 +101,7 @@ def _name(manifest: Mapping[str, Any]) -> str:
     return "/".join(str(metadata[key]) for key in ("namespace", "name") if metadata.get(key))
 
 
-# Highest resource requests of a function and their cost, from its manifests and its limits of Jobs.
+# A function's peak resource requests and their cost, from its manifests and Job limits.
 
 
 @dataclass(frozen=True)
@@ -114,7 +114,7 @@ class Demand:
     """The fraction that is requested without any traffic, because of the minimum scale."""
 
     def __add__(self, other: "Demand") -> "Demand":
-        """Return the demand of both together."""
+        """Return the combined demand."""
         return Demand(self.cores + other.cores, self.gib + other.gib)
 
     @property
@@ -132,7 +132,7 @@ class Demand:
 
 
 def service_demand(manifest: Mapping[str, Any]) -> Demand | None:
-    """Return the demand of a function's Knative Service; None for any other object."""
+    """Return the demand of a function's Knative Service, or None for any other object."""
     if not is_function(manifest):
         return None
     template = manifest["spec"]["template"]
@@ -186,14 +186,14 @@ class Step:
     name: str
     """Name of the resource in the program."""
     id: str
-    """Id from the provider, such as `namespace/name`; empty for a new resource."""
+    """The provider's ID, such as `namespace/name`. Empty for a new resource."""
     reason: str = ""
     """Reason for a replacement."""
     differences: tuple[Difference, ...] = ()
     before: Mapping[str, Any] = field(default_factory=dict)
-    """All present inputs; empty for a new resource."""
+    """All current inputs. Empty for a new resource."""
     after: Mapping[str, Any] = field(default_factory=dict)
-    """All planned inputs; empty for a deleted resource."""
+    """All planned inputs. Empty for a deleted resource."""
 
     @property
     def kind(self) -> str:
@@ -202,11 +202,11 @@ class Step:
 
     @property
     def removes(self) -> bool:
-        """Whether an object is deleted or replaced. Build Jobs do not count, as they always are."""
+        """Whether an object is deleted or replaced. Build Jobs are excluded, because that is routine."""
         return self.op in ("replace", "delete") and self.kind != "Job"
 
     def as_json(self) -> dict[str, object]:
-        """Return the fields of a plan's JSON: all inputs of a new resource, else the differences."""
+        """Return the step as JSON, with all inputs for a new resource, or else the differences."""
         return {
             "op": self.op,
             "type": self.type,
@@ -225,13 +225,13 @@ class Plan:
     version: str
     steps: tuple[Step, ...]
     runs: Mapping[int, int] = field(default_factory=dict)
-    """Durable runs that have not ended, as a number for each revision."""
+    """Number of unfinished durable runs by revision."""
     jobs: tuple[JobLimits | None, JobLimits | None] = (None, None)
-    """Limits of runs as Jobs before and after; None: none are allowed."""
+    """Job limits before and after the update. None means that Jobs are disabled."""
     jobs_at_once: int = 0
-    """Number of the function's Jobs that may run at one time."""
+    """Number of the function's Jobs that may run concurrently."""
     running: Demand | None = None
-    """Demand of the function's instances, where only the limits of Jobs change."""
+    """Demand of the function's instances, if only the Job limits change."""
     harmed: float = 0
     """Number of recorded invocations that differ or fail in the plan's replay test."""
     restored_rights: tuple[Permission, ...] = ()
@@ -244,12 +244,12 @@ class Plan:
 
     @property
     def changes_jobs(self) -> bool:
-        """Whether the limits of Jobs change; that is a step, though of no object."""
+        """Whether the Job limits change. This counts as a step, although it affects no object."""
         return self.jobs[0] != self.jobs[1]
 
     @cached_property
     def demand(self) -> tuple[Demand | None, Demand | None]:
-        """Highest demand of instances and Jobs before and after; None where there are none or none change."""
+        """Peak demand of instances and Jobs, before and after. None if absent or unchanged."""
         instances = self.instances
         if not any(instances):
             if not self.changes_jobs:
@@ -265,7 +265,7 @@ class Plan:
 
     @cached_property
     def instances(self) -> tuple[Demand | None, Demand | None]:
-        """Highest demand of the function's instances before and after; None where no Service is affected."""
+        """Peak demand of the function's instances, before and after. None if no Service is affected."""
         before = (service_demand(step.before) for step in self.steps)
         after = (service_demand(step.after) for step in self.steps)
         return next(filter(None, before), None), next(filter(None, after), None)
@@ -306,12 +306,12 @@ class FileChange:
 
     @property
     def added(self) -> int | None:
-        """Number of lines that are new; None: not known."""
+        """Number of added lines, or None if unknown."""
         return self._count("+")
 
     @property
     def removed(self) -> int | None:
-        """Number of lines that are gone; None: not known."""
+        """Number of removed lines, or None if unknown."""
         return self._count("-")
 
     def _count(self, sign: str) -> int | None:
@@ -320,14 +320,14 @@ class FileChange:
 
 @dataclass(frozen=True, kw_only=True)
 class CodeChange:
-    """How the code of a new revision differs from that of the running one."""
+    """How the code of a new revision differs from the code of the running revision."""
 
     since: int = 0
-    """Number of the running revision; 0: there is none."""
+    """Number of the running revision, or 0 if there is none."""
     files: tuple[FileChange, ...] = ()
     """All files that differ."""
     unknown: str = ""
-    """Reason why nothing is known of the files; empty: it is."""
+    """Why the files could not be compared. Empty if they were compared."""
 
     def as_json(self) -> dict[str, object]:
         """Return the fields of a plan's JSON."""
@@ -357,19 +357,19 @@ class PendingApproval:
     type: str
     correlation_id: str
     time: datetime.datetime
-    """Time of the event; an earlier event does not replace it."""
+    """Time of the event. An earlier event does not replace it."""
     at: datetime.datetime
     """When the event started to wait for approval."""
     expires_at: datetime.datetime
     """Time from which the event counts as rejected."""
     rules: tuple[str, ...]
-    """Names of the rules that the plan trips."""
+    """Names of the rules that the plan triggers."""
     plan_id: str
-    """Id of the plan, needed to approve it."""
+    """ID of the plan, which is needed to approve it."""
     base_version: str = ""
-    """Digest of the function that the plan starts from; of an earlier release: the stack's version."""
+    """Digest of the function that the plan starts from. Earlier releases stored the stack's version."""
     outdated: bool = False
-    """Whether the function has changed since; if so, approval needs a new plan."""
+    """Whether the function has changed since it was planned. If so, approval needs a new plan."""
     changes: Mapping[str, int]
     """Number of the plan's steps by operation."""
     steps: tuple[str, ...] = ()
@@ -377,14 +377,14 @@ class PendingApproval:
     rights_gained: tuple[str, ...] = ()
     """The first permissions that accounts and roles would gain."""
     by: str = ""
-    """Name of the token that the event was sent with; empty: no token, or one without a name."""
+    """Name of the token that the event was sent with. Empty if there is no token or it has no name."""
     senders: tuple[str, ...] = ()
     """Other names of the event's senders, who may not approve it either."""
     summary: tuple[str, ...] = ()
     """The plan's summary lines. Empty if an older version recorded it."""
 
     def as_json(self) -> dict[str, object]:
-        """Return the fields that users see; times are RFC 3339 in UTC."""
+        """Return the user-facing fields. Times are RFC 3339 in UTC."""
         return {
             "plan_id": self.plan_id,
             "event_id": self.id,

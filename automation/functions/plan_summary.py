@@ -1,6 +1,6 @@
-"""A human-readable summary of a plan, shared by the CLI, the console and replies. Pure.
+"""A human-readable summary of a plan, shared by the CLI, the console and replies.
 
-Each line has a topic, and describes the state after the build has ended.
+Each line has a topic, and describes the state after the build has finished. This module has no side effects.
 """
 
 import datetime
@@ -29,7 +29,7 @@ _CHANGE_DESCRIBERS: Final = {
 
 @dataclass(frozen=True, kw_only=True)
 class SummaryLine:
-    """One thing that a plan changes."""
+    """One change in a plan."""
 
     about: str
     """Topic in one word."""
@@ -49,9 +49,10 @@ def summarize_plan(
     plan: Plan,
     code: CodeChange | None,
 ) -> tuple[SummaryLine, ...]:
-    """Return what a plan changes, or nothing if it changes nothing.
+    """Return the lines that describe a plan's changes. Empty if it changes nothing.
 
-    `decided` is the state right after the event. `after_build` is the state after the build that it starts.
+    `decided` is the state right after the event. `after_build` is the state after the build that it
+    starts.
     """
     old, new = before.deployment, after_build.deployment
     lines = [*_traffic_lines(before, after_build), *_replacement_lines(before, decided, plan)]
@@ -88,7 +89,7 @@ def summarize_plan(
 
 
 def is_upgrade_only(before: FunctionState, after_build: FunctionState, code: CodeChange | None) -> bool:
-    """Return whether the function's code and settings stay as they are.
+    """Return whether the function's code and settings are unchanged.
 
     The steps of such a plan come from the platform, which has a new wrapper or renders objects differently.
     `after_build` is the state after the event and its build.
@@ -132,7 +133,7 @@ def _traffic_lines(before: FunctionState, after_build: FunctionState) -> Iterato
         return
     name = f"revision {new.number}"
     if old and old.number == new.number:
-        if _share(after_build.rollout) != _share(before.rollout):
+        if _initial_traffic_percent(after_build.rollout) != _initial_traffic_percent(before.rollout):
             yield SummaryLine(
                 about="traffic",
                 text=f"{name} receives {_describe_traffic_split(before.rollout, after_build.rollout)}",
@@ -164,31 +165,34 @@ def _durable_run_lines(after_build: FunctionState, plan: Plan) -> Iterator[Summa
     yield SummaryLine(about="runs", text=f"durable runs finish on the revision they started on: {counts}")
 
 
-def _share(rollout: Rollout | None) -> int:
-    return _shares(rollout)[0]
+def _initial_traffic_percent(rollout: Rollout | None) -> int:
+    return _traffic_percentages(rollout)[0]
 
 
-def _shares(rollout: Rollout | None) -> tuple[int, ...]:
-    """Return the shares that the newest revision gets once it is ready, the last of which is 100."""
+def _traffic_percentages(rollout: Rollout | None) -> tuple[int, ...]:
+    """Return the newest revision's traffic percentages once it is ready. The last one is 100."""
     planned = (rollout.percent, *rollout.steps) if rollout else ()
-    return (*(share for share in planned if 0 < share < 100), 100)
+    return (*(percent for percent in planned if 0 < percent < 100), 100)
 
 
 def _describe_traffic_split(origin: Rollout | None, rollout: Rollout | None) -> str:
-    """Return the shares that the newest revision gets one after the other, and from which revision."""
+    """Describe the newest revision's traffic steps and the revision that it replaces."""
     source = f" in place of revision {origin.stable}" if origin and origin.stable else ""
-    if rollout is None or _share(rollout) == 100:
+    if rollout is None or _initial_traffic_percent(rollout) == 100:
         return f"all traffic{source}"
     pause = rollout.policy.pause_seconds
-    pace = f"{_duration(pause)} per step" if pause else "promoted manually"
-    later_steps = "".join(f", then {step}%" for step in _shares(rollout)[1:-1])
+    pace = f"{_format_duration(pause)} per step" if pause else "promoted manually"
+    later_steps = "".join(f", then {step}%" for step in _traffic_percentages(rollout)[1:-1])
     rollback_note = (
         "; it is rolled back automatically if too many invocations fail" if rollout.policy.failures else ""
     )
-    return f"{_share(rollout)}% of traffic{source}{later_steps}, then 100%, {pace}{rollback_note}"
+    return (
+        f"{_initial_traffic_percent(rollout)}% of traffic{source}{later_steps}, then 100%, "
+        f"{pace}{rollback_note}"
+    )
 
 
-def _duration(seconds: int) -> str:
+def _format_duration(seconds: int) -> str:
     return f"{seconds // 60} minutes" if seconds % 60 == 0 and seconds >= 120 else f"{seconds} seconds"
 
 
@@ -205,9 +209,11 @@ def _rollback_line(before: FunctionState, new: Deployment) -> SummaryLine:
     return SummaryLine(about="back to", text=text)
 
 
-def _replacement_lines(before: FunctionState, decided: FunctionState, plan: Plan) -> Iterator[SummaryLine]:
+def _replacement_lines(
+    before: FunctionState, after_event: FunctionState, plan: Plan
+) -> Iterator[SummaryLine]:
     """Describe the build that is aborted, and the objects that are deleted and recreated."""
-    running, next_build = before.build, decided.build
+    running, next_build = before.build, after_event.build
     is_aborted = (
         next_build is None
         or next_build.status in ABORTED_STATUSES
@@ -250,7 +256,7 @@ def _code_lines(
 
 
 def _line_counts(files: tuple[FileChange, ...]) -> str:
-    """Return how many lines are added and removed, as far as they are known."""
+    """Format the known counts of added and removed lines."""
     counts = [
         (file_change.added or 0, file_change.removed or 0)
         for file_change in files

@@ -55,13 +55,13 @@ class ProcessExit(NamedTuple):
     why: str
     """Such as `out of memory (limit 512Mi); raise spec.resources.limits.memory`."""
     is_back: bool
-    """Whether the container runs again."""
+    """Whether the container has restarted."""
     revision: str = ""
-    """Name of the Knative revision; empty in a run's pod."""
+    """Name of the Knative revision. Empty for the pod of a Job run."""
 
 
 class PodFailure(NamedTuple):
-    """Why a pod does not get ready; sorted by time."""
+    """Why a pod does not become ready. Sorts by time."""
 
     since: datetime.datetime
     why: str
@@ -70,7 +70,7 @@ class PodFailure(NamedTuple):
 
 
 def condition(pod: Json, name: str) -> Json:
-    """Return a condition of a pod; empty if it has none."""
+    """Return a condition of a pod, or an empty mapping if it has none."""
     conditions = pod.get("status", {}).get("conditions") or ()
     return next((item for item in conditions if item["type"] == name), {})
 
@@ -115,7 +115,7 @@ def pod_failure(pod: Json) -> PodFailure | None:
 
 
 def container_start_error(status: Json) -> str:
-    """Return why a container cannot be started, such as a missing image or Secret; empty if it can."""
+    """Return why a container cannot start, such as a missing image or Secret, or an empty string."""
     for container in status.get("containerStatuses") or ():
         waiting = container["state"].get("waiting") or {}
         if waiting.get("reason") in PULL_FAILURES:
@@ -128,7 +128,7 @@ def container_start_error(status: Json) -> str:
 
 def last_container_exit(pods: Iterable[Json], since: datetime.datetime) -> ProcessExit | None:
     """Return the latest exit of the function's container in these pods since a time, or None."""
-    # Kubernetes cuts off fractions of a second.
+    # Kubernetes truncates timestamps to whole seconds.
     since = since.replace(microsecond=0)
     return max(
         (process_exit for pod in pods for process_exit in process_exits(pod) if process_exit.at >= since),
@@ -155,20 +155,23 @@ def process_exits(pod: Json) -> Iterator[ProcessExit]:
 
 
 def status_of_container(pod: Json, name: str) -> Json:
-    """Return the status of a pod's container; empty before it has one. A run's is an init container."""
+    """Return the status of a pod's container, or an empty mapping if it has none yet.
+
+    In a Job run, the function is an init container.
+    """
     status = pod.get("status", {})
     statuses = (*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ()))
     return next((container for container in statuses if container["name"] == name), {})
 
 
 def last_termination(container: Json) -> Json:
-    """Return how a container has ended last, by its status; empty if it never has."""
+    """Return a container's last termination state, or an empty mapping if it never terminated."""
     states = (container.get("state") or {}, container.get("lastState") or {})
     return next((state["terminated"] for state in states if state.get("terminated")), {})
 
 
 def start_failure(container: Json) -> str:
-    """Return why a runtime has not started, by its container's status; empty: it has, or may still."""
+    """Return why a runtime failed to start. Empty if it has started or may still start."""
     log = clean(last_termination(container).get("message") or "").rstrip()
     return _last_error_line(log) if _CRITICAL.search(log.rpartition("\n")[2]) else ""
 
@@ -246,7 +249,7 @@ class DeliveryProblem(NamedTuple):
 def trigger_problem(
     name: str, trigger: Mapping[str, Any] | None, now: datetime.datetime
 ) -> DeliveryProblem | None:
-    """Return why a Trigger delivers nothing; None if it does."""
+    """Return why a Trigger does not deliver events, or None if it does."""
     if trigger is None:
         return DeliveryProblem(f"the Trigger {name} does not exist", is_cut_off=False)
     ready = condition(trigger, "Ready")
@@ -265,12 +268,12 @@ def trigger_problem(
 
 _FAILURE_TARGET: Final = "FailureTarget"
 _TERMINAL_CONDITIONS: Final = ("Complete", "Failed", _FAILURE_TARGET)
-"""`Failed` is set once all pods have ended.
+"""`Failed` is set once all pods have terminated.
 
-Pods on an unreachable node never do, so `FailureTarget` counts too.
+Pods on an unreachable node never terminate, so `FailureTarget` counts too.
 """
 _TERMINATION_TIMEOUT: Final = datetime.timedelta(minutes=2)
-"""Longer than a pod keeps running after it was asked to terminate."""
+"""Exceeds the time that a pod keeps running after it is asked to terminate."""
 
 
 def job_end(job: Json) -> Json | None:
@@ -297,15 +300,15 @@ def is_over(job: Json, now: datetime.datetime) -> bool:
 
 
 def event_lines(events: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
-    """Return a pod's latest events, newest last, such as `FailedScheduling: 0/3 nodes are available`.
+    """Return a pod's latest events, oldest first, such as `FailedScheduling: 0/3 nodes are available`.
 
-    `events` are objects of the core API; secrets in their messages are masked as in logs.
+    `events` are objects of the core API. Secrets in their messages are masked as in logs.
     """
     latest = sorted(events, key=_last_seen)[-MAX_POD_EVENTS:]
-    return tuple(map(_line, latest))
+    return tuple(map(_format_event, latest))
 
 
-def _line(event: Mapping[str, Any]) -> str:
+def _format_event(event: Mapping[str, Any]) -> str:
     message = " ".join(clean(event.get("message") or "").split())
     count = (event.get("series") or {}).get("count") or event.get("count") or 1
     repeats = f" ({count} times)" if count > 1 else ""
@@ -313,10 +316,10 @@ def _line(event: Mapping[str, Any]) -> str:
 
 
 def _last_seen(event: Mapping[str, Any]) -> tuple[str, int]:
-    """Return the sort key of an event: the time it was last seen, then its resource version.
+    """Return an event's sort key: the time it was last seen, then its resource version.
 
     The scheduler and the kubelet fill in different fields. Most times are in whole seconds, so the resource
-    version decides within a second.
+    version breaks ties.
     """
     series = event.get("series") or {}
     observed_at = series.get("lastObservedTime") or event.get("lastTimestamp") or event.get("eventTime")

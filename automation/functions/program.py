@@ -46,7 +46,8 @@ def function_program(
 ) -> Program:
     """Return the program that declares the components for a state.
 
-    `before` is the state that the stack has recorded; None: a state with the same build.
+    `before` is the state that the stack has recorded. If it is None, that state is assumed to have the same
+    build.
     """
     builds = state.build, before.build if before else state.build
     is_same_build = len({build and (build.job_name, build.image) for build in builds}) == 1
@@ -95,7 +96,7 @@ def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict
 
 
 def with_url(reply: Reply, state: FunctionState, settings: AutomationSettings) -> Reply:
-    """Add the function's URL to a reply that names the function, if it runs."""
+    """Add the function's URL to a reply that names the function, if the function is deployed."""
     if state.deployment is None or "service_name" not in reply.fields:
         return reply
     return replace(reply, fields={**reply.fields, "url": settings.url_of(state.function.name)})
@@ -219,7 +220,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
 
 
 def _traffic_split(state: FunctionState) -> tuple[int, str]:
-    """Return the share of the latest ready revision in percent, and the revision that gets the rest."""
+    """Return the latest ready revision's traffic percentage, and the revision that gets the rest."""
     rollout = state.rollout
     if rollout is None:
         return 100, ""
@@ -245,7 +246,7 @@ def replay_test_job(state: FunctionState, settings: AutomationSettings) -> dict[
 
 
 def replay_test_job_name(state: FunctionState) -> str:
-    """Return the name of that Job, or an empty string if there is no replay test."""
+    """Return the name of the replay test's Job, or an empty string if there is no replay test."""
     return f"trial-{naming.digest(str(state.function))}-{state.trial.id}" if state.trial else ""
 
 
@@ -302,25 +303,25 @@ def _public_address(
 
 
 def _scale_args(configuration: Configuration) -> dict[str, Any]:
-    """Return the configured scale options; the component has defaults for the others."""
+    """Return the configured scaling options. The component has defaults for the others."""
     options = {name: getattr(configuration, name) for name in SCALE_FIELDS}
     return {name: value for name, value in options.items() if value is not None}
 
 
 def _resource_args(configuration: Configuration) -> dict[str, Any]:
-    """Return the resources; a default request is lowered to a configured limit."""
+    """Return the resource requests and limits. A default request is capped at the configured limit."""
     cpu, memory = FunctionArgs.requests
     limits = FunctionArgs.limits
     effective_limits = (configuration.cpu_limit or limits[0], configuration.memory_limit or limits[1])
     requests = (configuration.cpu_request or cpu, configuration.memory_request or memory)
-    fitting = (
+    effective_requests = (
         requests[0] if configuration.cpu_request else min(requests[0], effective_limits[0], key=parse_cpu),
         requests[1]
         if configuration.memory_request
         else min(requests[1], effective_limits[1], key=parse_memory),
     )
-    raised = (
-        max(fitting[0], effective_limits[0], key=parse_cpu),
-        max(fitting[1], effective_limits[1], key=parse_memory),
+    adjusted_limits = (
+        max(effective_requests[0], effective_limits[0], key=parse_cpu),
+        max(effective_requests[1], effective_limits[1], key=parse_memory),
     )
-    return {"requests": fitting, "limits": raised}
+    return {"requests": effective_requests, "limits": adjusted_limits}

@@ -1,4 +1,4 @@
-"""Public functions: which may be exposed to the internet, and when their address is open. Pure."""
+"""Decides which functions may be exposed to the internet, and when their address is open."""
 
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
@@ -33,7 +33,7 @@ def public_url(state: FunctionState, settings: AutomationSettings) -> str:
 
 
 def has_outdated_wrapper(state: FunctionState) -> bool:
-    """Whether a public function runs an image that the platform built with a wrapper that can be bypassed."""
+    """Whether a public function runs a platform-built image whose wrapper can be bypassed."""
     return access.current_policy(state).public is not None and any(
         deployment.configuration.public
         and deployment.content_hash
@@ -48,7 +48,7 @@ def is_guarded(deployment: Deployment) -> bool:
 
 
 def public_instances(state: FunctionState) -> int:
-    """Return how many replicas outside callers can start, now or after the function's build."""
+    """Return how many replicas external callers can start, now or after the function's build."""
     if state.is_gone:
         return 0
     running = (deployment.configuration for deployment in (state.deployment, state.serving) if deployment)

@@ -1,4 +1,4 @@
-"""The remedies that status conditions suggest, derived from a function's description. Pure."""
+"""The remedies that status conditions suggest, derived from a function's description."""
 
 import re
 from typing import Final
@@ -13,7 +13,7 @@ _MISSING_SECRET: Final = re.compile(
 
 
 def secret_remedies(description: Json, number: int, failure: str) -> tuple[Remedy, ...]:
-    """Return the commands that store what the kubelet reports as missing.
+    """Return the commands that set the Secrets that the kubelet reports as missing.
 
     The control plane cannot read Secrets itself.
     """
@@ -35,15 +35,18 @@ def secret_remedies(description: Json, number: int, failure: str) -> tuple[Remed
 
 def promotions(description: Json) -> list[Remedy]:
     """Return the remedies that promote the newest revision to its next step and to all traffic."""
-    shares = {texts.next_traffic_percent(description["rollout"]): ("", ""), 100: ("all", " --all")}
+    options_by_percent = {
+        texts.next_traffic_percent(description["rollout"]): ("", ""),
+        100: ("all", " --all"),
+    }
     return [
         Remedy(
             label=f"Send {amount or f'{percent}% of'} traffic to revision {description['revision']}",
-            command=f"promote {function_name(description)}{flag if len(shares) > 1 else ''}",
+            command=f"promote {function_name(description)}{flag if len(options_by_percent) > 1 else ''}",
             event="command.function.promote",
             data={"percent": percent},
         )
-        for percent, (amount, flag) in shares.items()
+        for percent, (amount, flag) in options_by_percent.items()
     ]
 
 
@@ -86,6 +89,6 @@ def is_trigger_missing(reason: str) -> bool:
 
 
 def trigger_remedies(reason: str, check: Remedy) -> tuple[Remedy, ...]:
-    """Return the remedies for undelivered events. `check` is the general one."""
+    """Return the remedies for undelivered events. `check` is the general-purpose remedy."""
     restore = Remedy(label="Create the missing Trigger", command="env restore")
     return (restore, check) if is_trigger_missing(reason) else (check,)

@@ -1,4 +1,4 @@
-"""The recorded verdict of a replay test: counts and locations, but no invocation data. Pure."""
+"""The recorded verdict of a replay test: counts and locations, but no invocation data."""
 
 import math
 import re
@@ -28,7 +28,7 @@ _WHOLE_RESPONSE: Final = ("the response", "the answer")
 _ERROR_LOCATION: Final = re.compile(r" in (?P<file>[\w./@-]{1,200}\.(?:py|go|[cm]?[jt]sx?)), line \d{1,9}\Z")
 _URL_PATH: Final = re.compile(r"(://)(?:[^/\s@]*+@)?([^/?\s]*+).*", re.DOTALL)
 _FIELD: Final = re.compile(r"(?:[A-Za-z_$][A-Za-z_$-]{0,40}+\d{0,3}+[A-Za-z_]{0,20}+|\[\])(?:\[\])*+")
-"""A key that looks like a field name. Addresses, ids and numbers that a response uses as keys do not."""
+"""Matches a key that looks like a field name, unlike email addresses, IDs and numbers."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -39,9 +39,9 @@ class Group:
     """One of the kinds of `monitor.trial.comparison`."""
     calls: int
     what: str = ""
-    """Fields that differ, or an error's class and place; empty: nothing, or several things.
+    """The fields that differ, or an error's class and location. Empty if there is no single detail.
 
-    Records of 0.2.0 have the error's text here, so it is shown only through `summarize`.
+    Records from version 0.2.0 have the error message here, so it is shown only through `summarize`.
     """
 
 
@@ -82,7 +82,7 @@ class Verdict:
         return sentence + (f"; it is slower: {self.slower}" if self.slower else "")
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON for the REST API."""
+        """Return the verdict as JSON for the REST API."""
         return {"text": self.text, "calls": {kind: self._count(kind) for kind in _PHRASES}}
 
     def _count(self, kind: str) -> int:
@@ -115,7 +115,10 @@ def group_findings(findings: Iterable[tuple[str, str]]) -> tuple[Group, ...]:
 
 
 def summarize(kind: str, detail: str) -> str:
-    """Return a finding without event data: field names, or an error's class and place. Idempotent."""
+    """Reduce a finding to field names, or to an error's class and location. Idempotent.
+
+    The result contains no event data.
+    """
     if not detail:
         return ""
     if kind == DIFFERS:

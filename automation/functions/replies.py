@@ -1,4 +1,4 @@
-"""Replies to events. Pure.
+"""Builds the replies to events.
 
 A reply has a status, a message for users, and fields for programs.
 """
@@ -38,7 +38,7 @@ HELD: Final = "held"
 """The status of a deployment that must pass a replay test."""
 ACCEPTED: Final = "accepted"
 """The status of an event that the Broker has accepted. The sender does not wait for the result."""
-_WITHOUT_A_BUILD: Final = "; only the code changed, so the rest of the image is reused"
+_IMAGE_REUSE_NOTE: Final = "; only the code changed, so the rest of the image is reused"
 
 
 _PUBLIC_FIELDS: Final = frozenset(
@@ -137,9 +137,12 @@ def superseded_request(meta: EventMeta, by: EventMeta) -> Reply:
 
 
 def started(function: FunctionId, build: Build, joined: bool = False, reuses: bool = False) -> Reply:
-    """Reply that a build is running. `joined`: it was already running. `reuses`: only code is new."""
+    """Reply that a build is running.
+
+    `joined` means that it was already running. `reuses` means that only the code is new.
+    """
     message = "a build of the same content is in progress" if joined else "the build has started"
-    return _build_in_progress_reply(function, build, STARTED, message + _WITHOUT_A_BUILD * reuses)
+    return _build_in_progress_reply(function, build, STARTED, message + _IMAGE_REUSE_NOTE * reuses)
 
 
 def queued(function: FunctionId, build: Build, joined: bool = False, reuses: bool = False) -> Reply:
@@ -149,7 +152,7 @@ def queued(function: FunctionId, build: Build, joined: bool = False, reuses: boo
         if joined
         else "the build is queued until another build finishes"
     )
-    return _build_in_progress_reply(function, build, "queued", message + _WITHOUT_A_BUILD * reuses)
+    return _build_in_progress_reply(function, build, "queued", message + _IMAGE_REUSE_NOTE * reuses)
 
 
 def with_notes(reply: Reply, build: PreparedBuild, configuration: Configuration, *, is_new: bool) -> Reply:
@@ -231,7 +234,7 @@ def image_rejected(state: FunctionState, build: Build) -> Reply:
 
 
 def nothing_to_cancel(function: FunctionId) -> Reply:
-    """Reply that there is no such build to cancel. It may have ended, or not be requested yet."""
+    """Reply that there is no such build to cancel. It may have finished or not been requested yet."""
     message = (
         f"{function} has no matching queued or running build; a build.start that was sent earlier will be "
         "ignored"
@@ -280,10 +283,10 @@ def configured(function: FunctionId, build: Build) -> Reply:
 
 
 def promoted(state: FunctionState, percent: int) -> Reply:
-    """Reply with the newest deployment's traffic share, which applies once it is ready."""
+    """Reply with the newest deployment's traffic percentage, which applies once it is ready."""
     assert state.deployment is not None
-    share = texts.describe_rollout_traffic(describe_rollout(state.rollout) if state.rollout else None)
-    reply = _deployment_reply(state, "promoted", share, percent=percent)
+    traffic = texts.describe_rollout_traffic(describe_rollout(state.rollout) if state.rollout else None)
+    reply = _deployment_reply(state, "promoted", traffic, percent=percent)
     return replace(reply, message=f"revision {state.deployment.number} of {reply.message}")
 
 

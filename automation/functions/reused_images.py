@@ -1,6 +1,6 @@
-"""Decides whether an earlier image can be reused with new code, or a full build is needed. Pure.
+"""Decides whether an earlier image can be reused with new code, or a full build is needed.
 
-Any doubt or error leads to a full build, which continues with a Job of the same name. A reuse is reported in
+Any doubt or error leads to a full build, which continues with a Job of the same name. Reuse is reported in
 the plan, the log, the build's `reused_image` and its attestation. An image is not reused if:
 - the dependencies, version, handler name, base image name or platform files differ
 - the last full build is over 24 hours old, so that base image fixes arrive within a day
@@ -50,14 +50,14 @@ def choose_build_method(
 
 
 def is_reusable(built: BuiltImage | None, below_code: str, now: datetime.datetime) -> bool:
-    """Whether an image is recent and has these layers below its code."""
+    """Whether an image is recent and has these base layers."""
     return built is not None and built.below_code == below_code and now - built.began_at < MAX_REUSE_AGE
 
 
 def is_small(state: FunctionState, context_bytes: int) -> bool:
-    """Whether the control plane can push the new image itself, because only a little code is new.
+    """Whether the new code is small enough for the control plane to push the image itself.
 
-    Compilation needs the memory and CPU of a build pod.
+    Compiled code is excluded, because compilation needs the memory and CPU of a build pod.
     """
     return state.reuse is not None and not compiler_tag(state) and context_bytes <= MAX_PUSHED_BYTES
 
@@ -84,10 +84,10 @@ def compiler_tag(state: FunctionState) -> str:
 def fall_back_to_full_build(
     state: FunctionState, build: Build, now: datetime.datetime, *, unfit: bool = False
 ) -> FunctionState:
-    """Return the state with a full build instead of one that was to reuse an image.
+    """Return the state with a full build in place of a build that would have reused an image.
 
-    The image gets a new tag, because the other may be taken. `unfit` means that such images can never be
-    reused, which is then not tried again for a day.
+    The image gets a new tag, because the old tag may be taken. `unfit` means that such images cannot be
+    reused, so reuse is not attempted again for a day.
     """
     timeout = build.lost_at - build.started_at if build.lost_at and build.started_at else None
     full_build = replace(
@@ -101,7 +101,7 @@ def fall_back_to_full_build(
 
 
 def _has_new_vulnerabilities(state: FunctionState, built: BuiltImage) -> bool:
-    """Whether vulnerabilities were found since the image was built: a new build may have their fixes."""
+    """Whether vulnerabilities were found since the image was built. A new build may fix them."""
     return state.current_exposure is not None and state.current_exposure.found_at > built.began_at
 
 

@@ -1,4 +1,4 @@
-"""The earlier revisions that a function retains, and how a rollback selects one. Pure."""
+"""The earlier revisions that a function retains, and how a rollback selects one."""
 
 from dataclasses import replace
 from typing import Final
@@ -17,13 +17,14 @@ HISTORY_LIMIT: Final = 10
 """Number of earlier deployments that a function retains for rollbacks."""
 
 MAX_PINNED_BY_RUNS: Final = 40
-"""Maximum number of older ones retained for durable runs. Each adds a kilobyte to the record."""
+"""Maximum number of older deployments retained for durable runs. Each adds 1 KB to the record."""
 
 
 def with_configuration_of(state: FunctionState, deployment: Deployment) -> FunctionState:
     """Return the state with the configuration of an earlier deployment.
 
-    The handler's name is known of the present deployment only; for another one, its next build detects it.
+    The explicit handler name is known only for the current deployment. For any other, the next build detects
+    it.
     """
     is_same_handler = state.deployment is not None and state.deployment.handler == deployment.handler
     handler = state.handler if is_same_handler else None
@@ -33,7 +34,7 @@ def with_configuration_of(state: FunctionState, deployment: Deployment) -> Funct
 def prune_history(
     deployments: tuple[Deployment, ...], rollout: Rollout, awaited: frozenset[int]
 ) -> tuple[Deployment, ...]:
-    """Return the last 10 deployments, the stable one among them, and older ones that durable runs need."""
+    """Return the last 10 deployments, including the stable one, and those that durable runs need."""
     stable = {rollout.stable} if rollout.stable_revision else set[int]()
     recent = HISTORY_LIMIT - sum(deployment.number in stable for deployment in deployments[:-HISTORY_LIMIT])
     older = deployments[:-recent]
@@ -83,7 +84,7 @@ def _find_named(state: FunctionState, revision: str) -> Deployment:
     """Return the deployment that the event names."""
     deployments = state.deployments
     numbered = [deployment for deployment in deployments if revision == str(deployment.number)]
-    # Senders may number their events: a revision's number takes precedence over an event's id.
+    # Senders may use numbers as event IDs, so a revision number takes precedence over an event ID.
     matches = (
         numbered
         or [deployment for deployment in deployments if revision in _aliases(deployment)]
@@ -99,7 +100,7 @@ def _find_named(state: FunctionState, revision: str) -> Deployment:
 
 
 def _deployments_of_event(state: FunctionState, event_id: str) -> list[Deployment]:
-    """Return the deployments of an event by its build, else those that existed when it was handled."""
+    """Return the deployments of an event's build, or else those that existed when it was handled."""
     handled = next((entry for entry in reversed(state.handled) if entry.id == event_id), None)
     if handled is None:
         return []

@@ -1,4 +1,4 @@
-"""Rollouts: a new revision is replay-tested, gets traffic in steps, or is rolled back. Pure."""
+"""Rollouts: a new revision is replay-tested, receives traffic in steps, or is rolled back."""
 
 import datetime
 from collections.abc import Callable
@@ -27,10 +27,10 @@ from components import naming
 from components.manifests.function import WEB
 from components.manifests.invocation_history import HistorySettings
 
-# When a new revision is rolled back: it keeps failing, is late, or too many of its invocations fail.
+# A new revision is rolled back if it keeps failing, is not ready in time, or has too many failed invocations.
 
 FAILURE_GRACE: Final = datetime.timedelta(seconds=30)
-"""Time for which Knative must report a revision as failed.
+"""How long Knative must report a revision as failed before it is rolled back.
 
 Its image may arrive late, and its pod may restart.
 """
@@ -48,7 +48,7 @@ def limit_of(deployment: Deployment, policy: RolloutPolicy) -> FailureLimit | No
 
 
 def rollback_reason(rollout: Rollout, observation: RolloutObserved, now: datetime.datetime) -> str:
-    """Return why a deployment has to be rolled back; empty if it does not."""
+    """Return why a deployment must be rolled back, or an empty string."""
     policy = rollout.policy
     if rate_failure := _failure_rate_reason(rollout, observation):
         return rate_failure
@@ -79,7 +79,7 @@ def _failure_rate_reason(rollout: Rollout, observation: RolloutObserved) -> str:
 
 
 def watched_until(rollout: Rollout) -> datetime.datetime | None:
-    """Return the time until which a rollout with all of the traffic is watched; None if it is complete."""
+    """Return when monitoring ends for a rollout that has all traffic, or None if it is complete."""
     limit = rollout.policy.failures
     # Without a stable revision there is nothing to roll back to.
     if limit is None or not limit.watch_seconds or not rollout.stable_revision or rollout.step_at is None:
@@ -89,9 +89,9 @@ def watched_until(rollout: Rollout) -> datetime.datetime | None:
 
 # Traffic of the newest deployment: ready, shifted in steps, promoted or rolled back.
 #
-# Knative sends nothing to a revision that is not ready. The split with the revision before it, and the
-# rollback, are decided here. Revisions keep the names that Knative gives them, recorded when they are first
-# ready: Knative refuses another template under a known name.
+# Knative sends no traffic to a revision that is not ready. This module decides the split with the previous
+# revision, and the rollback. Revisions keep the names that Knative gives them, because Knative rejects a
+# different template under an existing name. The names are recorded when the revisions first become ready.
 
 ALL_TRAFFIC: Final = 100
 
@@ -104,7 +104,7 @@ _NO_CANARY_NOTE: Final = (
 )
 
 TYPICAL_START_TIME: Final = datetime.timedelta(seconds=5)
-"""How long revisions usually take until they are ready."""
+"""How long revisions usually take to become ready."""
 
 
 def start_rollout(
@@ -149,7 +149,8 @@ def start_rollout(
         failure="",
     )
     previous = prune_history(state.deployments, rollout, transition.awaited)
-    # Knative makes no new revision of an unchanged template, and the old instances would keep their Secrets.
+    # Knative creates no new revision for an unchanged template, and the old instances would keep their old
+    # Secret values.
     is_unchanged = state.deployment is not None and deployment.runs_as(state.deployment)
     has_no_traffic = is_split and state.rollout is not None and state.rollout.percent == 0
     restarted = numbered.number if is_unchanged else state.restarted
@@ -181,15 +182,15 @@ def roll_out(
     reply: Callable[[FunctionState], Reply],
 ) -> Decision:
     """Roll out a deployment and reply with `reply`, unless it must first pass a replay test."""
-    trial = _required_replay_test(transition, state, deployment, steps)
-    if trial and not trial.passes:
+    replay_test = _required_replay_test(transition, state, deployment, steps)
+    if replay_test and not replay_test.passes:
         waiting_state = untested_settings.without_candidate_settings(
-            replace(state, trial=trial), transition.state.configuration
+            replace(state, trial=replay_test), transition.state.configuration
         )
-        return transition.commit(waiting_state, replies.awaiting_replay_test(state.function, trial))
+        return transition.commit(waiting_state, replies.awaiting_replay_test(state.function, replay_test))
     state = (
-        _roll_out_candidate(transition, state, trial)
-        if trial
+        _roll_out_candidate(transition, state, replay_test)
+        if replay_test
         else start_rollout(transition, state, deployment, steps=steps)
     )
     policy = deployment.configuration.rollout or transition.policy
@@ -210,37 +211,45 @@ def end_replay_test(transition: Transition) -> Decision:
     assert isinstance(result, TrialEnded)
     if before.trial is None or before.trial.id != result.id or not before.trial.is_running:
         return Decision(before, ())
-    trial = replace(before.trial, verdict=result.verdict)
-    state = _roll_out_candidate(transition, before, trial) if trial.passes else replace(before, trial=trial)
-    apply = ApplyStack(message=f"replay test {trial.id}: {result.verdict.text}")
+    replay_test = replace(before.trial, verdict=result.verdict)
+    state = (
+        _roll_out_candidate(transition, before, replay_test)
+        if replay_test.passes
+        else replace(before, trial=replay_test)
+    )
+    apply = ApplyStack(message=f"replay test {replay_test.id}: {result.verdict.text}")
     return Decision(with_author(before, state, None), (apply,))
 
 
 def _promote_candidate(transition: Transition, event: FunctionPromote) -> Decision:
     """Roll out a replay test's candidate. The event must name it, to distinguish it from a canary."""
-    state, trial = transition.state, transition.state.trial
-    if trial is None or trial.id != event.trial or not trial.is_open:
-        hint = f"; the open replay test is {trial.id}" if trial and trial.is_open else "; deploy it again"
+    state, replay_test = transition.state, transition.state.trial
+    if replay_test is None or replay_test.id != event.trial or not replay_test.is_open:
+        hint = (
+            f"; the open replay test is {replay_test.id}"
+            if replay_test and replay_test.is_open
+            else "; deploy it again"
+        )
         raise InvalidEvent(
             f"trial: {state.function} has no change waiting in replay test {event.trial}{hint}"
         )
-    state = _roll_out_candidate(transition, replace(state, desired_at=transition.time), trial)
+    state = _roll_out_candidate(transition, replace(state, desired_at=transition.time), replay_test)
     return transition.commit(state, replies.service_created(state))
 
 
-def _roll_out_candidate(transition: Transition, state: FunctionState, trial: Trial) -> FunctionState:
+def _roll_out_candidate(transition: Transition, state: FunctionState, replay_test: Trial) -> FunctionState:
     """Return the state with a replay test's candidate deployed. Its cause stays the original event."""
-    next_state = replace(state, configuration=trial.candidate.configuration)
-    if state.build and state.build.is_live and not trial.is_built:
-        next_state = replace(state, configuration=_with_changes(state, trial.candidate.configuration))
-    state = start_rollout(transition, next_state, trial.candidate, steps=trial.canary)
+    next_state = replace(state, configuration=replay_test.candidate.configuration)
+    if state.build and state.build.is_live and not replay_test.is_built:
+        next_state = replace(state, configuration=_with_changes(state, replay_test.candidate.configuration))
+    state = start_rollout(transition, next_state, replay_test.candidate, steps=replay_test.canary)
     assert state.deployment is not None
-    deployment = replace(state.deployment, cause=trial.candidate.cause)
-    return replace(state, deployment=deployment, trial=replace(trial, revision=deployment.number))
+    deployment = replace(state.deployment, cause=replay_test.candidate.cause)
+    return replace(state, deployment=deployment, trial=replace(replay_test, revision=deployment.number))
 
 
 def _with_changes(state: FunctionState, tested: Configuration) -> Configuration:
-    """Return the configuration of a build in progress, with the settings that a replay test has released."""
+    """Return the configuration of a build in progress, plus the settings that passed a replay test."""
     assert state.deployment is not None
     running = state.deployment.configuration
     names = running.settings | tested.settings
@@ -249,9 +258,10 @@ def _with_changes(state: FunctionState, tested: Configuration) -> Configuration:
 
 
 def restart_after_service_loss(transition: Transition) -> FunctionState:
-    """Return the state of a function whose Knative Service and revisions are gone.
+    """Return the state of a function whose Knative Service and revisions no longer exist.
 
-    The newest deployment starts again. If it was a canary, it gets its share once the stable one is ready.
+    The newest deployment restarts. If it was a canary, it gets its traffic percentage once the stable
+    revision is ready.
     """
     state, deployment, rollout = transition.state, transition.state.deployment, transition.state.rollout
     assert deployment is not None
@@ -300,7 +310,7 @@ def after_interruption(state: FunctionState, now: datetime.datetime) -> Function
 
 
 def record_service_loss(transition: Transition) -> Decision:
-    """Forget the revisions of a missing Service. Drift repair or the next change recreates it."""
+    """Clear the revisions of a missing Service. Drift repair or the next change recreates it."""
     if transition.state.deployment is None:
         return Decision(transition.state, ())
     return Decision(
@@ -317,7 +327,7 @@ def observe(transition: Transition) -> Decision:
     if deployment is None or state.applied is None or observation.number != state.applied.number:
         return Decision(state, ())
     if rollout is not None and observation.at and observation.at < rollout.began_at:
-        return Decision(state, ())  # it is from the Service that was lost and has been recreated
+        return Decision(state, ())  # the observation is of the Service that was lost and has been recreated
     if (
         observation.blocked
         and (unblocked := _unblock_route(state, observation.blocked, transition.now)) != state
@@ -339,7 +349,7 @@ def observe(transition: Transition) -> Decision:
     if rollout is not None:
         observed_at = min(observation.at or transition.now, transition.now)
         if rollout.step_at and observed_at < rollout.step_at:
-            return Decision(state, ())  # a later status was recorded before
+            return Decision(state, ())  # a later status has already been recorded
         reason = rollback_reason(rollout, observation, observed_at)
         after = (
             _roll_back(transition, after, rollout, reason, observation)
@@ -362,7 +372,7 @@ def _unblock_route(state: FunctionState, blocked: BlockedRoute, now: datetime.da
     )
     if rollout is None:
         return replace(state, previous=previous)
-    # A canary that has its share and waits for manual promotion is not promoted automatically.
+    # A canary that has reached its percentage and waits for manual promotion is not promoted automatically.
     awaits_promotion = (
         rollout.step_at and not rollout.policy.pause_seconds and blocked.percent == rollout.percent
     )
@@ -382,7 +392,7 @@ def _apply_if_changed(before: FunctionState, after: FunctionState) -> Decision:
 
 
 def promote(transition: Transition) -> Decision:
-    """Give the newest deployment the share of traffic that the event requests."""
+    """Give the newest deployment the traffic percentage that the event requests."""
     event, state = transition.event(FunctionPromote), transition.state
     if event.trial and state.deployment:
         return _promote_candidate(transition, event)
@@ -402,7 +412,7 @@ def needs_observation(state: FunctionState) -> bool:
 
 
 def _stable(state: FunctionState) -> tuple[int, str]:
-    """Return number and revision of the deployment that a new one is compared with."""
+    """Return the number and revision name of the deployment that a new one is compared with."""
     if state.rollout is not None and not state.rollout.has_arrived:
         return state.rollout.stable, state.rollout.stable_revision
     return (state.deployment.number, state.deployment.revision) if state.deployment else (0, "")
@@ -457,14 +467,14 @@ def _advance(
 def _set_traffic_percent(
     state: FunctionState, rollout: Rollout, percent: int, now: datetime.datetime
 ) -> FunctionState:
-    """Return the state with this share for the newest deployment; 100 % completes the rollout."""
+    """Set the newest deployment's traffic percentage. 100% completes the rollout."""
     ready = rollout.step_at is not None
     if not ready and rollout.percent == 0 and state.deployment and state.deployment.configuration.public:
-        # It gets the share once it is ready, see `_may_get_public_traffic`.
-        shares = (
+        # It gets the percentage once it is ready. See `_may_get_public_traffic`.
+        percentages = (
             (percent, *(step for step in rollout.steps if step > percent)) if percent < ALL_TRAFFIC else ()
         )
-        return replace(state, rollout=replace(rollout, steps=shares))
+        return replace(state, rollout=replace(rollout, steps=percentages))
     if percent == ALL_TRAFFIC and ready:
         arrived = replace(rollout, percent=ALL_TRAFFIC, steps=(), step_at=now)
         watched = state.deployment is not None and not state.deployment.restored and watched_until(arrived)
@@ -488,7 +498,7 @@ def _roll_back(
     target = next(
         (earlier for earlier in state.previous if rollout.stable and earlier.number == rollout.stable), None
     )
-    # A restored deployment that fails has no better one before it: another rollback would never end.
+    # If a restored deployment fails, there is no better one before it, and rollbacks would repeat forever.
     is_repeated_rollback = (
         deployment.restored and target and state.original_number(deployment) == state.original_number(target)
     )
@@ -496,10 +506,10 @@ def _roll_back(
         stable = rollout.stable_revision or observation.revision
         return replace(state, rollout=replace(rollout, failure=reason, stable_revision=stable))
     restored = replace(target, restored=state.original_number(target), reason="")
-    # The rollout did not complete: the stable revision keeps the traffic until the restored one is ready.
+    # The rollout did not complete, so the stable revision keeps the traffic until the restored one is ready.
     unfinished: Rollout | None = replace(rollout, step_at=None)
-    # An automatic rollback never widens access. Authentication that was never in effect is not kept:
-    # it may be what keeps the revision from starting.
+    # An automatic rollback never widens access. Authentication that never took effect is not kept, because it
+    # may be the reason why the revision does not start.
     policy = access.current_policy(state)
     if access.admits_more(target.configuration, policy) and (policy.public is None or deployment.ready_at):
         restricted = access.with_authentication_of(target.configuration, policy)
@@ -548,10 +558,10 @@ def _required_replay_test(
     request, running = transition.request, state.serving
     event = request.event
     is_built = isinstance(event, BuildComplete) and candidate.build_id != ""
-    is_asked = (
+    is_requested = (
         state.build_needs_replay_test if is_built else isinstance(event, FunctionDeploy) and event.tries
     )
-    if request.passes_trial or not (is_asked or request.differing_calls is not None):
+    if request.passes_trial or not (is_requested or request.differing_calls is not None):
         return None
     if running is None or not may_differ(running, candidate):
         return None
@@ -561,7 +571,7 @@ def _required_replay_test(
         candidate=replace(candidate, cause=transition.cause),
         beside=running.number,
         began_at=transition.now,
-        is_asked=is_asked,
+        is_asked=is_requested,
         is_built=is_built,
         differing_calls=request.differing_calls,
         canary=canary,

@@ -1,4 +1,4 @@
-"""Serializes a function's state as JSON, for the output `record` of its stack. Pure.
+"""Serializes a function's state as JSON, for the `record` output of its stack.
 
 The record is one string, which the Pulumi SDK handles much faster than a tree of values. Deserialization
 follows the types of the dataclass fields. Fields that only a newer version knows stay attached to their
@@ -36,7 +36,7 @@ class UnreadableRecord(ValueError):
 
 
 def dumps(state: FunctionState) -> str:
-    """Return the state as JSON; `loads` gives it back."""
+    """Serialize the state as JSON. `loads` is the inverse."""
     approval_fields = {
         f"parked_{name}": getattr(state.parked, name, None) for name in _TOP_LEVEL_APPROVAL_FIELDS
     }
@@ -67,7 +67,7 @@ def loads(text: str) -> FunctionState:
 
 
 def _fields(item: Any) -> dict[str, Any]:
-    """Return a dataclass's fields without empty ones."""
+    """Return a dataclass's non-empty fields."""
     values = {key: value for key, value in vars(item).items() if value not in (None, "", ())}
     if values.get("configuration") == EMPTY_CONFIGURATION:
         del values["configuration"]
@@ -96,7 +96,7 @@ def _from_json(kind: Any, data: dict[str, Any]) -> Any:
 
 @cache
 def _shape(kind: Any) -> tuple[frozenset[str], list[tuple[str, Callable[[Any], Any]]]]:
-    """Return the names of a dataclass's fields, and how to read those that are more than plain JSON."""
+    """Return a dataclass's field names, and converters for the fields that are not plain JSON."""
     types = get_type_hints(kind)
     readers = [(spec.name, reader) for spec in fields(kind) if (reader := _reader(types[spec.name]))]
     return frozenset(spec.name for spec in fields(kind)), readers

@@ -27,7 +27,7 @@ FILE: Final = "function.yaml"
 HANDLER: Final = "handler"
 JOBS: Final = "jobs"
 _NEVER_REMOVED: Final = ENV_PREFIX + HANDLER_EVENT
-"""The function's code relies on it."""
+"""This setting is never removed, because the function's code relies on it."""
 _PATHS: Final[Mapping[str, str]] = {
     "min_scale": "scaling.minReplicas",
     "max_scale": "scaling.maxReplicas",
@@ -62,7 +62,7 @@ class LayeredSettings:
 
 
 def apply_layers(state: FunctionState, before: Configuration, layers: Layers) -> LayeredSettings:
-    """Return the settings that a function has once function.yaml and flags are applied to them."""
+    """Return a function's settings after function.yaml and flags are applied."""
     current, flags = _setting_names(before, state), layers.by_flags
     owned = frozenset(state.from_file) & current
     if layers.in_file is None:  # function.yaml was not read
@@ -126,14 +126,14 @@ def apply_to_state(state: FunctionState, settings: LayeredSettings) -> FunctionS
 
 
 def notes(state: FunctionState, event: FunctionEvent) -> tuple[str, ...]:
-    """Return what an event's sender should know of the settings that it leads to."""
+    """Return notes for an event's sender about the resulting settings."""
     layers = event.layers if isinstance(event, FunctionDeploy) else None
     before = NEW_FUNCTION_CONFIGURATION if state.is_gone else state.configuration
     return apply_layers(state, before, layers).notes if layers else ()
 
 
 def _setting_names(configuration: Configuration, state: FunctionState) -> frozenset[str]:
-    """Return the names of all that a function sets itself."""
+    """Return the names of all settings that a function sets explicitly."""
     handler = {HANDLER} if state.handler else set[str]()
     return configuration.settings | handler | ({JOBS} if state.jobs else set())
 
@@ -145,7 +145,7 @@ def _value(configuration: Configuration, name: str) -> object:
 
 
 def _path(name: str) -> str:
-    """Return where function.yaml has a setting, below `spec`."""
+    """Return a setting's path in function.yaml, relative to `spec`."""
     return name if name.startswith(ENV_PREFIX) else _PATHS.get(name) or spellings(name)[-1]
 
 

@@ -1,4 +1,4 @@
-"""The stored state of a function. Pure.
+"""The stored state of a function.
 
 The function's stack stores the state. It holds no secrets, only the data that decisions need: deployments,
 the latest build, the time of the last event that changed the function, and recently handled events. Field
@@ -37,14 +37,14 @@ class BuildStatus(enum.StrEnum):
     """Status of a build."""
 
     QUEUED = "queued"
-    """Waits in the build queue; its Job exists and is suspended."""
+    """Waiting in the build queue. Its Job exists and is suspended."""
     RUNNING = "running"
     SUCCEEDED = "succeeded"
     FAILED = "failed"
     SUPERSEDED = "superseded"
-    """Replaced by a build of other content; its Job is deleted."""
+    """Replaced by a build of different content. Its Job is deleted."""
     CANCELLED = "cancelled"
-    """Cancelled by an event; its Job is deleted."""
+    """Cancelled by an event. Its Job is deleted."""
 
 
 ABORTED_STATUSES: Final = frozenset({BuildStatus.SUPERSEDED, BuildStatus.CANCELLED})
@@ -69,50 +69,56 @@ class Build:
     traceparent: str = ""
     tracestate: str = ""
     context_id: str = ""
-    """Scheduler context to notify when the build ends; empty: none."""
+    """Scheduler context to notify when the build finishes. Empty if there is none."""
     joined: tuple[str, ...] = ()
     """Further scheduler contexts to notify when the build ends."""
     failing_since: datetime.datetime | None = None
-    """Time of the first failure since the last successful build; None: no failure."""
+    """Time of the first failure since the last successful build, or None if there was none."""
     requested_at: datetime.datetime
     queued_at: datetime.datetime | None = None
-    """Time when the build entered the queue; None: it was never queued."""
+    """When the build entered the queue, or None if it was never queued."""
     started_at: datetime.datetime | None = None
-    """Time when the Job could start; None: queued, or recorded by an older version."""
+    """When the Job was allowed to start. None if it is queued or an older version recorded it."""
     completed_at: datetime.datetime | None = None
-    """Time when the end or cancellation was recorded; None: the build has not ended."""
+    """When the result or cancellation was recorded, or None if the build has not finished."""
     lost_at: datetime.datetime | None = None
-    """Time from which a running build without a result counts as lost; None: the build is queued."""
+    """When a running build without a result counts as lost. None while the build is queued."""
     status: BuildStatus = BuildStatus.RUNNING
     priority: str = Priority.NORMAL
     """One of Priority."""
     architecture: str = ""
-    """CPU architecture of the Job's nodes and of the image, `amd64` or `arm64`; empty: any."""
+    """CPU architecture of the Job's nodes and of the image: `amd64` or `arm64`. Empty means any."""
     source_bucket: str = ""
-    """Bucket of the code as the event named it, for a retry; empty here and below: not given."""
+    """Source bucket from the event, used for retries.
+
+    This field and the next three are empty if the event did not set them.
+    """
     source_prefix: str = ""
     language: str = ""
     runtime: str = ""
     cause: str = ""
-    """Id of the event that requested the build; empty here and below: recorded by an older version."""
+    """ID of the event that requested the build.
+
+    This field and `cause_source` are empty if an older version recorded the build.
+    """
     cause_source: str = ""
     location: str = ""
     """Location of the code, `s3://bucket/key`."""
     digest: str = ""
-    """Digest of the image, `sha256:` and 64 hex digits; empty: not known yet."""
+    """Digest of the image: `sha256:` and 64 hex digits. Empty if it is not known yet."""
     scan: Scan | None = None
-    """Scan of the image; None: not scanned, or no result yet."""
+    """The image scan result. None if the image is not scanned or there is no result yet."""
     reason: str = ""
-    """Class of the failure, such as `oom`."""
+    """Failure category, such as `oom`."""
     message: str = ""
     """Message of the failure, or the reason given for a cancellation."""
     exit_code: int | None = None
     log_tail: str = ""
     """Last lines of a failed build's log."""
     pod_events: tuple[str, ...] = ()
-    """Kubernetes events of a failed build's pod, latest last."""
+    """Kubernetes events of a failed build's pod, oldest first."""
     image_bytes: int | None = None
-    """Compressed size of the image in the registry, in bytes; None: not known."""
+    """Compressed size of the image in the registry in bytes, or None if unknown."""
 
     @property
     def contexts(self) -> tuple[str, ...]:
@@ -145,7 +151,7 @@ class Build:
 
     @property
     def has_job(self) -> bool:
-        """Whether the Job belongs in the stack; after a success it stays until Kubernetes expires it."""
+        """Whether the Job belongs in the stack. A successful Job stays until Kubernetes expires it."""
         return self.is_live or self.status is BuildStatus.SUCCEEDED
 
 
@@ -158,7 +164,7 @@ class BuiltImage:
     began_at: datetime.datetime
     """When its build started and pulled the newest base image."""
     image: str = ""
-    """Its name by digest; empty: its build has not succeeded."""
+    """The image reference by digest. Empty until its build has succeeded."""
     unfit: bool = False
     """Whether its last layer turned out not to be the code."""
 
@@ -175,33 +181,33 @@ class ImageReuse:
 
 @dataclass(frozen=True, kw_only=True)
 class Origin:
-    """Origin of a deployment's image; empty: not known."""
+    """Origin of a deployment's image. An empty field means unknown."""
 
     event_id: str
-    """Id of the event that requested the build, or named an image that was built elsewhere."""
+    """ID of the event that requested the build, or that named a prebuilt image."""
     event_source: str
     job_name: str = ""
     """Name of the Job that built the image. Empty if the control plane or an external system did."""
     location: str = ""
-    """Location of the image's code, `s3://bucket/key`; empty: in the event."""
+    """Location of the image's code as `s3://bucket/key`. Empty for inline code."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Author:
-    """The sender of a deployment's event; an empty name is not known."""
+    """The sender of a deployment's event. An empty name means unknown."""
 
     revision: int = 0
-    """Number of the deployment; 0: its image is still being built."""
+    """Number of the deployment, or 0 while its image is being built."""
     build_id: str = ""
-    """Build of its image; empty: none was needed."""
+    """ID of the build of its image. Empty if no build was needed."""
     name: str = ""
     approver: str = ""
-    """Name of the sender that approved the event; empty: none."""
+    """Name of the sender that approved the event. Empty if there was no approval."""
     commit: Commit | None = None
 
 
 TOO_MANY_FAILED_CALLS: Final = "calls failed, more than"
-"""Part of the `failure` of a deployment that was abandoned although its instances run."""
+"""Part of the `failure` of a deployment that was aborted although its instances are running."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -211,29 +217,29 @@ class Deployment:
     image: str
     """Name of the image, with its digest if that is known."""
     content_hash: str = ""
-    """SHA-256 of the build context; empty: the image was built elsewhere."""
+    """SHA-256 of the build context. Empty for a prebuilt image."""
     build_id: str = ""
     handler: str
     deployed_at: datetime.datetime
     number: int = 0
-    """Number of the deployment, from 1; 0: recorded by an older version."""
+    """Number of the deployment, starting at 1. It is 0 if an older version recorded it."""
     cause: str = ""
-    """Id of the event that caused the deployment."""
+    """ID of the event that caused the deployment."""
     restored: int = 0
-    """Number of the deployment that a rollback restored; 0: not a rollback."""
+    """Number of the deployment that a rollback restored, or 0 if this is not a rollback."""
     reason: str = ""
-    """Reason that the sender gave; empty: none."""
+    """The reason that the sender gave, if any."""
     configuration: Configuration = EMPTY_CONFIGURATION
     revision: str = ""
-    """Name of the Knative revision; empty: not ready yet, or Knative reports it as failed."""
+    """Name of the Knative revision. Empty if it is not ready yet or Knative reports it as failed."""
     ready_at: datetime.datetime | None = None
     """Time when the revision was first observed ready."""
     failure: str = ""
-    """Reason why the deployment was abandoned; empty: it was not."""
+    """Why the deployment was aborted. Empty if it was not aborted."""
     origin: Origin | None = None
-    """Origin of the image; None: recorded by an older version."""
+    """Origin of the image, or None if an older version recorded the deployment."""
     architecture: str = ""
-    """CPU architecture of the function's nodes; empty: any."""
+    """CPU architecture of the function's nodes. Empty means any."""
 
     @property
     def is_tagged(self) -> bool:
@@ -261,22 +267,22 @@ class Rollout:
 
     policy: RolloutPolicy
     percent: int = 100
-    """Share of the traffic once the deployment is ready; the stable revision gets the rest."""
+    """Traffic percentage once the deployment is ready. The stable revision gets the rest."""
     steps: tuple[int, ...] = ()
-    """Next shares of the traffic, in percent; 100 follows the last."""
+    """Remaining traffic steps in percent. 100 follows the last step."""
     stable: int = 0
-    """Number of the deployment to roll back to; 0: none."""
+    """Number of the deployment to roll back to, or 0 if there is none."""
     stable_revision: str = ""
-    """Name of the Knative revision that has the rest of the traffic; empty: not known, or none."""
+    """Name of the Knative revision that has the rest of the traffic. Empty if absent or unknown."""
     began_at: datetime.datetime
     step_at: datetime.datetime | None = None
-    """Time from which the deployment has been ready with this share; None: not ready yet."""
+    """When the deployment became ready at this percentage, or None if it is not ready yet."""
     failure: str = ""
-    """Reason why the deployment does not become ready, if there is none to roll back to."""
+    """Why the deployment does not become ready. Set only if there is nothing to roll back to."""
 
     @property
     def awaits_stable(self) -> bool:
-        """Whether the revision that is to have the rest of the traffic has to start first."""
+        """Whether the stable revision, which gets the rest of the traffic, must start first."""
         return self.percent < 100 and not self.stable_revision
 
     @property
@@ -286,7 +292,7 @@ class Rollout:
 
     @property
     def is_starting(self) -> bool:
-        """Whether the deployment is not ready yet, and may become so."""
+        """Whether the deployment is not ready yet but may still become ready."""
         return self.step_at is None and not self.failure
 
     @property
@@ -307,7 +313,7 @@ class Trial:
     is_asked: bool = False
     """Whether the sender requested the test, as opposed to only an approval gate."""
     is_built: bool = False
-    """Whether the end of a build started it."""
+    """Whether a finished build started the test."""
     differing_calls: int | None = None
     """Number of invocations that approval gates allow to differ or fail. None if no gate checks that."""
     canary: tuple[int, ...] = ()
@@ -315,7 +321,7 @@ class Trial:
     verdict: Verdict | None = None
     """None while the test is running."""
     revision: int = 0
-    """Number under which it was rolled out; 0: it was not."""
+    """Revision number under which the candidate was rolled out, or 0 if it was not."""
     is_dropped: bool = False
     """Whether another change has superseded it."""
 
@@ -326,7 +332,7 @@ class Trial:
 
     @property
     def is_running(self) -> bool:
-        """Whether its verdict is awaited."""
+        """Whether the test has no verdict yet."""
         return self.is_open and self.verdict is None
 
     @property
@@ -350,7 +356,7 @@ class HandledEvent:
     fields: Mapping[str, object] = field(default_factory=dict)
     """Fields of the first reply, which duplicates also get."""
     reason: str = ""
-    """Reason that the sender gave, or the class of a failure; empty: none."""
+    """The reason that the sender gave, or a failure category. Empty if there is neither."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -363,18 +369,18 @@ class EventDigests:
 
     @staticmethod
     def digest(source: str, id: str) -> str:
-        """Return a 72-bit digest of an event; a collision, about one in 10^18, would lose an event."""
+        """Return a 72-bit digest of an event. A collision (about 1 in 10^18) would lose an event."""
         sha256 = hashlib.sha256(json.dumps([source, id]).encode()).digest()
         return base64.urlsafe_b64encode(sha256[:9]).decode()
 
 
 @dataclass(frozen=True, kw_only=True)
 class Cancellation:
-    """A cancellation that arrived before the request for its build: that build must not start."""
+    """A cancellation that arrived before the request for its build. That build must not start."""
 
     build_id: str
     at: datetime.datetime
-    """Time of the cancel event; a build requested later with this id may start."""
+    """Time of the cancel event. A build that is requested later with this ID may start."""
 
 
 class Phase(enum.StrEnum):
@@ -384,11 +390,20 @@ class Phase(enum.StrEnum):
     BUILDING = "building"
     READY = "ready"
     UPDATING = "updating"
-    """A revision runs while newer content is built. For users, also: the newest one is not ready yet."""
+    """A revision is running while newer content is built.
+
+    Users also see this phase while the newest revision is not ready.
+    """
     FAILED = "failed"
-    """The only build failed or was cancelled. For users, also: the deployment does not work."""
+    """The only build failed or was cancelled.
+
+    Users also see this phase if the deployment does not work.
+    """
     DELETED = "deleted"
-    """Deleted; the record stays until TombstoneExpired, so that late events do not restore the function."""
+    """The function is deleted.
+
+    The record is retained until TombstoneExpired, so that late events do not restore the function.
+    """
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -396,7 +411,7 @@ class DeletedFunction:
     """A function as it was when it was deleted, from which a rollback can restore it."""
 
     deployment: Deployment
-    """The one that had the traffic."""
+    """The deployment that was serving traffic."""
     jobs: JobLimits | None = None
     from_file: tuple[str, ...] = ()
     wary: tuple[str, ...] = ()
@@ -409,7 +424,7 @@ class FunctionState:
 
     function: FunctionId
     desired_at: datetime.datetime | None = None
-    """Time of the last event that changed the function; older events are outdated."""
+    """Time of the last event that changed the function. Older events are outdated."""
     build: Build | None = None
     deployment: Deployment | None = None
     """Newest deployment."""
@@ -418,11 +433,11 @@ class FunctionState:
     configuration: Configuration = EMPTY_CONFIGURATION
     """Configuration of the newest deployment, or of the one that is being built."""
     handler: str | None = None
-    """Handler as an event named it; empty: detected in the code; None: not recorded."""
+    """The handler that an event named. Empty means auto-detected, and None means not recorded."""
     rollout: Rollout | None = None
-    """Rollout of the newest deployment; None: completed."""
+    """Rollout of the newest deployment, or None if it is complete."""
     canary: tuple[int, ...] = ()
-    """Shares of the traffic for the deployment of the latest build alone; empty: as configured."""
+    """Canary traffic percentages for the latest build only. If empty, the configured steps apply."""
     tried_build: str = ""
     """Name of the Job of a build whose sender requested a replay test, or empty."""
     trial: Trial | None = None
@@ -431,33 +446,33 @@ class FunctionState:
     """The digest of the latest build's approved outcome, or empty. See `build_outcome_digest`."""
     deleted_at: datetime.datetime | None = None
     removed: DeletedFunction | None = None
-    """What a deleted function was; None: nothing of it ran, or it is not deleted."""
+    """The function before its deletion. None if it is not deleted or never ran."""
     handled: tuple[HandledEvent, ...] = ()
     """Last handled events, oldest first."""
     known: tuple[EventDigests, ...] = ()
-    """Events handled before those, oldest first."""
+    """Digests of the events that were handled before those in `handled`, oldest first."""
     cancelled: tuple[Cancellation, ...] = ()
     """Last few early cancellations, oldest first."""
     outbox: tuple[OutboxEvent, ...] = ()
-    """Events about recorded changes, in the order to send them; sent ones are removed."""
+    """Unsent events about recorded changes, in send order."""
     parked: PendingApproval | None = None
-    """Event whose plan waits for approval; None: none."""
+    """The event whose plan is pending approval, or None."""
     drift: Drift | None = None
-    """Differences from the applied state that the last drift check found; None: none."""
+    """The drift that the last check found, or None."""
     healed_at: datetime.datetime | None = None
-    """Time when drift was last healed."""
+    """When drift was last repaired."""
     jobs: JobLimits | None = None
-    """Limits of runs as Jobs; None: none are allowed."""
+    """Limits of Job runs, or None if Jobs are disabled."""
     from_file: tuple[str, ...] = ()
     """Names of the settings from its last function.yaml. Empty if none was deployed."""
     authors: tuple[Author, ...] = ()
-    """Authors of the deployments, and of the one that is being built; those without a name are left out."""
+    """Authors of the deployments and of the build in progress. Anonymous authors are omitted."""
     exposure: Exposure | None = None
     """The findings of the last scan of a deployed image, if any."""
     built: BuiltImage | None = None
-    """Image that the next build may reuse; None: there is none."""
+    """The image that the next build may reuse, or None."""
     reuse: ImageReuse | None = None
-    """How the latest build reuses an image; None: it is a full build."""
+    """How the latest build reuses an image, or None for a full build."""
     wary: tuple[str, ...] = ()
     """Content hashes of images whose wrapper authenticates the platform's invocations by their token.
 
@@ -466,7 +481,7 @@ class FunctionState:
     strict_wrappers: tuple[str, ...] = ()
     """Content hashes of images whose wrapper requires evidence that a request is internal.
 
-    In those that version 0.2.0 built, a request header can bypass the authentication of a public function.
+    In images built by version 0.2.0, a request header can bypass the authentication of a public function.
     """
     probed: int | None = None
     """Number of the latest deployment that has passed the probe of `automation.public_probe`."""
@@ -523,7 +538,10 @@ class FunctionState:
 
     @property
     def applied(self) -> Deployment | None:
-        """The deployment that the Knative Service is made of: the newest one, unless another starts first."""
+        """The deployment applied to the Knative Service.
+
+        This is the newest one, unless the stable revision must start first.
+        """
         return self.serving if self.rollout and self.rollout.awaits_stable else self.deployment
 
     @property
@@ -544,34 +562,34 @@ class FunctionState:
 
     @property
     def deployments(self) -> tuple[Deployment, ...]:
-        """All deployments that are known, the present one last."""
+        """All known deployments, oldest first."""
         return (*self.previous, self.deployment) if self.deployment else self.previous
 
     @property
     def names_revisions(self) -> bool:
-        """Whether it relies on revisions that Knative has made of the function's Service."""
+        """Whether the state refers to Knative revisions of the function's Service."""
         names = [deployment.revision for deployment in self.deployments]
         return self.deployment is not None and any([*names, self.rollout and self.rollout.stable_revision])
 
     @property
     def may_have_runs(self) -> bool:
-        """Whether durable runs may not have ended: one of its revisions is durable."""
+        """Whether durable runs may be open, because one of the revisions is durable."""
         return any(deployment.configuration.durable for deployment in self.deployments)
 
     @property
     def running_image(self) -> str:
-        """Image of the deployment that has the traffic; empty: none was ever ready."""
+        """Image of the deployment that serves traffic. Empty if no deployment was ever ready."""
         rollout = self.rollout
         is_pending = rollout is not None and not rollout.has_arrived and not rollout.stable_revision
         return self.serving.image if self.serving and not is_pending else ""
 
     @property
     def current_exposure(self) -> Exposure | None:
-        """Findings of the image that runs."""
+        """The scan findings of the running image."""
         return self.exposure if self.exposure and self.exposure.image == self.running_image else None
 
     def find_deployment(self, number: int) -> Deployment | None:
-        """Return a deployment by its number; None if it is not known any more."""
+        """Return a deployment by its number, or None if it is no longer retained."""
         return next((deployment for deployment in self.deployments if deployment.number == number), None)
 
     @property
@@ -588,7 +606,7 @@ class FunctionState:
         return last if last and last.failure else None
 
     def original_number(self, deployment: Deployment) -> int:
-        """Return the number under which a restored deployment ran first; else its own number."""
+        """Return the original number of a restored deployment, or else the deployment's own number."""
         restored = {earlier.number: earlier.restored for earlier in self.previous}
         number = deployment.restored or deployment.number
         while restored.get(number):  # Older versions recorded the restored copy, not the original.

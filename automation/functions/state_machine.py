@@ -1,21 +1,21 @@
-"""The decision core: `decide(state, input, now) -> (state, commands)`. Pure: the clock is passed in.
+"""The decision core: `decide(state, input, now) -> (state, commands)`.
 
-Events may be duplicated, reordered or lost, so a decision depends on the recorded state. Three rules give the
-same result for any order and any duplicates:
+It has no side effects, and the time is passed in. Events may be duplicated, reordered or lost, so a decision
+depends on the recorded state. Three rules give the same result for any order and any duplicates:
 - An event that was already handled is recognized by (source, id) and gets the same reply, without effect.
 - The latest event by time wins. An earlier one that arrives later changes nothing.
 - A build's result counts only for the current build.
 
-Commands are executed in order. The first failure stops the list, and the old state stays recorded.
+Commands are executed in order. The first failure stops execution, and the old state stays recorded.
 `SendReply` comes last.
 
 In detail:
-- A duplicate applies the recorded state again, which finishes whatever a crash left undone. For a minute,
-  further duplicates get the same reply at once, because senders retry whole batches. Of two events with the
-  same time, the later arrival wins.
-- A build result must match the current build's Job, build ID and content hash, as far as it names them. A
-  success after a failure of the same build counts, but a failure after its success does not. The deployed
-  image is the one that the registry has under the build's tag, whatever the result says.
+- A duplicate applies the recorded state again, which finishes any work that a crash interrupted. For a
+  minute, further duplicates get the same reply immediately, because senders retry whole batches. Of two
+  events with the same time, the later arrival wins.
+- A build result must match the current build's Job, build ID and content hash, if it names them. A success
+  after a failure of the same build counts, but a failure after its success does not. The deployed image is
+  the one that the registry has under the build's tag, regardless of the result.
 - An image that names no build was built elsewhere. It is rolled out if it is in the platform's repository and
   no build is in progress.
 - Content that is being built or is already deployed is recognized by a hash over the paths and contents of
@@ -71,9 +71,9 @@ from automation.source.image_layers import PushedImage
 
 
 def code_request(state: FunctionState, request: EventInput, now: datetime.datetime) -> CodeRequest | None:
-    """Return the code to read before `decide`; None if the event needs none.
+    """Return the code to read before `decide`, or None if the event needs none.
 
-    Raises Saturated if the build queue is full, InvalidEvent for a retry without an earlier build.
+    Raises Saturated if the build queue is full, and InvalidEvent for a retry without an earlier build.
     """
     event = request.event
     needs_code = isinstance(event, BuildStart) or (

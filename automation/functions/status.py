@@ -1,4 +1,4 @@
-"""The status of a function: its conditions and their causes. Pure.
+"""The status of a function: its conditions and their causes.
 
 No other module decides a function's status. The REST API, CLI, console, `deploy`, restores and `doctor` all
 show what `status_of` returns. Its input is a function's description, plus live observations.
@@ -38,7 +38,7 @@ FAILING: Final = "failing"
 down.
 """
 _ERROR_LOCATION: Final = re.compile(r'(?:File "\S*/code/|\()([^\s"(),]+)"?, line (\d+)')
-"""Where Python and Node.js say that a function's code cannot be loaded."""
+"""Matches the file and line in Python and Node.js errors about code that cannot be loaded."""
 _UNAVAILABLE: Final = (Reason.UNDELIVERED, Reason.CALLS_FAILED, *ADDRESS_REASONS)
 """Reasons that make a ready function FAILING, at the level FAILED."""
 
@@ -51,11 +51,11 @@ class Observed:
     failed: Sequence[Json] = ()
     """Its latest failed runs, newest first."""
     has_more: bool = False
-    """Whether further ones have failed."""
+    """Whether there are more failed runs."""
     asking: Sequence[tuple[str, Json]] = ()
     """Durable runs that wait for a callback, each with its callback step."""
     undelivered: str = ""
-    """Why no events reach it."""
+    """Why events are not delivered to the function."""
 
 
 @dataclass(frozen=True)
@@ -65,20 +65,20 @@ class Status:
     state: str
     """Its phase, or FAILING."""
     conditions: tuple[Condition, ...]
-    """The worst first. Empty if the function is healthy."""
+    """The conditions, most severe first. Empty if the function is healthy."""
 
     def first(self, *reasons: Reason) -> Condition | None:
-        """Return the worst condition with one of these reasons."""
+        """Return the most severe condition with one of these reasons."""
         return next((condition for condition in self.conditions if condition.reason in reasons), None)
 
     @property
     def why(self) -> str:
-        """Why its last deployment or build failed: the field `why` of lists."""
+        """Why the last deployment or build failed. Lists show this in the `why` field."""
         failure = self.first(Reason.REVISION_FAILED, Reason.BUILD_FAILED, Reason.GIVEN_UP)
         return "" if failure is None else failure.line if failure.reason is Reason.GIVEN_UP else failure.cause
 
     def as_json(self) -> dict[str, Any]:
-        """Return it as JSON for the REST API."""
+        """Return the status as JSON for the REST API."""
         return {"state": self.state, "conditions": [condition.as_json() for condition in self.conditions]}
 
 
@@ -154,7 +154,7 @@ def deployment_outcome(
     build_revisions = (
         entry["revision"] for entry in description["revisions"] if build and entry["build_id"] == build
     )
-    # Ids of builds may repeat: an earlier revision is not that of a build which has not succeeded.
+    # Build IDs may repeat, so an earlier revision must not be attributed to a build that has not succeeded.
     if latest.get("build_id") != build or latest["status"] == "succeeded":
         revision = revision or next(build_revisions, None)
     if revision is None:
@@ -186,28 +186,28 @@ def matching_replay_test(description: Json, build: str, trial: str) -> Json:
 
 
 def _replay_test_conditions(description: Json) -> Iterator[Condition]:
-    trial, name = description.get("trial") or {}, function_name(description)
-    if trial.get("status") not in ("running", "waiting"):
+    replay_test, name = description.get("trial") or {}, function_name(description)
+    if replay_test.get("status") not in ("running", "waiting"):
         return
     promote = Remedy(
         label="Promote",
-        command=f"promote {name} --trial {trial['id']}",
+        command=f"promote {name} --trial {replay_test['id']}",
         event="command.function.promote",
-        data={"trial": trial["id"]},
+        data={"trial": replay_test["id"]},
     )
     keep = rollback_remedy(description, description["revision"], f"Keep revision {description['revision']}")
     view = Remedy(label="View test results", command=f"trial {name}", page=f"functions/{name}/trial")
-    verdict = trial["verdict"]
+    verdict = replay_test["verdict"]
     was_not_run = verdict and verdict["text"].startswith(NOT_RUN_PREFIXES)
     retry = [Remedy(label="Retry the replay test", command="deploy --try")] if was_not_run else []
     yield Condition(
         reason=Reason.TRIED if verdict else Reason.TRYING,
         level=Level.ASKS if verdict else Level.WAITS,
         title="A change is blocked by its replay test" if verdict else "A replay test is in progress",
-        cause=verdict["text"] if verdict else trial.get("waits", ""),
-        note=f"Revision {trial['beside']} is serving traffic.",
-        since=trial["began_at"],
-        by=trial["by"],
+        cause=verdict["text"] if verdict else replay_test.get("waits", ""),
+        note=f"Revision {replay_test['beside']} is serving traffic.",
+        since=replay_test["began_at"],
+        by=replay_test["by"],
         remedies=(*([view] if verdict and any(verdict["calls"].values()) else []), *retry, promote, keep)
         if verdict
         else (),
@@ -323,7 +323,7 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
     since = None if None in first_revisions else min(filter(None, first_revisions))
     rollback = rollback_remedies(description) if final and since == description["revision"] else ()
     run, frame = most_frequent.typical, failure_groups.frame_of(most_frequent.typical)
-    show = f"runs show {run['id'][: texts.RUN_CHARACTERS]}"
+    show = f"runs show {run['id'][: texts.SHORT_RUN_ID_LENGTH]}"
     view_last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
     summary = f"{('At least ' if observed.has_more else '')}{texts.pluralize(count, 'invocation')} failed"
     yield Condition(
@@ -357,7 +357,7 @@ def _decision_conditions(description: Json, observed: Observed) -> Iterator[Cond
             remedies=(Remedy(label="Review the plan", command=f"approve {plan}", page=f"plans/{plan}"),),
         )
     for run, step in observed.asking:
-        command = f"runs callback {run[: texts.RUN_CHARACTERS]} {quote(step['name'] or step['id'])} DATA"
+        command = f"runs callback {run[: texts.SHORT_RUN_ID_LENGTH]} {quote(step['name'] or step['id'])} DATA"
         yield Condition(
             reason=Reason.QUESTION,
             level=Level.ASKS,
@@ -366,8 +366,8 @@ def _decision_conditions(description: Json, observed: Observed) -> Iterator[Cond
             since=step["began_at"],
             remedies=(Remedy(label="Respond to the run", command=command, page=f"runs/{run}"),),
         )
-    has_share = rollout.get("ready_at") and rollout["percent"] < 100
-    if has_share and not (rollout["pause_seconds"] or rollout["failure"]):
+    is_canary = rollout.get("ready_at") and rollout["percent"] < 100
+    if is_canary and not (rollout["pause_seconds"] or rollout["failure"]):
         yield Condition(
             reason=Reason.CANARY,
             level=Level.ASKS,

@@ -1,4 +1,4 @@
-"""Display texts about functions, shared by the CLI and the console: revisions, traffic and times."""
+"""Display strings about revisions, traffic and times, shared by the CLI and the console."""
 
 import datetime
 import re
@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from components import naming
 
-# Texts about a function's state, shared by the command line and the console.
+# Descriptions of a function's state.
 #
-# The input is a description as `description.describe` and the REST API return it.
+# The input is the JSON that `description.describe` and the REST API return.
 
-RUN_CHARACTERS: Final = 8
+SHORT_RUN_ID_LENGTH: Final = 8
 """Length of the run ID prefix that is printed. It is enough to identify the run."""
 VARIABLE_NAME: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 _TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
@@ -35,9 +35,9 @@ def secret_references(description: Mapping[str, Any]) -> list[str]:
 
 
 def secret_set_command(name: str, secret: str, key: str) -> str:
-    """Return the arguments of `kn-lambda` that store a key that a function references.
+    """Return the `kn-lambda` arguments that set a Secret key that a function references.
 
-    Empty: `secret set` cannot write this Secret or key.
+    The result is empty if `secret set` cannot write this Secret or key.
     """
     tenant, function = name.split("/")
     for owner in (function, secret.removeprefix(naming.secret_prefix(tenant))):
@@ -68,12 +68,12 @@ def describe_rollout_traffic(rollout: Mapping[str, Any] | None) -> str:
 
 
 def next_traffic_percent(rollout: Mapping[str, Any] | None) -> int:
-    """Return the percentage of the traffic that the newest revision gets by its next step."""
+    """Return the newest revision's traffic percentage after its next step."""
     return int((*(rollout["steps"] if rollout else ()), 100)[0])
 
 
 def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[str, Any]) -> str:
-    """Describe the traffic of any of a function's revisions, as `share` does for the newest."""
+    """Describe the traffic of any revision, as `describe_rollout_traffic` does for the newest."""
     if revision["failure"]:
         return "was aborted"
     if revision["revision"] == description["revision"]:
@@ -91,17 +91,17 @@ def pluralize(count: int, noun: str) -> str:
 def format_progress(report: Mapping[str, Any]) -> str:
     """Format a Job's logged progress, such as `page 3, 30%`. The value is a fraction or a string."""
     value, message = report["value"], report["message"]
-    is_share = isinstance(value, int | float) and 0 <= value <= 1
-    return f"{message}, {f'{value:.0%}' if is_share else value}"
+    is_fraction = isinstance(value, int | float) and 0 <= value <= 1
+    return f"{message}, {f'{value:.0%}' if is_fraction else value}"
 
 
 def change_reason(revision: Mapping[str, Any]) -> str:
-    """Return what a revision was deployed for: the sender's reason, else its commit's subject."""
+    """Return why a revision was deployed: the sender's reason, or else its commit's subject."""
     return str(revision["reason"] or (revision.get("commit") or {}).get("subject") or "")
 
 
 def format_commit(revision: Mapping[str, Any]) -> str:
-    """Return the commit of a revision's code, such as `a1b2c3d, 2 files`; empty if it is not known."""
+    """Format the commit of a revision's code, such as `a1b2c3d, 2 files`. Empty if unknown."""
     commit_info = revision.get("commit")
     if not commit_info:
         return ""
@@ -111,7 +111,7 @@ def format_commit(revision: Mapping[str, Any]) -> str:
 
 
 def traffic_percent(description: Mapping[str, Any], revision: Mapping[str, Any]) -> int:
-    """Return which share of a function's traffic one of its revisions has, in percent."""
+    """Return the percentage of a function's traffic that one of its revisions receives."""
     rollout = description["rollout"]
     newest = 100 if rollout is None else rollout["percent"] if rollout["ready_at"] else 0
     if revision["revision"] == description["revision"]:
@@ -127,7 +127,7 @@ def short_event_type(event_type: str) -> str:
 
 
 def invocation_kind(event_type: str) -> str:
-    """Return the kind of an invocation's event. Events that only carry one are "invocation"."""
+    """Return the kind of an invocation's event. Generic invoke events are shown as "invocation"."""
     event_kind = short_event_type(event_type)
     return "invocation" if event_kind.startswith("invoke.") or event_kind == "parser.start" else event_kind
 
@@ -249,7 +249,7 @@ def describe_callback_response(by: str | None, result: Any, *, failed: bool = Fa
 
 
 def describe_wait(step: Mapping[str, Any]) -> str:
-    """Return what a durable run waits for, by one of its steps: `a callback: approval`."""
+    """Describe what a durable run's step waits for, such as `a callback: approval`."""
     if step["type"] == "handler":
         times = "once" if step["attempts"] == 1 else f"{step['attempts']} times in a row"
         return f"its handler, which failed {times}"
@@ -280,7 +280,7 @@ def format_past_time(timestamp: str, now: datetime.datetime) -> str:
 
 
 def format_future_time(timestamp: str, now: datetime.datetime) -> str:
-    """Return when an RFC 3339 time will be: `in 26 min`, `on Wednesday, 12:00`, `on 14 December`."""
+    """Format a future RFC 3339 time: `in 26 min`, `on Wednesday, 12:00`, `on 14 December`."""
     then = datetime.datetime.fromisoformat(timestamp).astimezone(datetime.UTC)
     seconds = max(0, int((then - now).total_seconds()))
     if not seconds:
@@ -312,7 +312,7 @@ def format_duration(value: float) -> str:
 # Titles of runs.
 
 _TITLE_FIELDS: Final = ("order", "order_id", "orderId", "id")
-"""Fields of an event's data that say what it is about."""
+"""Fields of an event's data that identify its subject."""
 
 
 def subject_of(run: Mapping[str, Any]) -> str:
@@ -322,7 +322,7 @@ def subject_of(run: Mapping[str, Any]) -> str:
 
 
 def title_of(run: Mapping[str, Any], data: Any = None) -> str:
-    """Return what a run is about: its event's subject, a name in its data, or the kind of event and time."""
+    """Return a run's title: its event's subject, an ID in its data, or the event kind and time."""
     if subject := subject_of(run):
         return subject
     for name in _TITLE_FIELDS if isinstance(data, Mapping) else ():

@@ -33,7 +33,7 @@ from automation.functions.state import (
 )
 from components import naming
 
-# Who requested a deployment, and why. It may be rolled out only after its image is built.
+# Tracks who requested a deployment and why. The rollout may happen later, after the image is built.
 
 MAX_REASON_CHARACTERS: Final = 256
 """Maximum recorded length of a sender's reason."""
@@ -78,7 +78,7 @@ def author_of(state: FunctionState, request: EventInput) -> Author | None:
 
 
 def _author(request: EventInput, before: Author | None = None, build_id: str = "") -> Author:
-    """Return the author of a request; one that repeats a build has the commit of the build before."""
+    """Return the author of a request. A build retry inherits the commit of the previous build."""
     event = request.event
     sender = event.meta.sender.name if event.meta.sender else ""
     is_retry = isinstance(event, BuildStart) and event.retry
@@ -210,7 +210,7 @@ class Transition:
 
     @property
     def time(self) -> datetime.datetime:
-        """Time of the event; not later than now, so that a fast clock does not block later events."""
+        """Time of the event, capped at now so that a sender's fast clock does not block later events."""
         if self.meta.time is None:  # another replica's clock may run ahead
             return max(self.now, self.state.desired_at or self.now)
         return min(self.meta.time, self.now)
@@ -233,13 +233,13 @@ class Transition:
         return self.request.event
 
     def event(self, kind: type[_Event]) -> _Event:
-        """Return the event; the table of transitions ensures its class."""
+        """Return the event. The transition table guarantees its class."""
         assert isinstance(self.request.event, kind)
         return self.request.event
 
     @property
     def cause(self) -> str:
-        """Id that deployments and commands record as their cause."""
+        """The ID that deployments and commands record as their cause."""
         if isinstance(self.stimulus, RolloutObserved):
             return f"rollout-of-{self.stimulus.number}"
         if isinstance(self.stimulus, TrialEnded):
@@ -255,13 +255,13 @@ class Transition:
 
     @property
     def canary(self) -> tuple[int, ...]:
-        """Shares of the traffic that the event sets for its deployment alone; empty: none."""
+        """The canary traffic percentages that the event sets for its own deployment, if any."""
         event = self.request.event
         return event.canary if isinstance(event, FunctionDeploy) else ()
 
     @property
     def awaited(self) -> frozenset[int]:
-        """Revisions that durable runs need; all durable ones if that is not known."""
+        """Revisions that durable runs need. If that is unknown, all durable revisions."""
         if isinstance(self.stimulus, EventInput):
             return self.stimulus.awaited
         return frozenset(
@@ -270,22 +270,24 @@ class Transition:
 
     @property
     def outdated(self) -> bool:
-        """Whether a later event has already decided."""
+        """Whether a later event has already been applied."""
         return self.state.desired_at is not None and self.time < self.state.desired_at
 
     def commit(self, state: FunctionState, reply: Reply, *earlier_commands: Command) -> Decision:
         """Return the state with the reply recorded, and the commands that apply it and send the reply.
 
-        The context of a build that ends by this is removed.
+        If this transition ends a build, the build's context is removed.
         """
         meta, reason = self.meta, self.reason
         state = with_author(self.state, access.with_withdrawal(state), self.request)
-        event, trial = self.request.event, state.trial
+        event, replay_test = self.request.event, state.trial
         deploys = state.deployment != self.state.deployment and not isinstance(event, FunctionRestart)
-        decides = deploys or isinstance(event, BuildRequest | FunctionRollback)
-        if decides and trial and trial.is_open and trial is self.state.trial:
-            state = replace(state, trial=replace(trial, is_dropped=True))
-            reply = reply.with_notes([f"the change that was waiting in replay test {trial.id} was discarded"])
+        supersedes_test = deploys or isinstance(event, BuildRequest | FunctionRollback)
+        if supersedes_test and replay_test and replay_test.is_open and replay_test is self.state.trial:
+            state = replace(state, trial=replace(replay_test, is_dropped=True))
+            reply = reply.with_notes(
+                [f"the change that was waiting in replay test {replay_test.id} was discarded"]
+            )
         if isinstance(event, FunctionDeploy) and not event.keeps_jobs:
             state = replace(state, jobs=event.jobs)
         handled = [self._handled(older, SUPERSEDED) for older in self.request.superseded]
@@ -312,7 +314,7 @@ class Transition:
     def _cleanup_commands(self, state: FunctionState) -> tuple[Command, ...]:
         """Return the command that removes the context of a build that has just ended.
 
-        It follows the update: until the state is recorded, the context may still be needed.
+        It follows the update, because the context may be needed until the state is recorded.
         """
         before, after = self.state.build, state.build
         if before is None or not before.is_live or after is None:
@@ -320,5 +322,5 @@ class Transition:
         if after.context_key == before.context_key and (
             after.is_inline or after.status not in ABORTED_STATUSES
         ):
-            return ()  # its Job needs it, or a retry
+            return ()  # its Job or a retry needs the context
         return (RemoveContexts(key=before.context_key),)

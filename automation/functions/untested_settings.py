@@ -1,7 +1,7 @@
-"""Keeps settings that wait for a replay test out of the function's own configuration. Pure.
+"""Keeps settings that wait for a replay test out of the function's own configuration.
 
 Later events build on the function's configuration. Settings that have not passed their replay test are
-therefore recorded with the test's candidate only, and disappear with it.
+therefore recorded with the test's candidate only, and are discarded with it.
 """
 
 from dataclasses import replace

@@ -1,1 +1,1 @@
-"""Function logs, which are read from pods and retained for some days after the pods are gone."""
+"""Function logs, which are read from pods and retained for several days after the pods are deleted."""

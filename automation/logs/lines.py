@@ -1,4 +1,4 @@
-"""Parses function log lines for display, and assigns them to invocations. Pure."""
+"""Parses function log lines for display, and assigns them to invocations."""
 
 import contextlib
 import datetime
@@ -19,7 +19,7 @@ _HANDLED: Final = "the event was handled"
 _NOT_HANDLED: Final = "the event was not handled"
 """A runtime's last line for an invocation has one of these messages."""
 RECORD_START: Final = '{"timestamp":'
-"""How all lines of the runtimes begin."""
+"""The prefix of every line that a runtime logs."""
 NON_ERROR_LEVELS: Final = ("", "debug", "info")
 """Levels that report no error."""
 _STANDARD_FIELDS: Final = frozenset({"timestamp", "level", "message", "stack"})
@@ -49,7 +49,7 @@ class Message:
     """A line that a function printed, or a message of its logger or its runtime."""
 
     level: str = ""
-    """Empty: the function's code printed the line."""
+    """Empty if the function's code printed the line directly."""
     text: str
     """The message with its fields: `charging order=17 shop="north gate"`."""
     stack: str = ""
@@ -123,7 +123,7 @@ def _describe_invocation(record: Mapping[str, Any]) -> str:
 
 
 def _format_fields(record: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a line's fields; an error is left out if the line's stack has it."""
+    """Yield a line's formatted fields. The error is omitted if the line's stack contains it."""
     hidden = _STANDARD_FIELDS | _RUNTIME_FIELDS if "parser_id" in record else _STANDARD_FIELDS
     for name, value in record.items():
         if name in hidden or (name == "error" and str(value) in str(record.get("stack"))):
@@ -143,7 +143,7 @@ class PodLine(NamedTuple):
     """Time in nanoseconds since 1970."""
     pod: str
     revision: int | None
-    """Number of the deployment; None: not known."""
+    """Number of the deployment, or None if unknown."""
     text: str
 
 
@@ -163,7 +163,7 @@ _MAX_DURATION_MS: Final = 10**9
 _YEARS: Final = range(1971, 2200)
 """The years that date arithmetic and index keys support."""
 _MAX_CLOCK_SKEW: Final = datetime.timedelta(minutes=1)
-"""How much later than a line's own time the time in its JSON may be."""
+"""How far the timestamp in a line's JSON may be ahead of the line's own timestamp."""
 _MAX_RECENT_LINES: Final = 1000
 """Number of a pod's recent lines that are searched for an invocation's lines."""
 _WRITE_DELAY: Final = datetime.timedelta(milliseconds=50)
@@ -248,7 +248,7 @@ def correlated(lines: Iterable[PodLine], correlation_id: str) -> Sequence[PodLin
 
 
 def json_record(text: str) -> Mapping[str, Any]:
-    """Return a line's JSON object; empty for other lines."""
+    """Return a line's JSON object, or an empty mapping if it has none."""
     return split_line(text)[1] or {}
 
 
@@ -291,7 +291,7 @@ def timestamp_of(line: PodLine, record: Mapping[str, Any]) -> datetime.datetime:
 
 
 def progress(lines: Iterable[PodLine]) -> dict[str, Any] | None:
-    """Return value, text and time of the latest progress; None if the function reports none."""
+    """Return the value, message and time of the latest progress report, or None."""
     for line in sorted(lines, key=lambda line: line.at, reverse=True):
         record = json_record(line.text) if '"progress"' in line.text else {}
         if "message" in record and isinstance(value := record.get("progress"), int | float | str):

@@ -52,19 +52,22 @@ _MAX_PODS: Final = 100
 
 @dataclass(frozen=True, kw_only=True)
 class LogBatch:
-    """The next part of a log."""
+    """The next batch of a log."""
 
     lines: tuple[PodLine, ...] = ()
     pods: int | None = None
-    """Number of pods, in the first part and when the first pod starts or the last one ends; else None."""
+    """Number of pods, or None.
+
+    It is set in the first batch, and when the first pod starts or the last one terminates.
+    """
     ended: bool = False
     unread: str = ""
-    """Which lines cannot be read at the moment, and why. Set only in the first batch without them."""
+    """Which lines are currently unreadable, and why. Set only in the first batch that lacks them."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Query:
-    """Selects lines of a function's log; 0 stands for any, or all."""
+    """Selects lines of a function's log. A value of 0 means no restriction."""
 
     follow: bool = False
     tail: int = 0
@@ -74,9 +77,9 @@ class Query:
     pods: str = ""
     """A prefix of the pod names. Empty means all."""
     after: int = 0
-    """Time of the last line that the client has, in nanoseconds; overrides `tail` and `since_seconds`."""
+    """Time of the client's last line in nanoseconds. It overrides `tail` and `since_seconds`."""
     event: tuple[str, str] | None = None
-    """Source and ID of an event. Selects the lines of its invocations, each once it has ended."""
+    """Source and ID of an event. Selects the lines of each of its invocations once it has finished."""
     until: int = 0
     """With `event`, the time of its last invocation in nanoseconds. 0 if it has not finished."""
 
@@ -109,7 +112,7 @@ class FunctionLog:
         self._retry_at: dict[str, float] = {}
         """When to retry each pod whose log could not be read."""
         self._revisions: dict[str, int | None] = {}
-        """Deployment numbers of all present pods, selected or not."""
+        """Deployment numbers of all existing pods, whether selected or not."""
         self._no_state_until = 0.0
         self._buffer: list[PodLine] = []
         self._had_pods: bool | None = None
@@ -118,7 +121,7 @@ class FunctionLog:
         self._closed = system.event()
 
     def read(self) -> LogBatch:
-        """Wait for the next part and return it. Raises DependencyUnavailable."""
+        """Wait for the next batch and return it. Raises DependencyUnavailable."""
         if self._closed.wait(self._pause):
             return LogBatch(ended=True)
         try:
@@ -132,7 +135,7 @@ class FunctionLog:
         return batch
 
     def close(self) -> None:
-        """End a waiting `read`."""
+        """Interrupt a blocked `read`."""
         self._closed.set()
 
     def _read_stored_lines(self) -> Iterator[PodLine]:
@@ -161,9 +164,9 @@ class FunctionLog:
         return pod.startswith(self._query.pods) and self._query.revision in (0, revision)
 
     def _revision_of(self, pod: str) -> int | None:
-        """Return the deployment number of a pod that may be gone, by its name."""
+        """Return a pod's deployment number from its name. The pod may no longer exist."""
         if pod not in self._revisions:
-            state = self._state()
+            state = self._read_state()
             names = (
                 deployment.revision
                 for deployment in (state.deployments if state else ())
@@ -180,8 +183,8 @@ class FunctionLog:
             self._revisions[pod] = revision_named(state, name) if state else None
         return self._revisions[pod]
 
-    def _state(self) -> FunctionState | None:
-        """Return the function's record; while it cannot be read, lines come without their revision."""
+    def _read_state(self) -> FunctionState | None:
+        """Return the function's record, or None while it is unreadable. Lines then have no revision."""
         if self._system.monotonic() < self._no_state_until:
             return None
         try:
@@ -255,12 +258,12 @@ class FunctionLog:
         return complete, has_more, "; ".join(new_errors)
 
     def _select_pods(self) -> dict[str, int]:
-        """Return the names of the selected pods, with the number of their container's restarts."""
+        """Return the container restart count of each selected pod, by pod name."""
         pods = {pod["metadata"]["name"]: pod for pod in self._logs.pods(self._function)}
         self._revisions = {name: self._revisions.get(name) for name in pods}
         # Reading the record takes a request to storage, so it is read for new pods only.
         if unknown := [name for name, revision in self._revisions.items() if revision is None]:
-            state = self._state()
+            state = self._read_state()
             self._revisions |= {name: revision_of(state, pods[name]) for name in unknown if state}
         selected = {}
         for name, pod in pods.items():
@@ -283,7 +286,7 @@ class EventLog:
         self._pods: dict[str, EventLines] = {}
 
     def read(self) -> LogBatch:
-        """Wait for the next part and return it. Raises DependencyUnavailable."""
+        """Wait for the next batch and return it. Raises DependencyUnavailable."""
         batch = self._log.read()
         if self._until and batch.lines and batch.lines[0].at > self._until:
             return LogBatch(ended=True)
@@ -291,7 +294,7 @@ class EventLog:
         return replace(batch, lines=tuple(matching))
 
     def close(self) -> None:
-        """End a waiting `read`."""
+        """Interrupt a blocked `read`."""
         self._log.close()
 
     def _lines_of(self, pod: str) -> EventLines:
@@ -303,7 +306,7 @@ class EventLog:
 
 
 class FunctionLogs:
-    """Opens logs of functions, for at most MAX_FOLLOWERS readers at a time. For one event loop."""
+    """Opens function logs for at most MAX_FOLLOWERS readers. Use it from one event loop only."""
 
     def __init__(
         self,
@@ -355,15 +358,15 @@ class CorrelatedLine(NamedTuple):
 
 @dataclass(frozen=True)
 class CorrelatedLines:
-    """Lines in the order of their times."""
+    """Lines in chronological order."""
 
     steps: Sequence[CorrelatedLine]
     complete: bool
-    """Whether everything was searched, and all that was found is here."""
+    """Whether the search was complete and the result is not truncated."""
 
 
 class CorrelatedLogs:
-    """Searches logs. For one event loop."""
+    """Searches logs. Use it from one event loop only."""
 
     def __init__(
         self, logs: PodLogs, store: StoredLogSource, directory: FunctionList, system: System = REAL
@@ -371,7 +374,7 @@ class CorrelatedLogs:
         self._system = system
         self._logs = logs
         self._store = store
-        self._directory = directory
+        self._function_list = directory
         self._searches = BoundedExecutor(
             _MAX_CONCURRENT_SEARCHES, _MAX_WAITING, "log searches are in progress", system
         )
@@ -381,7 +384,7 @@ class CorrelatedLogs:
         return await self._searches.run(lambda: self._find(correlation_id, since, until))
 
     def close(self) -> None:
-        """Accept no more searches."""
+        """Stop accepting searches."""
         self._searches.close()
 
     def _find(self, correlation_id: str, since: int, until: int) -> CorrelatedLines:
@@ -418,7 +421,7 @@ class CorrelatedLogs:
             return [CorrelatedLine(function, line) for line in lines], complete
 
         with self._system.executor(_READERS, "event-way") as pool:
-            results = list(pool.map(search, {*self._directory.ids(), *pods}))
+            results = list(pool.map(search, {*self._function_list.ids(), *pods}))
         if errors and not any(matches for matches, _ in results):
             raise errors[0]
         steps = sorted((step for matches, _ in results for step in matches), key=lambda step: step.line.at)

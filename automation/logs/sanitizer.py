@@ -1,7 +1,7 @@
-"""Turns the raw lines of a function's log into text that is safe to store and show. Pure.
+"""Converts the raw lines of a function's log into text that is safe to store and show.
 
 Plain text is cleaned and split as in build logs. The runtimes' JSON records must stay valid JSON, because
-failed invocations are read from them: they are cleaned value by value, and long values are truncated.
+failed invocations are read from them. They are cleaned value by value, and long values are truncated.
 """
 
 import json
@@ -25,7 +25,7 @@ _OMISSION: Final = "\n[…]\n"
 
 
 class LineCleaner:
-    """Cleans the lines of one pod, in their order."""
+    """Cleans the lines of one pod, in order."""
 
     def __init__(self) -> None:
         self._plain = LineSplitter()
@@ -37,7 +37,7 @@ class LineCleaner:
         return [line.text for line in self._plain.feed(raw)]
 
     def _clean_record(self, raw: bytes) -> list[str]:
-        """Return the lines for a raw line that ends with a record; empty if it is plain text."""
+        """Return the lines for a raw line that ends with a record. Empty if it is plain text."""
         text = raw.decode("utf-8", "replace").removesuffix("\n")
         printed, record = split_line(text)
         if record is None:
@@ -58,7 +58,7 @@ class LineCleaner:
 
 
 def is_record_fragment(raw: bytes) -> bool:
-    """Return whether a raw line, without its line feed, looks like the end of a record without its start."""
+    """Return whether a raw line, without its line feed, looks like the tail of a truncated record."""
     text = raw.decode("utf-8", "replace")
     return (
         text.endswith("}")
@@ -69,7 +69,7 @@ def is_record_fragment(raw: bytes) -> bool:
 
 
 def truncate(text: str, limit: int) -> str:
-    """Return a text without its middle if it is too long: stack traces have frames at either end."""
+    """Truncate a long string in the middle, because stack traces have useful frames at both ends."""
     if len(text) <= limit:
         return text
     half = (limit - len(_OMISSION)) // 2
@@ -81,12 +81,13 @@ def _clean_value(value: Any, name: str = "") -> Any:
     if isinstance(value, Mapping):
         return {clean(key): _clean_value(item, key) for key, item in value.items()}
     if isinstance(value, list):
-        # The name is cut, so that the work for each item is bounded.
+        # Truncate the name, so that the work for each item is bounded.
         return [_clean_value(item, name[-_NAME_CHARACTERS:]) for item in value]
     if clean(f"{name}=0").endswith(MASK):
         return MASK
     if isinstance(value, str):
         limit = MAX_STACK_CHARACTERS if name == "stack" else MAX_VALUE_CHARACTERS
-        # The first cut bounds the work. It may split a secret, so the second one removes the text around it.
+        # The first truncation bounds the work. It may split a secret, so the second one removes the text
+        # around the split.
         return truncate(clean(truncate(value, limit + 2 * MAX_LINE_BYTES)), limit)
     return value

@@ -26,7 +26,10 @@ INITIAL_READ_BYTES: Final = 256 * 1024
 MAX_SEQUENTIAL_READ_BYTES: Final = 2 * 1024 * 1024
 """Maximum limit while catching up on a log. For each read, a node scans the log from its beginning."""
 MAX_BURST_READ_BYTES: Final = 16 * 1024 * 1024
-"""Highest limit, for pods that write much in one second: logs can only be requested from whole seconds."""
+"""Highest limit, for pods that log a lot in one second.
+
+Logs can only be requested from a whole second.
+"""
 
 _REVISION_LABEL: Final = "serving.knative.dev/revision"
 _MAX_TAIL_ATTEMPTS: Final = 8
@@ -38,16 +41,16 @@ Json = Mapping[str, Any]
 
 
 class PodLogs(Protocol):
-    """Logs of functions' pods. Every method but `close` raises DependencyUnavailable."""
+    """Logs of functions' pods. Every method except `close` raises DependencyUnavailable."""
 
     def pods(self, function: FunctionId | None, address: str = "") -> Sequence[Json]:
         """Return the pods of a function, or of all, as manifests. `address` selects a pod by IP."""
 
     def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
-        """Return the first `limit` bytes of the log of a pod's function, each line with its time in front.
+        """Return the first `limit` bytes of a function container's log, with timestamped lines.
 
-        `since` is in seconds since 1970, `tail` the number of last lines; 0 means all. `previous` reads the
-        container before the last restart. The result is empty if there is no such container.
+        `since` is in seconds since 1970, and `tail` is the number of last lines. 0 means all. `previous`
+        reads the container before the last restart. The result is empty if there is no such container.
         """
 
     def close(self) -> None:
@@ -55,7 +58,7 @@ class PodLogs(Protocol):
 
 
 class PodReader:
-    """Read position in a pod's log; it begins after the time `last`, in nanoseconds since 1970."""
+    """A read position in a pod's log. It starts after `last`, in nanoseconds since 1970."""
 
     def __init__(
         self, logs: PodLogs, name: str, revision: int | None, last: int, system: System = REAL
@@ -74,9 +77,9 @@ class PodReader:
         """Size of the new lines in the last read, before they were cleaned and truncated."""
 
     def read(self, restarts: int, tail: int = 0) -> tuple[list[PodLine], bool]:
-        """Return the next lines, and whether there are more already. Raises DependencyUnavailable.
+        """Return the next lines, and whether more are available. Raises DependencyUnavailable.
 
-        `restarts` is the present number of the container's restarts.
+        `restarts` is the container's current restart count.
         """
         lines: list[PodLine] = []
         self.invocation_records, self.new_bytes = [], 0
@@ -99,8 +102,8 @@ class PodReader:
         is_full, stamped = len(data) >= limit, list(_timestamped_lines(data, now_ns(self._system)))
         # A tail counts records, so it may start inside a long error report, where no mask would be applied.
         records = sum(1 + len(text) // MAX_LINE_BYTES for _, text in stamped)
-        is_cut = tail and (is_full or records >= requested_tail)
-        if is_cut and stamped and is_record_fragment(stamped[0][1][:-1]):
+        is_truncated = tail and (is_full or records >= requested_tail)
+        if is_truncated and stamped and is_record_fragment(stamped[0][1][:-1]):
             del stamped[0]
         for logged_at, text in stamped:
             if logged_at > previous_last:
@@ -128,7 +131,7 @@ class PodReader:
 
 
 def now_ns(system: System) -> int:
-    """Return the current time in nanoseconds since 1970, as log lines have it."""
+    """Return the current time in nanoseconds since 1970, the unit of log timestamps."""
     return int(system.time() * SECOND)
 
 
@@ -141,12 +144,15 @@ def restarts_of(pod: Json) -> int:
 
 def revision_of(state: FunctionState, pod: Json) -> int | None:
     """Return the deployment number of a pod."""
-    number = pod["metadata"].get("annotations", {}).get(NUMBER)  # of a run's pod
+    number = pod["metadata"].get("annotations", {}).get(NUMBER)  # set on the pods of Job runs
     return int(number) if number else revision_named(state, pod["metadata"]["labels"].get(_REVISION_LABEL))
 
 
 def revision_named(state: FunctionState, name: str | None) -> int | None:
-    """Return the deployment number of a Knative revision; one that was never ready is the newest."""
+    """Return the deployment number of a Knative revision.
+
+    A revision that was never ready is assumed to belong to the newest deployment.
+    """
     newest = state.deployment
     if newest is None:
         return None
@@ -159,11 +165,12 @@ def revision_named(state: FunctionState, name: str | None) -> int | None:
 
 
 def _timestamped_lines(data: bytes, now: int) -> Iterator[tuple[int, bytes]]:
-    """Yield complete lines with their times; an incomplete last line is left for the next read.
+    """Yield complete lines with their times. An incomplete last line is left for the next read.
 
     The container runtime stores a long line as several records. The kubelet selects records, not lines, and
-    adds a timestamp only to the first record of a line. So a response may start with the rest of a line that
-    began before the requested time. That rest is dropped, also if its text starts like a later timestamp.
+    adds a timestamp only to the first record of a line. A response may therefore start with the remainder of
+    a line that began before the requested time. That remainder is dropped, even if it starts with something
+    that looks like a later timestamp.
     """
     lines = [_split_timestamp(line) for line in data.split(b"\n")[:-1]]
     if lines and lines[0]:
@@ -174,7 +181,7 @@ def _timestamped_lines(data: bytes, now: int) -> Iterator[tuple[int, bytes]]:
 
 
 def _split_timestamp(line: bytes) -> tuple[int, bytes] | None:
-    """Return a line's time in nanoseconds since 1970, and its text; None if it has no timestamp."""
+    """Split a line into its time in nanoseconds and its text. Return None if it has no timestamp."""
     if match := _TIMESTAMP.match(line):
         with contextlib.suppress(ValueError):
             seconds = int(datetime.datetime.fromisoformat((match[1] + match[3]).decode()).timestamp())
@@ -195,23 +202,23 @@ MINUTE: Final = 60 * SECOND
 HOUR: Final = 60 * MINUTE
 DAY: Final = 24 * HOUR
 STORAGE_LAG_SECONDS: Final = 120
-"""Age at which a line is stored, unless the storage is unavailable."""
+"""Age by which a line has been stored, unless the storage is unavailable."""
 _ENOUGH_CHUNKS: Final = 50
 """Number of objects after which a tail query does not look further back."""
 _UNKNOWN_REVISION: Final = 0
 
 
 class StoredLogSource(Protocol):
-    """Stored lines of pods that may be gone."""
+    """Stored log lines of pods that may no longer exist."""
 
     def lines(self, function: FunctionId, since: int, tail: int) -> Iterator[PodLine]:
-        """Yield a function's lines after a time in nanoseconds, in their order; the last `tail`, 0: all.
+        """Yield a function's lines after a time in nanoseconds, in order.
 
-        Raises DependencyUnavailable.
+        If `tail` is not 0, yield only that many last lines. Raises DependencyUnavailable.
         """
 
     def search(self, function: FunctionId, text: str, since: int, until: int) -> Iterator[Sequence[PodLine]]:
-        """Yield batches of lines between two times that were stored near a text, latest first.
+        """Yield the batches of lines between two times that are near a match for `text`, latest first.
 
         The lines of a batch are in order. Some batches are empty, so that a caller can stop. Raises
         DependencyUnavailable.
@@ -246,7 +253,7 @@ class BucketLogStore:
         self._objects = objects
 
     def put(self, function: FunctionId, lines: Sequence[PodLine]) -> None:
-        """Store lines of one pod, in their order. Raises DependencyUnavailable."""
+        """Store the ordered lines of one pod. Raises DependencyUnavailable."""
         for (_, revision), group in groupby(lines, lambda line: (line.at // SPAN, line.revision)):
             chunk_lines = list(group)
             name = (
@@ -298,7 +305,7 @@ class BucketLogStore:
             HOUR,
             DAY,
             now,
-        ):  # a listing begins with the oldest, and most readers want the newest
+        ):  # a listing starts with the oldest lines, and most readers want the newest
             chunks = list(self._chunks(function, max(since, now - lookback)))
             if len(chunks) >= _ENOUGH_CHUNKS or now - lookback <= since:
                 break
@@ -313,7 +320,7 @@ class BucketLogStore:
         return map(_Chunk.from_key, self._objects.keys(folder, after=f"{folder}{max(0, since):020d}"))
 
     def _read_new(self, chunk: _Chunk, since: int, known: Sequence[PodLine]) -> list[PodLine]:
-        """Return an object's lines that are not known. A slow collector may store lines twice."""
+        """Return an object's lines, skipping known ones. A slow collector may store lines twice."""
         overlap = {line for line in known if line.pod == chunk.pod and line.at <= chunk.last}
         return [line for line in self._read(chunk) if line.at > since and line not in overlap]
 

@@ -19,7 +19,7 @@ from monitor.failures import Reason
 # `namespace` is the tenant and `name` is the function, as in commands.
 
 TIMEOUT_REASONS: Final = frozenset({"deadline", "lost"})
-"""Reasons of failures that are timeouts: the Job's deadline, or a missing result."""
+"""Failure reasons that count as timeouts: the Job's deadline, or a missing result."""
 
 _CODES: Final = {
     "failed": ("BUILD_FAILED", True),
@@ -60,12 +60,12 @@ def service_data(state: FunctionState, deployment: Deployment, url: str) -> dict
 
 
 def as_superseded(build: Build) -> Build:
-    """Return a build as superseded, also if its function was deleted."""
+    """Return a build marked as superseded. Also used for the build of a deleted function."""
     return replace(build, status=BuildStatus.SUPERSEDED, reason="superseded", message="")
 
 
 def build_outcome(build: Build) -> str:
-    """Return the last part of the event type for a build's status; empty if there is none."""
+    """Return the event type suffix for a build's status, or an empty string if there is none."""
     if build.status is BuildStatus.FAILED:
         return "timeout" if build.reason in TIMEOUT_REASONS else "failed"
     return {
@@ -77,7 +77,7 @@ def build_outcome(build: Build) -> str:
 
 
 def build_data(state: FunctionState, build: Build, outcome: str, now: datetime.datetime) -> dict[str, Any]:
-    """Return the data of `lifecycle.build.*`; `state` is the state after the change."""
+    """Return the data of `lifecycle.build.*`. `state` is the state after the change."""
     has_ended, started_at = outcome != "started", build.started_at or build.requested_at
     data = {
         **identity_fields(state),
@@ -119,7 +119,7 @@ def _error(build: Build, outcome: str) -> Mapping[str, Any]:
 
 
 def timestamp(value: datetime.datetime) -> str:
-    """Return a time as RFC 3339 in UTC, in milliseconds."""
+    """Format a time as RFC 3339 in UTC, with millisecond precision."""
     return value.astimezone(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
@@ -158,11 +158,14 @@ CDEVENT_TYPES: Final[Mapping[str, tuple[str, ...]]] = {
     "notification.alert.warning": (INCIDENT_DETECTED,),
     "notification.alert.info": (INCIDENT_RESOLVED,),
 }
-"""The CDEvents types of each event; an update is `deployed` too, the type that Receivers wait for."""
+"""The CDEvents types of each event.
+
+An update also maps to `deployed`, which is the type that Receivers wait for.
+"""
 
 
 def as_cdevents(outbox_event: OutboxEvent, function: FunctionId, environment: str) -> tuple[OutboxEvent, ...]:
-    """Return the CDEvents of an outbox event; none if the specification has no type for it."""
+    """Return the CDEvents of an outbox event. Empty if the specification has no matching type."""
     return tuple(
         _to_cdevent(outbox_event, type, function, environment)
         for type in CDEVENT_TYPES.get(outbox_event.type.removeprefix(PREFIX), ())
@@ -175,7 +178,7 @@ def cdevents_source(function: FunctionId) -> str:
 
 
 def cdevents_subject(outbox_event: OutboxEvent) -> str:
-    """Return the id of a CDEvent's subject, as its CloudEvent has it (cloudevents-binding.md)."""
+    """Return a CDEvent's subject ID, which is its CloudEvent's subject (cloudevents-binding.md)."""
     subject = outbox_event.data["subject"]
     assert isinstance(subject, Mapping)
     return str(subject["id"])
@@ -245,7 +248,7 @@ class Message:
 
 
 def structured(event: Mapping[str, Any]) -> Message:
-    """Return the request that sends an event; what is None is left out."""
+    """Return the request that sends an event. Attributes that are None are omitted."""
     return Message(body=to_structured_body(event), content_type=STRUCTURED)
 
 
@@ -255,7 +258,7 @@ def source(function: FunctionId) -> str:
 
 
 def message(outbox_event: OutboxEvent, function: FunctionId) -> Message:
-    """Return the request that sends an event; equal for each retry."""
+    """Return the request that sends an event. It is identical for each retry."""
     if outbox_event.kind is Kind.CALLBACKS:
         return callback(outbox_event.data)
     return structured(cloud_event(outbox_event, function))

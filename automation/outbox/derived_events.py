@@ -41,7 +41,7 @@ CALLBACK = "fusion.execution.response"
 """Type of scheduler callbacks in records and metrics. They are not CloudEvents."""
 
 _EventData = tuple[str, Mapping[str, Any], Kind]
-"""The end of an event's type, its data and its kind."""
+"""An event's type suffix, data and kind."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -66,7 +66,7 @@ class StateChange:
 
     @property
     def recorded(self) -> bool:
-        """Whether the decision handles the event; a repeated or outdated event publishes nothing."""
+        """Whether the decision handles the event. A duplicate or outdated event publishes nothing."""
         if self.event is None:
             return self.before != self.after
         meta = self.event.meta
@@ -99,7 +99,7 @@ class StateChange:
 
     @property
     def _observation_id(self) -> str:
-        """An id for an observed status; it stays equal as long as the status does."""
+        """An ID for an observed status. It is stable as long as the status is unchanged."""
         old, new = self.before.drift, self.after.drift
         if old != new and (drift := old or new):
             digest = _digest(json.dumps(new.as_json() if new else ""))
@@ -192,7 +192,7 @@ def _build_events(change: StateChange) -> Iterator[_EventData]:
 
 
 def _callbacks_without_build(change: StateChange) -> Iterator[_EventData]:
-    """Yield callbacks for requests whose content runs already, so that no build follows."""
+    """Yield callbacks for requests whose content is already deployed, so that no build follows."""
     event, build = change.event, change.after.build
     if not isinstance(event, BuildStart) or change.starts_approval:
         return
@@ -220,7 +220,7 @@ def _function_events(before: FunctionState, after: FunctionState, url: str) -> I
     old, new = before.deployment, after.deployment
     has_changed = _without_status(old) != _without_status(
         new
-    )  # a new status of the present deployment is no change
+    )  # a status change of the current deployment does not count
     changes = {
         "created": before.is_gone and not after.is_gone,
         "updated": old and new and has_changed,
@@ -266,7 +266,7 @@ def _became_ready(before: FunctionState, after: FunctionState) -> Deployment | N
 
 
 def _failed_revision(before: FunctionState, after: FunctionState) -> tuple[Deployment, str, str] | None:
-    """Return the deployment that has failed, the reason of its condition Ready=False, and the message."""
+    """Return the failed deployment, and the reason and message of its Ready=False condition."""
     old, new = before.deployment, after.deployment
     if old is None or new is None:
         return None
@@ -278,13 +278,13 @@ def _failed_revision(before: FunctionState, after: FunctionState) -> tuple[Deplo
             else None
         )
     failure = after.rollout.failure if after.rollout else ""
-    # Only the first failure counts: its message may change later.
+    # Only the first failure counts, because its message may change later.
     previous_failure = before.rollout.failure if before.rollout else ""
     return (new, "RevisionFailed", failure) if failure and not previous_failure else None
 
 
 def _has_recovered(before: FunctionState, after: FunctionState) -> bool:
-    """Whether a deployment became ready after a failure, of itself or of the one before."""
+    """Whether a deployment became ready after it or the previous deployment failed."""
     ready = _became_ready(before, after)
     if ready is None:
         return False
@@ -295,7 +295,7 @@ def _has_recovered(before: FunctionState, after: FunctionState) -> bool:
 def _ready_condition_data(
     state: FunctionState, deployment: Deployment, status: str, **details: str
 ) -> dict[str, Any]:
-    """Return the data of a function with its condition Ready."""
+    """Return the data of a function with its Ready condition."""
     conditions = {
         "conditions": [{"type": "Ready", "status": status, **details}],
         "observedGeneration": deployment.number,
@@ -306,19 +306,22 @@ def _ready_condition_data(
 def _traffic(state: FunctionState, deployment: Deployment) -> dict[str, Any]:
     """Return the fields of a Service whose newest revision is ready."""
     rollout, name = state.rollout, deployment.revision
-    shares = {name: rollout.percent if rollout else 100}
+    percent_by_revision = {name: rollout.percent if rollout else 100}
     if rollout and rollout.percent < 100:
-        shares[rollout.stable_revision] = 100 - rollout.percent
+        percent_by_revision[rollout.stable_revision] = 100 - rollout.percent
     return {
         "ready": True,
         "latestRevision": name,
         "latestReadyRevision": name,
-        "traffic": [{"revisionName": revision, "percent": share} for revision, share in shares.items()],
+        "traffic": [
+            {"revisionName": revision, "percent": percent}
+            for revision, percent in percent_by_revision.items()
+        ],
     }
 
 
 def _changed_drift(before: FunctionState, after: FunctionState) -> Drift | None:
-    """Return drift that is new or has changed; or that which is gone, if the function still runs."""
+    """Return new or changed drift, or resolved drift if the function is still deployed."""
     if after.drift == before.drift:
         return None
     return after.drift or (before.drift if after.deployment else None)
@@ -328,7 +331,7 @@ def _changed_drift(before: FunctionState, after: FunctionState) -> Drift | None:
 
 
 class _Alert(NamedTuple):
-    """A warning, or its end."""
+    """A firing or resolved alert."""
 
     name: str
     is_over: bool

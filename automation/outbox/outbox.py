@@ -20,18 +20,18 @@ from kn_common.state_storage.system import REAL, System, Thread
 _LOG: Final = logging.getLogger(__name__)
 
 
-# Destinations of events by kind, and how long events wait before they are sent again.
+# Event sinks by kind, and the retry policy.
 #
-# The events of a stack wait longer after each failure. A circuit breaker spares the sink: after failures in
-# a row it gets no requests for a while, then one as a test.
+# The events of a stack are retried with exponential backoff. A circuit breaker protects each sink. After
+# consecutive failures, the sink gets no requests for a while, and then a single test request.
 
 FIRST_DELAY_SECONDS: Final = 0.25
 MAX_DELAY_SECONDS: Final = 60.0
-"""Delay before a retry, from 0.25 to 60 seconds; it doubles with each one."""
+"""Retry delays start at 0.25 seconds and double up to this limit."""
 
 
 def retry_delay(failures: int) -> float:
-    """Return the seconds until the events of a stack are sent again, after this many failures in a row."""
+    """Return the retry delay in seconds after this many consecutive failures."""
     return min(FIRST_DELAY_SECONDS * 2.0 ** min(failures - 1, 10), MAX_DELAY_SECONDS)
 
 
@@ -40,9 +40,9 @@ class BreakerPolicy:
     """Options of a circuit breaker."""
 
     failures: int
-    """Failures in a row that open the breaker."""
+    """Number of consecutive failures that open the breaker."""
     open_seconds: float
-    """Seconds for which the breaker stays open, also after each test that fails."""
+    """Seconds for which the breaker stays open. A failed test request restarts the period."""
 
 
 BROKER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=10.0)
@@ -50,9 +50,9 @@ BROKER_POLICY: Final = BreakerPolicy(failures=5, open_seconds=10.0)
 
 
 class CircuitBreaker:
-    """The circuit breaker of one sink, thread-safe.
+    """The circuit breaker of one sink. Thread-safe.
 
-    Its state is not stored: a restart costs a few failed requests.
+    Its state is not stored, so a restart costs a few failed requests.
     """
 
     def __init__(self, policy: BreakerPolicy, clock: Callable[[], float] = REAL.monotonic) -> None:
@@ -63,7 +63,7 @@ class CircuitBreaker:
         self._retry_at = 0.0
 
     def allows(self) -> bool:
-        """Whether a request may be sent; while the breaker is open, one in each period may."""
+        """Whether a request may be sent. An open breaker allows one request per period."""
         with self._lock:
             if self._failures < self._policy.failures:
                 return True
@@ -74,7 +74,7 @@ class CircuitBreaker:
             return True
 
     def succeeded(self) -> None:
-        """Record a successful request; closes the breaker."""
+        """Record a successful request, which closes the breaker."""
         with self._lock:
             self._failures = 0
 
@@ -92,7 +92,7 @@ class CircuitBreaker:
 
 
 OUTCOMES: Final = ("sent", "failed", "refused")
-"""Accepted; failed and to be retried; permanently rejected."""
+"""Send outcomes: accepted, failed and will be retried, or permanently rejected."""
 
 
 class EventRejected(Exception):
@@ -134,7 +134,7 @@ class GuardedSink:
 
 
 class Sinks:
-    """Sends events in order; thread-safe."""
+    """Sends events in order. Thread-safe."""
 
     def __init__(self, broker: GuardedSink, scheduler: GuardedSink | None = None) -> None:
         self._broker = broker
@@ -181,16 +181,16 @@ def _send_one(guarded: GuardedSink | None, function: FunctionId, event: OutboxEv
 
 # A thread that sends the events of its stacks in order, and retries after failures.
 #
-# A stack has one sender, so that its events keep their order. The stack's record has all unsent events; the
-# sweep finds those that a sender has lost.
+# A stack has one sender, so that its events keep their order. The stack's record has all unsent events, so
+# the sweep finds any that a sender has lost.
 
 MAX_SCHEDULED_STACKS: Final = 10_000
 """Maximum number of stacks that a sender schedules. The sweep finds any others."""
 
 ProcessStack = Callable[[str], float | None]
-"""Processes a stack; returns the seconds until the next time, None if there is none.
+"""Processes a stack, and returns the seconds until it is due again, or None.
 
-Raises PlatformError for a retry.
+Raises PlatformError to request a retry.
 """
 
 
@@ -209,9 +209,9 @@ class OutboxSender:
         self._thread: Thread | None = None
 
     def schedule(self, stack: str, seconds: float) -> bool:
-        """Process a stack in `seconds`, or earlier if that is scheduled already.
+        """Process a stack in `seconds`, unless it is already scheduled earlier.
 
-        Return False if the sender stops or its list is full: then the stack is left to the sweep.
+        Return False if the sender is stopping or its schedule is full. The sweep then handles the stack.
         """
         with self._changed:
             if self._closing or (stack not in self._due and len(self._due) >= MAX_SCHEDULED_STACKS):
@@ -234,11 +234,11 @@ class OutboxSender:
             self._thread.join(seconds)
 
     def _run(self) -> None:
-        while (stack := self._next()) is not None:
+        while (stack := self._wait_for_next_stack()) is not None:
             self._process_stack(stack)
 
-    def _next(self) -> str | None:
-        """Wait for the next stack that is due; None if the sender is closing and none is."""
+    def _wait_for_next_stack(self) -> str | None:
+        """Wait for the next stack that is due. Return None if the sender is closing and none is due."""
         with self._changed:
             while True:
                 wait = self._drop_outdated()
@@ -251,7 +251,7 @@ class OutboxSender:
                 self._changed.wait(wait)
 
     def _drop_outdated(self) -> float | None:
-        """Drop entries that were scheduled again; return the seconds until the first one, if any."""
+        """Drop rescheduled entries. Return the seconds until the first entry is due, if there is one."""
         while self._heap and self._due.get(self._heap[0][1]) != self._heap[0][0]:
             heapq.heappop(self._heap)
         return self._heap[0][0] - self._system.monotonic() if self._heap else None
@@ -266,7 +266,7 @@ class OutboxSender:
             delay, extra = retry_delay(failures), {"kl_stack": stack, "kl_error": error.message}
             _LOG.debug("failed to send the events of a stack; will retry", extra=extra)
         except Exception:
-            # A defect in one stack must not block the events of the others.
+            # A bug triggered by one stack must not block the events of the others.
             _LOG.exception("failed to send the events of a stack", extra={"kl_stack_name": stack})
             delay = MAX_DELAY_SECONDS
         if delay is not None:
@@ -280,12 +280,12 @@ CLEANUP_DELAY: Final = datetime.timedelta(minutes=5)
 """Time after which sent events are removed from a record that no other update has changed."""
 
 ABANDONED_AFTER: Final = CLEANUP_DELAY + datetime.timedelta(minutes=1)
-"""Age from which events in a record count as left behind by a process that has ended."""
+"""Age at which events in a record count as abandoned by a process that has exited."""
 
 CLEANUP_INTERVAL_SECONDS: Final = 0.2
-"""Seconds between removals of sent events from records: each is an update of a stack."""
+"""Minimum interval between removals of sent events, because each one updates a stack."""
 
-_LANES: Final = 4
+_SENDER_COUNT: Final = 4
 _MAX_SENT_IDS: Final = 20_000
 """Number of sent event IDs that a process caches. An evicted one may be sent twice."""
 
@@ -295,20 +295,20 @@ FlushRecord = Callable[[str], None]
 
 @dataclass(frozen=True)
 class OutboxStats:
-    """Numbers of a process's outbox."""
+    """Statistics of a process's outbox."""
 
     counts: Mapping[tuple[str, str], int]
     """Events by kind and outcome."""
     waiting: int
-    """Stacks with unsent events that this process knows."""
+    """Number of stacks that this process knows to have unsent events."""
     oldest: datetime.datetime | None
     """Time of the oldest unsent event."""
 
 
 class Outbox:
-    """Sends the events of all functions that this process changes; thread-safe.
+    """Sends the events of all functions that this process changes. Thread-safe.
 
-    Its memory only saves work: the functions' records have all unsent events.
+    Its in-memory state is only an optimization, because the functions' records have all unsent events.
     """
 
     def __init__(self, config: OutboxConfig, sinks: Sinks, system: System = REAL) -> None:
@@ -322,10 +322,12 @@ class Outbox:
         self._waiting: dict[str, datetime.datetime] = {}
         self._slots: dict[str, float] = {}
         self._next_slot = 0.0
-        self._lanes = [OutboxSender(f"outbox-{number}", self._process, system) for number in range(_LANES)]
+        self._senders = [
+            OutboxSender(f"outbox-{number}", self._process, system) for number in range(_SENDER_COUNT)
+        ]
 
     def start(self, flush_record: FlushRecord) -> None:
-        """Set the function that sends and removes a record's events: once, before anything is sent."""
+        """Set the function that sends and removes a record's events. Call it once, before sending."""
         self._flush_record = flush_record
 
     def add_events(
@@ -335,14 +337,14 @@ class Outbox:
         event: FunctionEvent | None,
         now: datetime.datetime,
     ) -> FunctionState:
-        """Return the decided state with its new events, and without those known to be sent.
+        """Return the next state with its new events, and without those known to be sent.
 
         Raises DependencyUnavailable if 256 events of this function are unsent.
         """
         new_events = outbox_events(
             StateChange(before=before, after=decided, event=event, now=now), self._config
         )
-        waiting = self._unsent(before)  # unsent events stay, whatever the transition
+        waiting = self._unsent(before)  # unsent events are retained in every transition
         if new_events and len(waiting) >= MAX_UNSENT:
             raise DependencyUnavailable(
                 f"{len(waiting)} events of {decided.function} are waiting to be sent to the Broker, which "
@@ -351,28 +353,28 @@ class Outbox:
         return replace(decided, outbox=(*waiting, *new_events))
 
     def schedule_recorded(self, stack: str, state: FunctionState) -> None:
-        """Schedule the events of a state that has just been recorded; returns at once."""
+        """Schedule the events of a state that has just been recorded. Returns immediately."""
         if state.outbox:
             with self._lock:
                 is_scheduled = stack in self._just_recorded
                 self._just_recorded[stack] = state
             # A second run would find nothing to send, and would update the record too early.
-            if not is_scheduled and not self._lane(stack).schedule(stack, 0):
+            if not is_scheduled and not self._sender_for(stack).schedule(stack, 0):
                 with self._lock:
                     self._just_recorded.pop(stack, None)
 
     def schedule_abandoned(self, stack: str, state: FunctionState, now: datetime.datetime) -> bool:
-        """Schedule the events of a record that was read, once they are old; return whether there are any."""
+        """Schedule a record's events for when they count as abandoned. Return whether it has any."""
         if not state.outbox:
             return False
         age = now - state.outbox[-1].at
-        self._lane(stack).schedule(stack, max(0.0, (ABANDONED_AFTER - age).total_seconds()))
+        self._sender_for(stack).schedule(stack, max(0.0, (ABANDONED_AFTER - age).total_seconds()))
         return True
 
     def send(self, stack: str, state: FunctionState) -> None:
         """Send the unsent events of a state, until no more can be sent.
 
-        Raises DependencyUnavailable if some are left.
+        Raises DependencyUnavailable if any remain.
         """
         unsent = self._unsent(state)
         progress = True
@@ -394,15 +396,15 @@ class Outbox:
                 self._sent.popitem(last=False)
 
     def stats(self) -> OutboxStats:
-        """Return current numbers."""
+        """Return the current statistics."""
         with self._lock:
             oldest = min(self._waiting.values(), default=None)
             return OutboxStats(self._sinks.counts(), len(self._waiting), oldest)
 
     def close(self, seconds: float) -> None:
         """Send the events that are due, for at most `seconds` for each sender, and stop."""
-        for lane in self._lanes:
-            lane.close(seconds)
+        for sender in self._senders:
+            sender.close(seconds)
         self._sinks.close()
 
     def _unsent(self, state: FunctionState) -> tuple[OutboxEvent, ...]:
@@ -410,7 +412,7 @@ class Outbox:
             return tuple(event for event in state.outbox if event.id not in self._sent)
 
     def _process(self, stack: str) -> float | None:
-        """Send events that were just recorded, else those left in the record."""
+        """Send the events that were just recorded, or else those left in the record."""
         with self._lock:
             state = self._just_recorded.pop(stack, None)
         if state is not None:
@@ -422,7 +424,7 @@ class Outbox:
         return wait
 
     def _seconds_until_slot(self, stack: str) -> float | None:
-        """Return the seconds until a record may be updated; None if it may be now."""
+        """Return the seconds until a record may be updated, or None if it may be updated now."""
         with self._lock:
             if self._slots.pop(stack, None) is not None:
                 return None
@@ -434,5 +436,5 @@ class Outbox:
             self._slots[stack] = slot
             return slot - now
 
-    def _lane(self, stack: str) -> OutboxSender:
-        return self._lanes[zlib.crc32(stack.encode()) % _LANES]
+    def _sender_for(self, stack: str) -> OutboxSender:
+        return self._senders[zlib.crc32(stack.encode()) % _SENDER_COUNT]

@@ -353,7 +353,7 @@ class RunFilter:
 
 
 class InvocationHistory:
-    """The invocation history. Also an UpdateObserver; its other methods raise PlatformError."""
+    """The invocation history. It is also an UpdateObserver. Its other methods raise PlatformError."""
 
     def __init__(
         self,
@@ -388,7 +388,7 @@ class InvocationHistory:
         return self._merge(state, [*loads(self._objects.get(_key(function))), *self._read_from_pods(state)])
 
     def find(self, partial_id: str, *, with_data: bool) -> Run | None:
-        """Return the invocation whose ID starts with `partial_id`; None unless exactly one matches."""
+        """Return the invocation whose ID starts with `partial_id`, or None unless exactly one matches."""
         prefix = id_prefix(partial_id)
         functions = set(map(_function_from_key, self._objects.keys(f"{_INVOCATIONS_PREFIX}{prefix}/")))
         # their first invocations may not be stored yet
@@ -432,16 +432,16 @@ class InvocationHistory:
             if len(page_keys) > query.limit
             else recorded.after
         )
-        chosen = [by_key[key] for key in page_keys[: query.limit]]
+        page_runs = [by_key[key] for key in page_keys[: query.limit]]
         if query.after or recorded.after:  # the run of a failed invocation may be on another page
-            chosen = [
+            page_runs = [
                 candidate
-                for candidate in chosen
+                for candidate in page_runs
                 if candidate.succeeded_first_try
                 or candidate.id == candidate.entry.run_id
                 or not self._runs.find(candidate.entry.run_id)
             ]
-        return Page(runs=tuple(chosen), after=after)
+        return Page(runs=tuple(page_runs), after=after)
 
     def save_report(self, function: FunctionId, report: Json) -> None:
         """Store the per-invocation results of a replay test, replacing the previous report."""
@@ -450,7 +450,7 @@ class InvocationHistory:
         )
 
     def report(self, function: FunctionId, trial: str, *, with_data: bool) -> list[Json]:
-        """Return the per-invocation results of a replay test; empty if it is not the latest one."""
+        """Return the per-invocation results of a replay test. Empty if it is not the latest test."""
         stored = json.loads(self._objects.get(f"{_REPLAY_REPORTS_PREFIX}{function}") or "{}")
         results: list[Json] = stored["calls"] if stored.get("id") == trial else []
         if with_data:
@@ -492,7 +492,7 @@ class InvocationHistory:
         )
 
     def _list_safely(self, function: FunctionId) -> list[InvocationRecord]:
-        """Return a function's invocations for a shared list; empty if its data cannot be read."""
+        """Return a function's invocations for a shared list. Empty if its data cannot be read."""
         try:
             return self.list_invocations(function)
         except PlatformError:
@@ -517,9 +517,9 @@ class InvocationHistory:
             )
             with contextlib.suppress(PlatformError):  # its node may be unreachable
                 for _ in range(_MAX_READS):
-                    lines, more = reader.read(restarts_of(pod), _MAX_LINES)
+                    lines, has_more = reader.read(restarts_of(pod), _MAX_LINES)
                     buffer.feed(lines, reader.invocation_records)
-                    if not more:
+                    if not has_more:
                         break
             yield from buffer.invocations()
 

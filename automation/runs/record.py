@@ -63,7 +63,7 @@ class Frame(NamedTuple):
 
 
 def user_frames(stack: str) -> tuple[Frame, ...]:
-    """Return the frames in the function's own files, the innermost last."""
+    """Return the frames in the function's own files, innermost last."""
     if module := _GO_MODULE.search(stack):
         frames = _frames(_GO, stack, f"{module[1]}/")
         frames = [frame for frame in frames if not frame.file.startswith("knative_lambda/")]
@@ -226,7 +226,7 @@ class Entry:
 
     @classmethod
     def loads(cls, text: bytes) -> Self:
-        """Read an entry; fields of later versions are ignored."""
+        """Parse an entry. Fields from later versions are ignored."""
         document: dict[str, Any] = json.loads(text)
         known_fields = {name: value for name, value in document.items() if name in cls.__dataclass_fields__}
         return cls(
@@ -261,11 +261,11 @@ class IndexEntry(NamedTuple):
     def of(cls, key: str) -> Self:
         """Parse an index key without its root."""
         if key.startswith(BY_FUNCTION):
-            third_party, parser, reverse_time, run, calls = key.removeprefix(BY_FUNCTION).split("/")
+            tenant, function_name, reverse_time, run, calls = key.removeprefix(BY_FUNCTION).split("/")
         else:
-            reverse_time, third_party, parser, run, calls = key.split("/")[-5:]
+            reverse_time, tenant, function_name, run, calls = key.split("/")[-5:]
         return cls(
-            _MAX_TIMESTAMP_MS - int(reverse_time), FunctionId(third_party, parser), run, int(calls), key
+            _MAX_TIMESTAMP_MS - int(reverse_time), FunctionId(tenant, function_name), run, int(calls), key
         )
 
 
@@ -288,7 +288,7 @@ class Run:
     has_event: bool = False
     """Whether its event is stored."""
     history: tuple[Entry, ...] = field(default=())
-    """All entries, the oldest first."""
+    """All entries, oldest first."""
     next_try_at: datetime.datetime | None = None
     """When the Broker will redeliver its event. None if it will not."""
     data: str = ""
@@ -305,7 +305,7 @@ class Run:
 
     @property
     def is_redacted(self) -> bool:
-        """Whether its event, result and error text were removed: see `automation.runs.redaction`."""
+        """Whether its event, result and error message were removed. See `automation.runs.redaction`."""
         return self.known_frames is not None
 
     @property
@@ -514,7 +514,7 @@ def _fold_durable(history: list[Entry]) -> Run:
 
 
 def _line_json(at: int, text: str) -> Mapping[str, Any]:
-    """Return a log line as JSON; the runtimes' own lines are JSON with level and message."""
+    """Return a log line as JSON. The runtimes' own lines are JSON with a level and a message."""
     message, timestamp = lines.parse_message(text), datetime.datetime.fromtimestamp(at / 10**9, datetime.UTC)
     return {"time": timestamp.isoformat(), "level": message.level, "text": message.text}
 

@@ -213,7 +213,7 @@ class Query:
 
 @dataclass(frozen=True, kw_only=True)
 class Page:
-    """Runs, the latest first."""
+    """A page of runs, newest first."""
 
     runs: tuple[Run, ...]
     after: str = ""
@@ -232,7 +232,7 @@ class Failures:
 
 
 class RunStore:
-    """Every method but `close` raises DependencyUnavailable."""
+    """Stores and lists runs. Every method except `close` raises DependencyUnavailable."""
 
     def __init__(
         self, objects: ObjectStore, clock: Callable[[], datetime.datetime], system: System = REAL
@@ -256,11 +256,11 @@ class RunStore:
             self._objects.put(record.event_key(run_id), message, _JSON)
 
     def event(self, run_id: str) -> bytes | None:
-        """Return a run's original event; None if it was not stored."""
+        """Return a run's original event, or None if it was not stored."""
         return self._objects.get(record.event_key(run_id))
 
     def find(self, id_prefix: str) -> Run | None:
-        """Return the run whose ID starts with `id_prefix`; None unless exactly one matches."""
+        """Return the run whose ID starts with `id_prefix`, or None unless exactly one matches."""
         keys = [
             key
             for root in record.ROOTS
@@ -278,16 +278,20 @@ class RunStore:
     def page(self, query: Query) -> Page:
         """Return the runs of a query."""
         index_entries = self._latest_entries(query)
-        chosen = list(islice(index_entries, query.limit))
+        page_entries = list(islice(index_entries, query.limit))
         pairs = zip(
-            chosen, self._threads.map(self.find, [index_entry.run_id for index_entry in chosen]), strict=True
+            page_entries,
+            self._threads.map(self.find, [index_entry.run_id for index_entry in page_entries]),
+            strict=True,
         )
         # A run with a later entry was on a previous page.
         runs = tuple(
             run for index_entry, run in pairs if run and milliseconds(run.listed_at) <= index_entry.at_ms
         )
         has_more = next(index_entries, None) is not None
-        return Page(runs=runs, after=chosen[-1].key.removeprefix(_list_prefix(query)) if has_more else "")
+        return Page(
+            runs=runs, after=page_entries[-1].key.removeprefix(_list_prefix(query)) if has_more else ""
+        )
 
     def failures(
         self, function: FunctionId | None = None, within: datetime.timedelta = FAILURE_WINDOW
@@ -331,8 +335,8 @@ class RunStore:
         seen = set[str]()
         for index_entry in map(IndexEntry.of, self._merged_keys(_list_prefix(query), query.after)):
             names = (index_entry.function.third_party_id, index_entry.function.parser_id)
-            wanted = (query.third_party_id or names[0], query.parser_id or names[1])
-            if index_entry.run_id not in seen and names == wanted:
+            requested_names = (query.third_party_id or names[0], query.parser_id or names[1])
+            if index_entry.run_id not in seen and names == requested_names:
                 seen.add(index_entry.run_id)
                 yield index_entry
 
@@ -360,7 +364,10 @@ def _list_prefix(query: Query) -> str:
 
 
 class Runs:
-    """Async access to runs, for one event loop. Methods raise DependencyUnavailable or Saturated."""
+    """Async access to runs. Methods raise DependencyUnavailable or Saturated.
+
+    Use it from one event loop only.
+    """
 
     def __init__(self, store: RunStore, system: System = REAL) -> None:
         self._system = system
@@ -373,15 +380,15 @@ class Runs:
         """Cached runs for lists, with their expiry times."""
 
     async def list(self, query: Query) -> Page:
-        """Return one page of runs, the latest first."""
+        """Return one page of runs, newest first."""
         return await self._readers.run(lambda: self._store.page(query))
 
     async def find(self, run_id: str) -> Run | None:
-        """Return a run; None if there is none."""
+        """Return a run, or None if it does not exist."""
         return await self._readers.run(lambda: self._store.find(run_id))
 
     async def event(self, run_id: str) -> bytes | None:
-        """Return a run's original event; None if it was not stored."""
+        """Return a run's original event, or None if it was not stored."""
         return await self._readers.run(lambda: self._store.event(run_id))
 
     async def add(self, entry: Entry, event: bytes | None = None) -> None:

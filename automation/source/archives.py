@@ -1,7 +1,7 @@
-"""Reads the files of a tar, gzip tar or zip as if they were in a folder.
+"""Reads the files of a tar, gzip tar or zip archive as if they were in a folder.
 
-Archives are untrusted. One is copied to a temporary file, where its members are listed and checked before any
-of them is read. The unpacked size is limited, and no member is extracted to a path.
+Archives are untrusted. An archive is copied to a temporary file, where its members are listed and checked
+before any of them is read. The unpacked size is limited, and no member is extracted to a path.
 """
 
 import contextlib
@@ -120,7 +120,7 @@ _ZIP_END: Final = b"PK\x05\x06"
 _ZIP64_END: Final = b"PK\x06\x07"
 _ZIP_TAIL_BYTES: Final = 22 + 65_535 + 20
 _ENTRY_BYTES: Final = 1024
-"""Bytes of a zip's directory for each member."""
+"""Size budget per member of a zip file's central directory, in bytes."""
 _MAX_LINK_DEPTH: Final = 16
 _EXECUTABLE: Final = 0o111
 _ZIP_UTF8_FLAG: Final = 0x800
@@ -147,12 +147,12 @@ def is_archive(head: bytes) -> bool:
 
 @contextlib.contextmanager
 def open_source(code: Code, limits: SourceLimits, handler: str = "") -> Iterator[Code]:
-    """Provide the files of an archive if the source is one. Other code is provided unchanged.
+    """Yield the files of the source if it is an archive. Yield other code unchanged.
 
     An archive may contain the project's folder itself. The folder name is then removed from the paths, unless
     the code needs it. `handler` is the configured handler, if any.
 
-    Raises InvalidEvent with every problem of the members, DependencyUnavailable, and read errors.
+    Raises InvalidEvent with all problems of the members, DependencyUnavailable, and read errors.
     """
     with contextlib.ExitStack() as files:
         if len(code) == 1:
@@ -217,7 +217,7 @@ def _open_tar(file: IO[bytes], limits: SourceLimits, files: contextlib.ExitStack
         if number >= limits.max_listed_files:
             raise InvalidEvent(f"the archive exceeds the limit of {limits.max_listed_files} entries")
         if not member.isdir():
-            entries[_relative(member.name)] = member
+            entries[_strip_dot_prefix(member.name)] = member
     problems: dict[str, str] = {}
     targets = {path: _resolve_link(path, entries, problems) for path in entries}
 
@@ -280,12 +280,12 @@ def _open_zip(file: IO[bytes], limits: SourceLimits, files: contextlib.ExitStack
 
 
 def _zip_entry_path(entry: zipfile.ZipInfo) -> str:
-    """Return a member's path. Archives made by macOS are in UTF-8 without the flag for it."""
+    """Return a member's path. Archives from macOS use UTF-8 without setting the UTF-8 flag."""
     name = entry.filename
     if not entry.flag_bits & _ZIP_UTF8_FLAG:
         with contextlib.suppress(UnicodeError):
             name = name.encode("cp437").decode()
-    return _relative(name.replace("\\", "/"))
+    return _strip_dot_prefix(name.replace("\\", "/"))
 
 
 def _check_directory(file: IO[bytes], limits: SourceLimits) -> None:
@@ -295,8 +295,8 @@ def _check_directory(file: IO[bytes], limits: SourceLimits) -> None:
     tail = file.read()
     file.seek(0)
     end = tail.rfind(_ZIP_END)
-    directory = int.from_bytes(tail[end + 12 : end + 16], "little") if end >= 0 else 0
-    if _ZIP64_END in tail or directory > limits.files * _ENTRY_BYTES:
+    directory_bytes = int.from_bytes(tail[end + 12 : end + 16], "little") if end >= 0 else 0
+    if _ZIP64_END in tail or directory_bytes > limits.files * _ENTRY_BYTES:
         raise InvalidEvent(
             f"the zip file's central directory is too large for the limit of {limits.files} files"
         )
@@ -323,7 +323,7 @@ def _archive_code(
     limits: SourceLimits,
     handler: str,
 ) -> Code:
-    """Return the source files of an archive. `problems` has the problems of single files, by path."""
+    """Return the source files of an archive. `problems` maps file paths to their problems."""
 
     def opener(requested: Sequence[Member]) -> Iterator[Iterable[bytes]]:
         _raise_problems([problems[member.place] for member in requested if member.place in problems])
@@ -331,8 +331,8 @@ def _archive_code(
             yield _read_chunks(read, member)
 
     code = without_ignored(Code(members, opener))
-    top = _top_folder(code)
-    code = without_installed(code.subset({path.removeprefix(top): path for path in code}))
+    top_folder = _top_folder(code)
+    code = without_installed(code.subset({path.removeprefix(top_folder): path for path in code}))
     if not code:
         raise InvalidEvent("the archive contains no files; recreate it from the function's directory")
     _raise_problems([problems[member.place] for member in code.members.values() if member.place in problems])
@@ -341,8 +341,12 @@ def _archive_code(
         # Windows has no modes, and its archives mark every file as executable.
         non_executable = {path: replace(member, executable=False) for path, member in code.members.items()}
         code = Code(non_executable, opener)
-    with_top_folder = code.subset({f"{top}{path}": path for path in code})
-    return with_top_folder if top and languages.is_folder_significant(with_top_folder, top, handler) else code
+    with_top_folder = code.subset({f"{top_folder}{path}": path for path in code})
+    return (
+        with_top_folder
+        if top_folder and languages.is_folder_significant(with_top_folder, top_folder, handler)
+        else code
+    )
 
 
 def _read_chunks(read: Callable[[str], IO[bytes]], member: Member) -> Iterator[bytes]:
@@ -353,13 +357,13 @@ def _read_chunks(read: Callable[[str], IO[bytes]], member: Member) -> Iterator[b
 
 def _top_folder(paths: Iterable[str]) -> str:
     """Return the folder that contains all files, with a trailing slash, or ""."""
-    tops = {path.partition("/")[:2] for path in paths}
-    (name, slash) = next(iter(tops), ("", ""))
-    return f"{name}/" if len(tops) == 1 and slash and name not in {"", ".."} else ""
+    top_folders = {path.partition("/")[:2] for path in paths}
+    (name, slash) = next(iter(top_folders), ("", ""))
+    return f"{name}/" if len(top_folders) == 1 and slash and name not in {"", ".."} else ""
 
 
-def _relative(name: str) -> str:
-    """Return a member's path without the `./` that tar puts before it; nothing else is changed."""
+def _strip_dot_prefix(name: str) -> str:
+    """Return a member's path without the `./` prefix that tar adds."""
     while name.startswith("./"):
         name = name[2:]
     return name

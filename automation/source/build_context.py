@@ -1,9 +1,9 @@
 """Creates a function's build context, a gzip tar with a generated Dockerfile, and reads its code.
 
-Equal files give an equal hash on any machine, and equal bytes on processors of one kind. The hash names the
-image, so equal code is built once. The user's files are under `code/`, unchanged, including manifests. The
-platform's files are next to that folder. The files are streamed once, into the hash and the archive. The
-archive is written to disk when it exceeds SPOOL_BYTES.
+The same files produce the same hash on any machine, and the same bytes on the same processor type. The hash
+names the image, so identical code is built once. The user's files, including manifests, are under `code/` and
+are unchanged. The platform's files are next to that folder. The files are streamed once, into the hash and
+the archive. The archive is written to disk when it exceeds SPOOL_BYTES.
 """
 
 import contextlib
@@ -31,7 +31,7 @@ SPOOL_BYTES: Final = 1024 * 1024
 """Archives up to this size stay in memory."""
 
 COMPRESSION: Final = 2
-"""Compression level of ISA-L: smaller output than zlib's level 1, in a third of its time."""
+"""ISA-L compression level. The output is smaller than zlib's level 1 and takes a third as long."""
 
 BLOCK_BYTES: Final = 256 * 1024
 """Size of the blocks that are compressed.
@@ -43,7 +43,7 @@ _GZIP_HEADER: Final = b"\x1f\x8b\x08" + bytes(6) + b"\xff"
 """A gzip header without a timestamp or a file name."""
 _TAR_END: Final = bytes(2 * tarfile.BLOCKSIZE)
 _MTIME: Final = 318_211_200
-"""Modification time of all files, also in images: 1980-02-01. Zip has no earlier year."""
+"""Modification time of all files, also in images: 1980-02-01. Zip supports no earlier year."""
 _EXECUTABLE_MAGIC: Final = (b"#!", b"\x7fELF")
 """First bytes of scripts and of Linux programs."""
 _CODE: Final = "code/"
@@ -62,11 +62,11 @@ class BuildContext:
     """A build context ready to be stored."""
 
     content_hash: str
-    """SHA-256 of all its files with their paths, 64 hex digits."""
+    """SHA-256 of all files and their paths, as 64 hex digits."""
     archive: IO[bytes]
-    """Gzip tar, positioned at its start; closing it deletes it."""
+    """The gzip tar, positioned at its start. Closing it deletes it."""
     handler: str
-    """Handler that the wrapper calls; `Dockerfile` for a folder with a Dockerfile of its own."""
+    """The handler that the wrapper calls, or `Dockerfile` if the folder has its own Dockerfile."""
     language: str
     below_code: str = ""
     """See `image_layers.below_code`."""
@@ -74,7 +74,7 @@ class BuildContext:
 
 @dataclass(frozen=True, kw_only=True)
 class Runtime:
-    """Files and tools that the platform adds to parsers of one language."""
+    """Files and tools that the platform adds to functions of one language."""
 
     wrapper: Mapping[str, bytes]
     """The runtime's files by path."""
@@ -172,7 +172,7 @@ def _generated_files(
 
 
 def _all_files(generated: Mapping[str, bytes], code: Code) -> Iterator[File]:
-    """Return the generated and the parser's files in the order of paths."""
+    """Yield the generated files and the function's files, sorted by path."""
     sizes = {path: len(data) for path, data in generated.items()}
     sizes |= {f"code/{path}": size for path, size in code.sizes.items()}
     contents = code.stream()
@@ -190,7 +190,7 @@ def pack(
     executable bit. It is set for the paths in `executable`, and for files that start like scripts or
     programs, because buckets store no modes. `files` must be sorted by path.
 
-    Raises DependencyUnavailable if a content does not have its listed size, or the disk is full.
+    Raises DependencyUnavailable if a file does not have its listed size, or the disk is full.
     """
     # The caller closes it.
     spool = cast("IO[bytes]", tempfile.SpooledTemporaryFile(SPOOL_BYTES))  # noqa: SIM115
@@ -209,7 +209,7 @@ def pack(
 def _write_archive(
     files: Iterable[File], executable: Collection[str], shared: SharedFiles, spool: IO[bytes]
 ) -> str:
-    """Write the archive; return the hash of its files."""
+    """Write the archive and return the hash of its files."""
     prefix_hash, deflated, checksum, size = _compress_shared(shared)
     hasher, compressor = prefix_hash.copy(), _new_compressor()
     spool.write(_GZIP_HEADER + deflated)
@@ -225,7 +225,7 @@ def _compress_shared(files: SharedFiles) -> tuple["hashlib._Hash", bytes, int, i
     """Return the hash of an archive's first files, their compressed tar, and its CRC-32 and size."""
     hasher, compressor = hashlib.sha256(), _new_compressor()
     tar = b"".join(_tar_chunks(((path, len(data), (data,)) for path, data in files), (), hasher))
-    # A full flush ends at a whole byte, and nothing after it refers to data before it.
+    # A full flush ends on a byte boundary, and later data does not refer to earlier data.
     deflated = compressor.compress(tar) + compressor.flush(isal_zlib.Z_FULL_FLUSH)
     return hasher, deflated, isal_zlib.crc32(tar), len(tar)
 
@@ -252,7 +252,7 @@ def _tar_chunks(
 
 
 def _blocks(chunks: Iterable[bytes]) -> Iterator[memoryview]:
-    """Yield blocks of BLOCK_BYTES; the last is smaller. Each block overwrites the previous one."""
+    """Yield blocks of BLOCK_BYTES. The last block is smaller. Each block overwrites the previous one."""
     block, filled = memoryview(bytearray(BLOCK_BYTES)), 0
     for chunk in chunks:
         rest = memoryview(chunk)
@@ -303,13 +303,13 @@ def _verify_size(path: str, size: int, chunks: Iterable[bytes]) -> Iterator[byte
 
 
 def source_files(unpacked: Code, handler: str) -> Code:
-    """Return the parser's files of an unpacked context, without the platform's own files."""
+    """Return the function's files in an unpacked context, without the platform's files."""
     folder = "" if handler == DOCKERFILE.manifest else _CODE
     return unpacked.subset({path.removeprefix(folder): path for path in unpacked if path.startswith(folder)})
 
 
 def source_digest(context: IO[bytes], handler: str) -> str:
-    """Return the SHA-256 of the parser's files, equal for every release of the platform."""
+    """Return the SHA-256 of the function's files. It is the same in every platform release."""
     hasher, executable = hashlib.sha256(), set[str]()
     with tarfile.open(fileobj=context, mode="r:gz") as archive:
         for path, size, chunks in _files(archive, handler, executable):
@@ -334,9 +334,9 @@ def _files(archive: tarfile.TarFile, handler: str, executable: set[str]) -> Iter
 
 @contextlib.contextmanager
 def open_source_files(context: IO[bytes], handler: str, executable: set[str]) -> Iterator[Iterator[File]]:
-    """Provide the parser's files, each to be read before the next; executable ones are added to the set.
+    """Yield the function's files, and add the paths of executable ones to the set.
 
-    `handler` is the build's. Raises DependencyUnavailable.
+    Read each file before the next. `handler` is the build's handler. Raises DependencyUnavailable.
     """
     try:
         with tarfile.open(fileobj=context, mode="r:gz") as archive:
@@ -346,9 +346,9 @@ def open_source_files(context: IO[bytes], handler: str, executable: set[str]) ->
 
 
 def source_archive(context: IO[bytes], handler: str) -> IO[bytes]:
-    """Return the parser's files as a gzip tar.
+    """Return the function's files as a gzip tar.
 
-    `handler` is the build's. The caller closes the result. Raises DependencyUnavailable.
+    `handler` is the build's handler. The caller closes the result. Raises DependencyUnavailable.
     """
     executable: set[str] = set()
     with open_source_files(context, handler, executable) as files:

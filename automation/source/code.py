@@ -18,16 +18,16 @@ CHUNK_BYTES: Final = 1024 * 1024
 
 @dataclass(frozen=True, kw_only=True)
 class Member:
-    """One file of a source, not read yet."""
+    """A source file that has not been read yet."""
 
     size: int
     """In bytes, as listed."""
     place: str
     """Name of the file in its store."""
     version: str = ""
-    """Changes with the content, such as an ETag; empty: unknown."""
+    """A value that changes with the content, such as an ETag. Empty if it is unknown."""
     executable: bool = False
-    """Set from the mode in an archive; buckets keep no modes."""
+    """Set from the file mode in an archive. Buckets do not store modes."""
 
 
 Opener = Callable[[Sequence[Member]], Iterator[Iterable[bytes]]]
@@ -94,12 +94,12 @@ class Code(Mapping[str, bytes]):
             yield (self.held[path],) if path in self.held else next(contents)
 
     def with_file(self, path: str, data: bytes) -> "Code":
-        """Return the source with one more file."""
+        """Return a copy of the source with an additional file."""
         members = {**self.members, path: Member(size=len(data), place=path)}
         return Code(members, self.opener, {**self.held, path: data})
 
     def subset(self, paths: Mapping[str, str]) -> "Code":
-        """Return a source with some of the files; `paths` maps new paths to old ones."""
+        """Return a source with a subset of the files. `paths` maps new paths to old ones."""
         members = {new: self.members[old] for new, old in paths.items()}
         return Code(
             members, self.opener, {new: self.held[old] for new, old in paths.items() if old in self.held}

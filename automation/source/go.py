@@ -1,7 +1,8 @@
 """Builds Go functions: compiler version, modules, the generated `func main` and the Dockerfile.
 
 Go itself reads the project during the build. This module reads the files only to choose the image, to
-download modules before the code is copied, and to generate the `func main` that calls the handler. Pure.
+download modules before the code is copied, and to generate the `func main` that calls the handler. The module
+has no side effects.
 """
 
 import posixpath
@@ -39,7 +40,7 @@ BUILD_FOLDER: Final = "/build"
 COMPILER_FOLDERS: Final = ("GOROOT", "GOCACHE", "GOMODCACHE")
 """Go variables that name the directories of the compiler, the build cache and the module cache."""
 COMPILER_ARCHIVES_FOLDER: Final = "compiler"
-"""Folder in a build's output for the archives of those directories. It exists if they are wanted."""
+"""Folder in a build's output for archives of those directories. If it exists, they are archived."""
 COMPLETION_MARKER: Final = "whole"
 """File in that folder that marks the archives as complete."""
 
@@ -71,7 +72,7 @@ class Compilation:
 
 
 def parse_compilation(dockerfile: str) -> Compilation | None:
-    """Return how a Dockerfile compiles the code; None if it does anything else with it."""
+    """Return a Dockerfile's compilation steps, or None if it does anything else with the code."""
     lines = dockerfile.splitlines()
     stages = [number for number, line in enumerate(lines) if line.startswith("FROM ")]
     if len(stages) != 2 or _COPY_CODE not in lines[: stages[1]]:
@@ -92,7 +93,7 @@ def parse_compilation(dockerfile: str) -> Compilation | None:
 
 
 GO_MODULE: Final = "knative-lambda/wrapper"
-"""Module path of the Go wrapper; functions' modules cannot have it."""
+"""Module path of the Go wrapper. A function's module cannot use it."""
 
 GO_MOD: Final = f"module parser\n\ngo {GO.versions[0]}\n".encode()
 """Default go.mod, for a folder that needs only the standard library."""
@@ -162,7 +163,7 @@ class HandlerLocation:
     package: str = "."
     """Folder of the handler's package, relative to the module."""
     workspace: str = ""
-    """Folder of the go.work that lists the module; empty: none."""
+    """Folder of the go.work that lists the module, if any."""
 
     def path_of(self, name: str) -> str:
         """Return the path of a file or folder of the module."""
@@ -183,16 +184,19 @@ class Dependencies:
 
 @dataclass(frozen=True, kw_only=True)
 class GoProgram:
-    """How the wrapper calls the handler of a Go parser."""
+    """How the wrapper calls the handler of a Go function."""
 
     handler: str
     """Name of the handler function."""
     in_code: bool
-    """Whether the parser's package is `main`, which no package can import: it gets the `func main`."""
+    """Whether the handler is in package `main`.
+
+    That package cannot be imported, so `func main` is added to it.
+    """
     main: str
     """Source code of the file with `func main`."""
     imports: frozenset[str] = frozenset()
-    """Packages that the parser's package imports."""
+    """Packages that the handler's package imports."""
     changed: Mapping[str, str] = field(default_factory=dict)
     """Files of that package, by name, that are compiled instead of the originals."""
 
@@ -231,14 +235,22 @@ def generate_files(
 
 
 def locate_handler(code: Mapping[str, bytes], entry: str) -> HandlerLocation:
-    """Return the location of a file: the module of the nearest go.mod, as in Go. Raises InvalidManifest."""
+    """Return a file's location in the module of the nearest go.mod. Raises InvalidManifest."""
     folders = [str(folder) for folder in PurePosixPath(entry).parents]
     module = next((folder for folder in folders if posixpath.normpath(f"{folder}/go.mod") in code), ".")
-    work = next((folder for folder in folders if posixpath.normpath(f"{folder}/go.work") in code), "")
-    listed = [words[1] for words in _directives(code, f"{work}/go.work") if words[0] == "use"] if work else []
-    used = module in {posixpath.normpath(f"{work}/{path}") for path in listed}
+    workspace_folder = next(
+        (folder for folder in folders if posixpath.normpath(f"{folder}/go.work") in code), ""
+    )
+    used_folders = (
+        [words[1] for words in _directives(code, f"{workspace_folder}/go.work") if words[0] == "use"]
+        if workspace_folder
+        else []
+    )
+    is_in_workspace = module in {posixpath.normpath(f"{workspace_folder}/{path}") for path in used_folders}
     package = posixpath.relpath(folders[0], module)
-    return HandlerLocation(module=module, package=package, workspace=work if used else "")
+    return HandlerLocation(
+        module=module, package=package, workspace=workspace_folder if is_in_workspace else ""
+    )
 
 
 def dependencies(code: Mapping[str, bytes], location: HandlerLocation = HandlerLocation()) -> Dependencies:
@@ -254,7 +266,7 @@ def dependencies(code: Mapping[str, bytes], location: HandlerLocation = HandlerL
     install = any(words[0] == "require" for _, words in lines)
     if install and not folders and not any(path.endswith(".sum") for path in manifests):
         raise InvalidManifest("go.mod requires modules but there is no go.sum; run `go mod tidy` and add it")
-    # Modules are downloaded with only the manifests copied, unless these may not be enough.
+    # Modules are downloaded after copying only the manifests, unless these may not be sufficient.
     manifests_suffice = all(f"{folder}/go.mod" in manifests or folder == "." for folder in folders)
     local = (
         not manifests_suffice or bool(_normalized_manifests(code)) or not all(map(_PATH.fullmatch, manifests))
@@ -367,13 +379,13 @@ def _find_handler(sources: Iterable[str], entry: str, handler_name: str, *, expo
 
 
 def _declares(sources: Iterable[str], name: str) -> bool:
-    """Return whether the package has a function, or a variable that may hold one, of this name."""
+    """Return whether the package declares a function or variable with this name."""
     declared = re.compile(rf"^(?:func|var)[ \t]+{re.escape(name)}\b", re.MULTILINE)
     return any(declared.search(text) for text in sources)
 
 
 def _is_built(text: str) -> bool:
-    """Return whether a file's build constraint includes it; constraints with parentheses count as true."""
+    """Return whether a file's build constraint includes it. One with parentheses counts as true."""
     line = _CONSTRAINT.search(text)
     return (
         line is None
@@ -412,7 +424,7 @@ def _generate_main(code: Mapping[str, bytes], location: HandlerLocation, handler
 
 
 def module_path(code: Mapping[str, bytes], path: str = "go.mod") -> str:
-    """Return the path that packages of a go.mod's module are imported by. Raises InvalidManifest."""
+    """Return the module path that a go.mod declares. Raises InvalidManifest."""
     declarations = [words[1:] for words in _directives(code, path) if words[0] == "module"]
     if len(declarations) != 1 or len(declarations[0]) != 1 or not _PATH.fullmatch(declarations[0][0]):
         raise InvalidManifest(
@@ -464,7 +476,7 @@ def _refers_to_folder(words: Sequence[str]) -> bool:
 
 
 def _resolve_folder(path: str, words: Sequence[str]) -> str:
-    """Return the folder that a line points to, relative to the project; empty if it points to none.
+    """Return the project-relative folder that a directive refers to, or "" if there is none.
 
     Raises InvalidManifest for a folder outside the project.
     """
@@ -474,7 +486,7 @@ def _resolve_folder(path: str, words: Sequence[str]) -> str:
 
 
 def _select_compiler(code: Mapping[str, bytes], location: HandlerLocation, tools: Toolchain) -> Toolchain:
-    """Return the tools with the oldest compiler that is new enough. Raises InvalidManifest."""
+    """Return the toolchain with the oldest compiler that is new enough. Raises InvalidManifest."""
     paths = [location.path_of("go.mod"), *([f"{location.workspace}/go.work"] if location.workspace else [])]
     lines = [words for path in paths for words in _directives(code, path) if words[0] in ("go", "toolchain")]
     requested = [match[1] for words in lines if (match := _VERSION.match(words[-1]))]
@@ -527,13 +539,13 @@ def dockerfile(
     package = place.package if in_code else f"{GO_FOLDER}/function"
     go = "go" if place.workspace else "GOWORK=off go"
     # This only warms the cache. The build itself reports errors.
-    warm = f"RUN cd {module} && {go} build {' '.join(compiled)} || true\n" if compiled else ""
+    warm_cache_step = f"RUN cd {module} && {go} build {' '.join(compiled)} || true\n" if compiled else ""
     download = f"RUN cd {module} && {go} mod download\n"
     steps = "COPY code ./code\n" + ("COPY modules ./code\n" if mended else "")
     if dependencies.install and dependencies.local:
         steps += download
     elif dependencies.install:
-        steps = _copy_instructions(dependencies.manifests) + download + warm + steps
+        steps = _copy_instructions(dependencies.manifests) + download + warm_cache_step + steps
     return (
         f"FROM {require_match('base_image', tools.base_image, IMAGE)} AS build\n{tools.arguments}"
         f'ENV CGO_ENABLED=0 GOFLAGS="{FLAGS}"{proxy}\n'

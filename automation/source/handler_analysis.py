@@ -1,8 +1,8 @@
-"""Static analysis of handler code: web applications and handler arguments. Pure.
+"""Static analysis of handler code: web applications and handler arguments.
 
 Code is treated as a web application only if the wrappers would find no event handler. A file that may have
 one remains an event handler, unless the specification sets `http`. The wrappers detect the interface from the
-object that they load.
+object that they load. The module has no side effects.
 """
 
 import posixpath
@@ -25,7 +25,7 @@ from components.manifests.function import OWN_SERVER, WEB
 GO_LISTEN_CALL: Final = re.compile(
     r"\bhttp\.ListenAndServe(?=\()|\b(?P<server>\w+(?:\.\w+){0,4})\.ListenAndServe\(\)"
 )
-"""The call with which a Go program starts serving: the function, or a named server's method."""
+"""Matches the call that starts a Go server: `http.ListenAndServe`, or a server's method."""
 GO_PROGRAM: Final = "main"
 """Application name for such a program."""
 
@@ -88,7 +88,7 @@ _GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
         | \)[ \t]*\*?(?:http|mux|chi|gin|echo)\.[A-Z]\w*[ \t]*\{{)
     | ^var[ \t]+{0}[ \t]*(?:=[ \t]*)?\*?(?:http|mux|chi|gin|echo)\.
         (?:Handler|ServeMux|New|Default\(|Router|Engine|FileServer)"""
-"""A name that is an http.Handler, has the arguments of one, or returns one."""
+"""Matches a name that is an http.Handler, has its parameters, or returns one."""
 
 
 class Application(NamedTuple):
@@ -141,7 +141,7 @@ def find_custom_server(code: Code, languages: list[str]) -> Application | None:
 
 
 def _start_commands(code: Code) -> Iterator[tuple[str, str]]:
-    """Yield the project's own commands with their files: `web` of a Procfile, and the script `start`."""
+    """Yield (file, command) for the Procfile's `web` command and the `start` script."""
     if match := re.search(r"(?m)^\ufeff?web:[ \t]*(\S.*)", code.text("Procfile")):
         yield "Procfile", match[1]
     scripts = handler_files.read_package_json(code).get("scripts")
@@ -158,7 +158,7 @@ def _started_files(code: Code) -> Iterator[str]:
 
 
 def _conventional_files(code: Code) -> Iterator[str]:
-    """Yield the files in which applications usually are."""
+    """Yield the conventional locations of application files."""
     endings = (".py", *SCRIPTS, ".go")
     yield from (f"{folder}{stem}{end}" for folder in _FOLDERS for stem in _STEMS for end in endings)
     yield from sorted(filter(_FRAMEWORK_ENTRY.fullmatch, code), key=lambda path: ("asgi" in path, path))
@@ -187,7 +187,7 @@ def _may_have_handler(code: Code, entry: str) -> bool:
 
 
 def _application_name(code: Code, path: str) -> str:
-    """Return the name of the application in a file; empty if it has none."""
+    """Return the name of the application in a file, or "" if it has none."""
     if path.endswith(".go"):
         return _go_application(code, path)
     if not path.endswith(".py"):
@@ -342,15 +342,15 @@ def _go_signature_problem(text: str, name: str) -> str:
 
 class _Arguments(NamedTuple):
     names: Sequence[str]
-    """Each argument as it is written, with its default and its type."""
+    """Each argument as written, with its default and its type."""
     end: int
     """Offset after the closing bracket."""
 
 
 def _parse_arguments(text: str, start: int) -> _Arguments | None:
-    """Return the arguments of a function, whose opening bracket ends at `start`.
+    """Return the arguments of a function whose opening bracket ends at `start`.
 
-    None where strings, comments or types may hold a comma or a bracket.
+    Returns None if strings, comments or types may contain a comma or a bracket.
     """
     depth, names, offset = 0, [], start
     for match in _ARGUMENT_TOKEN.finditer(text, start):

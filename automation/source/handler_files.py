@@ -33,7 +33,7 @@ from automation.source.code import CHUNK_BYTES, Code
 
 
 class InvalidManifest(Exception):
-    """A manifest, or the code that belongs to it, cannot be built; the message gives the reason."""
+    """A manifest or its code cannot be built. The message gives the reason."""
 
 
 def read_json(code: Mapping[str, bytes], name: str) -> Any:
@@ -45,7 +45,7 @@ def read_json(code: Mapping[str, bytes], name: str) -> Any:
 
 
 def read_text(code: Mapping[str, bytes], name: str) -> str:
-    """Return a file's text, empty if there is no file. Raises InvalidManifest."""
+    """Return a file's text, or "" if the file does not exist. Raises InvalidManifest."""
     try:
         return code.get(name, b"").decode("utf-8-sig")
     except UnicodeDecodeError as error:
@@ -68,7 +68,10 @@ def resolve_reference(name: str, reference: str, remedy: str = "") -> str:
 
 
 def read_package_json(code: Mapping[str, bytes], path: str = "package.json") -> dict[str, Any]:
-    """Return a package.json; empty if it is missing, or invalid, which `nodejs_project` reports."""
+    """Return a parsed package.json, or {} if it is missing or invalid.
+
+    `nodejs_project` reports invalid files.
+    """
     try:
         package = read_json(code, path) if path in code else {}
     except InvalidManifest:
@@ -111,11 +114,11 @@ _EXPORT_LIST: Final = re.compile(r"\bexport[ \t]*\{|\bexports[ \t]*=")
 _PYTHON_STRINGS_AND_COMMENTS: Final = re.compile(
     r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*+"?|'(?:\\.|[^'\\\n])*+'?|#[^\n]*''', re.DOTALL
 )
-"""Strings and comments of Python."""
+"""Matches Python strings and comments."""
 GO_STRINGS_AND_COMMENTS: Final = re.compile(
     r'"(?:\\.|[^"\\\n])*+"?|`[^`]*`|\'(?:\\.|[^\'\\\n])++\'?|//[^\n]*|/\*(?:.*?\*/|.*)', re.DOTALL
 )
-"""Strings and comments of Go."""
+"""Matches Go strings and comments."""
 
 _SUPPORT_FILE: Final = re.compile(
     r"""\..* | .*_test\.go
@@ -128,12 +131,12 @@ _SUPPORT_FILE: Final = re.compile(
 
 
 def is_support_file(path: str) -> bool:
-    """Return whether a file name is that of a test, a type declaration or a tool's configuration."""
+    """Return whether a file is named like a test, a type declaration or a tool's configuration."""
     return _SUPPORT_FILE.fullmatch(PurePosixPath(path).name) is not None
 
 
 def sources(paths: Collection[str], folder: str, suffixes: tuple[str, ...]) -> list[str]:
-    """Return the source files directly in a folder, such as `lib/`; an empty name is the top folder."""
+    """Return the source files directly in a folder, such as `lib/`. "" is the top folder."""
     return [
         path
         for path in sorted(paths)
@@ -145,13 +148,13 @@ def sources(paths: Collection[str], folder: str, suffixes: tuple[str, ...]) -> l
 
 
 def package_main(code: Mapping[str, bytes]) -> str:
-    """Return the path of `main` in package.json; empty if there is none."""
+    """Return the path of `main` in package.json, or "" if there is none."""
     entry = read_package_json(code).get("main")
     return str(PurePosixPath(entry)) if isinstance(entry, str) and entry else ""
 
 
 def resolve_script(paths: Collection[str], name: str) -> str:
-    """Return the file that Node.js loads for a path without extension, or for a folder; empty if none."""
+    """Return the file that Node.js loads for an extensionless path or a folder, or "" if none."""
     endings = ("", *SCRIPTS, *(f"/index{end}" for end in SCRIPTS))
     stem = "" if name in ("", ".") else name
     return next(
@@ -161,11 +164,13 @@ def resolve_script(paths: Collection[str], name: str) -> str:
 
 
 def python_package_folders(code: Code) -> list[str]:
-    """Return the folders, with their slashes, where a Python project may have its modules."""
+    """Return the folders that may contain a Python project's modules, with trailing slashes."""
     name = _project_name(code)
-    inner = {path.split("/")[1] for path in code if path.startswith(_SRC) and path.count("/") > 1}
+    src_subfolders = {path.split("/")[1] for path in code if path.startswith(_SRC) and path.count("/") > 1}
     candidates = (
-        [package for package in inner if f"{_SRC}{package}/__init__.py" in code] if len(inner) > 1 else inner
+        [package for package in src_subfolders if f"{_SRC}{package}/__init__.py" in code]
+        if len(src_subfolders) > 1
+        else src_subfolders
     )
     return [
         *([f"{_SRC}{name}/", f"{name}/"] if name else []),
@@ -175,7 +180,7 @@ def python_package_folders(code: Code) -> list[str]:
 
 
 def strip_python_literals(text: str) -> str:
-    """Return Python's source without comments, and with a number for each string."""
+    """Return Python source code without comments, and with each string replaced by a number."""
     return _PYTHON_STRINGS_AND_COMMENTS.sub(lambda match: "" if match[0].startswith("#") else "0", text)
 
 
@@ -184,28 +189,32 @@ def needs_parent_package(code: Code, path: str) -> bool:
 
     It does if it has a module-level import that is relative or uses the package's name.
     """
-    folder, _, inner = path.partition("/")
-    if "/" in inner or not inner.endswith(".py"):
+    folder, _, relative_path = path.partition("/")
+    if "/" in relative_path or not relative_path.endswith(".py"):
         return False
-    word = re.escape(folder)
+    folder_pattern = re.escape(folder)
     same_name_modules = {f"{folder}/{folder}.py", f"{folder}/{folder}/__init__.py"} & code.members.keys()
-    absolute_import = rf"|from[ \t]+{word}\b|import[ \t]+{word}\b" if not same_name_modules else ""
+    absolute_import = (
+        rf"|from[ \t]+{folder_pattern}\b|import[ \t]+{folder_pattern}\b" if not same_name_modules else ""
+    )
     text = strip_python_literals(code.text(path))
     return re.search(rf"^(?:from[ \t]*\.{absolute_import})", text, re.MULTILINE) is not None
 
 
 def defines(code: Code, path: str, name: str) -> bool:
     """Return whether the first chunk of a source file seems to define or export this function."""
-    text, word = code.text(path), re.escape(name)
+    text, name_pattern = code.text(path), re.escape(name)
     if path.endswith(".py"):
         pattern = (
-            rf"^(?:async[ \t]+)?def[ \t]+{word}[ \t]*\(\s*[\w*]|^{word}[ \t]*[:=]"
-            rf"|^from[ \t]+[\w.]+[ \t]+import\b[^\n]*\b{word}\b"
+            rf"^(?:async[ \t]+)?def[ \t]+{name_pattern}[ \t]*\(\s*[\w*]|^{name_pattern}[ \t]*[:=]"
+            rf"|^from[ \t]+[\w.]+[ \t]+import\b[^\n]*\b{name_pattern}\b"
         )
     elif path.endswith(".go"):
-        pattern = rf"^func[ \t]+(?:{'|'.join(GO_NAMES) if name == DEFAULT_HANDLER else word})[ \t]*[\[(]"
+        pattern = (
+            rf"^func[ \t]+(?:{'|'.join(GO_NAMES) if name == DEFAULT_HANDLER else name_pattern})[ \t]*[\[(]"
+        )
     else:
-        return exports_name(text, word) or (
+        return exports_name(text, name_pattern) or (
             name == DEFAULT_HANDLER and _DEFAULT_EXPORT.search(text) is not None
         )
     return re.search(pattern, text, re.MULTILINE) is not None
@@ -216,10 +225,10 @@ def exports_name(text: str, word: str) -> bool:
 
     The patterns match short ranges only, because minified files have very long lines.
     """
-    alone = rf"\bexports\.{word}\b|\bexport[ \t]+(?:\w+[ \t*]+){{1,3}}{word}\b"
-    listed = rf"[{{,]\s*{word}\s*[,:}}(]"
-    return re.search(alone, text) is not None or (
-        _EXPORT_LIST.search(text) is not None and re.search(listed, text) is not None
+    single_export = rf"\bexports\.{word}\b|\bexport[ \t]+(?:\w+[ \t*]+){{1,3}}{word}\b"
+    export_list_item = rf"[{{,]\s*{word}\s*[,:}}(]"
+    return re.search(single_export, text) is not None or (
+        _EXPORT_LIST.search(text) is not None and re.search(export_list_item, text) is not None
     )
 
 
@@ -251,7 +260,7 @@ def has_handler(code: Code, entry: str) -> bool:
 
 
 def find_handler_file(code: Code, language: str, handler_name: str) -> str:
-    """Return the file of a module-qualified handler; empty if there is none."""
+    """Return the file of a module-qualified handler, or "" if there is none."""
     module, _, function = handler_name.rpartition(".")
     if language == "nodejs":
         return resolve_script(code, module) or resolve_script(code, module.replace(".", "/"))
@@ -279,7 +288,7 @@ def wrapper_handler_name(paths: Collection[str], entry: str, handler_name: str =
 
 
 def _project_name(code: Code) -> str:
-    """Return the package name in pyproject.toml; empty if there is none."""
+    """Return the package name in pyproject.toml, or "" if there is none."""
     try:
         project = tomllib.loads(read_text(code, "pyproject.toml"))
         name = project.get("project", {}).get("name") or project["tool"]["poetry"]["name"]
@@ -289,10 +298,10 @@ def _project_name(code: Code) -> str:
 
 
 def _go_file(code: Code, module: str, function: str) -> str:
-    """Return the file of a function in a package; `module` is the package's folder, file or own name."""
+    """Return the file that defines a function. `module` is a package's folder, file or name."""
     if f"{module}.go" in code:
         return f"{module}.go"
-    inner = [path for path in sources(code, f"{module}/", (".go",)) if defines(code, path, function)]
+    folder_matches = [path for path in sources(code, f"{module}/", (".go",)) if defines(code, path, function)]
     package = re.compile(rf"^package[ \t]+{re.escape(module.rpartition('/')[2])}\b", re.MULTILINE)
-    top = (path for path in sources(code, "", (".go",)) if package.search(code.text(path)))
-    return next((path for path in (*inner, *top) if defines(code, path, function)), "")
+    top_level_files = (path for path in sources(code, "", (".go",)) if package.search(code.text(path)))
+    return next((path for path in (*folder_matches, *top_level_files) if defines(code, path, function)), "")

@@ -38,9 +38,9 @@ _EMPTY_LAYER_DIFF_ID: Final = "sha256:5f70bf18a086007016e948b04aed3b82103a36bea4
 EXIT_NOT_REPLACEABLE: Final = 3
 """Exit status of the program that replaces the layer, for NotReplaceable."""
 EXIT_COMPILE_ERROR: Final = 4
-"""Its exit status for compile errors, which a build would also report."""
+"""The same program's exit status for compile errors, which a build would also report."""
 MAX_REUSE_AGE: Final = datetime.timedelta(hours=24)
-"""How long an image or a compiler is reused, so that fixes to them arrive within a day."""
+"""How long an image or a compiler is reused. The limit ensures that fixes arrive within a day."""
 COMPILED_HASH_PREFIX: Final = "compiled-"
 """Prefix of the hash of an image with compiled code. The full hash tags the compiler cache."""
 BLOCK_BYTES: Final = 256 * 1024
@@ -59,7 +59,7 @@ class Layer:
 
 
 class _HashingCompressor:
-    """Compresses what is written, and hashes it before and after."""
+    """Compresses written data, and hashes it before and after compression."""
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file, self.size = file, 0
@@ -159,7 +159,7 @@ class PushedImage:
 
     digest: str
     image_bytes: int | None
-    """Compressed size; None: not known."""
+    """Compressed size, or None if it is unknown."""
 
 
 def write_code_layer(context: IO[bytes], folder: str, mtime: int, file: IO[bytes]) -> Layer:
@@ -206,7 +206,7 @@ class CodeLocation(NamedTuple):
     """The location of the code in an image."""
 
     layer: int
-    """Number of its layer, from 0."""
+    """Zero-based index of the code layer."""
     folder: str
     program: str = ""
     """Path of the compiled program, which is in the next layer. Empty if there is none."""

@@ -1,4 +1,4 @@
-"""Supported language versions and base images, and their end-of-life dates. Pure.
+"""Supported language versions and base images, and their end-of-life dates.
 
 The dates come from https://devguide.python.org/versions, https://github.com/nodejs/Release,
 https://go.dev/doc/devel/release (support of a Go version ends with the second release after it, in February
@@ -32,7 +32,7 @@ END_OF_LIFE: Final[Mapping[str, Mapping[str, str]]] = {
     "go": {"1.26": "2027-02-01", "1.27": "2027-08-01"},
     "alpine": {"3.23": "2027-11-01"},
 }
-"""Every version that is built, oldest first."""
+"""End-of-life dates of all supported versions, oldest version first."""
 
 OUTDATED: Final[Mapping[str, tuple[str, ...]]] = {
     "python": ("3.8", "3.9", "3.10"),
@@ -51,10 +51,10 @@ _OFFICIAL_IMAGES: Final = "public.ecr.aws/docker/library"
 """Docker's official images, in a registry without accounts and daily pull limits."""
 
 DEFAULTS: Final[Mapping[str, str]] = {"python": "3.14", "nodejs": "24"}
-"""Versions of new functions: the newest that most packages are built for."""
+"""Default versions for new functions: the newest that most packages are built for."""
 
 LEGACY_DEFAULTS: Final[Mapping[str, str]] = {"python": "3.11", "nodejs": "22"}
-"""Versions of functions whose last build recorded none: the defaults of the releases that built them."""
+"""Versions for functions whose last build recorded none. These were the defaults at the time."""
 
 IMAGES: Final[Mapping[str, str]] = {
     "python": f"{_OFFICIAL_IMAGES}/python:{DEFAULTS['python']}-slim",
@@ -70,7 +70,7 @@ _RELEASE_CYCLE: Final[Mapping[str, tuple[int, int]]] = {
     "go": (12, 6),
     "alpine": (23, 6),
 }
-"""Months for which a version is supported, and months from one to the next."""
+"""Support period of a version and interval between releases, in months."""
 
 NOTICE_PERIOD: Final = datetime.timedelta(days=92)
 """How long before its end of life a version is listed."""
@@ -80,15 +80,16 @@ TAG: Final = re.compile(r"(?<=:)\d+(?:\.\d+)*(?=[^/:]*$)")
 
 
 def tag_version(image: str) -> str:
-    """Return the version that an image's tag shows; empty if it shows none."""
+    """Return the version in an image's tag, or "" if there is none."""
     match = TAG.search(image.partition("@")[0])
     return match[0] if match else ""
 
 
 def with_version(image: str, version: str | None) -> str | None:
-    """Return the image with this version in its tag; None if its tag has no version to replace.
+    """Return the image with this version in its tag, or None if the tag has no version to replace.
 
-    An image with a digest cannot change: it is returned if its tag has this version already, else None.
+    An image with a digest cannot change. It is returned if its tag already has this version. Otherwise the
+    result is None.
     """
     if version is None:
         return image
@@ -135,13 +136,13 @@ def missing_release_warnings(today: datetime.date) -> Iterator[str]:
         if today >= datetime.date(year, month + 1, 1) + datetime.timedelta(days=61):
             since = f"{year}-{month + 1:02}"
             yield (
-                f"a {name} release newer than {newest} has been available since {since}: test the "
+                f"a release of {name} newer than {newest} has been available since {since}: test the "
                 "runtime wrappers with it"
             )
 
 
 def main() -> int:
-    """Print the versions that end soon or are missing; return 1 if one has ended."""
+    """Print warnings about expiring and missing versions. Return 1 if one has reached end of life."""
     today = datetime.datetime.now(datetime.UTC).date()  # noqa: TID251 - a lint command, not the service
     sys.stdout.writelines(
         f"{line}\n" for line in (*end_of_life_warnings(today), *missing_release_warnings(today))
@@ -174,13 +175,13 @@ class Toolchain:
     base_image: str
     """Image with the language's interpreter or compiler."""
     run_image: str = ""
-    """Image that compiled functions run in; for Go only."""
+    """Image that compiled functions run in. Only Go uses it."""
     mirror: str = ""
-    """Package source: pip's index, npm's registry or GOPROXY; empty: the tool's default."""
+    """Package source: pip's index, npm's registry or GOPROXY. If empty, the tool's default is used."""
     runtime: str = ""
-    """Runtime that is built for the event's version, such as `python3.11`; empty: no version was sent."""
+    """Runtime that is built for the event's version, such as `python3.11`. Empty if it had none."""
     private: bool = False
-    """Whether package managers have credentials, see `arguments`."""
+    """Whether package managers have credentials. See `arguments`."""
 
     @property
     def arguments(self) -> str:

@@ -1,8 +1,8 @@
-"""Function languages, their versions, and language detection from a folder's files. Pure.
+"""Function languages, their versions, and language detection from a folder's files.
 
 End-of-life versions are still accepted and are built on the oldest newer version, so that older clients keep
 working. A Dockerfile is used only if there is no handler, because many folders with a parser.py have one for
-other purposes. The build of each language is in the module named after it.
+other purposes. The build of each language is in the module named after it. This module has no side effects.
 """
 
 from collections.abc import Collection, Mapping
@@ -39,10 +39,10 @@ class Language:
         return tuple(f"{self.name}{version}" for version in (*self.outdated, *self.versions))
 
     def resolve_version(self, runtime: str | None, image_version: str = "") -> str | None:
-        """Return the version to build for a runtime; None without a runtime, or if all are older.
+        """Return the version to build for a runtime.
 
-        It is the oldest sufficient version among `versions` and `image_version`, the version of the
-        platform's image.
+        This is the oldest sufficient version among `versions` and `image_version`, the version of the
+        platform's image. Returns None if there is no runtime, or if all versions are older.
         """
         requested = (runtime or "").removeprefix(self.name)
         available = sorted(filter(None, (*self.versions, image_version)), key=language_versions.version_key)
@@ -97,7 +97,7 @@ DEFAULT_OBJECT_NAME: Final = "parser"
 DOCKERFILE: Final = Language(
     name="dockerfile", versions=(), outdated=(), entries=("Dockerfile",), suffixes=(), manifest="Dockerfile"
 )
-"""Language of a folder that is built by its own Dockerfile; events cannot name it."""
+"""Language of a folder that is built with its own Dockerfile. Events cannot specify it."""
 
 _SUFFIXES: Final = (
     *(suffix for language in LANGUAGES.values() for suffix in language.suffixes),
@@ -112,14 +112,14 @@ class DetectedHandler:
 
     language: Language
     entry: str
-    """Its path. The project's own build may still have to generate the file."""
+    """Path of the file. The project's own build may still have to generate it."""
     named: str = ""
     """The handler that the user configured. Empty if it was detected."""
     application: str = ""
     """Name of the web application that is the handler. Empty if the handler is a function."""
 
     def name_for_wrapper(self, paths: Collection[str]) -> str:
-        """Return the handler's name for the wrapper; empty if the language's build supplies it."""
+        """Return the handler's name for the wrapper, or "" if the language's build supplies it."""
         if self.application == OWN_SERVER:
             return OWN_SERVER
         name = self.named or ("" if self.language is GO else self.application)
@@ -131,7 +131,7 @@ class DetectedHandler:
 
 
 class UnknownLanguage(Exception):
-    """The files do not identify a language; the message gives the remedy."""
+    """The files do not identify a language. The message explains how to fix this."""
 
 
 def detect(paths: Collection[str], language: str | None = None, named: str = "") -> DetectedHandler:
@@ -179,39 +179,42 @@ def _detect_application(
     code: Code, matches: list[DetectedHandler], candidates: list[Language]
 ) -> DetectedHandler | None:
     """Return the project's web application, unless one of the matched files may have a handler."""
-    web = handler_analysis.find_application(
+    application = handler_analysis.find_application(
         code, [candidate.entry for candidate in matches], [candidate.name for candidate in candidates]
     )
-    if web is None:
+    if application is None:
         return None
-    language = LANGUAGES[web.language]
+    language = LANGUAGES[application.language]
     entry = (
-        _runnable_entry(code, web.entry, "") if language is NODEJS and web.name != OWN_SERVER else web.entry
+        _runnable_entry(code, application.entry, "")
+        if language is NODEJS and application.name != OWN_SERVER
+        else application.entry
     )
-    return DetectedHandler(language=language, entry=entry, application=web.name)
+    return DetectedHandler(language=language, entry=entry, application=application.name)
 
 
 def _detect_custom_server(code: Code, candidates: list[Language]) -> DetectedHandler:
     """Return the project's custom server, regardless of other handlers. Raises UnknownLanguage."""
-    web = handler_analysis.find_custom_server(code, [candidate.name for candidate in candidates])
-    if web is None:
+    server = handler_analysis.find_custom_server(code, [candidate.name for candidate in candidates])
+    if server is None:
         raise UnknownLanguage(
             f"the handler is set to {OWN_SERVER}, but no start command for a Python or JavaScript server "
             "was found; add a Procfile with the line `web: COMMAND`, or a `start` script"
         )
     return DetectedHandler(
-        language=LANGUAGES[web.language], entry=web.entry, named=OWN_SERVER, application=web.name
+        language=LANGUAGES[server.language], entry=server.entry, named=OWN_SERVER, application=server.name
     )
 
 
 def is_folder_significant(code: Code, folder: str, handler: str) -> bool:
-    """Return whether a project's only folder is part of it, and not just the archive's root.
+    """Return whether a project's only folder is part of the project, not just the archive's root.
 
-    It is if the configured handler is found only with it, or if the handler's file needs it as its package.
+    This is the case if the configured handler is found only with the folder, or if the handler's file needs
+    the folder as its package.
     """
-    inner = code.subset({path.removeprefix(folder): path for path in code})
+    folder_code = code.subset({path.removeprefix(folder): path for path in code})
     try:
-        entry = detect(inner, None, handler).entry
+        entry = detect(folder_code, None, handler).entry
     except UnknownLanguage:
         try:
             return bool(detect(code, None, handler))
@@ -252,7 +255,7 @@ def object_name(key: str) -> str:
 
 
 def _find_candidates(code: Code, candidates: list[Language], handler: str) -> list[DetectedHandler]:
-    """Return the possible languages and entry files: one, if the files are unambiguous."""
+    """Return the possible languages and entry files. Unambiguous files give one result."""
     function = handler or handler_files.DEFAULT_HANDLER
     entries = {
         candidate.name: handler_files.find_handler_file(code, candidate.name, handler)
@@ -288,27 +291,27 @@ def _find_candidates(code: Code, candidates: list[Language], handler: str) -> li
 
 
 def _find_entry(code: Code, language: Language, function: str) -> str:
-    """Return the file with a handler that is named without its module; empty if it is ambiguous."""
-    top, folders, main = _conventional_entry(code, language, "", function), [""], ""
-    if _stem(top) == "parser":
-        return top
+    """Return the file with a handler that is named without its module, or "" if it is ambiguous."""
+    top_level_entry, folders, main = _conventional_entry(code, language, "", function), [""], ""
+    if _stem(top_level_entry) == "parser":
+        return top_level_entry
     if language is NODEJS:
         main = handler_files.package_main(code)
-        declared = (
+        main_script = (
             handler_files.resolve_script(code, main)
             if main and not handler_files.is_support_file(main)
             else ""
         )
         prefers_top = (
-            declared
-            and top not in ("", declared)
-            and handler_files.defines(code, top, function)
-            and not handler_files.defines(code, declared, function)
+            main_script
+            and top_level_entry not in ("", main_script)
+            and handler_files.defines(code, top_level_entry, function)
+            and not handler_files.defines(code, main_script, function)
         )
-        if declared and not prefers_top:
-            return declared
+        if main_script and not prefers_top:
+            return main_script
         folders += ["src/"]
-    elif language is PYTHON and not top:
+    elif language is PYTHON and not top_level_entry:
         folders += handler_files.python_package_folders(code)
     for folder in folders:
         path = _conventional_entry(code, language, folder, function) or _only_file_defining(
@@ -320,7 +323,7 @@ def _find_entry(code: Code, language: Language, function: str) -> str:
 
 
 def _is_compiled(code: Code, path: str, function: str) -> bool:
-    """Return whether a script compiles this source to the main file, or it has no handler."""
+    """Return whether a script compiles this source to the main file, or the source has no handler."""
     return path.endswith(handler_files.TYPESCRIPT) and (
         bool(nodejs_project.generated_entry(code)) or not handler_files.defines(code, path, function)
     )
@@ -332,7 +335,7 @@ def _runnable_entry(code: Code, entry: str, handler: str) -> str:
     if not generated or not entry:
         return generated or entry
     is_handler = handler_files.may_export(code.text(entry))
-    runs = (
+    is_runnable = (
         is_handler
         and not nodejs_project.is_build_tool(code, entry)
         and nodejs_project.runs_without_compiling(code, entry)
@@ -340,7 +343,7 @@ def _runnable_entry(code: Code, entry: str, handler: str) -> str:
     has_default_handler = not handler and handler_files.defines(code, entry, handler_files.DEFAULT_HANDLER)
     return (
         entry
-        if runs or (has_default_handler and nodejs_project.is_library(code, generated, entry))
+        if is_runnable or (has_default_handler and nodejs_project.is_library(code, generated, entry))
         else generated
     )
 
@@ -353,7 +356,7 @@ def _find_in_go_modules(code: Code, function: str) -> str:
 
 
 def _find_in_python_package(code: Code, function: str) -> str:
-    """Return the file with this function that is a member of a package at the top, if there is only one."""
+    """Return the file in a top-level package that defines this function, if there is only one."""
     folders = sorted({f"{path.partition('/')[0]}/" for path in code if path.count("/") == 1})
     matches = []
     for folder in folders:
@@ -387,7 +390,7 @@ def _conventional_entry(
 
 
 def _only_file_defining(code: Code, language: Language, folder: str, function: str) -> str:
-    """Return the only file of a folder with this function; files named like tests or tools come last."""
+    """Return the only file in a folder that defines this function. Tests and tool files rank last."""
     matches = [
         path
         for path in handler_files.sources(code, folder, _suffixes(language))
@@ -406,10 +409,12 @@ def _handler_not_found_message(code: Code, candidates: list[Language], handler: 
         path for candidate in candidates for path in sorted(code) if path.endswith(_suffixes(candidate))
     ]
     listed = [path for path in sources if not handler_files.is_support_file(path)]
-    rest = f" and {len(listed) - _MAX_LISTED_FILES} more" if len(listed) > _MAX_LISTED_FILES else ""
+    overflow_suffix = (
+        f" and {len(listed) - _MAX_LISTED_FILES} more" if len(listed) > _MAX_LISTED_FILES else ""
+    )
     return (
         f"the handler is set to {handler}, but its file was not found; source files: "
-        f"{', '.join(listed[:_MAX_LISTED_FILES]) or 'none'}{rest}; set spec.runtime.handler to "
+        f"{', '.join(listed[:_MAX_LISTED_FILES]) or 'none'}{overflow_suffix}; set spec.runtime.handler to "
         f"`module.function`"
     )
 
@@ -441,5 +446,5 @@ def _no_handler_message(paths: Code, candidates: list[Language]) -> str:
                 f"{', '.join(candidate.entries)} exists; "
                 f"name the handler file {candidate.entries[0]}"
             )
-    first = " or ".join(candidate.entries[0] for candidate in candidates)
-    return f"no handler file found (looked for {entry_names}); name the handler file {first}"
+    preferred_names = " or ".join(candidate.entries[0] for candidate in candidates)
+    return f"no handler file found (looked for {entry_names}); name the handler file {preferred_names}"

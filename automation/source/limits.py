@@ -10,15 +10,15 @@ from automation.errors import InvalidEvent
 MAX_TEXT_BYTES: Final = 16 * 1024 * 1024
 """Total size limit for the files that are read in full: manifests and handler sources."""
 _MAX_PATH_BYTES: Final = 1024
-"""Maximum path length: the limit of S3 keys. It applies to archives too, so any upload works."""
+"""Maximum path length, as for S3 keys. It applies to archives too, so any upload method works."""
 
 _MAX_NAME_BYTES: Final = 255
-"""Limit of file systems."""
+"""Maximum file name length on common file systems."""
 
 _MAX_DISPLAYED_CHARACTERS: Final = 200
 
 _HEADER_BYTES: Final = 5 * 512
-"""Bytes of a tar's headers for each file, with the longest path."""
+"""Size of a file's tar headers with the longest path, in bytes."""
 
 _END_BYTES: Final = 10_240
 """Size to which the end of a tar is padded."""
@@ -58,7 +58,7 @@ class SourceLimits:
         )
 
     def problems(self, sizes: Mapping[str, int]) -> list[str]:
-        """Return the limits that a listing exceeds; an empty list if none."""
+        """Return a message for each limit that a listing exceeds."""
         violations = [
             f"{display_path(path)} has {size} bytes; the limit is {self.file_bytes}"
             for path, size in sorted(sizes.items())
@@ -96,7 +96,7 @@ def problems(sizes: Mapping[str, int], limits: SourceLimits) -> list[str]:
 
 
 def invalid_source_error(messages: Sequence[str]) -> InvalidEvent:
-    """Return the error for these problems of a parser's files."""
+    """Return the error for these problems with a function's files."""
     return InvalidEvent(f"cannot build the function: {messages[0]}", details=tuple(messages))
 
 

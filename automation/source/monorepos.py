@@ -1,12 +1,14 @@
-"""Finds the function's folder in a monorepo, and rejects packages that were not uploaded. Pure.
+"""Finds the function's folder in a monorepo, and rejects packages that were not uploaded.
 
 A function may need packages outside its folder. `kn-lambda deploy` then uploads both with their repository
 layout, and a file that names the function's folder. The handler, the language and the manifests are detected
 in that folder. Package managers find the rest at the same paths as on the developer's machine.
 
 A project may depend on packages by a path outside its folder. A build cannot find those that were not
-uploaded: its tools would report a path on the build machine, or silently install nothing. They exist on the
-developer's machine, so `kn-lambda dev` runs such projects.
+uploaded. Its tools would report a path on the build machine, or silently install nothing. The packages exist
+on the developer's machine, so `kn-lambda dev` runs such projects.
+
+The module has no side effects.
 """
 
 import posixpath
@@ -36,7 +38,7 @@ _REQUIREMENT: Final = re.compile(
     r"(?:(?:-e|--editable|-r|--requirement|-c|--constraint)[= ]*)?(?:[\w.-]+ *@ *)?(?:file:)?"
     r"(\.\.?/[^\s;\[]+)(?:\[[^\]]*\])?"
 )
-"""A path in requirements.txt that is installed on any machine."""
+"""Matches a local path in requirements.txt that is installed unconditionally."""
 _CONDITIONS: Final = frozenset(("optional", "markers", "marker", "python", "platform", "sys_platform"))
 """Keys of packages that are not always installed."""
 _DEPENDENCY: Final = re.compile(r"(?:(?:file|link|portal):)?(\.\.?/.*)")
@@ -45,7 +47,7 @@ _MAX_SEARCH_BYTES: Final = 4 * 1024 * 1024
 
 
 def function_folder(code: Code) -> str:
-    """Return the function's folder; empty if the code is not a monorepo. Raises InvalidEvent."""
+    """Return the function's folder, or "" if the code is not a monorepo. Raises InvalidEvent."""
     if FOLDER_FILE not in code:
         return ""
     folder = code[FOLDER_FILE].decode("utf-8", "replace").strip()
@@ -59,7 +61,7 @@ def function_folder(code: Code) -> str:
 
 
 def files_under(code: Code, folder: str) -> Code:
-    """Return the files of a folder by their paths in it; all files if `folder` is empty."""
+    """Return a folder's files with paths relative to it, or all files if `folder` is empty."""
     if not folder:
         return code
     return code.subset(
@@ -148,14 +150,14 @@ def python_local_paths(code: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:
 
 
 def _nodejs_local_paths(code: Code, *, is_member: bool) -> Iterator[tuple[str, str]]:
-    """Yield the relative paths of packages that the code imports: npm installs the others as empty links."""
+    """Yield the relative paths of packages that the code imports. npm installs others as empty links."""
     package = read_json(code, NODEJS.manifest) if NODEJS.manifest in code else {}
     dependencies = package.get("dependencies") if isinstance(package, dict) else None
     if not isinstance(dependencies, dict):
         return
-    is_top = package.get("workspaces") or "pnpm-workspace.yaml" in code or is_member
+    has_workspace_root = package.get("workspaces") or "pnpm-workspace.yaml" in code or is_member
     for name, spec in dependencies.items():
-        if str(spec).startswith("workspace:") and not is_top:
+        if str(spec).startswith("workspace:") and not has_workspace_root:
             raise InvalidManifest(
                 f"package.json depends on the workspace package {name}, but the workspace root was not "
                 "uploaded; deploy the root and specify the handler relative to it, such as "
@@ -167,7 +169,7 @@ def _nodejs_local_paths(code: Code, *, is_member: bool) -> Iterator[tuple[str, s
 
 
 def _is_imported(code: Code, package: str) -> bool:
-    """Return whether the project's sources import a package; False if they are too big to be searched."""
+    """Return whether the project's sources import a package. False if they are too large to search."""
     sources = [
         path
         for path in code

@@ -1,4 +1,4 @@
-"""Builds JavaScript and TypeScript functions: the handler's name and the Dockerfile. Pure.
+"""Builds JavaScript and TypeScript functions: the handler's name and the Dockerfile.
 
 The tool that wrote the lock file installs the packages (nodejs_project.py), with the whole project in place.
 If only manifests can affect the installation, it is a separate layer before the code. Packages with install
@@ -12,6 +12,8 @@ function's image has that stage's output instead of the uploaded files.
 Without a `build` script, the build uses the script that names `main` as its output, or one such as `compile`
 or `prepare` that runs a compiler. The project's own `prepare` script runs last. If it fails, its changes are
 reverted.
+
+The module has no side effects.
 """
 
 import posixpath
@@ -96,11 +98,11 @@ def generate_files(
     handler = named or f"{_stem(entry) if is_generated or needs_compile else _module(code, entry)}.handler"
     if not HANDLER.fullmatch(handler):
         raise InvalidManifest(f"the path of the handler file {entry} must not contain spaces; rename it")
-    git = not _WITHOUT_GIT.search(tools.base_image)
+    has_git = not _WITHOUT_GIT.search(tools.base_image)
     root = _find_project_root(code, repository, folder)
 
     def project_packages_for(*, development: bool = False) -> Packages | None:
-        project_packages = read_packages(root.project, git=git, development=development)
+        project_packages = read_packages(root.project, git=has_git, development=development)
         if root.linked or (project_packages and root.place):
             return replace(project_packages or Packages(), manifests=(), place=root.place, linked=root.linked)
         return replace(project_packages, member=root.member) if project_packages else None
@@ -147,9 +149,9 @@ class _ProjectRoot(NamedTuple):
     place: str = ""
     """Its folder in the code of a monorepo."""
     member: str = ""
-    """The folder if it is a member of a workspace, which is then the project."""
+    """Its folder if it is a workspace member. The workspace is then the project."""
     linked: Mapping[str, str] = MappingProxyType({})
-    """Folders of other packages, whose files may be imported, each with its lock for npm."""
+    """Folders of other packages whose files may be imported, each with its npm lock file."""
 
 
 def _find_project_root(
@@ -169,18 +171,18 @@ def _find_project_root(
         and "node_modules" not in path.split("/")
         and any(map(read_package_json(repository, path).get, DEPENDENCY_GROUPS[:3]))
     }
-    others = sorted(
+    other_folders = sorted(
         candidate
         for candidate in with_dependencies
         if candidate != root and (not candidate or _FOLDER_PATTERN.fullmatch(candidate))
     )
     if root is None:
-        if not others:
+        if not other_folders:
             return _ProjectRoot(code)
-        root = others.pop(0)
+        root = other_folders.pop(0)
     linked = {
         candidate or ".": _LOCK if posixpath.join(candidate, _LOCK) in repository else ""
-        for candidate in others
+        for candidate in other_folders
     }
     return _ProjectRoot(monorepos.files_under(repository, root), root, linked=linked)
 
@@ -210,7 +212,7 @@ def _build_script_stage(
     """Return the stage that runs the project's build script. Development packages stay in it."""
     effective = packages or Packages()
     steps = "".join(_install_steps(packages, tools, _COPY_CODE))
-    # In a workspace, they are also in its top folder.
+    # In a workspace, packages are also installed in the top folder.
     installed = [
         posixpath.relpath(posixpath.join(effective.place, path), folder or ".") for path in effective.folders
     ]
@@ -343,14 +345,14 @@ def _is_yarn_berry(packages: Packages) -> bool:
 
 
 def _install_without_prepare(packages: Packages, install: str) -> list[str]:
-    """Return an installation that does not run the project's own `prepare`."""
+    """Return installation steps that skip the project's own `prepare` script."""
     if not packages.unprepared:
         return [install]
     return ["COPY manifests/unprepared ./\n", install, "COPY manifests/own ./\n"]
 
 
 def _prepare_step(packages: Packages) -> str:
-    """Return the step that runs `prepare`. It may fail without devDependencies, and is undone then."""
+    """Return the step that runs `prepare`. It may fail without devDependencies, and is then reverted."""
     folders = [PurePosixPath(packages.place, path).parent for path in packages.unprepared]
     if not folders:
         return ""

@@ -2,7 +2,7 @@
 
 Package managers read their own files. This module reads them only to find the tool and version that wrote the
 lock file, and to decide whether the installation can be a separate layer. It can if it depends only on
-manifests. Pure.
+manifests. The module has no side effects.
 """
 
 import json
@@ -38,8 +38,11 @@ LOCKS: Final = {
 }
 _PNPM_BY_LOCK_VERSION: Final = {"5": "7", "6": "8"}
 _YARN_BY_LOCK_VERSION: Final = {"4": "2", "5": "~3.1", "6": "3", "8": "~4.12", "9": "~4.14"}
-"""Versions of Yarn by lock format; another version would have to rewrite the lock, which is not allowed.
-Formats that are not listed are read by the newest version."""
+"""Yarn versions by lock file format.
+
+Another version would have to rewrite the lock file, which is not allowed. The newest version reads formats
+that are not listed.
+"""
 
 DEPENDENCY_GROUPS: Final = ("dependencies", "optionalDependencies", "peerDependencies", "devDependencies")
 _INSTALL_SCRIPTS: Final = frozenset(("preinstall", "install", "postinstall"))
@@ -86,18 +89,18 @@ class Packages:
 
     tool: str = "npm"
     version: str = ""
-    """Version of the tool, as npm resolves it; npm itself comes with the image."""
+    """Version of the tool, as npm resolves it. npm itself comes with the image."""
     lock: str = ""
     manifests: tuple[str, ...] = ()
-    """Files that the installation reads; empty: it may read any."""
+    """Files that the installation reads. Empty if it may read any file."""
     maybe_scripts: bool = True
     """Whether packages may have install scripts, which may read any file as well."""
     allow_scripts: bool = True
-    """Whether all install scripts run: the project has no rule of its own for them."""
+    """Whether all install scripts run, because the project has no rule for them."""
     strict: bool = False
     """Whether the tool is configured to reject packages that do not support its Node.js version."""
     foreign: tuple[str, ...] = ()
-    """Folders of installed packages that came with the project, from another machine."""
+    """Uploaded folders of packages that were installed on another machine."""
     folders: tuple[str, ...] = ()
     """All folders that packages are installed in."""
     development: bool = False
@@ -107,7 +110,7 @@ class Packages:
     place: str = ""
     """The project's folder in the code of a monorepo."""
     member: str = ""
-    """The project's folder in a workspace, whose other members may need packages that it does not."""
+    """The project's folder in a workspace. Other members may need packages that it does not."""
     linked: Mapping[str, str] = field(default_factory=dict)
     """Other packages in the monorepo that it may link to, by folder, with their npm lock files."""
 
@@ -134,7 +137,7 @@ def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = F
     if not git:
         dev_specs = {} if lock else package.get("devDependencies") or {}
         _reject_git_dependencies({**dev_specs, **specs}, locked=bool(lock))
-    locked = _text(code, lock) if lock else ""
+    locked = _decode_config_file(code, lock) if lock else ""
     needs_all_files = (
         bool(members)
         or _reads_other_files(code, package)
@@ -153,10 +156,16 @@ def read_packages(code: Mapping[str, bytes], *, git: bool, development: bool = F
         maybe_scripts='"packages"' not in locked,
         allow_scripts=not re.search(
             r"allow-?scripts|BuiltDependencies|allowBuilds",
-            "".join([json.dumps(package), _text(code, ".npmrc"), _text(code, "pnpm-workspace.yaml")]),
+            "".join(
+                [
+                    json.dumps(package),
+                    _decode_config_file(code, ".npmrc"),
+                    _decode_config_file(code, "pnpm-workspace.yaml"),
+                ]
+            ),
             re.IGNORECASE,
         ),
-        strict="engine-strict" in _text(code, ".npmrc"),
+        strict="engine-strict" in _decode_config_file(code, ".npmrc"),
         foreign=tuple(
             sorted(folder for folder in folders if any(path.startswith(f"{folder}/") for path in code))
         ),
@@ -191,38 +200,42 @@ def _workspace_manifests(code: Mapping[str, bytes], package: Mapping[str, Any]) 
 def _detect_tool(
     code: Mapping[str, bytes], package: Mapping[str, Any], locks: list[str]
 ) -> tuple[str, str, str]:
-    """Return the tool that the project is installed with, its version, and its lock."""
-    name_of_tool, _, version = str(package.get("packageManager") or "").partition("@")
+    """Return the project's package manager, its version, and its lock file."""
+    tool_name, _, version = str(package.get("packageManager") or "").partition("@")
     tools = list(dict.fromkeys(LOCKS[name] for name in locks))
-    if len(tools) > 1 and name_of_tool not in tools:
+    if len(tools) > 1 and tool_name not in tools:
         raise InvalidManifest(
             f"{' and '.join(locks)} belong to different package managers and may pin different versions; "
             "keep only one, or set packageManager in package.json"
         )
-    if tools and name_of_tool not in tools:
-        name_of_tool, version = tools[0], ""
-    elif not name_of_tool:
-        name_of_tool = _guess_tool(code, package)
-    lock = next((name for name in locks if LOCKS[name] == name_of_tool), "")
-    if name_of_tool not in {"npm", "yarn", "pnpm"}:
+    if tools and tool_name not in tools:
+        tool_name, version = tools[0], ""
+    elif not tool_name:
+        tool_name = _guess_tool(code, package)
+    lock = next((name for name in locks if LOCKS[name] == tool_name), "")
+    if tool_name not in {"npm", "yarn", "pnpm"}:
         raise InvalidManifest(
-            f"{lock or 'package.json'} requires {name_of_tool}, which builds do not support; run `npm "
+            f"{lock or 'package.json'} requires {tool_name}, which builds do not support; run `npm "
             f"install` "
             "and upload package-lock.json instead"
         )
     exact = re.match(r"\d+\.\d+\.\d+[\w.-]*", version)
-    return name_of_tool, exact[0] if exact else _tool_version(name_of_tool, _text(code, lock), code), lock
+    return (
+        tool_name,
+        exact[0] if exact else _tool_version(tool_name, _decode_config_file(code, lock), code),
+        lock,
+    )
 
 
 def _guess_tool(code: Mapping[str, bytes], package: Mapping[str, Any]) -> str:
-    """Return the tool of a project without a lock: npm, unless there are settings of pnpm or Yarn."""
+    """Return the tool for a project without a lock file: npm, unless it has pnpm or Yarn settings."""
     if "pnpm" in package or "pnpm-workspace.yaml" in code:
         return "pnpm"
     return "yarn" if "resolutions" in package or ".yarnrc.yml" in code else "npm"
 
 
 def _tool_version(tool: str, lock: str, code: Mapping[str, bytes]) -> str:
-    """Return the version of a tool that reads a lock without changing it."""
+    """Return the tool version that reads a lock file without changing it."""
     if tool == "pnpm":
         match = re.search(r"^lockfileVersion: *'?(\d+)", lock, re.MULTILINE)
         return _PNPM_BY_LOCK_VERSION.get(match[1] if match else "", "10")
@@ -239,14 +252,14 @@ def _reads_other_files(code: Mapping[str, bytes], package: Mapping[str, Any]) ->
         not all(map(_REGISTRY_SPEC.fullmatch, specs))
         or bool(package.keys() & _FILE_REFERENCE_KEYS)
         or bool((package.get("scripts") or {}).keys() & _INSTALL_SCRIPTS)
-        or not all(map(_PLAIN_SETTING.fullmatch, _text(code, ".npmrc").splitlines()))
+        or not all(map(_PLAIN_SETTING.fullmatch, _decode_config_file(code, ".npmrc").splitlines()))
         or any(path.startswith(("node_modules/", "binding.gyp", ".npm-extension")) for path in code)
     )
 
 
 def _yarn_or_pnpm_reads_other_files(code: Mapping[str, bytes], package: Mapping[str, Any]) -> bool:
     """Return whether Yarn and pnpm may read other files where npm does not."""
-    settings = _text(code, ".yarnrc.yml").splitlines()
+    settings = _decode_config_file(code, ".yarnrc.yml").splitlines()
     return (
         bool(package.keys() & _YARN_PNPM_FILE_REFERENCE_KEYS)
         or any(path.startswith(_YARN_PNPM_FILES) and path != ".yarnrc.yml" for path in code)
@@ -277,7 +290,7 @@ def reject_plaintext_secrets(code: Mapping[str, bytes]) -> None:
     """Raise InvalidManifest for a token in the configuration of a package manager."""
     for path in code:
         if path.rpartition("/")[2] in {".npmrc", ".yarnrc", ".yarnrc.yml"} and _SECRET.search(
-            _text(code, path)
+            _decode_config_file(code, path)
         ):
             raise InvalidManifest(
                 f"{path} contains a plaintext token or password, which would be copied into the image; "
@@ -286,8 +299,8 @@ def reject_plaintext_secrets(code: Mapping[str, bytes]) -> None:
             )
 
 
-def _text(code: Mapping[str, bytes], path: str) -> str:
-    """Return the text of a tool's file, in UTF-8, UTF-16 or UTF-32; invalid characters are replaced."""
+def _decode_config_file(code: Mapping[str, bytes], path: str) -> str:
+    """Decode a tool's file as UTF-8, UTF-16 or UTF-32, replacing invalid characters."""
     data = code.get(path, b"")
     return data.decode(json.detect_encoding(data), "replace")
 
@@ -308,7 +321,7 @@ _OUTPUT: Final = re.compile(r'"outDir"\s*:\s*"([^"]+)"')
 
 
 def generated_entry(code: Mapping[str, bytes], handler: str = "") -> str:
-    """Return the handler file that the project's build script generates; empty if there is none.
+    """Return the handler file that the project's build script generates, or "" if there is none.
 
     That is `main` of package.json, or a configured handler's module in a folder that does not exist yet.
     """
@@ -439,7 +452,7 @@ def build_script_name(code: Mapping[str, bytes]) -> str:
 
 
 def _build_script(code: Mapping[str, bytes]) -> str:
-    """Return the project's build script; empty if it has none."""
+    """Return the project's build script, or "" if it has none."""
     name = build_script_name(code)
     return str(read_package_json(code)["scripts"][name]) if name else ""
 
@@ -484,13 +497,13 @@ IMPORT: Final = re.compile(
 _MODULE: Final = re.compile(r"^[ \t]*(?:import|export)\b", re.MULTILINE)
 _COMMONJS: Final = re.compile(r"(?<![\w.$])(?:__dirname|__filename|require[ \t]*\()")
 _MODULE_TYPES: Final = {".mts": "module", ".cts": "commonjs"}
-"""Types of modules that a file's name decides on."""
+"""Module types that a file's extension determines."""
 _ESM_INTEROP: Final = re.compile(r"\bcreateRequire\b|\bimport\.meta\b|\btypeof[ \t]+(?:__|require)")
 _TSCONFIG: Final = re.compile(r"(?:.*/)?tsconfig(?:\.[^/]*)?\.json")
 _METADATA: Final = re.compile(rb'"emitDecoratorMetadata"\s*:\s*true')
 _BASE: Final = re.compile(r'"baseUrl"\s*:\s*"([^"]+)"')
 _PATHS: Final = re.compile(r'"([^"]+)"\s*:\s*\[\s*"')
-"""Keys of `paths` in tsconfig.json; other lists have names that no import has."""
+"""Matches the keys of `paths` in tsconfig.json. Keys of other lists match no import."""
 
 
 def runs_without_compiling(code: Mapping[str, bytes], entry: str, image: str = "") -> bool:
@@ -501,23 +514,23 @@ def runs_without_compiling(code: Mapping[str, bytes], entry: str, image: str = "
     if version < _MIN_TYPESCRIPT_NODE_VERSION[: len(version)]:
         return False
     source = code if isinstance(code, Code) else in_memory(code)
-    project, seen, pending, remaining_bytes = _ImportResolver(source), {entry}, {entry}, _MAX_SEARCH_BYTES
+    resolver, seen, pending, remaining_bytes = _ImportResolver(source), {entry}, {entry}, _MAX_SEARCH_BYTES
     while pending:
         remaining_bytes -= sum(source.members[path].size for path in pending)
         if remaining_bytes < 0:
             break
         texts, pending = source.subset({path: path for path in pending}), set()
         for path, chunks in zip(sorted(texts), texts.stream(), strict=True):
-            imported = project.typescript_imports(path, b"".join(chunks).decode("utf-8", "replace"))
+            imported = resolver.typescript_imports(path, b"".join(chunks).decode("utf-8", "replace"))
             if imported is None:
                 return False
             pending |= imported - seen
         seen |= pending
-    return not project.types & project.names
+    return not resolver.types & resolver.names
 
 
 def needs_decorator_metadata(code: Mapping[str, bytes]) -> bool:
-    """Return whether decorators need the types that only TypeScript's own compiler writes."""
+    """Return whether decorators need the type metadata that only the TypeScript compiler emits."""
     return any(_METADATA.search(code[path]) for path in _tsconfig_files(code))
 
 
@@ -543,11 +556,11 @@ class _ImportResolver:
             ]
 
     def typescript_imports(self, path: str, text: str) -> set[str] | None:
-        """Return the TypeScript that a file imports; None if Node.js cannot run the file as it is."""
+        """Return the TypeScript files that a file imports, or None if Node.js cannot run it directly."""
         text = TYPE_IMPORT.sub("", text)
         if _NON_ERASABLE_SYNTAX.search(text) or self._has_module_type_conflict(path, text):
             return None
-        # A type may have the name of a value, such as that of its schema.
+        # A type may have the same name as a value, such as its schema.
         self.types.update({*_TYPE_NAMES.findall(text)} - {*_VALUE_NAMES.findall(text)})
         self.names.update(
             item.split()[0]
@@ -570,7 +583,7 @@ class _ImportResolver:
         return kind == "commonjs" or bool(_COMMONJS.search(text) and not _ESM_INTEROP.search(text))
 
     def _package_type(self, folder: str) -> str:
-        """Return `type` of the nearest package.json; empty if it has none."""
+        """Return `type` from the nearest package.json, or "" if it is not set."""
         if folder not in self._types:
             path = posixpath.join(folder, "package.json")
             has_manifest = path in self._code or not folder
@@ -582,7 +595,7 @@ class _ImportResolver:
         return self._types[folder]
 
     def _resolve(self, importer: str, keyword: str, name: str, *, typed: bool) -> str | None:
-        """Return the file that an import loads; empty for a package, None if only TypeScript finds it."""
+        """Return the file that an import loads, "" for a package, or None if only TypeScript finds it."""
         if not name.startswith("."):
             return None if self._is_alias(name) else ""
         path = posixpath.normpath(posixpath.join(posixpath.dirname(importer), name))

@@ -1,9 +1,10 @@
-"""Builds Python functions: package installation and the Dockerfile. Pure.
+"""Builds Python functions: package installation and the Dockerfile.
 
 Package managers read their own files during the build, with the whole project in place
 (runtimes/python/wrapper/install_packages.py). This module reads the files only to choose the manifest, and to
-decide whether its packages can be a separate layer. Packages go into a virtual environment: pip's `--target`
-would shadow the standard library, and hide packages from child processes.
+decide whether its packages can be a separate layer. Packages go into a virtual environment, because pip's
+`--target` would shadow the standard library and hide packages from child processes. The module has no side
+effects.
 """
 
 import codecs
@@ -113,7 +114,7 @@ def detect_dependencies(code: Mapping[str, bytes], base_image: str) -> PythonDep
 
 
 def find_ignored_requirements(code: Mapping[str, bytes]) -> str:
-    """Return a nonstandard requirements file if there is no manifest, preferring production's."""
+    """Return a nonstandard requirements file if there is no manifest. Production files come first."""
     if any(name in code for name in MANIFESTS):
         return ""
     names = {path: match[1] or "" for path in code if (match := _ALTERNATE_REQUIREMENTS.fullmatch(path))}
@@ -144,13 +145,13 @@ def _from_pyproject(code: Mapping[str, bytes]) -> PythonDependencies | None:
     lock = next((name for name in _PROJECT_LOCKS if name in code), "")
     if lock and not document:
         raise InvalidManifest(f"found {lock} without a {PROJECT}; add it to the same directory")
-    project, tools = _table(document, "project"), _table(document, "tool")
-    requirements, dynamic = _strings(project, "dependencies"), _strings(project, "dynamic")
+    project, tools = _get_table(document, "project"), _get_table(document, "tool")
+    requirements, dynamic = _get_strings(project, "dependencies"), _get_strings(project, "dynamic")
     if not requirements and not _poetry_dependencies(document) and "dependencies" not in dynamic:
         return None
     if not lock and not requirements and _poetry_dependencies(document):
         lock = "poetry.lock"  # poetry creates it
-    if not lock and _table(tools, "uv").keys() & {"sources", "index"}:
+    if not lock and _get_table(tools, "uv").keys() & {"sources", "index"}:
         lock = "uv.lock"
     is_self_contained = not dynamic and not any(name in code for name in _SETTINGS)
     if lock:
@@ -165,9 +166,9 @@ def _from_pyproject(code: Mapping[str, bytes]) -> PythonDependencies | None:
 
 
 def _from_pipenv(code: Mapping[str, bytes]) -> PythonDependencies | None:
-    if "Pipfile.lock" in code and _table(read_json(code, "Pipfile.lock"), "default"):
+    if "Pipfile.lock" in code and _get_table(read_json(code, "Pipfile.lock"), "default"):
         return PythonDependencies(("Pipfile.lock", "Pipfile"), _uses_only_indexes(code, "Pipfile.lock"))
-    if _table(read_toml(code, "Pipfile"), "packages"):
+    if _get_table(read_toml(code, "Pipfile"), "packages"):
         return PythonDependencies(("Pipfile",), _uses_only_indexes(code, "Pipfile"))
     return None
 
@@ -189,33 +190,37 @@ def _reject_conda(code: Mapping[str, bytes]) -> None:
 
 
 def _is_package(document: Mapping[str, Any]) -> bool:
-    tools = _table(document, "tool")
-    package_mode = _table(tools, "poetry").get("package-mode", _table(tools, "uv").get("package", True))
+    tools = _get_table(document, "tool")
+    package_mode = _get_table(tools, "poetry").get(
+        "package-mode", _get_table(tools, "uv").get("package", True)
+    )
     return (
         "build-system" in document and bool(package_mode) and bool("project" in document or "poetry" in tools)
     )
 
 
 def _poetry_dependencies(document: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the dependencies in poetry's own tables."""
-    poetry = _table(_table(document, "tool"), "poetry")
+    """Return the dependencies in Poetry's own tables."""
+    poetry = _get_table(_get_table(document, "tool"), "poetry")
     names = ("main", *_groups(document, "poetry.lock"))
-    groups = [_table(_table(poetry, "group"), name) for name in names]
-    listed = [_table(table, "dependencies").items() for table in (poetry, *groups)]
+    groups = [_get_table(_get_table(poetry, "group"), name) for name in names]
+    listed = [_get_table(table, "dependencies").items() for table in (poetry, *groups)]
     return {name: value for items in listed for name, value in items if name != "python"}
 
 
 def _groups(document: Mapping[str, Any], lock: str) -> list[str]:
     """Return the groups that the lock's tool installs by default, without those for development."""
-    tools = _table(document, "tool")
+    tools = _get_table(document, "tool")
     names: list[str] = []
     if lock == "poetry.lock":
-        groups = _table(_table(tools, "poetry"), "group")
-        names = [name for name in groups if name != "main" and not _table(groups, name).get("optional")]
+        groups = _get_table(_get_table(tools, "poetry"), "group")
+        names = [name for name in groups if name != "main" and not _get_table(groups, name).get("optional")]
     elif lock == "uv.lock":
-        uv = _table(tools, "uv")
+        uv = _get_table(tools, "uv")
         is_all = uv.get("default-groups") == "all"
-        names = list(_table(document, "dependency-groups")) if is_all else _strings(uv, "default-groups")
+        names = (
+            list(_get_table(document, "dependency-groups")) if is_all else _get_strings(uv, "default-groups")
+        )
     return [name for name in names if _GROUP.fullmatch(name) and not _DEVELOPMENT_GROUP.match(name)]
 
 
@@ -226,7 +231,7 @@ def _needs_vcs(code: Mapping[str, bytes], file: str) -> bool:
     if file == "pylock.toml":
         return any("vcs" in source for source in read_toml(code, file)["packages"])
     document = read_toml(code, "Pipfile" if file.startswith("Pipfile") else PROJECT)
-    requirements = _strings(_table(document, "project"), "dependencies")
+    requirements = _get_strings(_get_table(document, "project"), "dependencies")
     return any("git" in source for source in package_sources(document)) or any(
         map(_VCS_URL.search, requirements)
     )
@@ -234,10 +239,10 @@ def _needs_vcs(code: Mapping[str, bytes], file: str) -> bool:
 
 def package_sources(document: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return the tables that say where packages come from, in the forms of Poetry, pipenv and uv."""
-    requirements = _strings(_table(document, "project"), "dependencies")
+    requirements = _get_strings(_get_table(document, "project"), "dependencies")
     names = {canonicalize_name(match[0]) for item in requirements if (match := _GROUP.match(item))}
-    sources = _table(_table(_table(document, "tool"), "uv"), "sources")
-    tables = [*_poetry_dependencies(document).values(), *_table(document, "packages").values()]
+    sources = _get_table(_get_table(_get_table(document, "tool"), "uv"), "sources")
+    tables = [*_poetry_dependencies(document).values(), *_get_table(document, "packages").values()]
     tables += [source for name, source in sources.items() if canonicalize_name(name) in names]
     return [item for item in tables if isinstance(item, dict)]
 
@@ -262,7 +267,7 @@ def _is_remote_requirement(line: str, code: Mapping[str, bytes]) -> bool:
 
 
 def requirement_lines(code: Mapping[str, bytes], name: str, *, follow: bool = False) -> list[str]:
-    """Return the requirements of a file, without comments; `follow` adds those of files that it includes."""
+    """Return a file's requirements without comments. With `follow`, add those of included files."""
     text = re.sub(r"\\\r?\n", " ", _decode(code, name))
     lines = [line for item in text.splitlines() if (line := re.sub(r"(^|\s)#.*", "", item).strip())]
     if follow:
@@ -285,20 +290,20 @@ def _decode(code: Mapping[str, bytes], name: str) -> str:
 
 
 def read_toml(code: Mapping[str, bytes], name: str) -> dict[str, Any]:
-    """Return a file's TOML, empty if there is no file. Raises InvalidManifest."""
+    """Return a parsed TOML file, or {} if the file does not exist. Raises InvalidManifest."""
     try:
         return tomllib.loads(read_text(code, name))
     except tomllib.TOMLDecodeError as error:
         raise InvalidManifest(f"{name} is not valid TOML: {str(error)[:200]}") from error
 
 
-def _strings(table: Mapping[str, Any], name: str) -> list[str]:
+def _get_strings(table: Mapping[str, Any], name: str) -> list[str]:
     values = table.get(name)
     return [value for value in values if isinstance(value, str)] if isinstance(values, list) else []
 
 
-def _table(document: Any, name: str) -> dict[str, Any]:
-    """Return a table of a document; empty where there is none."""
+def _get_table(document: Any, name: str) -> dict[str, Any]:
+    """Return a table of a document, or {} if there is none."""
     table = document.get(name) if isinstance(document, dict) else None
     return table if isinstance(table, dict) else {}
 
@@ -308,9 +313,10 @@ _PIP: Final = "pip install --no-cache-dir --disable-pip-version-check"
 _COPY_WRAPPER: Final = (
     "COPY wrapper ./wrapper\nRUN python -m compileall -q --invalidation-mode=unchecked-hash wrapper || true\n"
 )
-"""Precompiles the wrapper. Instances write no bytecode, so each would spend a third of its start on it.
+"""Precompiles the wrapper.
 
-The layer comes first, so that the first build of any function takes it from the cache.
+Instances write no bytecode, so each would otherwise spend a third of its startup time compiling. The layer
+comes first, so that the first build of any function takes it from the cache.
 """
 
 
@@ -322,7 +328,7 @@ class MonorepoLocation:
     home: str = ""
     """The folder whose manifests are used: the function's or one above it."""
     project: Mapping[str, bytes] | None = None
-    """The files of that folder; None: the function's own."""
+    """The files of that folder. If None, the function's own files are used."""
 
 
 def generate_files(
@@ -381,6 +387,6 @@ def dockerfile(
 
 
 def _index_options(url: str) -> str:
-    """Return pip's options for an index; pip ignores one without TLS unless its host is trusted."""
+    """Return pip's options for an index. pip ignores an HTTP index unless its host is trusted."""
     parts = urlsplit(url)
     return f" --index-url={url}" + (f" --trusted-host={parts.netloc}" if parts.scheme == "http" else "")

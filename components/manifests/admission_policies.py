@@ -1,11 +1,11 @@
 """ValidatingAdmissionPolicies for an environment's namespace.
 
-A policy is a table of rules. Each rule is a CEL expression that lists violations as texts
-(`name=value`). If the list is not empty, the API server rejects the object with the violations, the
-allowed values and the remedy.
+A policy is a table of rules. Each rule is a CEL expression that lists violations as `name=value` strings. If
+the list is not empty, the API server rejects the object. Its message lists the violations, the allowed values
+and the fix.
 
-The platform's own labels identify the pods of functions and builds. The third policy enforces these
-labels on all objects that the automation service creates.
+The platform's labels identify function pods and build pods. The third policy enforces these labels on all
+objects that the automation service creates.
 """
 
 import json
@@ -57,12 +57,12 @@ class Target:
 
 
 def function_policy(name: str, registries: Iterable[str], audience: str = "") -> Manifest:
-    """Return the policy for functions' pods. Their images must come from one of the registries.
+    """Return the policy for function pods, whose images must come from one of the registries.
 
-    `audience` is that of a service mesh's tokens, which the API server does not accept.
+    `audience` is the audience of a service mesh's tokens, which the API server does not accept.
 
-    Knative's own container is exempt: the cluster's administrator chose its image. Knative rejects
-    functions whose container has its name (serving, pkg/apis/serving/k8s_validation.go).
+    Knative's queue-proxy container is exempt, because the cluster administrator chose its image. Knative
+    rejects functions whose container uses that name (serving, pkg/apis/serving/k8s_validation.go).
     """
     source = "has(s.serviceAccountToken)"
     if audience:
@@ -91,12 +91,12 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
     """
     executor = f'c.name == "{EXECUTOR}"'
     account = 'object.spec.?serviceAccountName.orValue("default")'
-    listed = ", ".join(EXECUTOR_CAPABILITIES)
+    capability_names = ", ".join(EXECUTOR_CAPABILITIES)
     rules = [
         *_pod_rules(registries),
         _capability_rule(
             f"{executor} && a in {_cel_list(EXECUTOR_CAPABILITIES)}",
-            f"only the container {EXECUTOR} may add capabilities, and only {listed}",
+            f"only the container {EXECUTOR} may add capabilities, and only {capability_names}",
         ),
         _root_rule(
             executor, f"runAsNonRoot: true and a runAsUser other than 0 in all containers except {EXECUTOR}"
@@ -170,9 +170,9 @@ def _validation(rule: Rule, subject: str) -> Manifest:
 
 
 def _pod_rules(registries: Iterable[str], exempt: str = "false") -> list[Rule]:
-    """Return the common rules of functions and builds.
+    """Return the rules shared by function pods and build pods.
 
-    `exempt` is a CEL condition for containers with any image.
+    `exempt` is a CEL condition that selects containers that may use any image.
     """
     allowed = sorted(set(registries))
     disallowed = (
@@ -245,7 +245,10 @@ def _capability_rule(allowed: str, remedy: str) -> Rule:
 
 
 def _root_rule(exempt: str, allowed: str) -> Rule:
-    """Return the rule against root. A container inherits missing fields from its pod, then from its image."""
+    """Return the rule that forbids running as root.
+
+    A container inherits unset fields from its pod, and then from its image.
+    """
     flag = (
         "c.?securityContext.?runAsNonRoot.orValue(object.spec.?securityContext.?runAsNonRoot.orValue(false))"
     )

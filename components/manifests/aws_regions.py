@@ -34,7 +34,7 @@ class Cloud:
     @property
     def partition(self) -> str:
         """Partition in ARNs, for example `aws`."""
-        return self._parts[0]
+        return self._partition_and_suffix[0]
 
     @property
     def registry(self) -> str:
@@ -43,7 +43,7 @@ class Cloud:
 
     def host(self, service: str) -> str:
         """Return a service's host name, which is also its principal in policy conditions."""
-        return f"{service}.{self.region}.{self._parts[1]}"
+        return f"{service}.{self.region}.{self._partition_and_suffix[1]}"
 
     def bucket_arn(self, bucket: str) -> str:
         """Return a bucket's ARN."""
@@ -54,18 +54,18 @@ class Cloud:
         return f"arn:{self.partition}:ecr:{self.region}:{self.account}:repository/{repository}"
 
     @property
-    def _parts(self) -> tuple[str, str]:
+    def _partition_and_suffix(self) -> tuple[str, str]:
         matches = [parts for prefix, parts in _PARTITIONS.items() if self.region.startswith(prefix)]
         return matches[0] if matches else _DEFAULT_PARTITION
 
 
-def of_registry(host: str) -> Cloud | None:
-    """Return the account and region of an ECR registry; None for other registries."""
+def cloud_from_registry_host(host: str) -> Cloud | None:
+    """Return the account and region of an ECR registry, or None for other registries."""
     match = _REGISTRY.fullmatch(host)
     return Cloud(account=match[1], region=match[2]) if match else None
 
 
 def is_aws(endpoint: str) -> bool:
-    """Return whether a service's URL belongs to AWS. An empty one does."""
+    """Return whether an endpoint URL belongs to AWS. An empty endpoint means AWS."""
     host = urlsplit(endpoint).hostname or ""
     return not endpoint or host.endswith(tuple(f".{suffix}" for suffix in _SUFFIXES))

@@ -11,7 +11,7 @@ BROKER_CLASS: Final = "RabbitMQBroker"
 RETRIES: Final = 5
 """Retries after the first delivery."""
 RETRY_SECONDS: Final = 1
-"""Time before the first retry; it doubles with each one."""
+"""Delay before the first retry. It doubles with each retry."""
 
 INGRESS: Final = Compute(cpu_requests=50, memory_requests=32, cpu_limits=1000, memory_limits=400)
 """Resources of the Broker's ingress and of its dead letter dispatcher.
@@ -32,8 +32,8 @@ def broker_config(name: str, namespace: Any, *, cluster: str, cluster_namespace:
 def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) -> Manifest:
     """Return the Broker. `config` is the name of its RabbitmqBrokerConfig in this namespace.
 
-    Its delivery applies to every Trigger without one, and no Trigger of the platform has one.
-    `dead_letters` is the destination of undeliverable events.
+    Its delivery spec applies to every Trigger that does not define its own. `dead_letters` is the destination
+    of undeliverable events.
     """
     broker_class = {"eventing.knative.dev/broker.class": BROKER_CLASS}
     annotations = {**IN_BACKGROUND, **broker_class, **compute_annotations(INGRESS)}

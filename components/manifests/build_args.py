@@ -22,20 +22,23 @@ class BuildArgs:
     """The tenant that owns the function."""
     parser_id: str
     build_id: str
-    """Id of the build; a label value."""
+    """Build ID. Must be a valid label value."""
     content_hash: str
     """SHA-256 of the build context, 64 hex digits."""
     context_bucket: str
     context_key: str
-    """Key of the build context, a gzip tar with a Dockerfile at its top."""
+    """Key of the build context, a gzipped tar archive with a Dockerfile at its root."""
     image: str
     """Repository and tag of the built image."""
     reused_image: str = ""
-    """Earlier image by digest, whose code alone is replaced. Empty: the image is built."""
+    """Earlier image, by digest, in which only the code is replaced. If empty, a full build runs."""
     cache_repository: str
     """Repository for cached layers."""
     compiler: str = ""
-    """Tag of the cached compiler in that repository, reused when code changes. Empty: nothing is compiled."""
+    """Tag of the cached compiler in `cache_repository`, which is reused when the code changes.
+
+    Empty if nothing is compiled.
+    """
     executor_image: str
     """Kaniko's executor, or a compatible image."""
     monitor_image: str
@@ -44,26 +47,26 @@ class BuildArgs:
     """URL of the Broker's ingress, for the monitor's result event."""
     region: str
     correlation_id: str
-    """Correlation id, copied from the requesting event to the result."""
+    """Correlation ID, copied from the requesting event to the result."""
     traceparent: str = ""
-    """W3C traceparent of the requesting event. Empty: none."""
+    """W3C traceparent of the requesting event, if any."""
     tracestate: str = ""
-    """W3C tracestate of the requesting event. Empty: none."""
+    """W3C tracestate of the requesting event, if any."""
     s3_endpoint: str = ""
-    """URL of S3-compatible storage; empty: AWS."""
+    """URL of S3-compatible storage. If empty, AWS S3 is used."""
     s3_path_style: bool = True
     """Whether URLs have the bucket in the path instead of the host name."""
     static_keys: bool = False
     """Whether access keys come from the Secret `knative-lambda-storage`.
 
-    False: the service account's IAM role.
+    If false, the service account's IAM role is used.
     """
     push_secret: str = ""
-    """Secret with the executor's Docker config.json. Empty: none."""
+    """Secret with the executor's Docker config.json. Optional."""
     packages_secret: str = ""
-    """Secret with any of PACKAGE_FILES, for the build's commands. Empty: none."""
+    """Secret with any of PACKAGE_FILES, for the build's commands. Optional."""
     push_registry: str = ""
-    """Registry host and port for pods, if nodes use another name. Empty: the image's own."""
+    """Registry host and port for pods, if nodes use another name. Defaults to the image's registry."""
     insecure_registry: bool = False
     """Whether the registry uses plain HTTP."""
     deadline_seconds: int = 1800
@@ -73,18 +76,18 @@ class BuildArgs:
     ttl_seconds: int = 3600
     """Seconds that a finished Job and its logs are kept."""
     finished: bool = False
-    """Whether the Job has ended. Its spec is then frozen: a replacement would build again."""
+    """Whether the Job has finished. Its spec is then frozen, because replacing it would rerun the build."""
     begun: bool = False
-    """Whether the Job exists. Then only `suspended` may change: a replacement would start again."""
+    """Whether the Job exists. If so, only `suspended` may change, because replacing it restarts the build."""
     suspended: bool = False
     """Whether the Job is queued. It then has no pod."""
     priority: str = "normal"
     """Priority in the build queue: low, normal, high or urgent."""
     queued_at: str = ""
-    """Time when the build was queued, RFC 3339. Empty: it is not queued."""
+    """Time when the build was queued, in RFC 3339 format. Empty if it is not queued."""
     scan: ScanArgs | None = None
-    """Scanner for the image, which runs before the monitor reports. None: no scan."""
+    """Image scanner that runs before the monitor reports the result. None disables the scan."""
     architecture: str = ""
-    """Architecture of the node and so of the image. Empty: any."""
+    """CPU architecture of the node, and therefore of the image. If empty, any node is used."""
     executor: Compute = EXECUTOR_COMPUTE
     """The executor's requests and limits."""

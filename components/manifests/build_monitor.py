@@ -1,4 +1,4 @@
-"""The monitor in a build's pod, which watches the executor and reports how the build ended."""
+"""The monitor container of a build pod, which watches the executor and reports the result."""
 
 import dataclasses
 from typing import Final
@@ -23,12 +23,12 @@ _API_VOLUME: Final = "api-access"
 _API_PATH: Final = "/var/run/secrets/knative-lambda/api"
 _TOKEN_SECONDS: Final = 3600
 _PULL_GRACE_SECONDS: Final = 120
-"""Seconds to pull images.
+"""Grace period for image pulls, in seconds.
 
-Shorter than the time to find a node, because most failed pulls are of missing images.
+It is shorter than the grace period for scheduling, because most pulls fail on missing images.
 """
 USER: Final = 1000
-"""User and group of the monitor. Only this group can read the projected token; without it only root could."""
+"""User and group ID of the monitor. The group makes the projected token readable without root."""
 
 
 def container(
@@ -40,7 +40,7 @@ def container(
     the image's name as seen from pods, if it differs. `cpu_limit` overrides the default.
     """
     compute = dataclasses.replace(MONITOR_COMPUTE, cpu_limits=cpu_limit or MONITOR_COMPUTE.cpu_limits)
-    scanned = [scan.mount()] if args.scan else []
+    scan_mounts = [scan.mount()] if args.scan else []
     return {
         "name": MONITOR,
         "image": args.monitor_image,
@@ -48,7 +48,7 @@ def container(
         "env": _environment(args, watched, pushed_image, output),
         "resources": compute_resources(compute),
         "securityContext": restricted(USER),
-        "volumeMounts": [read_only(_API_VOLUME, _API_PATH), TMP, {**output, "readOnly": True}, *scanned],
+        "volumeMounts": [read_only(_API_VOLUME, _API_PATH), TMP, {**output, "readOnly": True}, *scan_mounts],
     }
 
 

@@ -41,7 +41,7 @@ def self_signed(name: str, namespace: Any) -> Manifest:
 
 
 def authority(name: str, namespace: str, *, issuer: str) -> Manifest:
-    """Return the CA's certificate. It can sign servers and clients, but no further CA."""
+    """Return the CA certificate. It can sign server and client certificates, but not other CAs."""
     spec = {
         "isCA": True,
         "commonName": name,

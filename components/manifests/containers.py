@@ -1,7 +1,8 @@
-"""Shared parts of pods and containers: variables, arguments, resources, security contexts and placement.
+"""Shared building blocks of pod and container specs.
 
-Kubernetes expands `$(NAME)` in variables and arguments, and reads `$$` as one dollar sign (core/v1,
-EnvVar.value). So each dollar sign is doubled; a text without one is unchanged.
+They cover variables, arguments, resources, security contexts and placement. Kubernetes expands `$(NAME)` in
+variables and arguments, and reads `$$` as one dollar sign (core/v1, EnvVar.value). Each dollar sign is
+therefore doubled.
 """
 
 from collections.abc import Mapping
@@ -28,7 +29,7 @@ class Compute:
         return Compute(**{name: value * pods for name, value in vars(self).items()})
 
     def quantities(self, prefix: str) -> dict[str, str]:
-        """Return the values as Knative's configurations and annotations name them."""
+        """Return the values under the keys that Knative's ConfigMaps and annotations use."""
         return {
             f"{prefix}cpu-request": f"{self.cpu_requests}m",
             f"{prefix}cpu-limit": f"{self.cpu_limits}m",
@@ -38,9 +39,9 @@ class Compute:
 
 
 NO_API_ACCESS: Final = {"automountServiceAccountToken": False, "enableServiceLinks": False}
-"""Part of a pod's spec: no token for the API server, and no variables for the namespace's Services."""
+"""Pod spec fields that disable the service account token and the Service link variables."""
 TMP: Final = {"name": "tmp", "mountPath": "/tmp"}  # noqa: S108 - inside the container
-"""Mount of the one folder that a `restricted` container writes to."""
+"""Mount of the only directory that a `restricted` container can write to."""
 
 
 def literal(value: Any) -> Any:
@@ -62,12 +63,12 @@ def variables(values: Mapping[str, Any]) -> list[Manifest]:
 
 
 def from_field(name: str, path: str) -> Manifest:
-    """Return a variable with a field of its pod."""
+    """Return a variable whose value comes from a field of its pod."""
     return {"name": name, "valueFrom": {"fieldRef": {"apiVersion": "v1", "fieldPath": path}}}
 
 
 def from_secret(name: str, secret: str, key: str) -> Manifest:
-    """Return a variable with a key of a Secret."""
+    """Return a variable whose value comes from a key of a Secret."""
     return {"name": name, "valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}
 
 
@@ -78,7 +79,7 @@ def secret_volume(name: str, secret: Any, files: Mapping[str, str] | None = None
 
 
 def read_only(volume: str, folder: str) -> Manifest:
-    """Return a mount for reading."""
+    """Return a read-only volume mount."""
     return {"name": volume, "mountPath": folder, "readOnly": True}
 
 
@@ -88,7 +89,7 @@ def plain_values(container: Mapping[str, Any]) -> dict[str, str]:
 
 
 def architecture_selector(architecture: str) -> Manifest:
-    """Return a pod spec's node selector for an architecture. Empty: any."""
+    """Return the node selector for an architecture, or no selector if `architecture` is empty."""
     return {"nodeSelector": {"kubernetes.io/arch": architecture}} if architecture else {}
 
 

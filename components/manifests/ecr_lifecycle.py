@@ -4,10 +4,10 @@ from components.manifests.metadata import Manifest
 
 
 def expiry(days: int, untagged_days: int) -> Manifest:
-    """Return an ECR lifecycle policy with the days until tagged and untagged images expire.
+    """Return an ECR lifecycle policy that expires tagged and untagged images.
 
-    With 0 days tagged images never expire. Days count from the push. The rule for any image must have the
-    last priority (ECR, "Lifecycle policies").
+    Tagged images never expire if `days` is 0. Days are counted from the push. The rule that matches any image
+    must have the lowest priority (ECR, "Lifecycle policies").
     """
     ages = [("untagged images", "untagged", untagged_days)]
     ages += [(f"images older than {days} days", "any", days)] if days else []

@@ -16,20 +16,22 @@ KINDS: Final = (STORAGE, STATE, REGISTRY, RABBITMQ)
 """Kinds of Secrets that a store can hold: the storage's static key, the passphrase of functions' stacks,
 registry credentials, and the credentials of RabbitMQ's users."""
 
-REFRESH: Final = "1h0m0s"
+REFRESH_INTERVAL: Final = "1h0m0s"
 """Refresh interval, in the operator's canonical form."""
 
 _URL_SAFE_CHECK: Final = (
     '{{ if not (regexMatch "^[A-Za-z0-9._:~!$&\'()*+,;=@-]+$" .password) }}{{ fail "eventing-rabbitmq '
     'puts this password into a URL: use only letters, digits and -._~" }}{{ end }}'
 )
-"""Rejects passwords that break eventing-rabbitmq's URL. The error is on the ExternalSecret.
-The password cannot be escaped here: RabbitMQ's operator creates the user from the same Secret.
+"""Rejects passwords that would break eventing-rabbitmq's URL.
+
+The error is reported on the ExternalSecret. The password cannot be escaped here, because RabbitMQ's operator
+creates the user from the same Secret.
 """
 
 STORES: Final = ("ClusterSecretStore", "SecretStore")
 
-_READ_BY_OPERATOR: Final = {"rabbitmq.com/topology-operator": "true"}
+_TOPOLOGY_OPERATOR_LABELS: Final = {"rabbitmq.com/topology-operator": "true"}
 """Label that RabbitMQ's topology operator requires on Secrets (rabbitmq/messaging-topology-operator,
 api/v1beta1/labels.go)."""
 _WAIT_UNTIL_READY: Final = {"pulumi.com/waitFor": "condition=Ready", "pulumi.com/timeoutSeconds": "120"}
@@ -60,9 +62,9 @@ class Stored:
 def stored_secrets(
     kinds: Sequence[str], prefix: str, users: Sequence[str], connection: Mapping[str, str]
 ) -> list[Stored]:
-    """Return the Secrets of some KINDS.
+    """Return the Secrets of the given kinds (see KINDS).
 
-    `users` are RabbitMQ's. `connection` has further keys for the Secret of a RabbitmqSource.
+    `users` are the RabbitMQ users. `connection` contains additional keys for the Secret of a RabbitmqSource.
     """
     keys = (kaniko.ACCESS_KEY_ID, kaniko.SECRET_ACCESS_KEY)
     by_kind = {
@@ -96,7 +98,7 @@ def stored_secrets(
 def external_secret(stored: Stored, namespace: Any, *, store: str, store_kind: str) -> Manifest:
     """Return the ExternalSecret. Its Secret is deleted with it."""
     spec = {
-        "refreshInterval": REFRESH,
+        "refreshInterval": REFRESH_INTERVAL,
         "secretStoreRef": {"kind": store_kind, "name": store},
         "target": {
             "name": stored.name,
@@ -122,7 +124,9 @@ def _template(stored: Stored) -> Manifest:
     return {
         "engineVersion": "v2",
         "type": stored.type,
-        "metadata": {"labels": platform_labels("secrets") | (_READ_BY_OPERATOR if stored.imported else {})},
+        "metadata": {
+            "labels": platform_labels("secrets") | (_TOPOLOGY_OPERATOR_LABELS if stored.imported else {})
+        },
         "data": {**data, **stored.constants},
     }
 

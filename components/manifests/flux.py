@@ -23,7 +23,7 @@ GENERIC: Final = "generic"
 CDEVENTS: Final = "cdevents"
 HMAC: Final = "generic-hmac"
 RECEIVER_TYPES: Final = (GENERIC, CDEVENTS, HMAC)
-"""For the platform's own events, for CDEvents from the Broker, and for signed external requests."""
+"""Receiver types for platform events, CDEvents from the Broker, and signed external requests."""
 
 KINDS: Final = {
     "Bucket": "source.toolkit.fluxcd.io/v1",
@@ -37,7 +37,7 @@ KINDS: Final = {
     "Kustomization": "kustomize.toolkit.fluxcd.io/v1",
     "OCIRepository": "source.toolkit.fluxcd.io/v1",
 }
-"""API version by kind. A Receiver knows only those of sources by itself."""
+"""API version by kind. A Receiver can infer the API version of source kinds only."""
 
 _NAME: Final = re.compile(r"[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?")
 
@@ -50,7 +50,7 @@ class FluxResource:
     """One of KINDS."""
     name: str
     namespace: str = ""
-    """Its namespace. Empty: Flux's own."""
+    """Namespace of the object. Defaults to Flux's namespace."""
 
 
 def flux_resource(text: str) -> FluxResource:
@@ -100,9 +100,10 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
     HMAC: {LIFECYCLE: (), BUILD: (), SECURITY: ()},
 }
-"""Event types that the Broker delivers to each Receiver, by the Receiver's type.
-The control plane's reply says that a function is ready or deleted. CDEvents are those of specification 0.4
-(cdevents/sdk-go, pkg/api/v04).
+"""Event types that the Broker delivers to each Receiver, by Receiver type.
+
+The control plane's reply reports that a function is ready or deleted. CDEvents follow version 0.4 of the
+specification (cdevents/sdk-go, pkg/api/v04).
 """
 
 IMAGE_TAGS: Final = r"^.+-[0-9a-f]{8}$"
@@ -112,7 +113,7 @@ _ECR: Final = re.compile(r"\d{12}\.dkr\.ecr\.")
 _NOTIFICATION: Final = "notification.toolkit.fluxcd.io"
 _IMAGE: Final = "image.toolkit.fluxcd.io/v1"
 _SCAN_INTERVAL: Final = "10m"
-_APPLY: Final = ["get", "list", "watch", "create", "patch", "delete"]
+_APPLY_VERBS: Final = ["get", "list", "watch", "create", "patch", "delete"]
 """Verbs of Flux's kustomize-controller, which impersonates the account."""
 
 
@@ -130,9 +131,9 @@ class GitopsArgs:
     receiver: str = GENERIC
     """Type of the Receivers, one of RECEIVER_TYPES."""
     token: "pulumi.Input[str] | None" = None
-    """Secret token that determines the Receivers' paths. None: only `token_secret` has it."""
+    """Secret token that determines the Receivers' paths. None if only `token_secret` contains it."""
     token_secret: str = ""
-    """Existing Secret in Flux's namespace with the key `token`. Empty: a new one is created."""
+    """Existing Secret in Flux's namespace with the key `token`. If empty, one is created."""
     lifecycle_resources: tuple[FluxResource, ...]
     """Resources to reconcile when a function becomes ready or is deleted."""
     security_resources: tuple[FluxResource, ...]
@@ -140,11 +141,11 @@ class GitopsArgs:
     image: str
     """Repository of functions' images, without a tag."""
     image_secret: str = ""
-    """Pull Secret in Flux's namespace. Empty: none."""
+    """Image pull Secret in Flux's namespace. Optional."""
     alert_type: str = "alertmanager"
     """Type of the alert Provider, one of ALERT_TYPES in `components/settings/gitops.py`."""
     alert_address: "pulumi.Input[str] | None" = None
-    """Secret URL for alerts. None: no alerts."""
+    """Secret URL for alerts. None disables alerts."""
 
 
 def receiver_name(receiver: str, environment: str) -> str:
@@ -199,13 +200,17 @@ def _receiver(args: GitopsArgs, receiver: str) -> Manifest:
 def _resources(args: GitopsArgs) -> dict[str, list[Manifest]]:
     """Return what each Receiver reconciles."""
     images = FluxResource(kind="ImageRepository", name=images_name(args.environment))
-    listed = {LIFECYCLE: args.lifecycle_resources, BUILD: (images,), SECURITY: args.security_resources}
+    resources_by_receiver = {
+        LIFECYCLE: args.lifecycle_resources,
+        BUILD: (images,),
+        SECURITY: args.security_resources,
+    }
     return {
         receiver: [
             {**vars(resource), "namespace": resource.namespace or args.flux_namespace}
             for resource in resources
         ]
-        for receiver, resources in listed.items()
+        for receiver, resources in resources_by_receiver.items()
     }
 
 
@@ -266,7 +271,9 @@ def alerts(args: GitopsArgs) -> dict[str, Manifest]:
     """Return the Provider and the Alert for errors of the reconciled resources."""
     name = f"knative-lambda-{args.environment}"
     version = f"{_NOTIFICATION}/v1beta3"
-    sources = {tuple(source.values()): source for listed in _resources(args).values() for source in listed}
+    sources = {
+        tuple(source.values()): source for resources in _resources(args).values() for source in resources
+    }
     provider = {"type": args.alert_type, "secretRef": {"name": alert_secret(args.environment)}}
     alert = {
         "providerRef": {"name": name},
@@ -281,9 +288,9 @@ def alerts(args: GitopsArgs) -> dict[str, Manifest]:
 
 
 def rules() -> list[Manifest]:
-    """Return Flux's rules in the environment's namespace: apply the objects of functions."""
+    """Return the RBAC rules that let Flux apply function objects in the environment's namespace."""
     return [
-        {"apiGroups": [group], "resources": resources, "verbs": list(_APPLY)}
+        {"apiGroups": [group], "resources": resources, "verbs": list(_APPLY_VERBS)}
         for group, resources in (
             ("", ["configmaps", "serviceaccounts"]),
             ("serving.knative.dev", ["services"]),

@@ -8,7 +8,7 @@ from components.manifests.metadata import TENANT_LABEL, Manifest
 
 _LABEL: Final = "connection.notifi.network/"
 FUNCTIONS: Final = "functions"
-"""The connection that every environment has: to the same tenant's functions, through the control plane."""
+"""The built-in connection to the same tenant's functions, through the control plane."""
 
 
 class NoPods(ValueError):
@@ -23,11 +23,11 @@ class Connection:
     port: int
     """Port of the Service, or of the addresses."""
     service: tuple[str, str] | None = None
-    """Namespace and name of a Service. None: a network."""
+    """Namespace and name of the destination Service. None if the destination is a network."""
     network: str = ""
-    """Network in CIDR notation. Empty: a Service."""
+    """Destination network in CIDR notation. Empty if the destination is a Service."""
     third_parties: tuple[str, ...] = ()
-    """Tenants whose functions may use it. Empty: all."""
+    """Tenants whose functions may use the connection. If empty, all tenants may."""
     all_functions: bool = False
     """Whether functions get it without requesting it."""
 

@@ -1,4 +1,4 @@
-"""CPU, memory and scale of a function whose specification names none. Every environment has the same."""
+"""Default CPU, memory and scale of functions. They are the same in every environment."""
 
 from typing import Final
 

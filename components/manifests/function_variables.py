@@ -10,7 +10,10 @@ from typing import Final
 
 @dataclass(frozen=True, kw_only=True)
 class ReservedVariables:
-    """The variables of every function. None: not set. Empty: not set, and an image cannot set it."""
+    """The variables of every function.
+
+    None leaves a variable unset. An empty string also overrides a value that the image sets.
+    """
 
     THIRD_PARTY_ID: str
     PARSER_ID: str

@@ -42,7 +42,7 @@ class Buckets:
     context: str
     state: str
     kms_key_arn: str = ""
-    """KMS key of the objects. Empty: S3's own key, which needs no permissions."""
+    """KMS key that encrypts the objects. If empty, the S3-managed key is used, which needs no permissions."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,18 +50,21 @@ class Repositories:
     """Names of the repositories in the policies."""
 
     functions: str
-    """Repository of functions' images. Repositories of single functions are below it."""
+    """Repository of function images. Per-function repositories use it as a prefix."""
     cache: str
     service: str
     upstream_prefix: str = ""
-    """Prefix of the repositories with cached base images. Empty: none."""
+    """Prefix of the repositories with cached base images. Optional."""
     kms_key_arn: str = ""
-    """KMS key of the layers. Empty: ECR's own key, which needs no permissions."""
+    """KMS key that encrypts the layers. If empty, ECR's default key is used, which needs no permissions."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Places:
-    """The environment's resources in AWS. None: they are elsewhere and need no statements."""
+    """The environment's resources in AWS.
+
+    A field is None if those resources are outside AWS and need no policy statements.
+    """
 
     cloud: Cloud
     buckets: Buckets | None = None
@@ -81,12 +84,12 @@ def trust(provider_arn: str, namespace: str, account: str) -> Manifest:
     `provider_arn` is the cluster's OIDC provider, whose ARN ends with the issuer.
     """
     issuer = provider_arn.partition(":oidc-provider/")[2]
-    bound = {f"{issuer}:sub": f"system:serviceaccount:{namespace}:{account}", f"{issuer}:aud": AUDIENCE}
+    claims = {f"{issuer}:sub": f"system:serviceaccount:{namespace}:{account}", f"{issuer}:aud": AUDIENCE}
     statement = {
         "Effect": "Allow",
         "Principal": {"Federated": provider_arn},
         "Action": "sts:AssumeRoleWithWebIdentity",
-        "Condition": {"StringEquals": bound},
+        "Condition": {"StringEquals": claims},
     }
     return {"Version": "2012-10-17", "Statement": [statement]}
 
@@ -116,7 +119,7 @@ def service_policy(places: Places) -> Manifest:
             _allow("ReadImages", ["ecr:DescribeImages", "ecr:DescribeRepositories"], managed),
             _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], managed),
             *_allow_key_via(cloud.host("ecr"), "EncryptRepositories", grants, repositories),
-            *([_allow("PushImages", _PUSH, functions), _authorize()] if places.service_pushes else []),
+            *([_allow("PushImages", _PUSH, functions), _allow_ecr_login()] if places.service_pushes else []),
         ]
     return _policy(statements)
 
@@ -136,7 +139,7 @@ def build_policy(places: Places) -> Manifest:
             statements.append(
                 _allow("FetchBaseImages", fetch, _arns(cloud, f"{repositories.upstream_prefix}/*"))
             )
-        statements.append(_authorize())
+        statements.append(_allow_ecr_login())
     return _policy(statements)
 
 
@@ -145,7 +148,7 @@ def gitops_policy(places: Places) -> Manifest:
     if not places.repositories:
         return _policy([])
     arns = _arns(places.cloud, places.repositories.functions, places.repositories.service)
-    return _policy([_allow("ReadTags", ["ecr:BatchGetImage", "ecr:ListImages"], arns), _authorize()])
+    return _policy([_allow("ReadTags", ["ecr:BatchGetImage", "ecr:ListImages"], arns), _allow_ecr_login()])
 
 
 def _allow_key_via(
@@ -156,7 +159,7 @@ def _allow_key_via(
     return [_allow(sid, actions, [resource.kms_key_arn]) | condition] if resource.kms_key_arn else []
 
 
-def _authorize() -> Manifest:
+def _allow_ecr_login() -> Manifest:
     return _allow("LogIn", ["ecr:GetAuthorizationToken"], ["*"])
 
 

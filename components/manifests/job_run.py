@@ -1,7 +1,7 @@
 """The Job of a run: a single invocation of a function that may take hours.
 
 The function runs as a sidecar, with the image, variables and service account of its revision. It stops when
-the calling container has its response. So any image that serves events can run as a Job.
+the caller container receives the response. Any image that serves events can therefore run as a Job.
 """
 
 import copy
@@ -26,15 +26,15 @@ from components.manifests.function import (
     pod_labels,
     variables_from,
 )
-from components.manifests.metadata import UNDISTURBED, Manifest, manifest_of, object_meta
+from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, object_meta
 
 COMPONENT: Final = "run"
 RUN: Final = "build.notifi.network/run"
 """Label of a run's Jobs and pods, with its id."""
 TRY: Final = "build.notifi.network/try"
-"""Annotation with the attempt number, from 1."""
-LAST_TRY: Final = "build.notifi.network/last-try"
-ASKED_AT: Final = "build.notifi.network/asked-at"
+"""Annotation with the attempt number, starting at 1."""
+LAST_ATTEMPT: Final = "build.notifi.network/last-try"
+REQUESTED_AT: Final = "build.notifi.network/asked-at"
 CALLER: Final = "caller"
 _CALL: Final = "CALL"
 UNRECORDED_TTL_SECONDS: Final = 30 * 86_400
@@ -55,7 +55,7 @@ class RunArgs:
     event: str
     """The event as JSON, in structured mode."""
     number: int
-    """The attempt number, from 1."""
+    """The attempt number, starting at 1."""
     last: int
     """The number of the last allowed attempt."""
     asked_at: str
@@ -64,12 +64,12 @@ class RunArgs:
     cpu: str
     memory: str
     devices: tuple[tuple[str, int], ...] = ()
-    """Extended resources of nodes, such as `nvidia.com/gpu`, with their number."""
+    """Extended node resources, such as `nvidia.com/gpu`, with their quantities."""
     node_selector: tuple[tuple[str, str], ...] = ()
     monitor_image: str
-    """The service's image, which has the program that calls the function."""
+    """The control plane's image, which contains the program that calls the function."""
     priority_class: str = ""
-    """PriorityClass of its pod. Empty: the default one, which functions have."""
+    """PriorityClass of the pod. If empty, the default class is used, as for functions."""
     suspended: bool = False
     """Whether the Job is queued."""
 
@@ -79,7 +79,7 @@ def job(args: RunArgs) -> Manifest:
     function = args.function
     template_labels = pod_labels(function) | {RUN: args.run_id}
     labels = {**template_labels, "app.kubernetes.io/component": COMPONENT}
-    annotations = {TRY: str(args.number), LAST_TRY: str(args.last), ASKED_AT: args.asked_at}
+    annotations = {TRY: str(args.number), LAST_ATTEMPT: str(args.last), REQUESTED_AT: args.asked_at}
     spec = {
         "suspend": args.suspended,
         "backoffLimit": 0,
@@ -88,7 +88,7 @@ def job(args: RunArgs) -> Manifest:
         "template": {
             "metadata": {
                 "labels": template_labels,
-                "annotations": {NUMBER: str(function.number), **UNDISTURBED},
+                "annotations": {NUMBER: str(function.number), **NO_EVICTION},
             },
             "spec": _pod(args),
         },
@@ -111,8 +111,8 @@ def retry_job(job: Manifest, name: str) -> Manifest:
     (caller,) = template["spec"]["containers"]
     event = json.loads(event_of(caller))
     event["data"].setdefault("metadata", {})["retryCount"] = number - 1
-    others = [entry for entry in caller["env"] if entry["name"] != _CALL]
-    caller["env"] = [variable(_CALL, _compact_json(event)), *others]
+    other_variables = [entry for entry in caller["env"] if entry["name"] != _CALL]
+    caller["env"] = [variable(_CALL, _compact_json(event)), *other_variables]
     copied_keys = ("backoffLimit", "activeDeadlineSeconds", "ttlSecondsAfterFinished")
     spec = {"suspend": True, **{key: spec[key] for key in copied_keys}, "template": template}
     metadata = {
@@ -162,7 +162,10 @@ def _pod(args: RunArgs) -> Manifest:
 
 
 def _function(args: RunArgs) -> Manifest:
-    """Return the function's container. Its variables are in it: the shared ConfigMap may change meanwhile."""
+    """Return the function's container.
+
+    Its variables are set inline, because the shared ConfigMap may change during the run.
+    """
     function = args.function
     overrides = {"TIMEOUT_SECONDS": str(args.timeout_seconds), "MAX_CONCURRENCY": "1"}
     values = {**environment(function), **dict(function.variables), **overrides}

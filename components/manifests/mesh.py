@@ -28,12 +28,12 @@ class Mesh:
     annotations: Mapping[str, str] = field(default_factory=dict)
     """Annotations that put a namespace into the mesh."""
     probes: tuple[str, ...] = ()
-    """Networks that the kubelet's probes come from. Empty: from the node, which needs no rule."""
+    """Source networks of the kubelet's probes. Empty if they come from the node, which needs no rule."""
     control_labels: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """Labels of the control plane's pods that sidecars connect to, with their values."""
     control_ports: tuple[int, ...] = ()
     registries: tuple[str, ...] = ()
-    """Registries of the sidecar's images. Empty: there is no sidecar."""
+    """Registries of the sidecar's images. Empty if the mesh has no sidecar."""
     audience: str = ""
     """Audience of the sidecar's token, which the API server does not accept."""
 

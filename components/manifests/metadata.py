@@ -41,7 +41,7 @@ def platform_meta(
 
 
 def manifest_of(api_version: str, kind: str, metadata: Manifest, **fields: Any) -> Manifest:
-    """Return an object."""
+    """Return the manifest of a Kubernetes object."""
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata, **fields}
 
 
@@ -53,7 +53,7 @@ def secret(name: str, namespace: Any, component: str, texts: dict[str, Any]) -> 
 NO_WAIT: Final = {"pulumi.com/skipAwait": "true"}
 """Annotations of objects that `up` does not wait for: their pods need objects that are created later."""
 
-UNDISTURBED: Final = {
+NO_EVICTION: Final = {
     "karpenter.sh/do-not-disrupt": "true",
     "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",
 }

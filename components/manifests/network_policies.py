@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from components.manifests.rabbitmq_cluster import RabbitmqArgs
 
 METADATA_ADDRESSES: Final = ("169.254.169.254/32", "fd00:ec2::254/128")
-"""Metadata addresses of cloud machines, which return the node's credentials. Their HTTP ports are closed."""
+"""Cloud instance metadata addresses, which serve the node's credentials. HTTP to them is blocked."""
 
 POD_IDENTITY: Final = ("169.254.170.23/32", "fd00:ec2::23/128")
 """Address of EKS Pod Identity's agent, which returns the credentials of the pod's own role."""
@@ -62,7 +62,7 @@ HTTPS: Final = 443
 _PLAIN_HTTP: Final = 80
 HTTP: Final = 8080
 DURABLE_HTTP: Final = 8081
-"""Port of the automation service for durable functions, which may reach none of its others."""
+"""The automation service's port for durable functions. They cannot reach its other ports."""
 BROKER_HTTP: Final = 8082
 """The automation service's port for all of the Broker's events, which can invoke any tenant's functions.
 
@@ -119,14 +119,14 @@ class NetworkArgs:
     ingress_namespace: str = "knative-serving"
     """Namespace of the gateway for Knative Services."""
     gateway_labels: tuple[tuple[str, str], ...] = ()
-    """Labels of the gateway's pods there. Empty: every pod of that namespace reaches functions."""
+    """Labels of the gateway pods. If empty, every pod in `ingress_namespace` can reach functions."""
     monitoring_namespace: str = "monitoring"
     """Namespace of Prometheus."""
     notifi_namespace: str = "notifi"
     api_server_cidr: str = ""
-    """Network of the API server in CIDR notation. Empty: any."""
+    """Network of the API server in CIDR notation. If empty, any address is allowed."""
     storage_endpoint: str = ""
-    """URL of S3-compatible storage; empty: AWS."""
+    """URL of S3-compatible storage. If empty, AWS S3 is used."""
     pod_identity: bool = False
     """Whether builds and the automation service get AWS credentials from EKS Pod Identity."""
     allowed_registries: tuple[str, ...] = ()
@@ -134,11 +134,11 @@ class NetworkArgs:
     scan_database: str = ""
     """Repository of the vulnerability database. Builds may connect to its registry's port."""
     flux_namespace: str = ""
-    """Namespace of Flux, whose Receivers get events. Empty: no Receivers."""
+    """Namespace of Flux, whose Receivers get events. Empty if there are no Receivers."""
     otlp_endpoint: str = ""
-    """URL of the OpenTelemetry collector for the automation service and functions. Empty: none."""
+    """URL of the OpenTelemetry collector for the automation service and functions. Optional."""
     subscriber_uri: str = ""
-    """URL of the automation service for events, if it is not its Service."""
+    """Event URL of the automation service, if it differs from the in-cluster Service."""
     broker_uri: str = ""
     """URL of the Broker, if it is not the ingress in this namespace."""
     sink_uris: tuple[str, ...] = ()
@@ -168,7 +168,7 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
         "functions": (_component_selector("function"), _function_ingress(args), _function_egress(args)),
         "builds": (_component_selector("build"), [], _build_egress(args)),
         "service": (_component_selector("service"), _service_ingress(args), _service_egress(args)),
-        # A replay publishes the event where it came from.
+        # A replay publishes the event to its original destination.
         "dead-letters": (
             _component_selector("dead-letters"),
             _dead_letters_ingress(args),
@@ -178,11 +178,11 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
     if args.consumer:
         rules["consumer"] = (_component_selector("consumer"), _consumer_ingress(args), _consumer_egress(args))
     else:
-        scraped = [_metrics(args, _BROKER_METRICS)]
+        metrics_ingress = [_metrics(args, _BROKER_METRICS)]
         rules["broker-ingress"] = (_broker(args, ["ingress"]), _broker_ingress(args), [_rabbitmq(args)])
-        rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), scraped, _dispatcher_egress(args))
-        rules["source"] = (_source(args), scraped, [_rabbitmq(args), *_events(args)])
-    if args.gateway_labels:  # only an environment with public functions names its gateway's pods
+        rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), metrics_ingress, _dispatcher_egress(args))
+        rules["source"] = (_source(args), metrics_ingress, [_rabbitmq(args), *_events(args)])
+    if args.gateway_labels:  # gateway labels are set only if the environment has public functions
         gateway = _namespace_peer(args.ingress_namespace, dict(args.gateway_labels))
         solvers = {"matchLabels": dict(acme_solver.LABELS)}
         rules["acme-solver"] = (solvers, [_from([gateway], acme_solver.PORT)], [])
@@ -204,7 +204,7 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
 
 
 def _with_mesh_port(rules: list[Manifest], port: int) -> list[Manifest]:
-    """Return rules that let their pods connect by the mesh's port, too."""
+    """Return the rules with the mesh's port added to those that select pods."""
     return [
         {**rule, "ports": [*rule["ports"], *_tcp(port)]}
         if any("ipBlock" not in peer for peer in rule.get("from") or rule.get("to", ()))
@@ -214,7 +214,10 @@ def _with_mesh_port(rules: list[Manifest], port: int) -> list[Manifest]:
 
 
 def _mesh_rules(mesh: Mesh) -> tuple[list[Manifest], list[Manifest]]:
-    """Return ingress of probes, and egress to the control plane, in whichever namespace it is."""
+    """Return the ingress rules for probes, and the egress rules for the mesh's control plane.
+
+    The control plane may be in any namespace.
+    """
     probes = [{"from": [{"ipBlock": {"cidr": cidr}} for cidr in mesh.probes]}] if mesh.probes else []
     expressions = [
         {"key": key, "operator": "In", "values": [*values]} for key, values in mesh.control_labels.items()
@@ -224,7 +227,10 @@ def _mesh_rules(mesh: Mesh) -> tuple[list[Manifest], list[Manifest]]:
 
 
 def rabbitmq_policy(args: "RabbitmqArgs") -> Manifest:
-    """Return the policy of RabbitMQ's pods: clients, operators and metrics in, other nodes both ways."""
+    """Return the policy for RabbitMQ's pods.
+
+    It allows ingress from clients, operators and Prometheus, and traffic between RabbitMQ nodes.
+    """
     nodes = {"app.kubernetes.io/name": args.cluster, "app.kubernetes.io/component": "rabbitmq"}
     peers = _local_peer({"matchLabels": nodes})
     clients = [_namespace_peer(args.client_namespace), _namespace_peer(args.publisher_namespace)]
@@ -246,7 +252,7 @@ def amqp_port(tls: bool) -> int:
 def _policy(
     key: str, namespace: Any, pods: Manifest, ingress: list[Manifest], egress: list[Manifest]
 ) -> Manifest:
-    """Return a policy for both directions. A direction without rules is closed."""
+    """Return an ingress and egress policy. A direction without rules denies all traffic."""
     spec = {
         "podSelector": pods,
         "policyTypes": ["Ingress", "Egress"],
@@ -258,7 +264,7 @@ def _policy(
 
 
 def _function_ingress(args: NetworkArgs) -> list[Manifest]:
-    """Requests come from the activator or the gateway, never from another pod."""
+    """Allow requests from the activator and the gateway, but not from other pods."""
     activator = _namespace_peer(args.serving_namespace, {"app": "activator"})
     autoscaler = _namespace_peer(args.serving_namespace, {"app": "autoscaler"})
     gateway = _namespace_peer(args.ingress_namespace, dict(args.gateway_labels))
@@ -270,7 +276,10 @@ def _function_ingress(args: NetworkArgs) -> list[Manifest]:
 
 
 def _function_egress(args: NetworkArgs) -> list[Manifest]:
-    """Wrappers export traces over HTTP. A function's own SDK uses the environment's endpoint."""
+    """Return the egress rules of functions.
+
+    Wrappers export traces over HTTP. A function's own SDK uses the environment's endpoint.
+    """
     notifi = _to([_namespace_peer(args.notifi_namespace)], _NOTIFI_GRPC)
     collector = _destinations([args.otlp_endpoint, over_http(args.otlp_endpoint)])
     service = _to([_local_peer(_component_selector("service"))], DURABLE_HTTP)
@@ -279,17 +288,19 @@ def _function_egress(args: NetworkArgs) -> list[Manifest]:
 
 
 def _connection_egress(connection: Connection, pods: Any) -> Manifest:
-    """Return egress to what a connection leads to. A policy sees the port of pods, not that of a Service."""
+    """Return the egress rule for a connection. Policies match the pod's port, not the Service's port."""
     if connection.service is None:
         return _to(_blocks([connection.network]), connection.port)
     return _to([_namespace_peer(connection.service[0], pods["labels"])], pods["port"])
 
 
 def _build_egress(args: NetworkArgs) -> list[Manifest]:
-    """Registry, storage, Broker, API server, vulnerability database and package indexes.
+    """Return the egress rules of builds.
+
+    Builds can reach the registry, storage, Broker, API server, vulnerability database and package indexes.
 
     `apt-get` downloads Debian packages over plain HTTP and verifies their signatures, so custom Dockerfiles
-    need port 80. That port stays closed inside the cluster, where many services on it are unauthenticated.
+    need port 80. That port stays blocked inside the cluster, where many services on it are unauthenticated.
     """
     database = f"https://{args.scan_database.partition('/')[0]}" if args.scan_database else ""
     extra = _destinations([database, *args.package_indexes]) - _storage_and_registry_destinations(args)
@@ -341,7 +352,7 @@ def _consumer_ingress(args: NetworkArgs) -> list[Manifest]:
 
 
 def _consumer_egress(args: NetworkArgs) -> list[Manifest]:
-    """RabbitMQ, the automation service or its replacement URL, and functions through their gateway."""
+    """Allow egress to RabbitMQ, the automation service or its override URL, and function gateways."""
     return [
         _rabbitmq(args),
         _to([_local_peer(_component_selector("service"))], HTTP, BROKER_HTTP),
@@ -378,7 +389,7 @@ def _broker_ingress(args: NetworkArgs) -> list[Manifest]:
 
 
 def _dispatcher_egress(args: NetworkArgs) -> list[Manifest]:
-    """Queues, subscribers, the Broker for replies, and URLs that replace the platform's Services."""
+    """Allow egress to queues, subscribers, the Broker (for replies) and configured override URLs."""
     flux = _namespace_peer(args.flux_namespace, {"app": "notification-controller"})
     return [
         _rabbitmq(args),
@@ -417,7 +428,10 @@ def _to_destinations(destinations: set[tuple[str, int]]) -> list[Manifest]:
 
 
 def _destinations(urls: list[str]) -> set[tuple[str, int]]:
-    """Return the namespace and port of each URL. Only hosts such as `{name}.{namespace}.svc` have one."""
+    """Return the namespace and port of each URL.
+
+    The namespace is empty unless the host has the form `{name}.{namespace}.svc`.
+    """
     destinations = set()
     for parts in (urlsplit(url) for url in urls if url):
         labels = (parts.hostname or "").split(".")
@@ -427,7 +441,7 @@ def _destinations(urls: list[str]) -> set[tuple[str, int]]:
 
 
 def _blocks(networks: Sequence[str]) -> list[Manifest]:
-    """Return the IP blocks of networks, and of INTERNET."""
+    """Return the IP blocks for a list of CIDR ranges, which may include INTERNET."""
     blocks = []
     for network in networks:
         blocks += (
@@ -440,8 +454,8 @@ def _block(cidr: str, excluded: tuple[str, ...] = METADATA_ADDRESSES) -> Manifes
     """Return an IP block without the excluded addresses."""
     network: Any = ipaddress.ip_network(cidr)
     parts = map(ipaddress.ip_network, excluded)
-    inside = [str(part) for part in parts if part.version == network.version and part.subnet_of(network)]
-    return {"ipBlock": {"cidr": cidr, **({"except": inside} if inside else {})}}
+    exceptions = [str(part) for part in parts if part.version == network.version and part.subnet_of(network)]
+    return {"ipBlock": {"cidr": cidr, **({"except": exceptions} if exceptions else {})}}
 
 
 def _api_server(args: "NetworkArgs | RabbitmqArgs") -> list[Manifest]:

@@ -34,14 +34,17 @@ class PublicAddress:
 
 
 def annotations(address: PublicAddress | None) -> dict[str, str]:
-    """Return the annotations of a public function's Service. Plans read its permissions there."""
+    """Return the annotations of a public function's Service. Plans derive permissions from them."""
     if address is None:
         return {}
     return {_URL: address.url, _CALLERS: _ANYBODY if address.for_anybody else "authenticated"}
 
 
 def permissions(service_annotations: Mapping[str, str]) -> Iterator[str]:
-    """Yield the permissions of a Service. They are separate, so adding a token grants none."""
+    """Yield the permissions of a Service.
+
+    Public access and anonymous access are separate, so that requiring a token adds no permission.
+    """
     if _URL in service_annotations:
         yield f"be reached from the internet, at {service_annotations[_URL]}"
     if service_annotations.get(_CALLERS) == _ANYBODY:

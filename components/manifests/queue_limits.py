@@ -1,4 +1,4 @@
-"""How many events and dead letters RabbitMQ's queues keep, and for how long: parts of their policies."""
+"""Size and retention limits for the policies of RabbitMQ's event and dead-letter queues."""
 
 from collections.abc import Mapping
 from typing import Any, Final
@@ -10,8 +10,9 @@ _MAX_BYTES: Final = 2_000_000_000
 Together they fit on the smallest volume, because a full volume would block all publishers.
 """
 _UNLIMITED: Final = 1_000_000
-"""Deliveries of a dead letter, because reading it and requeuing it must not drop it.
-RabbitMQ 4 drops it after 20 deliveries by default. RabbitMQ 3 rejects "unlimited" (-1).
+"""Delivery limit for dead letters, high enough that reading and requeuing never drops one.
+
+RabbitMQ 4 drops a message after 20 deliveries by default. RabbitMQ 3 rejects "unlimited" (-1).
 """
 
 EVENTS: Final[Mapping[str, Any]] = {

@@ -35,12 +35,13 @@ _FIXED_PODS: Final = _BROKER_PODS + 1
 
 
 def platform_compute(capacity: Capacity, triggers: int, *, consumer: bool = False) -> Compute:
-    """Return the resources of the platform's own pods, with `triggers` Triggers for the automation service.
+    """Return the resources of the platform's own pods.
 
-    Every function adds its Trigger's dispatcher. A rolling update adds one pod of the automation service
-    and of the dead letter handler. The RabbitmqSource's adapter is as large as a dispatcher. The
-    dispatchers of the control plane's own Triggers are smaller, but count as much. With a consumer there are
-    as many of its pods as of that handler, and none of Knative Eventing's.
+    `triggers` is the number of the automation service's Triggers. Every function adds its Trigger's
+    dispatcher. A rolling update adds one pod each for the automation service and the dead letter handler. The
+    RabbitmqSource's adapter is as large as a dispatcher. The dispatchers of the control plane's own Triggers
+    are smaller, but are counted at full size. A consumer replaces Knative Eventing's pods, and has as many
+    pods as the dead letter handler.
     """
     handler_pods = capacity.dead_letter_pods + 1
     base = DEAD_LETTERS.times(handler_pods) + capacity.service.times(capacity.service_pods + 1)
@@ -72,9 +73,9 @@ def resource_quota(
     builds = (executor + MONITOR + COMPILER_CACHE).times(capacity.builds)
     rescanner = scanned or rescanned  # one more scanner, for running images
     scanners = SCANNER.times(scanned * capacity.builds + rescanner)
-    solvers = acme_solver.CONCURRENT if acme_solvers else 0
+    solvers = acme_solver.MAX_CONCURRENT_CHALLENGES if acme_solvers else 0
     pods = _pods(capacity, triggers, consumer=consumer) + rescanner + solvers
-    # A sidecar without resources of its own gets the LimitRange's.
+    # A sidecar that specifies no resources gets the LimitRange's defaults.
     total = _functions(capacity) + builds + scanners + platform + QUEUE_PROXY.times(pods * sidecars)
     total += acme_solver.COMPUTE.times(solvers)
     spec = {

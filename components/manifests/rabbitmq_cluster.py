@@ -71,8 +71,8 @@ SIZES: Final[Mapping[str, Size]] = {
 }
 """Sizes by environment.
 
-RabbitMQ blocks publishers when 2 GB of a volume are left. With less memory in dev, 125 MiB of queued events
-would block all publishers.
+RabbitMQ blocks publishers when a volume has less than 2 GB free. With less memory in dev, 125 MiB of queued
+events would block all publishers.
 """
 
 
@@ -85,7 +85,7 @@ class RabbitmqArgs:
     namespace_name: str
     """Name of the namespace as plain text, for host names."""
     size: Size
-    """Nodes and what each may use."""
+    """Number of nodes and their resources."""
     client_namespace: str
     """Namespace of its clients. The topology operator creates their exchanges and queues."""
     publisher_namespace: str = "notifi"
@@ -94,11 +94,11 @@ class RabbitmqArgs:
     monitoring_namespace: str = "monitoring"
     """Namespace of Prometheus."""
     api_server_cidr: str = ""
-    """Network of the API server, for the nodes' peer discovery. Empty: any."""
+    """Network of the API server, for peer discovery. If empty, any address is allowed."""
     storage_class: str = ""
-    """StorageClass of the nodes' volumes; empty: the cluster's default."""
+    """StorageClass of the nodes' volumes. If empty, the cluster's default is used."""
     tls_secret: str = ""
-    """Secret with `tls.crt`, `tls.key` and `ca.crt`; empty: no TLS."""
+    """Secret with `tls.crt`, `tls.key` and `ca.crt`. If empty, TLS is disabled."""
     tls_only: bool = False
     """Whether the ports without TLS are closed. RabbitMQ's topology operator must then trust `ca.crt`."""
     client_certificates: bool = False
@@ -131,8 +131,8 @@ def configuration(tls: bool, size: Size, *, client_certificates: bool = False) -
     """Return the additions to the operator's rabbitmq.conf."""
     is_default = size.log_bytes == Size.log_bytes
     log = "" if is_default else f"raft.wal_max_size_bytes = {size.log_bytes}\n"
-    secured = _TLS_CONFIGURATION.format(required=str(client_certificates).lower()) if tls else ""
-    return _CONFIGURATION + log + secured
+    tls_settings = _TLS_CONFIGURATION.format(required=str(client_certificates).lower()) if tls else ""
+    return _CONFIGURATION + log + tls_settings
 
 
 def disruption_budget(args: RabbitmqArgs) -> Manifest:
@@ -161,7 +161,7 @@ def amqp_host(cluster: str, namespace: str) -> str:
 
 
 def _spread_nodes(name: str) -> Manifest:
-    """Return scheduling rules: one node per machine, and an even spread over zones."""
+    """Return scheduling rules that put each RabbitMQ node on its own host and spread zones evenly."""
     anti_affinity = {"labelSelector": {"matchLabels": _nodes(name)}, "topologyKey": "kubernetes.io/hostname"}
     pod = {
         "containers": [],

@@ -57,7 +57,7 @@ The others date from when the platform received only its own types. Removing the
 """
 
 CREDENTIALS: Final = "build.notifi.network/credentials"
-"""Annotation of a Permission with the Secret of its user's name and password, if that comes from a store."""
+"""Permission annotation that names the user's credentials Secret, if it comes from a store."""
 _AT_LEAST_ONCE: Final = {"dead-letter-strategy": "at-least-once"}
 """Events stay in the queue while the next queue is full, so none are lost. Requires reject-publish."""
 _EVENTS_POLICY: Final = {
@@ -78,7 +78,10 @@ class TopologyArgs:
     """Namespace of the platform, for the objects and the users' Secrets."""
     cluster: str
     cluster_namespace: str
-    """Its namespace. The cluster must allow `namespace` (`rabbitmq.com/topology-allowed-namespaces`)."""
+    """Namespace of the RabbitmqCluster.
+
+    The cluster must list `namespace` in `rabbitmq.com/topology-allowed-namespaces`.
+    """
     events_queue: str
     """Queue of external events."""
     dead_letter_queue: str
@@ -145,19 +148,19 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
     dead_letter_queues = (args.dead_letter_queue, naming.poison_queue(args.dead_letter_queue))
     permissions = {
         HANDLER_USER: {
-            "configure": _exactly(LOCK_QUEUE.replace(".", "[.]")),
-            "write": _exactly(DEAD_LETTERS, EVENTS),
-            "read": _exactly(*dead_letter_queues),
+            "configure": _exact_match_pattern(LOCK_QUEUE.replace(".", "[.]")),
+            "write": _exact_match_pattern(DEAD_LETTERS, EVENTS),
+            "read": _exact_match_pattern(*dead_letter_queues),
         },
-        PUBLISHER_USER: {"write": _exactly(EVENTS, KNATIVE_BROKER)},
+        PUBLISHER_USER: {"write": _exact_match_pattern(EVENTS, KNATIVE_BROKER)},
     }
     if args.consumer:
         permissions[CONSUMER_USER] = {
-            "write": _exactly(DEAD_LETTERS, EVENTS),
-            "read": _exactly(args.events_queue),
+            "write": _exact_match_pattern(DEAD_LETTERS, EVENTS),
+            "read": _exact_match_pattern(args.events_queue),
         }
     elif args.stored_credentials:
-        permissions[SOURCE_USER] = {"read": _exactly(args.events_queue)}
+        permissions[SOURCE_USER] = {"read": _exact_match_pattern(args.events_queue)}
     return permissions
 
 
@@ -172,9 +175,9 @@ def stored_secret(user: str) -> str:
 
 
 def connection(host: str, port: int, tls_secret: str) -> dict[str, str]:
-    """Return the keys of eventing-rabbitmq's Secret besides the credentials (pkg/rabbit/service.go).
+    """Return the non-credential keys of eventing-rabbitmq's Secret (pkg/rabbit/service.go).
 
-    A `uri` with https means AMQP over TLS. The Secret of `caSecretName` has the CA.
+    A `uri` with https means AMQP over TLS. `caSecretName` names the Secret that contains the CA.
     """
     if not tls_secret:
         return {"uri": f"http://{host}", "port": str(port)}
@@ -218,7 +221,7 @@ def _policy(args: TopologyArgs, queue: str, definition: Mapping[str, Any]) -> Ma
     spec = {
         "name": queue,
         "vhost": VHOST,
-        "pattern": _exactly(queue),
+        "pattern": _exact_match_pattern(queue),
         "applyTo": "queues",
         "priority": 10,
         "definition": dict(definition),
@@ -247,7 +250,8 @@ def _permission(args: TopologyArgs, user: str, permissions: dict[str, str]) -> M
     spec = {"vhost": VHOST, "userReference": {"name": user}, "permissions": {**deny_all, **permissions}}
     manifest = _object(args, "Permission", user, spec)
     if args.stored_credentials:
-        # The user then has another name, which the operator looks up only when the Permission changes.
+        # Stored credentials change the user's name. The operator looks it up only when the Permission
+        # changes.
         manifest["metadata"]["annotations"] = {CREDENTIALS: credentials(args, user)}
     return manifest
 
@@ -262,6 +266,6 @@ def _reference(args: TopologyArgs) -> dict[str, Any]:
     return {"name": args.cluster, "namespace": args.cluster_namespace}
 
 
-def _exactly(*names: str) -> str:
+def _exact_match_pattern(*names: str) -> str:
     """Return a regular expression for exactly these names. Hyphens need no escape."""
     return f"^{names[0]}$" if len(names) == 1 else f"^({'|'.join(names)})$"

@@ -11,10 +11,10 @@ SERVICE_ACCOUNT: Final = "knative-lambda-builder"
 """Name of the automation service's account."""
 BUILD_ACCOUNT: Final = kaniko.SERVICE_ACCOUNT
 
-_APPLY: Final = ["get", "create", "patch", "delete", "watch"]
+_APPLY_VERBS: Final = ["get", "create", "patch", "delete", "watch"]
 """Verbs of an engine: read, create, apply and delete an object, and confirm its deletion."""
 
-_VERBS: Final = {EMBEDDED: _APPLY, AUTOMATION_API: [*_APPLY, "list"]}
+_VERBS: Final = {EMBEDDED: _APPLY_VERBS, AUTOMATION_API: [*_APPLY_VERBS, "list"]}
 """Additional verbs for Pulumi's provider, which lists and watches an object until it is deleted."""
 
 

@@ -12,18 +12,18 @@ from typing import Final
 from components.manifests import aws_regions, scan
 from components.manifests.containers import NO_API_ACCESS, variable, variables
 from components.manifests.kaniko import LOGIN, SERVICE_ACCOUNT, in_cluster_reference, registry_login
-from components.manifests.metadata import UNDISTURBED, Manifest, manifest_of, platform_labels, platform_meta
+from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.scan import ScanArgs
 
 NAME: Final = "knative-lambda-scan"
-"""Name of the Job: there is one at a time."""
+"""Name of the Job. Only one runs at a time."""
 STACKS: Final = "build.notifi.network/stacks"
 """Annotation of the pod with the stacks of the functions whose images it scans, separated by spaces."""
 IMAGE: Final = "image "
 ERROR: Final = "error "
 
 _START_SECONDS: Final = 600
-"""Time to find a node and pull the scanner."""
+"""Time allowed to schedule the pod and pull the scanner image."""
 
 SCRIPT: Final = f"""\
 cd "$SCAN_FOLDER"
@@ -47,18 +47,18 @@ class RescanArgs:
     stacks: tuple[str, ...]
     """Stacks of the functions that run the images."""
     images: tuple[str, ...]
-    """Images as nodes know them."""
+    """Image references, with the registry host name that nodes use."""
     scan: ScanArgs
     severities: tuple[str, ...]
     """Severities of findings to report."""
     ignore_unfixed: bool
     """Whether findings without a fix are left out."""
     region: str
-    """AWS region, for registries elsewhere too."""
+    """AWS region. It is also set for registries outside AWS."""
     push_secret: str = ""
-    """Secret with Docker's config.json. Empty: none."""
+    """Secret with Docker's config.json. Optional."""
     push_registry: str = ""
-    """Registry host and port for pods, if nodes use another name. Empty: the images' own."""
+    """Registry host and port for pods, if nodes use another name. Defaults to the images' registry."""
     insecure_registry: bool = False
     """Whether the registry uses plain HTTP."""
 
@@ -72,7 +72,7 @@ def job(args: RescanArgs) -> Manifest:
         "template": {
             "metadata": {
                 "labels": platform_labels("build"),
-                "annotations": {**UNDISTURBED, STACKS: " ".join(args.stacks)},
+                "annotations": {**NO_EVICTION, STACKS: " ".join(args.stacks)},
             },
             "spec": _pod(args),
         },
@@ -92,7 +92,7 @@ def _pod(args: RescanArgs) -> Manifest:
 
 
 def _scanner(args: RescanArgs) -> Manifest:
-    ecr = aws_regions.of_registry(args.images[0].partition("/")[0])
+    ecr = aws_regions.cloud_from_registry_host(args.images[0].partition("/")[0])
     region = [variable("AWS_REGION", ecr.region if ecr else args.region)]
     login = LOGIN if args.push_secret else ""
     container = scan.container(args.scan, insecure=args.insecure_registry, login=login, region=region)

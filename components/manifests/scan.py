@@ -1,12 +1,12 @@
-"""The scanner in a build's pod: Trivy in its own container, started and stopped by the monitor.
+"""The scanner in a build pod: Trivy in its own container, started and stopped by the monitor.
 
-The monitor and the scanner share a folder. The executor, which runs third parties' code, does not have
-it. The monitor writes `image` after the executor has pushed, or `end` if there is nothing to scan. The
-scanner writes its report and then `status` with Trivy's exit code. It always exits with 0, because the
-Job's result is the build's. Its log is the SBOM, or Trivy's error.
+The monitor and the scanner share a folder. The executor runs tenant code and cannot access that folder. The
+monitor writes `image` after the executor has pushed, or `end` if there is nothing to scan. The scanner writes
+its report, and then `status` with Trivy's exit code. It always exits with 0, so that only the build
+determines the Job's result. Its log contains the SBOM or Trivy's error.
 
-Trivy's flags can be set as variables, `TRIVY_` and the flag's name (trivy.dev, docs/configuration).
-Versions without a flag ignore its variable.
+Each Trivy flag can be set by a variable named `TRIVY_` plus the flag's name (trivy.dev, docs/configuration).
+Versions that lack a flag ignore its variable.
 """
 
 from dataclasses import dataclass
@@ -50,7 +50,7 @@ fi
 echo "$code" >status.part
 mv status.part status
 """
-"""Script for `sh -c`. The second run of Trivy finds the layers of the first in its cache."""
+"""Script for `sh -c`. The second Trivy run reuses the layers that the first one cached."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -60,13 +60,16 @@ class ScanArgs:
     image: str
     """Trivy's image. It must contain `sh`, as the official one does."""
     database: str = ""
-    """Repository of the vulnerability database. Empty: Trivy's default."""
+    """Repository of the vulnerability database. If empty, Trivy's default is used."""
     timeout_seconds: int = 300
     """Maximum duration of a scan, in seconds."""
 
 
 def container(args: ScanArgs, *, insecure: bool, login: str, region: list[Manifest]) -> Manifest:
-    """Return the container. `login` is the volume with registry credentials, `region` is AWS's."""
+    """Return the scanner container.
+
+    `login` is the volume with the registry credentials. `region` contains the AWS region variable.
+    """
     values = {
         "SCAN_FOLDER": FOLDER,
         "TMPDIR": f"{FOLDER}/tmp",  # noqa: S108 - inside the container

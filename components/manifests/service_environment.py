@@ -66,29 +66,32 @@ class ServiceArgs:
     engine: str = EMBEDDED
     """Engine that updates functions, one of ENGINES."""
     broker_url: str = ""
-    """URL of the Broker's ingress inside the cluster. Empty: the RabbitMQ broker's own Service."""
+    """In-cluster URL of the Broker's ingress. Defaults to the RabbitMQ Broker's Service."""
     emits: tuple[str, ...] = ()
-    """Categories of published events, from EVENT_CATEGORIES. Empty: none."""
+    """Categories of events to publish, from EVENT_CATEGORIES."""
     sink_uri: str = ""
-    """URL that receives these events. Empty: the Broker."""
+    """URL that receives the published events. Defaults to the Broker."""
     scheduler_uri: str = ""
-    """URL of Notifi's scheduler, which receives the results of builds with a context id. Empty: none."""
+    """URL of Notifi's scheduler, which receives the results of builds with a context ID. Optional."""
     pull_secret: "pulumi.Input[str]" = ""
-    """Secret to pull functions' images with. Empty: none."""
+    """Image pull Secret for functions. Optional."""
     push_secret: "pulumi.Input[str]" = ""
-    """Secret to push images with. Empty: none."""
+    """Secret with credentials to push images. Optional."""
     registry_login: str = ""
-    """Secret with which the control plane itself reads the registry, mounted as a file. Empty: none."""
+    """Secret with the control plane's own registry credentials, mounted as a file. Optional."""
     insecure_registry: bool = False
     """Whether the registry uses plain HTTP."""
     storage_endpoint: str = ""
-    """URL of S3-compatible storage; empty: AWS."""
+    """URL of S3-compatible storage. If empty, AWS S3 is used."""
     storage_path_style: bool = True
     """Whether URLs have the bucket in the path instead of the host name."""
     static_keys: bool = False
-    """Whether storage keys come from the Secret `knative-lambda-storage`. False: the account's IAM role."""
+    """Whether storage keys come from the Secret `knative-lambda-storage`.
+
+    If false, the service account's IAM role is used.
+    """
     passphrase: "pulumi.Input[str] | None" = None
-    """Passphrase that encrypts secrets in functions' stacks. None: the stacks hold no secrets."""
+    """Passphrase that encrypts secrets in function stacks. None if the stacks contain no secrets."""
     passphrase_stored: bool = False
     """Whether the Secret `knative-lambda-state` comes from the external store."""
     secret_versions: "Mapping[str, pulumi.Input[str]]" = field(default_factory=dict)
@@ -100,26 +103,26 @@ class ServiceArgs:
     telemetry: Sequence[Manifest] = ()
     """OpenTelemetry variables."""
     api_tokens: "pulumi.Input[str] | None" = None
-    """API tokens, one per line. None: the API is off."""
+    """API tokens, one per line. None disables the API."""
     signature_keys: "pulumi.Input[str] | None" = None
-    """Keys for signatures of external events, one per line. None: no signature is required."""
+    """Keys that verify external events, one per line. If None, no signature is required."""
     attestation_key: "pulumi.Input[str] | None" = None
-    """Ed25519 key in PEM format that signs attestations. None: they are not signed."""
+    """Ed25519 key in PEM format that signs attestations. If None, attestations are unsigned."""
     loki_login: "pulumi.Input[str] | None" = None
-    """`user:password` or a bearer token for Loki. None: Loki needs no authentication."""
+    """`user:password` or a bearer token for Loki. None if Loki needs no authentication."""
     signed_paths: Sequence[str] = ()
-    """Paths that require signed events. Empty: the control plane's default."""
+    """Paths that require signed events. If empty, the control plane's default applies."""
     source_rate: int | None = None
-    """Maximum number of events per second from one source, for each pod. None: no limit."""
+    """Maximum number of events per second from one source, per pod. None means no limit."""
     source_burst: int | None = None
-    """Maximum burst of events from one source, for each pod. None: the control plane's default."""
+    """Maximum burst of events from one source, per pod. If None, the control plane's default applies."""
 
 
 def environment(args: ServiceArgs) -> list[Manifest]:
     """Return the container's variables: plain values, then secrets, each sorted."""
     plain = {name: value for name, value in _values(args).items() if value}
     secret = {}
-    if args.static_keys:  # under two names: for the storage, and for the client of functions' stacks
+    if args.static_keys:  # set twice: for the storage client and for the state backend client
         for prefix in ("STORAGE", "AWS"):
             secret[f"{prefix}_ACCESS_KEY_ID"] = (kaniko.STORAGE_SECRET, kaniko.ACCESS_KEY_ID)
             secret[f"{prefix}_SECRET_ACCESS_KEY"] = (kaniko.STORAGE_SECRET, kaniko.SECRET_ACCESS_KEY)

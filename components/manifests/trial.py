@@ -36,7 +36,7 @@ Unchanged code keeps the old order, and the second copy reveals that the order i
 _CALLS: Final = "/trial/calls.gz"
 _MOUNT: Final = {"name": "calls", "mountPath": "/trial", "readOnly": True}
 _WITHOUT_MESH: Final = {"sidecar.istio.io/inject": "false", "istio.io/dataplane-mode": "none"}
-"""A mesh's proxy would accept the connections that have to fail."""
+"""Disables service meshes, whose proxy would accept connections that must fail."""
 
 
 @dataclass(frozen=True, kw_only=True)

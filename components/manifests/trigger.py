@@ -35,7 +35,7 @@ requeues an unacknowledged message after 30 minutes.
 """
 
 IN_BACKGROUND: Final = {"pulumi.com/deletionPropagationPolicy": "background"}
-"""Annotation of objects whose deletion does not wait for their pods, which take 30 seconds to end."""
+"""Annotation that deletes an object without waiting the 30 seconds that its pods take to exit."""
 
 MAX_PARALLELISM: Final = 50
 """The maximum number of concurrent deliveries of a Trigger."""

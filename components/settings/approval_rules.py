@@ -23,7 +23,7 @@ WIDENED: Final = "widened"
 MAX_RULES: Final = 32
 MAX_RUNS: Final = 10_000
 """Maximum number of durable runs of one function that have not ended."""
-TRIED_CALLS: Final = 100
+REPLAY_TEST_INVOCATIONS: Final = 100
 """The number of recorded invocations that a replay test uses."""
 _MAX_RESOURCES: Final = 1000
 _NAME: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
@@ -32,7 +32,7 @@ _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
 class InvalidRules(ValueError):
-    """Invalid approval rules. `problems` lists all mistakes."""
+    """Invalid approval rules. `problems` lists all validation errors."""
 
     def __init__(self, problems: list[str]) -> None:
         super().__init__("; ".join(problems))
@@ -69,7 +69,7 @@ class Rule:
     """
 
     def is_for(self, function: object) -> bool:
-        """Return whether the rule is for a function."""
+        """Return whether the rule applies to a function."""
         return not self.functions or str(function) in self.functions
 
     @property
@@ -79,7 +79,7 @@ class Rule:
 
 
 def parse(text: str) -> tuple[Rule, ...]:
-    """Parse the rules of a JSON text. Raises InvalidRules with all mistakes."""
+    """Parse rules from a JSON string. Raises InvalidRules with all validation errors."""
     try:
         items = json.loads(text)
     except ValueError as error:
@@ -171,7 +171,7 @@ _CONDITIONS: Final[Mapping[str, _Condition]] = {
     ),
     "more_than": _count("more_than", _MAX_RESOURCES),
     "runs_above": _count("runs_above", MAX_RUNS),
-    "calls_differ_above": _count("calls_differ_above", TRIED_CALLS),
+    "calls_differ_above": _count("calls_differ_above", REPLAY_TEST_INVOCATIONS),
     "rights": _Condition("rights_widened", lambda value: value == WIDENED, lambda _: True, f'"{WIDENED}"'),
     **{field: _amount(field) for field in ("cores_above", "gib_above", "monthly_usd_above")},
 }

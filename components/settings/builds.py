@@ -54,7 +54,10 @@ _go_proxy: Final = values.accepted(
 
 @dataclass(frozen=True, kw_only=True)
 class BuildSettings(Group):
-    """Build images, package indexes, resources and limits. Empty: the control plane's default."""
+    """Build images, package indexes, resources and limits.
+
+    An empty value selects the control plane's default.
+    """
 
     PREFIX: ClassVar[str] = "build"
 
@@ -187,7 +190,7 @@ class BuildSettings(Group):
 
     @property
     def by_service(self) -> bool:
-        """Whether the control plane pushes images, and so needs permission to."""
+        """Whether the control plane pushes images, and therefore needs push permission."""
         return self.reuse == BY_SERVICE
 
     @property

@@ -121,7 +121,7 @@ class TlsSettings(Group):
         ]
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
-        """Reject client certificates where a client has none."""
+        """Reject client certificates with Trigger delivery, because eventing-rabbitmq has none."""
         if settings.delivery.over_amqp or not self.client_certificates:
             return []
         return [

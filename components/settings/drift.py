@@ -40,6 +40,6 @@ class DriftSettings(Group):
     """
 
     def rate(self, engine: str) -> int:
-        """Return the checks per minute where this engine updates functions."""
+        """Return the number of drift checks per minute for an engine."""
         default = DEFAULT_CHECKS_PER_MINUTE if engine == EMBEDDED else 0
         return default if self.checks_per_minute is None else self.checks_per_minute

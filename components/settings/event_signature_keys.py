@@ -16,7 +16,10 @@ KEY_PREFIX: Final = "whsec_"
 
 
 def signature_key(line: str) -> bytes | None:
-    """Return a key: `whsec_` and base64; None for a comment. Raises BadLine."""
+    """Parse a key, which is `whsec_` followed by base64.
+
+    Return None for a blank line or a comment. Raises BadLine if the key is invalid.
+    """
     if not line or line.startswith("#"):
         return None
     try:

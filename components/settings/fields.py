@@ -55,11 +55,11 @@ class Group:
     """Prefix of the group's keys."""
 
     def problems(self, environment: str) -> list[str]:
-        """Return errors in combinations of valid values, as whole sentences with the remedy."""
+        """Return the errors in combinations of valid values. Each message includes the fix."""
         return []
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
-        """Return errors in combinations with other groups, likewise."""
+        """Return the errors in combinations with other groups. Each message includes the fix."""
         return []
 
     def variables(self) -> dict[str, str]:
@@ -116,11 +116,11 @@ def declared(group: type[Group], field: str) -> tuple[Setting, Any]:
     return match.metadata[SETTING], match.default
 
 
-def arguments(kind: type[A], *groups: object, **others: Any) -> A:
-    """Return a component's arguments: `others`, and for the rest the values of the same name in `groups`."""
+def arguments(kind: type[A], *groups: object, **overrides: Any) -> A:
+    """Return a component's arguments. Fields not in `overrides` are copied from `groups` by name."""
     names = {field.name for field in dataclasses.fields(kind)}  # type: ignore[arg-type]
     inherited = {name: value for group in groups for name, value in vars(group).items() if name in names}
-    return kind(**inherited | others)
+    return kind(**inherited | overrides)
 
 
 def camel(name: str) -> str:

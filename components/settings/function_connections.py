@@ -22,7 +22,7 @@ _PORT: Final = re.compile(r"[1-9][0-9]{0,4}")
 
 
 def parse(text: str) -> tuple[Connection, ...]:
-    """Return the connections, by name. Raises ValueError with all mistakes."""
+    """Return the connections, sorted by name. Raises ValueError with all validation errors."""
     try:
         entries = json.loads(text)
     except ValueError:

@@ -24,17 +24,21 @@ SHORTEN: Final = "shorten"
 KEEP: Final = "keep"
 
 _NONE: Final = "none"
-_OTHERS: Final = "*"
-_PUBLIC_INSTANCES: Final = 100
+_OTHER_TENANTS: Final = "*"
+_DEFAULT_PUBLIC_INSTANCES: Final = 100
 _LABEL: Final = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _MAX_DOMAIN_LENGTH: Final = 200
 """Leaves room for a function's name in the 253 characters of a host."""
 
 
 def _domain(value: str) -> str:
-    """Validate a domain, below which functions get their names."""
-    is_inside = f".{value}".endswith((".svc", ".cluster.local"))
-    if is_inside or len(value) > _MAX_DOMAIN_LENGTH or not re.fullmatch(rf"(?:{_LABEL}\.)*{_LABEL}", value):
+    """Validate the parent domain of public function host names."""
+    is_cluster_local = f".{value}".endswith((".svc", ".cluster.local"))
+    if (
+        is_cluster_local
+        or len(value) > _MAX_DOMAIN_LENGTH
+        or not re.fullmatch(rf"(?:{_LABEL}\.)*{_LABEL}", value)
+    ):
         raise ValueError("expected a public domain name in lowercase, such as fn.example.com, without `*.`")
     return value
 
@@ -42,7 +46,7 @@ def _domain(value: str) -> str:
 def _instances(value: str) -> dict[str, int]:
     """Parse limits by tenant, such as `20,acme=200`. The unnamed one applies to all other tenants."""
     matches = [re.fullmatch(r"(?:([^\s=]+)=)?([0-9]{1,6})", part.strip()) for part in value.split(",")]
-    limits = {match[1] or _OTHERS: int(match[2]) for match in matches if match}
+    limits = {match[1] or _OTHER_TENANTS: int(match[2]) for match in matches if match}
     if len(limits) != len(matches):
         raise ValueError("expected a default limit and optional limits by tenant, such as 20,acme=200,eve=0")
     return limits
@@ -67,11 +71,10 @@ def _networks(value: str) -> tuple[str, ...]:
 
 @dataclass(frozen=True, kw_only=True)
 class FunctionSettings(Group):
-    """Defaults for fields that a function's specification leaves out, as far as an environment sets them.
+    """Environment-level defaults for fields that a function's specification omits.
 
-    Those of memory, CPU and scale are in `components/manifests/function_defaults.py`.
-
-    None and empty: the control plane's default.
+    The defaults for memory, CPU and scale are in `components/manifests/function_defaults.py`. None or an
+    empty value selects the control plane's default.
     """
 
     PREFIX: ClassVar[str] = "function"
@@ -257,7 +260,7 @@ class FunctionSettings(Group):
     def public_instances_of(self, third_party_id: str) -> int:
         """Return the maximum total number of instances of a tenant's public functions."""
         limits = _instances(self.public_instances) if self.public_instances else {}
-        return limits.get(third_party_id, limits.get(_OTHERS, _PUBLIC_INSTANCES))
+        return limits.get(third_party_id, limits.get(_OTHER_TENANTS, _DEFAULT_PUBLIC_INSTANCES))
 
     @property
     def places(self) -> tuple[Connection, ...]:

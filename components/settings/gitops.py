@@ -106,7 +106,7 @@ class GitopsSettings(Group):
         ]
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
-        """Reject Flux without the Triggers that bring it events."""
+        """Reject Flux with AMQP delivery, because its Receivers need Triggers."""
         if not (settings.delivery.over_amqp and self.enabled):
             return []
         return [

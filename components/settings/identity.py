@@ -35,8 +35,13 @@ def is_trusted(url: str) -> bool:
         has_host = parts.hostname and parts.port != 0
     except ValueError:
         return False
-    plain = parts.scheme == "http" and parts.hostname in _LOOPBACK
-    return bool(has_host) and (parts.scheme == "https" or plain) and url.isprintable() and " " not in url
+    is_loopback_http = parts.scheme == "http" and parts.hostname in _LOOPBACK
+    return (
+        bool(has_host)
+        and (parts.scheme == "https" or is_loopback_http)
+        and url.isprintable()
+        and " " not in url
+    )
 
 
 def is_issuer(url: str) -> bool:
@@ -68,7 +73,7 @@ def rights_of(text: str) -> Mapping[str, frozenset[str]]:
 
 
 def _address(accepts: Callable[[str], bool], allowed: str) -> Callable[[str], str]:
-    """Return a reader that leaves the URL unchanged: an issuer must match to the last slash."""
+    """Return a parser that leaves the URL unchanged, because an issuer must match exactly."""
     return values.accepted(accepts, f"{allowed}")
 
 
@@ -111,8 +116,8 @@ class IdentitySettings(Group):
 
     def problems(self, environment: str) -> list[str]:
         """Reject an incomplete identity provider."""
-        needed = (self.issuer, self.audience, self.rights)
-        if all(needed) or not any((*needed, self.sign_out)):
+        required = (self.issuer, self.audience, self.rights)
+        if all(required) or not any((*required, self.sign_out)):
             return []
         return [
             "identityIssuer, identityAudience and identityRights must be set together; set all of them "
@@ -120,7 +125,7 @@ class IdentitySettings(Group):
         ]
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
-        """Reject an identity provider without the console, which alone accepts its tokens."""
+        """Reject an identity provider if the console is disabled. Only the console accepts its tokens."""
         if settings.service.console or not self.issuer:
             return []
         return [

@@ -12,7 +12,7 @@ from components.settings.fields import Group, setting
 
 @dataclass(frozen=True, kw_only=True)
 class QuotaSettings(Group):
-    """Replacements for values of CAPACITIES, with the same names. None: the environment's default."""
+    """Overrides for the values of the same name in CAPACITIES. None keeps the default."""
 
     PREFIX: ClassVar[str] = "quota"
 
@@ -37,7 +37,7 @@ class QuotaSettings(Group):
     """Maximum number of PersistentVolumeClaims."""
 
     def capacity(self, environment: str) -> Capacity | None:
-        """Return the environment's quota; None in `local`, which does not enforce one."""
+        """Return the environment's quota, or None in `local`, which does not enforce one."""
         row = CAPACITIES.get(environment)
         overrides = {name: value for name, value in dataclasses.asdict(self).items() if value is not None}
         return dataclasses.replace(row, **overrides) if row else None

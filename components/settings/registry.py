@@ -21,7 +21,13 @@ REGISTRY_PROVIDERS: Final = (ECR, OCI)
 
 _LOCAL: Final = "localhost:5001"
 """Registry address in the local platform."""
-_WITH_LOGIN: Final = ("registry-1.docker.io", "ghcr.io", "registry.gitlab.com", "cgr.dev", ".azurecr.io")
+_AUTHENTICATED_UPSTREAMS: Final = (
+    "registry-1.docker.io",
+    "ghcr.io",
+    "registry.gitlab.com",
+    "cgr.dev",
+    ".azurecr.io",
+)
 """Host suffixes of upstream registries that ECR can only read with credentials."""
 
 
@@ -145,7 +151,7 @@ class RegistrySettings(Group):
     def _upstream_problems(self) -> list[str]:
         if self.upstream_secret_arn and not self.upstream:
             return ["registryUpstreamSecretArn is set without registryUpstream; set both, or neither"]
-        if self.upstream.endswith(_WITH_LOGIN) and not self.upstream_secret_arn:
+        if self.upstream.endswith(_AUTHENTICATED_UPSTREAMS) and not self.upstream_secret_arn:
             return [
                 f"registryUpstream is {self.upstream!r}, which ECR can only read with credentials; set "
                 "registryUpstreamSecretArn, or use public.ecr.aws"

@@ -24,7 +24,7 @@ _DEFAULT_LOG_LEVELS: Final = {"dev": "debug", "stg": "info", "prd": "warn"}
 
 @dataclass(frozen=True, kw_only=True)
 class ServiceSettings(Group):
-    """The control plane's Deployment. None: the environment's default from CAPACITIES."""
+    """Settings of the control plane's Deployment. None selects the default from CAPACITIES."""
 
     PREFIX: ClassVar[str] = "service"
 

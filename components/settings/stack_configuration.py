@@ -44,9 +44,9 @@ from components.settings.storage import StorageSettings
 
 
 class SettingsError(pulumi.RunError, ValueError):
-    """Invalid configuration. The text lists all mistakes; `problems` holds them as a list.
+    """Invalid configuration. The message and `problems` list all validation errors.
 
-    Pulumi's CLI prints only the text of a RunError. For other exceptions it adds a traceback.
+    For a RunError, the Pulumi CLI prints only the message. For other exceptions it adds a traceback.
     """
 
     def __init__(self, problems: Sequence[str]) -> None:
@@ -94,7 +94,7 @@ def keys(group: str, settings: type) -> dict[str, Key]:
     }
 
 
-_OF_PROVIDERS: Final = {"awsRegion": "aws:region"}
+_PROVIDER_KEYS: Final = {"awsRegion": "aws:region"}
 """Keys that may also be set as a provider's configuration, such as `aws:region`."""
 
 
@@ -177,7 +177,7 @@ class PlatformSettings(Group):
         return f"{self.registry_address}/{self.registry.repository}"
 
     def problems(self, environment: str) -> list[str]:
-        """Reject images that admission policies would block, and options whose counterpart is off."""
+        """Reject images that admission policies would block, and conflicts between groups."""
         groups: list[Group] = [getattr(self, name) for name in GROUPS]
         errors = [problem for group in groups for problem in group.conflicts(self)]
         registry = self.registry_address
@@ -203,7 +203,7 @@ class PlatformSettings(Group):
 
     @property
     def capacity(self) -> Capacity | None:
-        """The environment's quota; None in `local`, which does not enforce one."""
+        """The environment's quota, or None in `local`, which does not enforce one."""
         quota = self.quota.capacity(self.environment)
         return self.service.applied(quota) if quota else None
 
@@ -231,9 +231,9 @@ class PlatformSettings(Group):
         secrets = {name: config.get_secret(name) for name, key in KEYS.items() if key.is_secret}
         plaintext = [name for name in secrets if config.get(name) and not is_config_secret(prefix + name)]
         texts = {name: config.get(name) or "" for name in sorted({*configured, *KEYS} - secrets.keys())}
-        if errors := [*_bad_lines({name: config.get(name) or "" for name in secrets})]:
+        if errors := [*_secret_line_errors({name: config.get(name) or "" for name in secrets})]:
             raise SettingsError(errors)
-        texts |= {name: CONFIG.get().get(key, "") for name, key in _OF_PROVIDERS.items() if not texts[name]}
+        texts |= {name: CONFIG.get().get(key, "") for name, key in _PROVIDER_KEYS.items() if not texts[name]}
         return cls.parse(
             {name: text for name, text in texts.items() if text or name in configured}
             | dict.fromkeys(plaintext, ""),
@@ -244,9 +244,9 @@ class PlatformSettings(Group):
     def parse(
         cls, texts: Mapping[str, str], secrets: Mapping[str, pulumi.Output[str]] | None = None
     ) -> "PlatformSettings":
-        """Build settings from plain texts and secrets, by key. Raises SettingsError.
+        """Build settings from plaintext values and secrets, by key. Raises SettingsError.
 
-        A secret key among the plain texts is an error.
+        A secret key among the plaintext values is an error.
         """
         problems = [
             f"unknown key {key}{_suggestion(key)}; see docs/reference/stack-keys.md"
@@ -297,7 +297,10 @@ KEYS: Final[Mapping[str, Key]] = {
 def _read(
     texts: Mapping[str, str], secrets: Mapping[str, pulumi.Output[str]], problems: list[str]
 ) -> tuple[dict[str, dict[str, Any]], set[str]]:
-    """Return the values by group and field, and the groups with an invalid one. Skip empty strings."""
+    """Return the parsed values by group and field, and the groups that have invalid values.
+
+    Empty strings are skipped.
+    """
     parsed: dict[str, dict[str, Any]] = {group: {} for group in ("", *GROUPS)}
     invalid_groups = set()
     for name, text in texts.items():
@@ -312,7 +315,7 @@ def _read(
     return parsed, invalid_groups
 
 
-def _bad_lines(secrets: Mapping[str, str]) -> Iterator[str]:
+def _secret_line_errors(secrets: Mapping[str, str]) -> Iterator[str]:
     """Yield errors for secret lines that the control plane would reject, without their content."""
     for name, text in secrets.items():
         if read := KEYS[name].setting.lines:

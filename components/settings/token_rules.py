@@ -11,7 +11,7 @@ from typing import Final
 
 from components.settings.fields import BadLine
 
-MIN_CHARACTERS: Final = 16
+MIN_TOKEN_LENGTH: Final = 16
 """Shorter tokens are rejected, because they could be guessed."""
 
 READ: Final = "read"
@@ -45,12 +45,15 @@ class TokenLine:
 
 
 def token(line: str) -> TokenLine | None:
-    """Return a token: `TOKEN name=ann rights=read,deploy`; None for a comment. Raises BadLine."""
+    """Parse a line such as `TOKEN name=ann rights=read,deploy`.
+
+    Return None for a blank line or a comment. Raises BadLine if the line is invalid.
+    """
     if not line or line.split(maxsplit=1)[0] == "#":
         return None
     secret, *fields = _FIELDS.split(line)
-    if len(secret) < MIN_CHARACTERS:
-        raise BadLine(f"the token has {len(secret)} characters; expected at least {MIN_CHARACTERS}")
+    if len(secret) < MIN_TOKEN_LENGTH:
+        raise BadLine(f"the token has {len(secret)} characters; expected at least {MIN_TOKEN_LENGTH}")
     attributes = dict(field.split("=", 1) for field in fields)
     if len(attributes) != len(fields) or not attributes.keys() <= {"name", "rights"}:
         raise BadLine("only name= and rights= may follow a token, each at most once")

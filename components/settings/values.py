@@ -1,7 +1,7 @@
 """Parsers for single values of the stack configuration.
 
-A parser raises ValueError with the end of a sentence that begins with "key is 'value':". Empty texts
-never reach a parser: they select the default.
+A parser raises ValueError with a message that completes "key is 'value':". Empty strings never reach a
+parser, because they select the default.
 """
 
 import ipaddress
@@ -92,8 +92,8 @@ def flag(value: str) -> bool:
 
 
 def https_url(value: str) -> str:
-    """Parse an absolute https URL, and remove slashes at its end."""
-    if not _has_port(value) or not urlsplit(value).hostname or urlsplit(value).scheme != "https":
+    """Parse an absolute https URL, and remove trailing slashes."""
+    if not _has_valid_port(value) or not urlsplit(value).hostname or urlsplit(value).scheme != "https":
         raise ValueError("expected an absolute https URL")
     return value.rstrip("/")
 
@@ -121,22 +121,24 @@ interval: Final = within(0, 3600, "a number of seconds from 0 (never) to 3600")
 
 
 def percents(value: str) -> tuple[int, ...]:
-    """Parse rising percentages from 1 to 99, separated by commas."""
+    """Parse increasing percentages from 1 to 99, separated by commas."""
     parts = [part.strip() for part in value.split(",")]
-    shares = tuple(int(part) if _SHARE.fullmatch(part) else 0 for part in parts)
-    if 0 in shares or list(shares) != sorted(set(shares)):
+    percentages = tuple(int(part) if _SHARE.fullmatch(part) else 0 for part in parts)
+    if 0 in percentages or list(percentages) != sorted(set(percentages)):
         raise ValueError("expected increasing percentages from 1 to 99, separated by commas, such as 10,50")
-    return shares
+    return percentages
 
 
 def registries(value: str) -> tuple[str, ...]:
     """Parse registries in the form host[:port][/prefix], separated by commas."""
     items = tuple(part.strip().rstrip("/") for part in value.split(","))
-    invalid = [part for part in items if not (_REGISTRY.fullmatch(part) and _has_port(f"https://{part}"))]
+    invalid = [
+        part for part in items if not (_REGISTRY.fullmatch(part) and _has_valid_port(f"https://{part}"))
+    ]
     if invalid:
-        listed = ", ".join(repr(part) for part in invalid)
+        invalid_names = ", ".join(repr(part) for part in invalid)
         raise ValueError(
-            f"{listed} is not a registry; expected a comma-separated list of host[:port][/prefix]"
+            f"{invalid_names} is not a registry; expected a comma-separated list of host[:port][/prefix]"
         )
     return items
 
@@ -152,8 +154,8 @@ def cidr(value: str) -> str:
     return network
 
 
-def _has_port(address: str) -> bool:
-    """Return whether the text is a URL whose port is valid or absent."""
+def _has_valid_port(address: str) -> bool:
+    """Return whether a URL's port is valid or absent."""
     try:
         return urlsplit(address).port != 0
     except ValueError:
@@ -161,7 +163,7 @@ def _has_port(address: str) -> bool:
 
 
 url: Final = accepted(
-    lambda value: _URL.fullmatch(value) and _has_port(value) and urlsplit(value).hostname,
+    lambda value: _URL.fullmatch(value) and _has_valid_port(value) and urlsplit(value).hostname,
     "an absolute http or https URL",
 )
 label: Final = matching(
@@ -170,7 +172,7 @@ label: Final = matching(
 """The name of a Kubernetes object: a DNS-1123 label."""
 image: Final = accepted(is_image, "[registry/]repository[:tag][@sha256:digest]")
 registry_host: Final = accepted(
-    lambda value: "/" not in value and _REGISTRY.fullmatch(value) and _has_port(f"https://{value}"),
+    lambda value: "/" not in value and _REGISTRY.fullmatch(value) and _has_valid_port(f"https://{value}"),
     "host[:port] without a path; put the path in the repository names",
 )
 repository: Final = matching(

@@ -44,10 +44,10 @@ class AwsProviders:
 
 
 @functools.cache
-def _process_wide() -> AwsProviders:
+def _shared_providers() -> AwsProviders:
     return AwsProviders()
 
 
 def provider_factory() -> Provider:
     """Return an unconfigured provider. Its sessions are shared by the process and never closed."""
-    return _process_wide()()
+    return _shared_providers()()

@@ -1,6 +1,6 @@
-"""Converts properties to API parameters and back, by the tables of `schema`.
+"""Converts properties to API parameters and back, using the tables in `schema`.
 
-API names are the capitalised property names, unless a table has another name.
+API names are the capitalised property names, unless the schema overrides the name.
 """
 
 import datetime
@@ -41,11 +41,11 @@ def tags_from_list(
 
 
 def format_time(value: datetime.datetime) -> str:
-    """Return a time in terraform's format: RFC 3339 in UTC without fractions."""
+    """Return a time in Terraform's format: RFC 3339 in UTC, without fractional seconds."""
     return value.astimezone(datetime.UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def non_empty(**parameters: Any) -> Json:
+def omit_empty(**parameters: Any) -> Json:
     """Return the parameters that are not missing or empty. False and 0 are kept."""
     return {
         name: value for name, value in parameters.items() if value is not None and value not in ("", [], {})

@@ -1,7 +1,7 @@
 """Checks a program's inputs, and adds defaults and generated names.
 
-The checked inputs have `__defaults`, as from Pulumi's bridge: the properties that the provider filled in. A
-generated name stays as long as it is listed there.
+As with Pulumi's Terraform bridge, the checked inputs include `__defaults`, which lists the properties that
+the provider filled in. A generated name is kept as long as it is listed there.
 """
 
 import difflib

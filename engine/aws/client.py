@@ -1,6 +1,6 @@
-"""Calls to AWS by boto3 clients that all threads share. Converts errors to those of the engine.
+"""Calls AWS through boto3 clients that all threads share, and translates their errors.
 
-boto3 is imported by the first call, so that processes without AWS resources do not load it.
+boto3 is imported on the first call, so that processes without AWS resources do not load it.
 """
 
 import contextlib
@@ -16,9 +16,9 @@ from engine.provider import OutcomeUnknown, ProviderError
 Json = dict[str, Any]
 
 _CONNECT_SECONDS, _READ_SECONDS = 10, 60
-_CONNECTIONS: Final = 32
-_DENIED = frozenset(("AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "403"))
-_IDENTITY = frozenset(
+_MAX_CONNECTIONS: Final = 32
+_ACCESS_DENIED_CODES = frozenset(("AccessDenied", "AccessDeniedException", "UnauthorizedOperation", "403"))
+_INVALID_CREDENTIALS_CODES = frozenset(
     (
         "InvalidClientTokenId",
         "UnrecognizedClientException",
@@ -31,7 +31,10 @@ _IDENTITY = frozenset(
 
 
 class ServiceError(ProviderError):
-    """A service rejected a request. `code` and `message` are the service's, `status` is the HTTP status."""
+    """An AWS service rejected a request.
+
+    `code` and `message` come from the service. `status` is the HTTP status.
+    """
 
     def __init__(self, service: str, operation: str, code: str, message: str, status: int) -> None:
         super().__init__(
@@ -123,7 +126,7 @@ def client_config(settings: Settings) -> Any:
         retries=request_retries(settings),
         connect_timeout=_CONNECT_SECONDS,
         read_timeout=_READ_SECONDS,
-        max_pool_connections=_CONNECTIONS,
+        max_pool_connections=_MAX_CONNECTIONS,
         use_fips_endpoint=settings.use_fips_endpoint or None,
         use_dualstack_endpoint=settings.use_dualstack_endpoint or None,
         s3=style,
@@ -145,13 +148,13 @@ class Aws:
 
     @property
     def dns_suffix(self) -> str:
-        """The region's DNS suffix, `amazonaws.com` in most."""
+        """The region's DNS suffix, usually `amazonaws.com`."""
         return str(self.session.partition(self.region)["dnsSuffix"])
 
     def call(self, service: str, operation: str, **parameters: Any) -> Json:
         """Send a request and return the response.
 
-        Raises ServiceError, or OutcomeUnknown without a response.
+        Raises ServiceError if the service rejects it, and OutcomeUnknown if no response arrives.
         """
         with _translate_errors(service, operation):
             client = self.session.client(service, self.region)
@@ -179,29 +182,29 @@ class Aws:
         is_transient: Callable[[ServiceError], bool],
         seconds: float = PROPAGATION_SECONDS,
     ) -> Any:
-        """Repeat the action while it fails with a temporary error.
+        """Retry the action while it fails with a transient error.
 
-        AWS may not see a new resource for some seconds.
+        AWS is eventually consistent, so a new resource may be invisible for a few seconds.
         """
-        pauses = Backoff(seconds, self._deadline)
+        backoff = Backoff(seconds, self._deadline)
         while True:
             try:
                 return action()
             except ServiceError as error:
-                if not is_transient(error) or not pauses.pause():
+                if not is_transient(error) or not backoff.pause():
                     raise
 
     def wait(self, condition: Callable[[], Any], seconds: float) -> Any:
-        """Return the condition's first true value, or its last one after the time."""
-        pauses = Backoff(seconds, self._deadline)
-        while not (result := condition()) and pauses.pause():
+        """Poll until the condition returns a true value or `seconds` pass. Return its last value."""
+        backoff = Backoff(seconds, self._deadline)
+        while not (result := condition()) and backoff.pause():
             pass
         return result
 
 
 @contextlib.contextmanager
 def _translate_errors(service: str, operation: str) -> Iterator[None]:
-    """Convert botocore's errors to those of the engine."""
+    """Convert botocore errors to engine errors."""
     from botocore.exceptions import BotoCoreError, ClientError, HTTPClientError
     from botocore.parsers import ResponseParserError
 
@@ -227,9 +230,9 @@ def _service_error(service: str, operation: str, error: Any) -> ServiceError:
 
 
 def _remedy(code: str) -> str:
-    if code in _DENIED:
+    if code in _ACCESS_DENIED_CODES:
         return "; grant this action to the identity that the provider uses (aws:profile, aws:accessKey, ...)"
-    if code in _IDENTITY:
+    if code in _INVALID_CREDENTIALS_CODES:
         return (
             "; the credentials are invalid or have expired: renew them, or set aws:profile or aws:accessKey"
         )

@@ -1,7 +1,7 @@
-"""The configuration of an AWS provider (`aws:*` in the stack's configuration).
+"""The configuration of an AWS provider (`aws:*` in the stack configuration).
 
-Names are those of pulumi-aws 7 (sdk/python/pulumi_aws/provider.py). Values other than strings may be given as
-JSON texts, as Pulumi passes provider configuration.
+Names match pulumi-aws 7 (sdk/python/pulumi_aws/provider.py). Non-string values may be JSON strings, because
+Pulumi passes provider configuration that way.
 """
 
 import difflib
@@ -73,7 +73,7 @@ SERVICES: Final = {
     "sts": "sts",
     "secretsmanager": "secretsmanager",
 }
-"""Services with an endpoint setting: from the names in pulumi-aws to those in botocore."""
+"""Services with a configurable endpoint. Maps pulumi-aws names to botocore names."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,7 +118,7 @@ class Settings:
     shared_config_files: tuple[str, ...] = ()
     shared_credentials_files: tuple[str, ...] = ()
     roles: tuple[AssumedRole, ...] = ()
-    """Assumed one after the other."""
+    """Roles to assume, in order."""
     endpoints: tuple[tuple[str, str], ...] = ()
     default_tags: tuple[tuple[str, str], ...] = ()
     ignored_tags: tuple[str, ...] = ()

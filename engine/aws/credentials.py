@@ -1,7 +1,7 @@
-"""Credentials: from the provider's configuration, or else as in botocore, followed by assumed roles.
+"""Resolves AWS credentials, and then assumes the configured roles.
 
-botocore's order is: environment, shared files, web identity of the pod, container, instance. botocore renews
-assumed credentials before they expire.
+Credentials come from the provider's configuration, or else from botocore's default chain: environment, shared
+files, the pod's web identity, container, instance. botocore renews assumed credentials before they expire.
 """
 
 import functools
@@ -20,7 +20,7 @@ def core_session(settings: Settings) -> Any:
     if settings.access_key:
         core.set_credentials(settings.access_key, settings.secret_key, settings.token or None)
     for role in settings.roles:
-        fetch = functools.partial(_assume, settings, core, role)
+        fetch = functools.partial(_assume_role, settings, core, role)
         core = _configured_session(settings)
         core.register_component("credential_provider", CredentialResolver([_assumed_provider(fetch)]))
     return core
@@ -44,7 +44,7 @@ def _configured_session(settings: Settings) -> Any:
 def _loader(folders: str | None) -> Any:
     """Return the loader of botocore's service descriptions.
 
-    All sessions share it, because it takes megabytes.
+    All sessions share it, because it uses several megabytes of memory.
     """
     from botocore.loaders import create_loader
 
@@ -64,7 +64,7 @@ def _assumed_provider(fetch: Callable[[], dict[str, Any]]) -> Any:
     return Assumed()
 
 
-def _assume(settings: Settings, core: Any, role: AssumedRole) -> dict[str, Any]:
+def _assume_role(settings: Settings, core: Any, role: AssumedRole) -> dict[str, Any]:
     """Assume a role with the credentials of `core`, and return botocore's refresh metadata."""
     region = settings.sts_region or settings.region or core.get_config_variable("region")
     options: dict[str, Any] = {"region_name": region, "endpoint_url": settings.endpoint("sts")}

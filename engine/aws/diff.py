@@ -1,8 +1,8 @@
-"""Compares recorded outputs with new inputs, as terraform does.
+"""Compares recorded outputs with new inputs, as Terraform does.
 
-Drift that a refresh recorded is thus a difference. A missing input means its default or, if `computed`, any
-value from the service. Empty strings, lists and objects, false and 0 equal a missing value (terraform's SDK,
-helper/schema).
+Drift that a refresh recorded therefore shows up as a difference. A missing input means its default or, if
+`computed`, any value from the service. Empty strings, lists and objects, false and 0 equal a missing value
+(Terraform's SDK, helper/schema).
 """
 
 import json
@@ -56,13 +56,13 @@ def differences(prop: Prop, old: Any, new: Any, path: str) -> Iterator[tuple[str
     elif prop.kind is Kind.MAP and isinstance(old, dict) and isinstance(new, dict):
         for key in sorted(old.keys() | new.keys()):
             if old.get(key) != new.get(key):
-                yield f"{path}{_step(key)}", _change(old.get(key), new.get(key))
+                yield f"{path}{_path_segment(key)}", _change(old.get(key), new.get(key))
     elif not is_same(prop, old, new):
         yield path, _change(old, new)
 
 
 def is_same(prop: Prop, old: Any, new: Any) -> bool:
-    """Return whether a new value causes no change of the recorded one."""
+    """Return whether a new value is equivalent to the recorded one."""
     if contains_unknown(new):
         return False
     if new is None and prop.computed:
@@ -92,7 +92,7 @@ def canonical(prop: Prop, value: Any) -> Any:
 
 
 def preserve_equivalent_documents(kind: ResourceType, current: Json, recorded: Json) -> Json:
-    """Return the present outputs.
+    """Return the current outputs.
 
     Documents that are equivalent to the recorded ones keep the recorded text.
     """
@@ -146,7 +146,7 @@ def _change(old: Any, new: Any) -> DiffKind:
     return DiffKind.DELETE if new is None else DiffKind.UPDATE
 
 
-def _step(key: str) -> str:
+def _path_segment(key: str) -> str:
     return f".{key}" if key.isidentifier() else '["' + key.replace("\\", "\\\\").replace('"', '\\"') + '"]'
 
 
@@ -157,8 +157,8 @@ def _root(path: str) -> str:
 def _same_identity(kind: ResourceType, old: Mapping[str, Any], new: Mapping[str, Any]) -> bool:
     """Return whether a replacement would have the old resource's name.
 
-    The old one must then be deleted first. pkg/tfbridge/provider.go checks whether the name was generated.
-    pulumi-aws marks leaves manually.
+    The old resource must then be deleted first. pkg/tfbridge/provider.go checks whether the name was
+    generated. pulumi-aws marks leaf resources manually.
     """
     if kind.leaf:
         return True

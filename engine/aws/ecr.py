@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import from_api, non_empty, tags_from_list, tags_to_list, to_api
+from engine.aws.api_parameters import from_api, omit_empty, tags_from_list, tags_to_list, to_api
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -33,7 +33,7 @@ _MUTABILITY = ("MUTABLE", "IMMUTABLE", "IMMUTABLE_WITH_EXCLUSION", "MUTABLE_WITH
 def _create_repository(aws: Aws, inputs: Json) -> Created:
     request = to_api(_REPOSITORY_FIELDS, inputs)
     encryption = [to_api(_ENCRYPTION, item) for item in inputs.get("encryptionConfigurations") or ()]
-    optional = non_empty(
+    optional = omit_empty(
         encryptionConfiguration=encryption[0] if encryption else None,
         tags=tags_to_list(inputs.get("tags") or {}),
     )
@@ -138,7 +138,7 @@ def _put_policy(aws: Aws, inputs: Json) -> None:
 
 
 def _is_new_principal(error: ServiceError) -> bool:
-    """Return whether the error may come from a new principal that AWS does not see yet."""
+    """Return whether the error may be caused by a new principal that has not propagated yet."""
     return error.code == "InvalidParameterException" and "Invalid repository policy" in error.message
 
 
@@ -174,7 +174,7 @@ def _read_rule(aws: Aws, id_: str, recorded: Json) -> Json | None:
 
 
 def _update_rule(aws: Aws, id_: str, change: Change) -> None:
-    request = non_empty(
+    request = omit_empty(
         credentialArn=change.new.get("credentialArn"), customRoleArn=change.new.get("customRoleArn")
     )
     aws.call("ecr", "update_pull_through_cache_rule", ecrRepositoryPrefix=id_, **request)

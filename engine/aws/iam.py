@@ -1,7 +1,7 @@
 """IAM roles, managed policies, and their attachments.
 
-terraform: internal/service/iam/{role,policy,role_policy_attachment}.go. IAM is eventually consistent, so that
-calls that refer to new resources are repeated for some time.
+Terraform: internal/service/iam/{role,policy,role_policy_attachment}.go. IAM is eventually consistent, so
+calls that refer to new resources are retried.
 """
 
 import contextlib
@@ -9,7 +9,7 @@ import json
 from collections.abc import Iterator, Mapping
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import format_time, non_empty, tags_from_list, tags_to_list
+from engine.aws.api_parameters import format_time, omit_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -34,7 +34,7 @@ _MAX_POLICY_VERSIONS = 5
 
 
 def is_not_propagated(error: ServiceError) -> bool:
-    """Return whether the error may come from a new resource that IAM does not see yet."""
+    """Return whether the error may be caused by a new resource that has not propagated yet."""
     return error.code in ("NoSuchEntity", "ConcurrentModification") or is_new_principal(error)
 
 
@@ -44,7 +44,7 @@ def is_new_principal(error: ServiceError) -> bool:
 
 
 def _create_role(aws: Aws, inputs: Json) -> Created:
-    optional = non_empty(
+    optional = omit_empty(
         Description=inputs.get("description"),
         PermissionsBoundary=inputs.get("permissionsBoundary"),
         Tags=tags_to_list(inputs.get("tags") or {}),
@@ -159,7 +159,7 @@ def explain_delete_conflict(subject: str, remedy: str) -> Iterator[None]:
 
 
 def _create_policy(aws: Aws, inputs: Json) -> Created:
-    optional = non_empty(Description=inputs.get("description"), Tags=tags_to_list(inputs.get("tags") or {}))
+    optional = omit_empty(Description=inputs.get("description"), Tags=tags_to_list(inputs.get("tags") or {}))
     required = {"PolicyName": inputs["name"], "Path": inputs["path"], "PolicyDocument": inputs["policy"]}
     response = aws.call("iam", "create_policy", **required, **optional)
     return Created(id=response["Policy"]["Arn"])
@@ -196,7 +196,7 @@ def _read_policy(aws: Aws, id_: str, recorded: Json) -> Json | None:
 def _update_policy(aws: Aws, id_: str, change: Change) -> None:
     if not change.touches("policy"):
         return
-    versions = _other_versions(aws, id_)
+    versions = _list_non_default_versions(aws, id_)
     if len(versions) + 1 >= _MAX_POLICY_VERSIONS:
         aws.find("iam", "delete_policy_version", NOT_FOUND, PolicyArn=id_, VersionId=versions[0])
     aws.call(
@@ -204,7 +204,7 @@ def _update_policy(aws: Aws, id_: str, change: Change) -> None:
     )
 
 
-def _other_versions(aws: Aws, arn: str) -> list[str]:
+def _list_non_default_versions(aws: Aws, arn: str) -> list[str]:
     """Return the ids of all versions except the default one, oldest first."""
     versions = [item for item in aws.pages("iam", "list_policy_versions", "Versions", PolicyArn=arn)
              if not item["IsDefaultVersion"]]  # fmt: skip
@@ -219,7 +219,7 @@ def _delete_policy(aws: Aws, id_: str, recorded: Json) -> None:
     if aws.find("iam", "get_policy", NOT_FOUND, PolicyArn=id_) is None:
         return
     with explain_delete_conflict(f"the policy {id_}", "detach the policy"):
-        for version in _other_versions(aws, id_):
+        for version in _list_non_default_versions(aws, id_):
             aws.find("iam", "delete_policy_version", NOT_FOUND, PolicyArn=id_, VersionId=version)
         aws.find("iam", "delete_policy", NOT_FOUND, PolicyArn=id_)
 

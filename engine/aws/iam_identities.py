@@ -8,7 +8,7 @@ import hashlib
 import hmac
 from collections.abc import Mapping
 
-from engine.aws.api_parameters import format_time, non_empty, tags_from_list, tags_to_list
+from engine.aws.api_parameters import format_time, omit_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.iam import (
     NO_PREFIX,
@@ -37,7 +37,7 @@ _SMTP_VERSION = b"\x04"
 
 
 def _create_user(aws: Aws, inputs: Json) -> Created:
-    optional = non_empty(
+    optional = omit_empty(
         PermissionsBoundary=inputs.get("permissionsBoundary"), Tags=tags_to_list(inputs.get("tags") or {})
     )
     aws.call("iam", "create_user", UserName=inputs["name"], Path=inputs["path"], **optional)
@@ -107,7 +107,7 @@ def _complete_key(aws: Aws, id_: str, inputs: Json) -> None:
 
 
 def _read_key(aws: Aws, id_: str, recorded: Json) -> Json | None:
-    user = recorded.get("user") or _user_of(aws, id_)
+    user = recorded.get("user") or _find_key_owner(aws, id_)
     if not user:
         return None
     try:
@@ -124,7 +124,7 @@ def _read_key(aws: Aws, id_: str, recorded: Json) -> Json | None:
     }
 
 
-def _user_of(aws: Aws, id_: str) -> str | None:
+def _find_key_owner(aws: Aws, id_: str) -> str | None:
     response = aws.find("iam", "get_access_key_last_used", (*NOT_FOUND, "AccessDenied"), AccessKeyId=id_)
     return response.get("UserName") if response else None
 
@@ -151,7 +151,7 @@ def smtp_password(secret: str, region: str) -> str:
 
 
 def _create_oidc(aws: Aws, inputs: Json) -> Created:
-    request = non_empty(
+    request = omit_empty(
         Url=f"https://{_without_scheme(inputs['url'])}",
         ClientIDList=inputs["clientIdLists"],
         ThumbprintList=inputs.get("thumbprintLists"),

@@ -7,7 +7,7 @@ from then on.
 from collections.abc import Mapping
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import non_empty, tags_from_list, tags_to_list
+from engine.aws.api_parameters import omit_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -32,7 +32,7 @@ _POLICY_NAME = "default"
 
 
 def _create_key(aws: Aws, inputs: Json) -> Created:
-    request = non_empty(
+    request = omit_empty(
         Description=inputs.get("description"),
         KeyUsage=inputs["keyUsage"],
         KeySpec=inputs["customerMasterKeySpec"],
@@ -65,7 +65,7 @@ def _set_rotation(aws: Aws, id_: str, inputs: Json) -> None:
     if not inputs.get("enableKeyRotation"):
         aws.call("kms", "disable_key_rotation", KeyId=id_)
         return
-    period = non_empty(RotationPeriodInDays=inputs.get("rotationPeriodInDays"))
+    period = omit_empty(RotationPeriodInDays=inputs.get("rotationPeriodInDays"))
     aws.call("kms", "enable_key_rotation", KeyId=id_, **period)
 
 
@@ -119,7 +119,7 @@ def _tag_key(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], remov
 
 
 def _delete_key(aws: Aws, id_: str, recorded: Json) -> None:
-    window = non_empty(PendingWindowInDays=recorded.get("deletionWindowInDays") or None)
+    window = omit_empty(PendingWindowInDays=recorded.get("deletionWindowInDays") or None)
     # A key that is already scheduled for deletion responds with an invalid state.
     aws.find("kms", "schedule_key_deletion", (*_NOT_FOUND, "KMSInvalidStateException"), KeyId=id_, **window)
 

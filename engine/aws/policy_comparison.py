@@ -1,8 +1,8 @@
 """Canonical forms of JSON documents: IAM policies, ECR lifecycle policies, redrive policies.
 
-AWS returns policies in another form than given: single items without their list, lists in another order,
-accounts as ARNs. The rules for equivalent policies are terraform's (hashicorp/awspolicyequivalence, and
-`policyUnmarshal` in internal/service/ecr/lifecycle_policy.go).
+AWS reformats policies: it unwraps single-item lists, reorders lists and returns accounts as ARNs. The
+equivalence rules follow Terraform (hashicorp/awspolicyequivalence, and `policyUnmarshal` in
+internal/service/ecr/lifecycle_policy.go).
 """
 
 import json
@@ -10,7 +10,7 @@ import re
 from typing import Any
 
 _ACCOUNT = re.compile(r"arn:[^:]+:iam::(\d{12}):root")
-_LISTED = ("Action", "NotAction", "Resource", "NotResource")
+_LIST_KEYS = ("Action", "NotAction", "Resource", "NotResource")
 _SORTED_SELECTIONS = ("tagPrefixList", "tagPatternList")
 
 
@@ -42,7 +42,7 @@ def _statement(statement: Any) -> Any:
         return statement
     result = {key: value for key, value in statement.items() if value not in ("", None, [], {})}
     result.setdefault("Effect", "Allow")
-    for key in _LISTED:
+    for key in _LIST_KEYS:
         if key in result:
             result[key] = sorted(map(str, _list(result[key])))
     for key in ("Principal", "NotPrincipal"):

@@ -53,15 +53,15 @@ def _statement(statement: Json) -> Json:
 
 
 def _items(values: list[str]) -> Any:
-    """Return a single item as itself, and several in descending order, as terraform does."""
+    """Return a single item unwrapped, or several in descending order, as Terraform does."""
     texts = [_variables(value) for value in values]
     return texts[0] if len(texts) == 1 else sorted(texts, reverse=True)
 
 
 def _variables(value: str) -> str:
-    """Return a string with IAM variables.
+    """Convert IAM policy variables from `&{...}` to `${...}`.
 
-    They are written as `&{...}`, so that other tools do not expand them.
+    Users write `&{...}` so that other tools do not expand the variables.
     """
     return value.replace("&{", "${")
 
@@ -97,9 +97,10 @@ def _statements_of(text: str) -> list[Json]:
 
 
 def _merge_statements(before: list[Json], added: list[Json], *, replace: bool) -> list[Json]:
-    """Return both lists of statements as one.
+    """Merge two lists of statements.
 
-    A statement with the Sid of an earlier one replaces it, or raises ProviderError without `replace`.
+    If `replace` is set, a statement replaces an earlier one with the same Sid. Otherwise a duplicate Sid
+    raises ProviderError.
     """
     result = list(before)
     for statement in added:

@@ -37,9 +37,9 @@ from engine.values.model import Secret, unwrap
 SessionFor = Callable[[Settings], Session]
 
 _TIMEOUT_SECONDS: Final = 1200.0
-"""Seconds for one call without customTimeouts. terraform's default for resources."""
-_SETTLING_SECONDS: Final = 10.0
-"""Seconds for which a read after a write is repeated until it shows the new values."""
+"""Timeout of one call if customTimeouts is not set. Matches Terraform's default."""
+_CONSISTENCY_TIMEOUT_SECONDS: Final = 10.0
+"""Maximum time to poll after a write until a read returns the new values."""
 _MIN_SERVER_ERROR: Final = 500
 CREATION_TAG: Final = "engine.notifi.network/creation-id"
 """The tag that proves which create call made a resource. It is never recorded, so it causes no diff."""
@@ -103,7 +103,7 @@ class AwsProvider:
     def create(
         self, *, urn: str, inputs: Properties, timeout: float | None = None, preview: bool = False
     ) -> CreateResult:
-        """Create the resource, and return its present state. A preview makes no calls."""
+        """Create the resource and return its current state. A preview makes no API calls."""
         kind = _kind(urn)
         if preview:
             return CreateResult(
@@ -111,15 +111,15 @@ class AwsProvider:
             )
         plain = _plain(inputs)
         aws = self._aws(plain.get("region"), timeout)
-        sent = _with_creation_tag(plain, inputs.get(CREATION_ID))
-        created = _call_create(lambda: kind.create(aws, sent))
+        tagged_inputs = _with_creation_tag(plain, inputs.get(CREATION_ID))
+        created = _call_create(lambda: kind.create(aws, tagged_inputs))
         known_values = {**plain, **created.outputs}
         try:
             if kind.complete:
-                kind.complete(aws, created.id, sent)
+                kind.complete(aws, created.id, tagged_inputs)
             outputs = self._read_until_consistent(kind, aws, created.id, known_values, plain)
         except (ProviderError, OutcomeUnknown) as error:
-            # The resource exists. Its present state is recorded, and the next update completes it.
+            # The resource exists. Its current state is recorded, and the next update completes it.
             raise self._create_error(kind, aws, created.id, known_values, error) from error
         return CreateResult(id=created.id, outputs=outputs)
 
@@ -134,10 +134,10 @@ class AwsProvider:
         return fits_another_tag and kind.find is not None and not _has_generated_name(kind, inputs)
 
     def find_created(self, *, urn: str, inputs: Properties) -> CreateResult | None:
-        """Return the resource that has the generated name or the creation id of these inputs.
+        """Return the resource that has the generated name or the creation ID of these inputs.
 
-        Raises OwnerUnknown for a resource with a given name and no creation tag. A bucket gets its tags by a
-        second call, so even the interrupted create may have made such a resource.
+        Raises OwnerUnknown for a resource with an explicit name and no creation tag. A bucket is tagged in a
+        second call, so the interrupted create may have made such a resource.
         """
         kind, plain = _kind(urn), _plain(inputs)
         if kind.find is None:
@@ -168,7 +168,7 @@ class AwsProvider:
         ignore_changes: tuple[str, ...] = (),
         preview: bool = False,
     ) -> Properties:
-        """Change the differing properties, and return the resource's present state."""
+        """Update the changed properties and return the resource's current state."""
         kind, old, plain = _kind(urn), unwrap(old_outputs), _plain(news)
         if preview:
             return _mark_secrets(kind, preview_outputs(kind, old_outputs, _without_defaults(news)))
@@ -205,7 +205,7 @@ class AwsProvider:
         outputs: Properties,
         timeout: float | None = None,
     ) -> ReadResult:
-        """Read the resource: for a refresh with recorded outputs, for an import without."""
+        """Read the resource. A refresh passes the recorded outputs, and an import passes none."""
         kind = _kind(urn)
         recorded = {**_plain(inputs), **unwrap(outputs)}
         aws = self._aws(recorded.get("region"), timeout)
@@ -253,7 +253,7 @@ class AwsProvider:
             latest[:] = [self._merge_outputs(kind, aws, live, known_values)]
             return not diff.compare(kind, unwrap(latest[0]), desired).changes
 
-        aws.wait(is_consistent, _SETTLING_SECONDS)
+        aws.wait(is_consistent, _CONSISTENCY_TIMEOUT_SECONDS)
         if not latest:
             raise ProviderError(f"{id_} was written, but AWS does not return it yet; refresh the stack later")
         return latest[0]
@@ -273,7 +273,7 @@ class AwsProvider:
     def _create_error(
         self, kind: ResourceType, aws: Aws, id_: str, known_values: Json, error: Exception
     ) -> PartialFailure:
-        """Return the error for an incomplete resource, with its present state if that is readable."""
+        """Return the error for a partially created resource, with its current state if readable."""
         try:
             live = kind.read(aws, id_, known_values)
         except (ProviderError, OutcomeUnknown):
@@ -362,14 +362,14 @@ def _mark_secrets(kind: ResourceType, outputs: Properties) -> Properties:
 
 
 def _local_defaults(kind: ResourceType) -> Json:
-    """Return the defaults of properties that only the state has. For imports."""
+    """Return the defaults of state-only properties, for imports."""
     return {
         name: prop.default for name, prop in kind.props.items() if prop.local and prop.default is not None
     }
 
 
 def _call_create(create: Callable[[], Created]) -> Created:
-    """Create a resource. After an error of the server the outcome is unknown."""
+    """Create a resource. A server error raises OutcomeUnknown."""
     try:
         return create()
     except ServiceError as error:
@@ -379,7 +379,7 @@ def _call_create(create: Callable[[], Created]) -> Created:
 
 
 def _has_generated_name(kind: ResourceType, inputs: Properties) -> bool:
-    """Return whether the name has a random suffix, which identifies the create as well as an id does."""
+    """Return whether the name has a random suffix, which identifies the create call like an ID."""
     return kind.autoname is not None and kind.autoname.property in inputs.get(DEFAULTS, ())
 
 

@@ -28,9 +28,9 @@ def imported_inputs(kind: ResourceType, outputs: Json) -> Json:
 
 
 def _should_keep(prop: Prop, before: Any, live: Any) -> bool:
-    """Return whether a recorded input stays.
+    """Return whether to keep a recorded input.
 
-    It does if it still exists, is never returned by the service, or is empty.
+    It is kept if it still exists, is never returned by the service, or is empty.
     """
     return prop.local or live is not None or is_same(prop, live, before)
 

@@ -1,7 +1,7 @@
 """Retry limits and backoff for calls to AWS.
 
-botocore retries throttled and temporarily failed requests. The provider retries a call while AWS does not see
-a new resource yet, and polls until a change has taken effect.
+botocore retries throttled requests and transient failures. The provider retries a call until a new resource
+has propagated, and polls until a change has taken effect.
 """
 
 import time
@@ -10,12 +10,12 @@ from typing import Any, Final
 from engine.aws.config import Settings
 
 PROPAGATION_SECONDS: Final = 30.0
-"""Seconds for which a write is repeated while AWS does not see a new resource that it refers to.
+"""Maximum time to retry a write while a new resource that it refers to propagates.
 
-terraform waits 120 s. IAM takes some seconds, and a resource that does not exist should be reported soon.
+Terraform waits 120 s. IAM needs only a few seconds, and a missing resource should be reported quickly.
 """
 _MAX_ATTEMPTS: Final = 10
-"""Maximum attempts per request without `maxRetries`. With the 25 of pulumi-aws an update can take an hour."""
+"""Default for `maxRetries`. With the pulumi-aws default of 25, an update can take an hour."""
 _INITIAL_DELAY_SECONDS, _MAX_DELAY_SECONDS = 0.1, 5.0
 
 
@@ -31,12 +31,12 @@ class Backoff:
     """Exponential backoff between the attempts of one call."""
 
     def __init__(self, seconds: float, deadline: float) -> None:
-        """Allow attempts for some seconds, but none after the deadline, in seconds of `time.monotonic`."""
+        """Allow attempts for `seconds`, but not after `deadline`, a `time.monotonic` value."""
         self._deadline = min(deadline, time.monotonic() + seconds)
         self._next = _INITIAL_DELAY_SECONDS
 
     def pause(self) -> bool:
-        """Wait until the next attempt. Return False at once if there is no time for one."""
+        """Sleep until the next attempt. Return False immediately if that would pass the deadline."""
         seconds, self._next = self._next, min(self._next * 2, _MAX_DELAY_SECONDS)
         if time.monotonic() + seconds > self._deadline:
             return False

@@ -15,27 +15,29 @@ from engine.provider import ProviderError
 NOT_FOUND = ("NoSuchBucket", "NotFound", "404")
 _NO_TAGS = ("NoSuchTagSet", "NoSuchTagSetError")
 _NO_LOCK = ("ObjectLockConfigurationNotFoundError", "NotImplemented", "MethodNotAllowed")
-_FIRST_REGION = "us-east-1"
-_VISIBLE_SECONDS = 20.0
+_DEFAULT_REGION = "us-east-1"
+_VISIBILITY_TIMEOUT_SECONDS = 20.0
 
 
 def create(aws: Aws, inputs: Json) -> Created:
     """Create the bucket. An existing one is an error, regardless of its owner."""
     name = inputs["bucket"]
-    if aws.region == _FIRST_REGION and find(aws, inputs):
-        # Only in this region a second CreateBucket of the owner succeeds.
+    if aws.region == _DEFAULT_REGION and find(aws, inputs):
+        # In this region only, CreateBucket succeeds for a bucket that the caller already owns.
         raise ProviderError(
             f"the bucket {name} already exists in your account; import it, or choose another name"
         )
     location = {"CreateBucketConfiguration": {"LocationConstraint": aws.region}}
     lock = {"ObjectLockEnabledForBucket": True} if inputs.get("objectLockEnabled") else {}
-    aws.call("s3", "create_bucket", Bucket=name, **({} if aws.region == _FIRST_REGION else location), **lock)
+    aws.call(
+        "s3", "create_bucket", Bucket=name, **({} if aws.region == _DEFAULT_REGION else location), **lock
+    )
     return Created(id=name)
 
 
 def complete(aws: Aws, id_: str, inputs: Json) -> None:
     """Wait until the bucket is visible, then add its tags."""
-    aws.wait(lambda: find(aws, {"bucket": id_}), _VISIBLE_SECONDS)
+    aws.wait(lambda: find(aws, {"bucket": id_}), _VISIBILITY_TIMEOUT_SECONDS)
     if inputs.get("tags"):
         aws.retry(lambda: _put_tags(aws, id_, inputs["tags"]), is_conflict)
 
@@ -64,7 +66,7 @@ def read(aws: Aws, id_: str, recorded: Json) -> Json | None:
 
 
 def tag(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], removed: list[str]) -> None:
-    """Write all tags, because S3 cannot change single ones."""
+    """Write all tags, because S3 cannot update individual tags."""
     current = (read(aws, id_, recorded) or {}).get("tags", {})
     desired = {name: value for name, value in {**current, **added}.items() if name not in removed}
     if desired:
@@ -109,7 +111,7 @@ def delete_versions(aws: Aws, bucket: str, key: str | None = None, *, locked: bo
 
 
 def is_conflict(error: ServiceError) -> bool:
-    """Return whether S3 is busy with another change of the bucket, or does not see the bucket yet."""
+    """Return whether another change to the bucket is in progress, or the bucket has not propagated."""
     return error.code in ("OperationAborted", "NoSuchBucket")
 
 
@@ -137,14 +139,14 @@ def _put_tags(aws: Aws, bucket: str, tags: Mapping[str, str]) -> Json:
 
 
 def _is_locked(aws: Aws, bucket: str, recorded: Json) -> bool:
-    """Return whether object lock is on. It cannot change, so that a recorded value is used."""
+    """Return whether Object Lock is enabled. It cannot change, so a recorded value is reused."""
     if "objectLockEnabled" in recorded and "arn" in recorded:
         return bool(recorded["objectLockEnabled"])
     response = aws.find("s3", "get_object_lock_configuration", (*_NO_LOCK, *NOT_FOUND), Bucket=bucket) or {}
     return bool(response.get("ObjectLockConfiguration", {}).get("ObjectLockEnabled") == "Enabled")
 
 
-_SETTINGS = {
+_UNSUPPORTED_PROPERTIES = {
     "accelerationStatus": "remove it: it is not supported",
     "acl": "remove it: new buckets reject ACLs; grant access with aws:s3/bucketPolicy:BucketPolicy",
     "bucketNamespace": "remove it: buckets are in the global namespace",
@@ -178,7 +180,7 @@ BUCKET = ResourceType(
             }
         )
     ),
-    unsupported=_SETTINGS,
+    unsupported=_UNSUPPORTED_PROPERTIES,
     autoname=Autoname(property="bucket", length=63, form=lambda name, _: name.lower()),
     create=create,
     complete=complete,

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import from_api, non_empty, to_api
+from engine.aws.api_parameters import from_api, omit_empty, to_api
 from engine.aws.client import Aws, ServiceError
 from engine.aws.s3_bucket import NOT_FOUND, is_conflict
 from engine.aws.schema import (
@@ -70,7 +70,7 @@ def _is_busy(error: ServiceError) -> bool:
 
 
 def _is_transient(error: ServiceError) -> bool:
-    """Return whether the error may come from a new bucket or principal that AWS does not see yet."""
+    """Return whether the error may be caused by a new bucket or principal that has not propagated."""
     return is_conflict(error) or (error.code == "MalformedPolicy" and "rincipal" in error.message)
 
 
@@ -102,7 +102,7 @@ def _suspend_versioning(aws: Aws, inputs: Json) -> None:
     aws.find("s3", "put_bucket_versioning", NOT_FOUND, VersioningConfiguration=suspended, **_target(inputs))
 
 
-def _cannot_be_disabled(old: Json, new: Json) -> str | None:
+def _check_versioning_transition(old: Json, new: Json) -> str | None:
     before = (old.get("versioningConfiguration") or {}).get("status")
     after = (new.get("versioningConfiguration") or {}).get("status")
     if after != "Disabled" or before in (None, "Disabled"):
@@ -141,7 +141,7 @@ def _encryption_rule_from_api(rule: Json) -> Json:
     return from_api(_ENCRYPTION_FIELDS, {**rule, "BlockedEncryptionTypes": blocked})
 
 
-def _remove(operation: str, *not_found_codes: str) -> Put:
+def _make_remover(operation: str, *not_found_codes: str) -> Put:
     def remove(aws: Aws, inputs: Json) -> None:
         aws.find("s3", operation, (*NOT_FOUND, *not_found_codes), **_target(inputs))
 
@@ -165,7 +165,7 @@ def _get_public_access(aws: Aws, inputs: Json) -> Json | None:
 
 def _remove_public_access(aws: Aws, inputs: Json) -> None:
     if not inputs.get("skipDestroy"):
-        _remove("delete_public_access_block", "NoSuchPublicAccessBlockConfiguration")(aws, inputs)
+        _make_remover("delete_public_access_block", "NoSuchPublicAccessBlockConfiguration")(aws, inputs)
 
 
 def _put_ownership(aws: Aws, inputs: Json) -> None:
@@ -195,7 +195,7 @@ def _get_policy(aws: Aws, inputs: Json) -> Json | None:
 def _put_lifecycle(aws: Aws, inputs: Json) -> None:
     # S3 rejects a rule without filter and prefix. The empty prefix matches every object.
     rules = [{**_lifecycle_filter(rule), **to_api(_LIFECYCLE_FIELDS, rule)} for rule in inputs["rules"]]
-    request = non_empty(TransitionDefaultMinimumObjectSize=inputs.get("transitionDefaultMinimumObjectSize"))
+    request = omit_empty(TransitionDefaultMinimumObjectSize=inputs.get("transitionDefaultMinimumObjectSize"))
     request |= {"LifecycleConfiguration": {"Rules": rules}}
     aws.call("s3", "put_bucket_lifecycle_configuration", **_target(inputs), **request)
 
@@ -303,7 +303,7 @@ VERSIONING = _setting(
     _put_versioning,
     _get_versioning,
     _suspend_versioning,
-    forbidden=_cannot_be_disabled,
+    forbidden=_check_versioning_transition,
 )
 ENCRYPTION = _setting(
     "aws:s3/bucketServerSideEncryptionConfiguration:BucketServerSideEncryptionConfiguration",
@@ -313,7 +313,7 @@ ENCRYPTION = _setting(
     },
     _put_encryption,
     _get_encryption,
-    _remove("delete_bucket_encryption", "ServerSideEncryptionConfigurationNotFoundError"),
+    _make_remover("delete_bucket_encryption", "ServerSideEncryptionConfigurationNotFoundError"),
 )
 PUBLIC_ACCESS = _setting(
     "aws:s3/bucketPublicAccessBlock:BucketPublicAccessBlock",
@@ -327,14 +327,14 @@ OWNERSHIP = _setting(
     {"bucket": _BUCKET, "rule": block(_OWNERSHIP_FIELDS, required=True)},
     _put_ownership,
     _get_ownership,
-    _remove("delete_bucket_ownership_controls", "OwnershipControlsNotFoundError"),
+    _make_remover("delete_bucket_ownership_controls", "OwnershipControlsNotFoundError"),
 )
 POLICY = _setting(
     "aws:s3/bucketPolicy:BucketPolicy",
     {"bucket": _BUCKET, "policy": document(policy_comparison.policy, required=True)},
     _put_policy,
     _get_policy,
-    _remove("delete_bucket_policy", "NoSuchBucketPolicy"),
+    _make_remover("delete_bucket_policy", "NoSuchBucketPolicy"),
 )
 LIFECYCLE = _setting(
     "aws:s3/bucketLifecycleConfiguration:BucketLifecycleConfiguration",
@@ -347,7 +347,7 @@ LIFECYCLE = _setting(
     },
     _put_lifecycle,
     _get_lifecycle,
-    _remove("delete_bucket_lifecycle", "NoSuchLifecycleConfiguration"),
+    _make_remover("delete_bucket_lifecycle", "NoSuchLifecycleConfiguration"),
     unsupported={"timeouts": "use the resource option custom_timeouts"},
 )
 NOTIFICATION = _setting(

@@ -1,14 +1,14 @@
-"""`aws:s3/bucketObjectv2:BucketObjectv2`: one object with content from a text, base64 or a file asset.
+"""`aws:s3/bucketObjectv2:BucketObjectv2`: an object from a string, base64 or a file asset.
 
-terraform: internal/service/s3/object.go. The content is not read back. If the ETag differs from the recorded
-one, the object was changed elsewhere, and its recorded content is dropped.
+Terraform: internal/service/s3/object.go. The content is not read back. If the ETag differs from the recorded
+one, the object was changed externally, and its recorded content is dropped.
 """
 
 import base64
 from collections.abc import Mapping
 from pathlib import Path
 
-from engine.aws.api_parameters import non_empty, tags_from_list, tags_to_list
+from engine.aws.api_parameters import omit_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws
 from engine.aws.s3_bucket import NOT_FOUND, delete_versions, is_conflict
 from engine.aws.schema import (
@@ -58,15 +58,17 @@ def update(aws: Aws, id_: str, change: Change) -> None:
 
 
 def tag(aws: Aws, id_: str, recorded: Json, added: Mapping[str, str], removed: list[str]) -> None:
-    """Write all tags, because S3 cannot change single ones."""
-    desired = {key: value for key, value in {**_tags(aws, recorded), **added}.items() if key not in removed}
+    """Write all tags, because S3 cannot update individual tags."""
+    desired = {
+        key: value for key, value in {**_get_tags(aws, recorded), **added}.items() if key not in removed
+    }
     aws.call("s3", "put_object_tagging", Bucket=recorded["bucket"], Key=recorded["key"],
              Tagging={"TagSet": tags_to_list(desired)})  # fmt: skip
 
 
 def read(aws: Aws, id_: str, recorded: Json) -> Json | None:
     """Return the object's metadata, and its recorded content if it is unchanged."""
-    bucket, key = _split(id_, recorded)
+    bucket, key = _parse_id(id_, recorded)
     head = aws.find("s3", "head_object", _OBJECT_NOT_FOUND, Bucket=bucket, Key=key)
     if head is None:
         return None
@@ -82,13 +84,13 @@ def read(aws: Aws, id_: str, recorded: Json) -> Json | None:
         "etag": etag,
         "versionId": head.get("VersionId", ""),
         "arn": f"arn:{aws.partition}:s3:::{bucket}/{key}",
-        "tags": _tags(aws, {"bucket": bucket, "key": key}),
+        "tags": _get_tags(aws, {"bucket": bucket, "key": key}),
     }
 
 
 def delete(aws: Aws, id_: str, recorded: Json) -> None:
     """Delete the object, with all versions in a versioned bucket."""
-    bucket, key = _split(id_, recorded)
+    bucket, key = _parse_id(id_, recorded)
     versioned = recorded.get("versionId") not in (None, "", "null")
     if not (versioned and delete_versions(aws, bucket, key, locked=bool(recorded.get("forceDestroy")))):
         aws.find("s3", "delete_object", NOT_FOUND, Bucket=bucket, Key=key)
@@ -108,7 +110,7 @@ def _request(inputs: Json) -> Json:
         "Bucket": inputs["bucket"],
         "Key": inputs["key"],
         "Body": body,
-        **non_empty(**headers, Tagging=tags),
+        **omit_empty(**headers, Tagging=tags),
     }
 
 
@@ -125,7 +127,7 @@ def _body(inputs: Json) -> bytes:
     return Path(source.path).read_bytes() if source.path else (source.text or "").encode()
 
 
-def _tags(aws: Aws, recorded: Json) -> dict[str, str]:
+def _get_tags(aws: Aws, recorded: Json) -> dict[str, str]:
     not_found = (*_OBJECT_NOT_FOUND, "NoSuchTagSet")
     response = (
         aws.find("s3", "get_object_tagging", not_found, Bucket=recorded["bucket"], Key=recorded["key"]) or {}
@@ -133,10 +135,10 @@ def _tags(aws: Aws, recorded: Json) -> dict[str, str]:
     return tags_from_list(response.get("TagSet", ()))
 
 
-def _split(id_: str, recorded: Json) -> tuple[str, str]:
-    """Return bucket and key.
+def _parse_id(id_: str, recorded: Json) -> tuple[str, str]:
+    """Return the bucket and the key.
 
-    Ids are `bucket/key` or an `s3://` URL. In old states they are only the key.
+    An ID is `bucket/key` or an `s3://` URL. In old states, it is only the key.
     """
     if "bucket" in recorded and "key" in recorded:
         return recorded["bucket"], recorded["key"]

@@ -1,9 +1,8 @@
 """Declarations of resource types: a table of properties, and the functions that call the service.
 
-Names, types and defaults of properties are those of pulumi-aws 7 (the `*Args` classes in
-`sdk/python/pulumi_aws/<module>`). Forced replacements and computed values are those of terraform-provider-aws
-(`internal/service/<service>`). Checks, comparisons, previews and recorded inputs are derived from these
-tables.
+Property names, types and defaults match pulumi-aws 7 (the `*Args` classes in
+`sdk/python/pulumi_aws/<module>`). Forced replacements and computed values match terraform-provider-aws
+(`internal/service/<service>`). Checks, diffs, previews and recorded inputs are derived from these tables.
 """
 
 import enum
@@ -115,7 +114,7 @@ class Autoname:
     length: int = 255
     """Maximum length of a name."""
     form: Callable[[str, Json], str] = lambda name, inputs: name
-    """Makes the name valid: lower case, a prefix, a suffix."""
+    """Adjusts the name to make it valid, for example by lowercasing it or adding a prefix or suffix."""
     digits: int = 7
     unless: tuple[str, ...] = ()
     """Properties that replace the generated name."""
@@ -149,11 +148,11 @@ class ResourceType:
     type: str
     props: Mapping[str, Prop]
     create: Callable[[Aws, Json], Created]
-    """Create the resource by one call that takes effect completely or not at all."""
+    """Create the resource with a single atomic call."""
     read: Callable[[Aws, str, Json], Json | None]
-    """Return the resource's present state; None if it does not exist.
+    """Return the resource's current state, or None if it does not exist.
 
-    Gets the id and the recorded values (outputs over inputs, empty on import).
+    It receives the ID and the recorded values. Outputs override inputs, and an import passes no values.
     """
     delete: Callable[[Aws, str, Json], None]
     """Delete the resource with this id and recorded outputs. Succeeds if it does not exist."""
@@ -163,23 +162,20 @@ class ResourceType:
     tag: "Callable[[Aws, str, Json, Mapping[str, str], list[str]], None] | None" = None
     """Set and remove tags of a resource, given by id and recorded outputs."""
     find: Callable[[Aws, Json], str | None] | None = None
-    """Return the id of the resource that a create of these inputs made; None if it does not exist.
+    """Return the ID of the resource that was created from these inputs, or None if there is none.
 
-    Missing if a repeated create is harmless, or if inputs do not identify a resource.
+    Not set if repeating the create is harmless, or if the inputs do not identify a resource.
     """
     autoname: Autoname | None = None
     regional: bool = True
     unsupported: Mapping[str, str] = field(default_factory=dict)
     """Unsupported properties of pulumi-aws, with their alternatives."""
     exclusive: tuple[tuple[str, ...], ...] = ()
-    """Groups of properties that exclude each other."""
+    """Groups of mutually exclusive properties."""
     forbidden: Callable[[Json, Json], str | None] | None = None
-    """Return the reason why the service cannot change recorded outputs to new inputs; None if it can."""
+    """Return why the service cannot update the recorded outputs to the new inputs, or None if it can."""
     leaf: bool = False
-    """Whether this is a setting of another resource.
-
-    A replacement must then be created after the deletion.
-    """
+    """Whether this is a setting of another resource. Such a resource is deleted before it is replaced."""
 
 
 def regional(props: Mapping[str, Prop]) -> dict[str, Prop]:

@@ -7,7 +7,7 @@ import base64
 from collections.abc import Mapping
 
 from engine.aws import policy_comparison
-from engine.aws.api_parameters import non_empty, tags_from_list, tags_to_list
+from engine.aws.api_parameters import omit_empty, tags_from_list, tags_to_list
 from engine.aws.client import Aws, ServiceError
 from engine.aws.schema import (
     OUTPUT,
@@ -35,7 +35,7 @@ _DELETED = "InvalidRequestException"
 
 
 def _create_secret(aws: Aws, inputs: Json) -> Created:
-    request = non_empty(
+    request = omit_empty(
         Name=inputs["name"],
         Description=inputs.get("description"),
         KmsKeyId=inputs.get("kmsKeyId"),
@@ -91,7 +91,7 @@ def _read_secret(aws: Aws, id_: str, recorded: Json) -> Json | None:
 def _update_secret(aws: Aws, id_: str, change: Change) -> None:
     new = change.new
     if change.touches("description", "kmsKeyId"):
-        request = {"Description": new.get("description", ""), **non_empty(KmsKeyId=new.get("kmsKeyId"))}
+        request = {"Description": new.get("description", ""), **omit_empty(KmsKeyId=new.get("kmsKeyId"))}
         aws.call("secretsmanager", "update_secret", SecretId=id_, **request)
     if change.touches("policy"):
         if new.get("policy"):
@@ -115,7 +115,7 @@ def _delete_secret(aws: Aws, id_: str, recorded: Json) -> None:
 
 def _create_version(aws: Aws, inputs: Json) -> Created:
     binary = inputs.get("secretBinary")
-    value = non_empty(SecretBinary=base64.b64decode(binary) if binary else None)
+    value = omit_empty(SecretBinary=base64.b64decode(binary) if binary else None)
     text_value = {} if value else {"SecretString": inputs.get("secretString", "")}
     response = aws.call(
         "secretsmanager", "put_secret_value", SecretId=inputs["secretId"], **value, **text_value

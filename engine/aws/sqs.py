@@ -53,7 +53,7 @@ def _create(aws: Aws, inputs: Json) -> Created:
     attributes = {name: value for name, value in _to_attributes(inputs).items() if value != ""}
     request = {"QueueName": inputs["name"], "Attributes": attributes, "tags": inputs.get("tags") or {}}
     if _find(aws, inputs):
-        # The creation of an equal queue would succeed.
+        # CreateQueue would succeed for an existing queue with the same attributes.
         raise ProviderError(f"the queue {inputs['name']} already exists; import it, or choose another name")
     response = aws.retry(lambda: aws.call("sqs", "create_queue", **request), _is_just_deleted, _REUSE_SECONDS)
     return Created(id=response["QueueUrl"])

@@ -29,7 +29,7 @@ _MODULES = (
     sqs,
     secrets_manager,
 )
-_OLDER_NAMES = {
+_LEGACY_TOKENS = {
     "aws:s3/bucketV2:BucketV2": s3_bucket.BUCKET,
     "aws:s3/bucketVersioningV2:BucketVersioningV2": s3_bucket_settings.VERSIONING,
     "aws:s3/bucketServerSideEncryptionConfigurationV2:BucketServerSideEncryptionConfigurationV2":
@@ -41,7 +41,7 @@ _OLDER_NAMES = {
 
 TYPES: dict[str, ResourceType] = {
     **{kind.type: kind for module in _MODULES for kind in module.TYPES},
-    **{token: dataclasses.replace(kind, type=token) for token, kind in _OLDER_NAMES.items()},
+    **{token: dataclasses.replace(kind, type=token) for token, kind in _LEGACY_TOKENS.items()},
 }
 
 

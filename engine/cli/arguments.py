@@ -1,4 +1,4 @@
-"""The commands and their aliases, equal to Pulumi's where Pulumi has them.
+"""Defines the commands and their aliases, which match Pulumi's where both exist.
 
 `main` runs them. docs/reference/engine-cli.md has examples, which a test parses.
 """
@@ -22,17 +22,17 @@ DEFAULTS: Final = {
     "verbose": False,
     "config_file": "",
 }
-"""Values of the global flags that are not given."""
+"""Default values of the global flags."""
 
 
 class Parser(argparse.ArgumentParser):
-    """Reports mistakes as CliError, and accepts no abbreviated flags."""
+    """An argument parser that raises CliError and does not accept abbreviated flags."""
 
     def __init__(self, *args: object, **kwargs: object) -> None:
         super().__init__(*args, **{"allow_abbrev": False, **kwargs})  # type: ignore[arg-type]
 
     def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
-        """Return the namespace. Unknown arguments are errors of the command that got them."""
+        """Return the namespace. Unknown arguments are reported with the subcommand's usage."""
         parsed, unknown = self.parse_known_args(args, namespace)
         parser: Parser = parsed.parser
         parser._assign_trailing_positionals(parsed, unknown)
@@ -53,12 +53,12 @@ class Parser(argparse.ArgumentParser):
                 setattr(parsed, action.dest, unknown.pop(0))
 
     def suggest(self, word: str) -> str:
-        """Return a suggestion for a mistyped flag. Empty if no flag is similar."""
+        """Return a suggestion for a mistyped flag, or an empty string if no flag is similar."""
         matches = difflib.get_close_matches(word, self._option_string_actions, 1)
         return f"; did you mean {matches[0]}?" if matches else ""
 
     def error(self, message: str) -> NoReturn:
-        """Raise the error for wrong arguments."""
+        """Raise a usage error."""
         raise usage_error(f"{message}\n{self.format_usage().rstrip()}\nSee `{self.prog} --help`")
 
 
@@ -69,7 +69,7 @@ class _Command:
     flags: tuple[Flag, ...] = ()
     aliases: tuple[str, ...] = ()
     exclusive: tuple[str, ...] = ()
-    """Flags that exclude each other."""
+    """Mutually exclusive flags."""
 
 
 _OPERATIONS: Final = (
@@ -104,7 +104,7 @@ _SHARED: Final = (
     ("outputs", _Command("output", "print the stack's outputs", flags.OUTPUT)),
     ("history", _Command("history", "print the stack's update history", flags.HISTORY, ("hist",))),
 )
-"""Commands of `stack` that also exist without it, by that name."""
+"""Subcommands of `stack` that are also top-level commands, with their top-level names."""
 
 _STACK: Final = (
     _Command("ls", "list stacks", flags.LS, ("list",)),
@@ -156,7 +156,7 @@ _CONFIG: Final = (
     _Command("rm", "remove a configuration value", (flags.KEY, flags.PATH), ("remove",)),
 )
 
-_GROUPS: Final = (  # the last member says whether a subcommand is required
+_GROUPS: Final = (  # the last item says whether a subcommand is required
     (
         _Command(
             "stack",
@@ -190,30 +190,31 @@ def parser(prog: str) -> Parser:
     Cached, because creating it takes longer than most commands.
     """
     text = "Deploy Pulumi programs in process, using Pulumi's state format."
-    root = Parser(prog=prog, description=text, parents=[_common()])
+    root = Parser(prog=prog, description=text, parents=[_global_flags_parser()])
     commands = root.add_subparsers(metavar="command", required=True)
     for command in _OPERATIONS:
-        _add(commands, command).set_defaults(**_missing_flag_defaults(command))
-    _add(commands, _Command("cancel", "release a stack's lock", (flags.STACK_NAME, flags.YES)))
-    _add(
+        _add_command(commands, command).set_defaults(**_missing_flag_defaults(command))
+    _add_command(commands, _Command("cancel", "release a stack's lock", (flags.STACK_NAME, flags.YES)))
+    _add_command(
         commands, _Command("manifests", "export the stack's Kubernetes objects as manifests", flags.MANIFESTS)
     )
     for command, members, required in _GROUPS:
-        group = _add(commands, command)
+        group = _add_command(commands, command)
         if required:
             group.set_defaults(command="")
         inner = group.add_subparsers(metavar="command", required=required)
         for member in members:
-            _add(inner, member, f"{command.name} {member.name}")
+            _add_command(inner, member, f"{command.name} {member.name}")
     for name, command in _SHARED:
         meaning = f"stack {command.name}"
         short = _Command(name, f"{command.text}; short for `{meaning}`", command.flags)
-        _add(commands, short, meaning)
+        _add_command(commands, short, meaning)
     return root
 
 
-def _common() -> Parser:
-    # Every command also takes the global flags. Without defaults it does not overwrite flags given before it.
+def _global_flags_parser() -> Parser:
+    # Every command also accepts the global flags. Suppressing the defaults preserves flags that precede the
+    # command.
     common = Parser(add_help=False, argument_default=argparse.SUPPRESS)
     group = common.add_argument_group("global flags")
     for flag in flags.GLOBAL:
@@ -221,21 +222,23 @@ def _common() -> Parser:
     return common
 
 
-def _add(commands: "argparse._SubParsersAction[Parser]", command: _Command, full_name: str = "") -> Parser:
+def _add_command(
+    commands: "argparse._SubParsersAction[Parser]", command: _Command, full_name: str = ""
+) -> Parser:
     text = command.text
-    added = commands.add_parser(
+    subparser = commands.add_parser(
         command.name,
         help=text,
         description=f"{text[0].upper()}{text[1:]}.",
-        parents=[_common()],
+        parents=[_global_flags_parser()],
         aliases=command.aliases,
     )
-    added.set_defaults(command=full_name or command.name, parser=added)
-    one_of = added.add_mutually_exclusive_group() if command.exclusive else added
+    subparser.set_defaults(command=full_name or command.name, parser=subparser)
+    exclusive_group = subparser.add_mutually_exclusive_group() if command.exclusive else subparser
     for flag in command.flags:
-        target = one_of if set(flag.words) & set(command.exclusive) else added
+        target = exclusive_group if set(flag.words) & set(command.exclusive) else subparser
         target.add_argument(*flag.words, help=flag.help, **flag.settings)
-    return added
+    return subparser
 
 
 def _missing_flag_defaults(command: _Command) -> dict[str, object]:

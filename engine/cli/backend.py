@@ -1,4 +1,4 @@
-"""The backend of a command: its address, and how files are stored there."""
+"""Resolves a command's state backend URL and storage options."""
 
 import json
 from collections.abc import Mapping
@@ -13,12 +13,12 @@ from kn_common.state_storage.stack_files import StorageOptions
 
 
 def home(env: Mapping[str, str]) -> Path:
-    """Return the folder of Pulumi's CLI."""
+    """Return the Pulumi home directory."""
     return Path(env.get("PULUMI_HOME") or "~/.pulumi").expanduser()
 
 
 def named_backend(flag_value: str, env: Mapping[str, str], project: Project | None) -> str:
-    """Return the backend's address as configured. Empty if there is none."""
+    """Return the configured backend URL, or an empty string."""
     url = flag_value or env.get("PULUMI_BACKEND_URL") or (project.backend_url if project else "")
     return url or str(read_settings(home(env) / "credentials.json").get("current") or "")
 
@@ -40,7 +40,7 @@ def backend_url(flag_value: str, env: Mapping[str, str], project: Project | None
 
 
 def read_settings(path: Path) -> dict[str, Any]:
-    """Return the contents of a settings file of Pulumi's CLI. Empty if it cannot be read."""
+    """Return the contents of a Pulumi CLI settings file, or an empty dict if it is unreadable."""
     try:
         settings = json.loads(path.read_text())
     except (OSError, ValueError):
@@ -49,7 +49,7 @@ def read_settings(path: Path) -> dict[str, Any]:
 
 
 def storage_options(env: Mapping[str, str]) -> StorageOptions:
-    """Return how files are stored: Pulumi's PULUMI_DIY_BACKEND_ variables."""
+    """Return the storage options from Pulumi's PULUMI_DIY_BACKEND_ variables."""
     return StorageOptions(
         compression=_compression(env),
         backups=not _is_set(env, "PULUMI_DIY_BACKEND_DISABLE_CHECKPOINT_BACKUPS"),

@@ -28,7 +28,7 @@ def list_values(session: Session, args: argparse.Namespace) -> int:
     }
     if args.json:
         entries = {key: _entry(stored[key], value) for key, value in displayed.items()}
-        if not args.show_secrets:  # a value that is secret in part is left out as a whole, as by Pulumi's CLI
+        if not args.show_secrets:  # like the Pulumi CLI, omit a value if any part of it is secret
             entries = {key: {"secret": True} if item["secret"] else item for key, item in entries.items()}
         session.terminal.echo(json.dumps(entries, indent=2))
         return 0
@@ -131,8 +131,8 @@ def _effective_config(session: Session) -> dict[str, Any]:
     return configuration.with_defaults(project.name, project.config, session.file.config)
 
 
-def _entry(value: Any, shown: Any) -> dict[str, Any]:
-    """Return the JSON form of a value. `shown` is the value with its secrets decrypted."""
-    text = values.text_of(shown)
-    structure = {"objectValue": json.loads(text)} if isinstance(shown, dict | list) else {}
+def _entry(value: Any, displayed: Any) -> dict[str, Any]:
+    """Return the JSON form of a value. `displayed` is the value with its secrets decrypted."""
+    text = values.text_of(displayed)
+    structure = {"objectValue": json.loads(text)} if isinstance(displayed, dict | list) else {}
     return {"value": text, **structure, "secret": values.contains_secure(value)}

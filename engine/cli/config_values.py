@@ -86,9 +86,9 @@ def coerce(text: str) -> Any:
 
 def parse_typed(text: str, kind: str) -> Any:
     """Parse a string as string, bool, int or float. Raises CliError if it is invalid."""
-    readers: dict[str, Callable[[str], Any]] = {"string": str, "int": int, "float": float, "bool": _boolean}
+    parsers: dict[str, Callable[[str], Any]] = {"string": str, "int": int, "float": float, "bool": _boolean}
     try:
-        return readers[kind](text)
+        return parsers[kind](text)
     except ValueError as error:
         raise usage_error(f"the value {text!r} is not a valid {kind}") from error
 
@@ -136,15 +136,15 @@ def _set_in_container(container: Any, path: paths.Path, value: Any) -> None:
         if step > len(container):
             raise usage_error(f"[{step}]: array index out of range")
         container.extend([None] * (step == len(container)))
-        container[step] = with_value(_container(step, container[step], rest), rest, value)
+        container[step] = with_value(_require_container(step, container[step], rest), rest, value)
     elif isinstance(step, str):
-        container[step] = with_value(_container(step, container.get(step), rest), rest, value)
+        container[step] = with_value(_require_container(step, container.get(step), rest), rest, value)
     else:
         raise usage_error(f"[{step}]: key for a map must be a string")
 
 
-def _container(step: int | str, current: Any, rest: paths.Path) -> Any:
-    """Return the present value. Raises CliError if the path continues in a scalar."""
+def _require_container(step: int | str, current: Any, rest: paths.Path) -> Any:
+    """Return the current value. Raises CliError if the path continues into a scalar."""
     if rest and current is not None and not isinstance(current, dict | list):
         raise usage_error(f"{step!r}: expected {'an array' if isinstance(rest[0], int) else 'a map'}")
     return current

@@ -52,7 +52,7 @@ class Verb:
 
 
 class Deployment:
-    """One operation on one stack, with the options from the flags. Raises StackNotFound."""
+    """One operation on one stack, configured by the flags. Raises StackNotFound."""
 
     def __init__(self, session: Session, args: argparse.Namespace) -> None:
         self._session = session
@@ -71,13 +71,13 @@ class Deployment:
 
     def up(self) -> Exit:
         """Preview, ask for a confirmation, and deploy the program."""
-        return self._run(self._update())
+        return self._run(self._update_verb())
 
     def preview(self) -> Exit:
         """Show the changes of an update."""
         with signals.interruptible(self._show_notice) as cancellation:
-            board = self._run_with_display(self._update(), cancellation, preview=True)
-        return self._outcome(board, "preview")
+            board = self._run_with_display(self._update_verb(), cancellation, preview=True)
+        return self._exit_code(board, "preview")
 
     def refresh(self) -> Exit:
         """Preview, ask for a confirmation, and update the state from the real resources."""
@@ -95,7 +95,7 @@ class Deployment:
         """Preview, ask for a confirmation, and delete the stack's resources."""
         engine, stack, args = self._session.engine, self._session.stack, self._args
         program = self._load_program() if args.run_program else None
-        expect = self._version()
+        expect = self._read_state_version()
 
         def run_destroy(call: Call) -> object:
             return engine.destroy(
@@ -115,10 +115,10 @@ class Deployment:
         elif not self._args.json and not self._args.target and not self._args.exclude:
             self._terminal.echo(_DESTROYED.format(stack=stack.name))
 
-    def _update(self) -> Verb:
+    def _update_verb(self) -> Verb:
         engine, stack, program = self._session.engine, self._session.stack, self._load_program()
         # The confirmation applies only to the state version that was previewed.
-        expect = self._version()
+        expect = self._read_state_version()
 
         def preview(call: Call) -> object:
             return engine.preview(stack, program, expect=expect, **self._common_arguments(call))
@@ -139,7 +139,7 @@ class Deployment:
             with signals.interruptible(self._show_notice) as cancellation:
                 previewed = self._run_with_display(verb, cancellation, preview=True)
         if previewed is not None and args.preview_only:
-            return self._outcome(previewed, verb.name)
+            return self._exit_code(previewed, verb.name)
         if needs_confirmation and previewed is not None:
             self._confirm(verb, previewed)
         if previewed is None:
@@ -148,7 +148,7 @@ class Deployment:
         with signals.interruptible(self._show_notice) as cancellation:
             board = self._run_with_display(verb, cancellation, preview=False, planned=planned)
         self._session.adopt_salt()
-        return self._outcome(board, verb.name)
+        return self._exit_code(board, verb.name)
 
     def _check_update_hooks(self, verb: Verb) -> None:
         """Run a silent preview, so that hooks can reject the update before it changes anything."""
@@ -216,7 +216,7 @@ class Deployment:
         outputs = not self._args.suppress_outputs
         return view_class(board, self._terminal, self._display_options, title, outputs=outputs)
 
-    def _outcome(self, board: Board, verb: str) -> Exit:
+    def _exit_code(self, board: Board, verb: str) -> Exit:
         if self._args.expect_no_changes and board.changed:
             raise CliError(f"no changes were expected for {verb} but changes were proposed", Exit.CHANGES)
         return Exit.SUCCESS
@@ -250,7 +250,7 @@ class Deployment:
         self._program = ProjectProgram(self._session.project.folder / self._session.project.main)
         return self._program
 
-    def _version(self) -> str:
+    def _read_state_version(self) -> str:
         return self._session.engine.outputs(self._session.stack).version
 
     def _print_error_location(self, error: UpdateFailed) -> None:

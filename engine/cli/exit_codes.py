@@ -1,4 +1,4 @@
-"""Errors of the command line, and the exit codes of all errors."""
+"""CLI errors and their exit codes."""
 
 import enum
 from typing import TypeGuard
@@ -8,7 +8,7 @@ from kn_common.textfiles import UnreadableText
 
 
 class Exit(enum.IntEnum):
-    """Exit codes, equal to those of Pulumi's CLI (sdk/go/common/util/cmdutil/exit.go)."""
+    """Exit codes, which match the Pulumi CLI (sdk/go/common/util/cmdutil/exit.go)."""
 
     SUCCESS = 0
     FAILURE = 1

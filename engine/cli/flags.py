@@ -18,7 +18,7 @@ class Flag:
 
 
 def positive(text: str) -> int:
-    """Return an integer of at least 1. Raises ArgumentTypeError for other texts."""
+    """Parse a positive integer. Raises ArgumentTypeError if the value is invalid."""
     if not (text.isascii() and text.isdigit() and int(text)):
         raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
     return int(text)
@@ -105,7 +105,7 @@ UPDATING: Final = (
 )
 
 ABSENT: Final = {"refresh": "", "replace": (), "target_replace": (), "continue_on_error": False}
-"""Values of CHANGING and UPDATING flags for operations without them."""
+"""Defaults of the CHANGING and UPDATING flags, for operations that do not accept them."""
 
 REFRESH: Final = (switch("--clear-pending-creates", "clear the pending creates of interrupted updates"),)
 

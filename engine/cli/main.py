@@ -62,7 +62,7 @@ COMMANDS: Final[Mapping[str, Command]] = {
     "config get": config_commands.get_value,
     "config rm": config_commands.remove_value,
 }
-"""The functions of the commands in `arguments`."""
+"""Handlers for the commands that `arguments` defines."""
 
 
 def command_name(env: Mapping[str, str]) -> str:
@@ -142,8 +142,8 @@ def report_error(error: BaseException, console: Terminal, *, verbose: bool) -> E
 def _error_message(error: BaseException) -> str:
     if is_file_error(error):
         return f"cannot open or write {error.filename}: {error.strerror}"
-    is_for_users = isinstance(error, CliError | EngineError | UnreadableText)
-    return str(error) if is_for_users else f"{type(error).__name__}: {error}"
+    is_user_facing = isinstance(error, CliError | EngineError | UnreadableText)
+    return str(error) if is_user_facing else f"{type(error).__name__}: {error}"
 
 
 def run() -> None:

@@ -80,9 +80,9 @@ def _export_stack(session: Session, args: argparse.Namespace, stack: StackRef) -
 
 
 def _replace_files(folder: Path, files: Mapping[str, str], *, private: bool) -> None:
-    """Write the files, and delete files of an earlier export that are not needed any more.
+    """Write the files, and delete stale files from an earlier export.
 
-    With `private` only the owner can read them, because they contain secrets.
+    With `private`, only the owner can read the files, because they contain secrets.
     """
     stale = {entry for entry in _previous_export_files(folder) if entry.endswith(".yaml")}
     folder.mkdir(parents=True, exist_ok=True)

@@ -37,7 +37,7 @@ class ProjectProgram:
     def __call__(self) -> None:
         """Run the program's code. Its registrations may still be in progress afterwards.
 
-        `sys.exit()` ends it normally. An exit with a code or text raises RunError.
+        `sys.exit()` counts as success. An exit with a nonzero code or a message raises RunError.
         """
         self._unload_project_modules()
         os.chdir(self._folder)

@@ -1,4 +1,4 @@
-"""The project file Pulumi.yaml, searched from the working folder upwards."""
+"""Finds and reads Pulumi.yaml, searching upwards from the working directory."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -26,7 +26,7 @@ class Project:
     backend_url: str = ""
     """The state backend. Empty if the project has none."""
     refresh: bool = False
-    """Whether operations begin with a refresh unless their flag says otherwise."""
+    """Whether operations refresh first, unless `--refresh` overrides it."""
     config: Mapping[str, Any] = field(default_factory=dict)
     """Configuration that the project declares: a value, or a map with type, default, value and secret."""
 
@@ -64,9 +64,9 @@ def read(path: Path) -> Project:
     return Project(
         path=path,
         name=name,
-        main=_text(path, document, "main") or ".",
-        stack_config_dir=_text(path, document, "stackConfigDir") or ".",
-        backend_url=_text(path, document.get("backend") or {}, "url"),
+        main=_string_field(path, document, "main") or ".",
+        stack_config_dir=_string_field(path, document, "stackConfigDir") or ".",
+        backend_url=_string_field(path, document.get("backend") or {}, "url"),
         refresh=_always_refreshes(path, document.get("options") or {}),
         config=document.get("config") or {},
     )
@@ -81,13 +81,13 @@ def _check_runtime(path: Path, runtime: Any) -> None:
 
 
 def _always_refreshes(path: Path, options: Any) -> bool:
-    """Return whether `options` ask for a refresh each time. Pulumi has no other option."""
+    """Return whether `options` sets `refresh: always`, the only option that Pulumi has."""
     if options not in ({}, {"refresh": "always"}):
         raise usage_error(f"{path}: `options` is {options!r}: only `refresh: always` is allowed")
     return bool(options)
 
 
-def _text(path: Path, document: Any, key: str) -> str:
+def _string_field(path: Path, document: Any, key: str) -> str:
     value = document.get(key) if isinstance(document, dict) else document
     if value is not None and not isinstance(value, str):
         raise usage_error(f"{path}: `{key}` is {value!r}: expected a string")

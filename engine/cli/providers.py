@@ -15,7 +15,7 @@ BUILTIN_FACTORIES: Final[Mapping[str, str]] = {
 
 
 class LazyFactory:
-    """A provider factory that imports its module on the first call. Lives as long as the command."""
+    """A provider factory that imports its module on the first call. It lasts for one command."""
 
     def __init__(self, package: str, address: str) -> None:
         self._package = package

@@ -1,4 +1,4 @@
-"""The selected stack, stored where Pulumi's CLI stores it, so that both use one selection."""
+"""Stores the selected stack in the same place as the Pulumi CLI, so that both share it."""
 
 import hashlib
 import json
@@ -25,7 +25,7 @@ class Selection:
         self._path = home(env) / "workspaces" / f"{project.name}-{digest}-workspace.json"
 
     def get(self) -> str:
-        """Return the selected stack's name. Empty if there is none."""
+        """Return the selected stack's name, or an empty string."""
         settings = read_settings(self._path)
         stacks = _stacks(settings)
         names = {stacks.get(self._backend, settings.get("stack"))}

@@ -66,7 +66,7 @@ class Session:
 
     @functools.cached_property
     def stack(self) -> StackRef:
-        """The stack of --stack, PULUMI_STACK or the selection, in this order."""
+        """The stack from --stack, PULUMI_STACK or the saved selection, in order of precedence."""
         return self.parse_stack_name(self.stack_name)
 
     @property
@@ -91,7 +91,7 @@ class Session:
 
     @functools.cached_property
     def file(self) -> StackFile:
-        """The stack's file, or that of --config-file."""
+        """The stack's configuration file, or the file given with --config-file."""
         config_file = self._flags.config_file
         return StackFile(
             self.folder / config_file if config_file else self.project.stack_file(self.stack.name)
@@ -125,7 +125,7 @@ class Session:
         return Stacks(self._backend, passphrase=self.passphrase, options=storage_options(self.env))
 
     def init(self) -> None:
-        """Create the stack, empty, with a salt record in its state and file."""
+        """Create an empty stack, with a salt record in its state and its configuration file."""
         if not self.file.salt:
             self.file.salt = encryption.new_state(find_passphrase(self.env, self.terminal, new=True))
         Stacks(self._backend, salt=self.file.salt, options=storage_options(self.env)).init(self.stack)
@@ -146,7 +146,7 @@ class Session:
 
     @property
     def salt(self) -> str:
-        """The salt record of the file or else of the state. Empty if there is none."""
+        """The salt record from the configuration file, or else from the state. Empty if neither has one."""
         return self.file.salt or self.state_salt
 
     @property
@@ -187,9 +187,9 @@ class Session:
 
     @functools.cached_property
     def _backend(self) -> Backend:
-        return open_backend(backend_url(self._flags.backend, self.env, self._project_if_any()))
+        return open_backend(backend_url(self._flags.backend, self.env, self._optional_project()))
 
-    def _project_if_any(self) -> Project | None:
+    def _optional_project(self) -> Project | None:
         try:
             return self.project
         except CliError:

@@ -49,6 +49,6 @@ def interruptible(notify: Callable[[str], None]) -> Iterator[Cancellation]:
 
 
 def write_now(text: str) -> None:
-    """Write to the standard error from a signal handler, without buffers and locks."""
+    """Write to standard error without buffers or locks, which is safe in a signal handler."""
     with contextlib.suppress(OSError):
         os.write(sys.__stderr__.fileno() if sys.__stderr__ else 2, f"\n{text}\n".encode())

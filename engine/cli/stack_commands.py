@@ -161,7 +161,7 @@ def output(session: Session, args: argparse.Namespace) -> int:
         for name, value in visible.items():
             echo(f"{name}={shlex.quote(config_values.text_of(value))}")
     else:
-        _output_table(session, visible)
+        _print_output_table(session, visible)
     return 0
 
 
@@ -198,9 +198,9 @@ def cancel(session: Session, args: argparse.Namespace) -> int:
 def _show_manifest(session: Session, deployment: Mapping[str, Any]) -> None:
     manifest = deployment.get("manifest") or {}
     if manifest.get("time"):
-        moment = datetime.datetime.fromisoformat(manifest["time"][:19] + "+00:00")
+        updated_at = datetime.datetime.fromisoformat(manifest["time"][:19] + "+00:00")
         now = datetime.datetime.now(datetime.UTC)
-        session.terminal.echo(f"    Last updated: {times.ago(moment, now)} ({manifest['time']})")
+        session.terminal.echo(f"    Last updated: {times.ago(updated_at, now)} ({manifest['time']})")
         session.terminal.echo(f"    Pulumi version used: {manifest.get('version') or 'unknown'}")
 
 
@@ -227,17 +227,17 @@ def _resource_rows(resources: list[Mapping[str, Any]], *, urn: bool) -> list[tup
 
 def _summary(item: Any, selected: str, qualified: bool) -> dict[str, Any]:
     updated = {"lastUpdate": times.iso(item.last_update)} if item.last_update else {}
-    counted = {"resourceCount": item.resource_count} if item.last_update else {}
+    resource_count = {"resourceCount": item.resource_count} if item.last_update else {}
     return {
         "name": item.ref.full_name if qualified else item.ref.name,
         "current": item.ref.name == selected,
         **updated,
         "updateInProgress": item.locked,
-        **counted,
+        **resource_count,
     }
 
 
-def _output_table(session: Session, outputs: Mapping[str, Any]) -> None:
+def _print_output_table(session: Session, outputs: Mapping[str, Any]) -> None:
     if not outputs:
         session.terminal.echo("Current stack outputs (0):\n    No output values currently in this stack")
         return
@@ -269,7 +269,7 @@ def _history_text(entry: Mapping[str, Any], *, full_dates: bool) -> str:
     started = datetime.datetime.fromtimestamp(entry["startTime"], datetime.UTC)
     now = datetime.datetime.now(datetime.UTC)
     when = started.strftime("%Y-%m-%d %H:%M:%S +0000 UTC") if full_dates else times.ago(started, now)
-    numbers = "".join(
+    change_counts = "".join(
         f"{sign}{counts.get(op, 0)}" for sign, op in (("+", "create"), ("-", "delete"), ("~", "update"))
     )
     environment = [
@@ -280,7 +280,8 @@ def _history_text(entry: Mapping[str, Any], *, full_dates: bool) -> str:
         f"UpdateKind: {entry['kind']}",
         f"Status: {entry['result']}",
         f"Message: {entry.get('message', '')}",
-        f"{numbers} {counts.get('same', 0)} Updated {when} took {entry['endTime'] - entry['startTime']}s",
+        f"{change_counts} {counts.get('same', 0)} Updated {when} took "
+        f"{entry['endTime'] - entry['startTime']}s",
         *environment,
         "",
     ]

@@ -13,7 +13,7 @@ from kn_common import textfiles
 
 
 class StackFile:
-    """The file's content, and its changes until they are saved. A missing file is empty."""
+    """A stack's configuration file and its unsaved changes. A missing file is treated as empty."""
 
     def __init__(self, path: Path) -> None:
         """Read the file. Raises CliError if it is not a stack's file or uses unsupported features."""

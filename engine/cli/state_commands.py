@@ -68,37 +68,40 @@ def _validate_and_confirm(session: Session, args: argparse.Namespace, past_tense
 
 
 def with_protection(
-    resources: Sequence[Document], chosen: Collection[str] | None, *, wanted: bool
+    resources: Sequence[Document], selected_urns: Collection[str] | None, *, wanted: bool
 ) -> list[Document]:
-    """Return the resources with protection turned on or off for the chosen URNs.
+    """Return the resources with protection enabled or disabled for the selected URNs.
 
-    None chooses all. Ignores replaced resources that are pending deletion. Raises EngineError for an unknown
-    URN.
+    None selects all resources. Replaced resources that are pending deletion are ignored. Raises EngineError
+    for an unknown URN.
     """
     live_urns = [raw["urn"] for raw in resources if not raw.get("delete")]
-    chosen = frozenset(live_urns if chosen is None else chosen)
-    _reject_unknown_urns(chosen, live_urns)
+    selected_urns = frozenset(live_urns if selected_urns is None else selected_urns)
+    _reject_unknown_urns(selected_urns, live_urns)
     return [
-        _with_protect(raw, wanted) if raw["urn"] in chosen and not raw.get("delete") else raw
+        _with_protect(raw, wanted) if raw["urn"] in selected_urns and not raw.get("delete") else raw
         for raw in resources
     ]
 
 
 def without_resources(
     resources: Sequence[Document],
-    chosen: Iterable[str] | None,
+    selected_urns: Iterable[str] | None,
     *,
     force: bool = False,
     dependents: bool = False,
 ) -> list[Document]:
-    """Return the resources without those of the chosen URNs.
+    """Return the resources that remain after removing the selected URNs.
 
-    None chooses all. If a URN has several resources, the live one is removed, or else one that is pending
-    deletion. `dependents` also removes the resources that depend on them. Raises EngineError for an unknown
-    URN, for protected resources without `force`, and for resources with dependents without `dependents`.
+    None selects all resources. If a URN has several resources, the live one is removed, or else one that is
+    pending deletion. `dependents` also removes the resources that depend on them. Raises EngineError for an
+    unknown URN, for protected resources without `force`, and for resources with dependents without
+    `dependents`.
     """
     all_indexes = range(len(resources))
-    selected = set(all_indexes) if chosen is None else {_position(resources, urn) for urn in chosen}
+    selected = (
+        set(all_indexes) if selected_urns is None else {_position(resources, urn) for urn in selected_urns}
+    )
     dependent_indexes = _dependents(resources, selected)
     if dependent_indexes and not dependents:
         text = "".join(f"\n * {resources[index]['urn']}" for index in sorted(dependent_indexes))
@@ -129,9 +132,9 @@ def _position(resources: Sequence[Document], urn: str) -> int:
 
 
 def _dependents(resources: Sequence[Document], roots: set[int]) -> set[int]:
-    """Return the positions of resources that depend on a root, directly or not.
+    """Return the indexes of the resources that depend on a root, directly or transitively.
 
-    Dependents always come after the resources that they need.
+    Dependents always come after their dependencies.
     """
     removed_urns = {resources[index]["urn"] for index in roots}
     indexes: set[int] = set()
@@ -155,10 +158,10 @@ def _dependency_urns(raw: Document) -> Iterable[str]:
         yield from urns_ or ()
 
 
-def _reject_unknown_urns(chosen: Iterable[str], known: Sequence[str]) -> None:
-    for urn in chosen:
-        if urn not in known:
-            similar = "".join(f"\n  {match}" for match in difflib.get_close_matches(urn, known))
+def _reject_unknown_urns(selected_urns: Iterable[str], known_urns: Sequence[str]) -> None:
+    for urn in selected_urns:
+        if urn not in known_urns:
+            similar = "".join(f"\n  {match}" for match in difflib.get_close_matches(urn, known_urns))
             hint = f"\nDid you mean:{similar}" if similar else ""
             raise EngineError(
                 f"No such resource {urn!r} exists in the current state{hint}\nTo see the list of URNs in a "

@@ -49,11 +49,11 @@ class Terminal:
         self.warn(masked("".join(traceback.format_exception(error)).rstrip(), self.hidden))
 
     def ask(self, question: str) -> str:
-        """Return the answer, stripped. Raises CliError if the input ends or is interrupted."""
+        """Prompt for input and return it stripped. Raises CliError on EOF or an interrupt."""
         return self._prompt(self.read_line, question).strip()
 
     def ask_secret(self, question: str) -> str:
-        """Return an answer without echoing it."""
+        """Prompt for input without echoing it."""
         return self._prompt(self.read_secret, question)
 
     @staticmethod

@@ -47,7 +47,7 @@ _DURATION: Final = re.compile(r"(?:(\d+)h)?(?:(\d+)m)?(?:(\d+(?:\.\d+)?)s?)?")
 
 
 def seconds(text: str) -> float:
-    """Return the seconds of `90`, `1.5s`, `2m30s` or `1h`. Raises ArgumentTypeError for other texts."""
+    """Parse `90`, `1.5s`, `2m30s` or `1h` as seconds. Raises ArgumentTypeError if it is invalid."""
     match = _DURATION.fullmatch(text)
     if match is None or not any(match.groups()):
         raise argparse.ArgumentTypeError(f"{text!r} is not a duration such as 90, 1.5s, 2m30s or 1h")

@@ -59,8 +59,8 @@ class _Dumper(yaml.SafeDumper):
 
 def _is_ambiguous(dumper: yaml.SafeDumper, value: str) -> bool:
     """Return whether YAML 1.1 or 1.2 would read the text without quotes as another type."""
-    old = dumper.resolve(yaml.ScalarNode, value, (True, False))  # type: ignore[no-untyped-call]
-    return old != "tag:yaml.org,2002:str" or any(
+    yaml11_tag = dumper.resolve(yaml.ScalarNode, value, (True, False))  # type: ignore[no-untyped-call]
+    return yaml11_tag != "tag:yaml.org,2002:str" or any(
         pattern.fullmatch(value) for pattern in (_NULL, _BOOL, _INT, _FLOAT)
     )
 
@@ -78,7 +78,7 @@ _Dumper.add_representer(str, _represent_str)
 
 
 def load(text: str, where: str) -> Any:
-    """Return the value of a document, None if it is empty. Errors contain `where`."""
+    """Parse a document. Return None if it is empty. Error messages include `where`."""
     try:
         return yaml.load(text, _Loader)  # noqa: S506 - a SafeLoader
     except (yaml.YAMLError, ValueError) as error:
@@ -102,7 +102,7 @@ def update_document(text: str, new: dict[str, Any]) -> str:
     if lines and not lines[-1].endswith("\n"):
         lines[-1] += "\n"
     edits = sorted(_edits(node, new), key=lambda edit: edit[:2])
-    # Edit from the end, so that line numbers stay valid. Of two insertions at one line, the outer one comes
+    # Edit from the end, so that line numbers stay valid. If two insertions share a line, the outer one comes
     # last.
     for start, end, replacement in reversed(edits):
         lines[start:end] = replacement
@@ -123,12 +123,12 @@ _Edit = tuple[int, int, list[str]]
 
 def _edits(node: yaml.MappingNode, new: dict[str, Any]) -> list[_Edit]:
     edits: list[_Edit] = []
-    written = set()
+    existing_keys = set()
     indent = node.start_mark.column
     for key, value in node.value:
-        written.add(key.value)
+        existing_keys.add(key.value)
         edits += _entry_edits(key, value, new, indent)
-    added = {key: value for key, value in new.items() if key not in written}
+    added = {key: value for key, value in new.items() if key not in existing_keys}
     if added:
         after = _last_line(node) + 1
         edits.append((after, after, _indented(added, indent)))

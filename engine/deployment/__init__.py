@@ -1,4 +1,4 @@
-"""Deployments: from registered resources to ordered steps and their record in the state.
+"""Turns registered resources into ordered steps, and records the results in the state.
 
-Imports `storage`, `state` and the packages below them.
+This package imports `storage`, `state` and the packages below them.
 """

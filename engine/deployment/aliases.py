@@ -1,6 +1,7 @@
-"""Other URNs that a resource may be recorded under: its own aliases, and those implied by its parent's.
+"""Resolves aliases, the other URNs under which a resource may be recorded.
 
-References to a resource that is found by an alias get its new URN.
+A resource has its own aliases and those that it inherits from its parent. If it is found by an alias,
+references to it are updated to its new URN.
 """
 
 from collections.abc import Iterator, Mapping, Set

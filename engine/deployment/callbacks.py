@@ -22,7 +22,7 @@ from engine.errors import EngineError
 Response = TypeVar("Response", bound=Message)
 
 _TARGET: Final = "in-process"
-"""Address of the callbacks for the SDK. Nothing connects to it."""
+"""Callback address that is reported to the SDK. Nothing connects to it."""
 
 
 class CallbackFailed(EngineError):

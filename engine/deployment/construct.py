@@ -26,9 +26,9 @@ class Registered:
 Register = Callable[[Goal], "Future[Registered]"]
 """Registers a resource without waiting. Thread-safe.
 
-The future ends when the resource is deployed, and raises the error that stopped the run. To use an output of
-one resource for another, wait for the first and add its URN to the other's `dependencies` and, by input, to
-its `property_dependencies`. Register the parent before its children.
+The future resolves when the resource is deployed, or raises the error that stopped the run. To pass an output
+of one resource to another, wait for the first. Then add its URN to the other's `dependencies`, and to its
+`property_dependencies` for each input. Register a parent before its children.
 """
 
 

@@ -46,26 +46,26 @@ class Packages:
     """The packages that a program registered, by reference. Thread-safe."""
 
     def __init__(self) -> None:
-        self._known: dict[str, Package] = {}
+        self._by_reference: dict[str, Package] = {}
         self._lock = threading.Lock()
 
     def register(self, package: Package) -> str:
         """Return the package's reference. The same package always gets the same reference."""
         with self._lock:
-            for reference, known in self._known.items():
-                if known == package:
+            for reference, registered in self._by_reference.items():
+                if registered == package:
                     return reference
             reference = str(uuid.uuid4())
-            self._known[reference] = package
+            self._by_reference[reference] = package
             return reference
 
     def resolve(self, reference: str, package: Package) -> Package:
         """Return the package of a reference, or the given one if there is no reference."""
         if not reference:
             return package
-        if reference not in self._known:
+        if reference not in self._by_reference:
             raise Unsupported(f"the package reference {reference!r} was not registered in this run")
-        return self._known[reference]
+        return self._by_reference[reference]
 
 
 def reject_unsupported_keys(config: Mapping[str, str]) -> None:

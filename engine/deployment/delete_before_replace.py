@@ -56,12 +56,12 @@ class DeleteBeforeReplace:
     def _select_dependents(
         self, root: Entry, registered: Collection[str], done: threading.Event
     ) -> tuple[list[Entry], list[threading.Event]]:
-        """Return the dependents to delete, and events to wait for those that other replacements delete."""
+        """Return the dependents to delete, and an event for each one that another replacement deletes."""
         with self._selection_lock:
             dependents = list(self._dependents(root, registered))
             for entry in dependents:
                 if entry.state.protect:
-                    raise _protected_dependent(entry.state.urn, root.state.urn)
+                    raise _protected_dependent_error(entry.state.urn, root.state.urn)
             other_deletions = [
                 event
                 for entry in dependents
@@ -69,8 +69,8 @@ class DeleteBeforeReplace:
             ]
             unclaimed = [entry for entry in dependents if entry.state.urn not in self._deletion_done]
             self._deletion_done.update(dict.fromkeys((entry.state.urn for entry in unclaimed), done))
-            # Checked again, because the program may have registered some while the providers compared. From
-            # now on the registrations wait.
+            # Check again, because the program may have registered some dependents during the provider diffs.
+            # Later registrations wait for the deletion.
             return [entry for entry in unclaimed if entry.state.urn not in registered], other_deletions
 
     def _delete(self, entry: Entry, deleted: Collection[str]) -> None:
@@ -89,9 +89,9 @@ class DeleteBeforeReplace:
                 yield entry
 
     def _is_replaced_too(self, state: ResourceState, replaced: set[str]) -> bool:
-        """Return whether the replacements force one of this resource.
+        """Return whether the replacements force this resource to be replaced too.
 
-        Asks its provider, with unknown values.
+        Its provider is asked for a diff in which the affected inputs are unknown.
         """
         if not state.custom or state.external:
             return False
@@ -115,7 +115,7 @@ class DeleteBeforeReplace:
         return bool(plan.with_replacements(diff, state.replace_on_changes, init_errors=False).replaces)
 
 
-def _protected_dependent(urn: str, root: str) -> EngineError:
+def _protected_dependent_error(urn: str, root: str) -> EngineError:
     return EngineError(
         f"unable to replace resource {urn!r} as part of replacing {root!r}: it is protected. "
         "To unprotect it, remove the `protect` flag from the resource in the program and update, or use "

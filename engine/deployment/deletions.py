@@ -1,4 +1,4 @@
-"""Deletion of resources that the program no longer has: the provider calls and their order."""
+"""Deletes the resources that the program no longer declares, in dependency order."""
 
 import contextlib
 import functools
@@ -48,25 +48,25 @@ class DeletionOrder:
     """
 
     def __init__(self, states: Sequence[ResourceState]) -> None:
-        self._needed: list[list[int]] = [[] for _ in states]
-        self._dependents = [0] * len(states)
+        self._dependencies: list[list[int]] = [[] for _ in states]
+        self._dependent_counts = [0] * len(states)
         positions: dict[str, list[int]] = {}
         for index, state in enumerate(states):
             for urn in state.needs():
                 for needed in positions.get(urn, ()):
-                    self._needed[index].append(needed)
-                    self._dependents[needed] += 1
+                    self._dependencies[index].append(needed)
+                    self._dependent_counts[needed] += 1
             positions.setdefault(state.urn, []).append(index)
 
     def first(self) -> list[int]:
         """Return the indices of the resources that are ready at the start."""
-        return [index for index, dependents in enumerate(self._dependents) if not dependents]
+        return [index for index, dependents in enumerate(self._dependent_counts) if not dependents]
 
     def after(self, index: int) -> list[int]:
         """Return the indices of the resources that become ready when this deletion finishes."""
-        for needed in self._needed[index]:
-            self._dependents[needed] -= 1
-        return [needed for needed in self._needed[index] if not self._dependents[needed]]
+        for needed in self._dependencies[index]:
+            self._dependent_counts[needed] -= 1
+        return [needed for needed in self._dependencies[index] if not self._dependent_counts[needed]]
 
 
 class Deletions:
@@ -144,7 +144,7 @@ class Deletions:
     def _select(
         self, entries: Sequence[Entry], claimed: Collection[str], failed: Collection[str]
     ) -> list[Entry]:
-        """Return the entries to delete. Resources that the others need are kept."""
+        """Return the entries to delete, and retain the dependencies of all other entries."""
         selected = [entry for entry in entries if entry.state.delete or entry.state.urn not in claimed]
         if failed:
             skipped = dependents([entry.state for entry in entries], set(failed))
@@ -170,7 +170,7 @@ class Deletions:
     def _delete(self, entry: Entry, deleted: Collection[str]) -> None:
         state = entry.state
         if state.urn in self._retained_urns:
-            self._retain_dependencies(state)  # a kept resource needs it
+            self._retain_dependencies(state)  # a retained resource depends on it
             if self._targets.limited:
                 text = "not deleted, because an untargeted resource depends on it"
                 self._run.fail(text, urn=state.urn, stop=False)

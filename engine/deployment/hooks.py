@@ -1,6 +1,6 @@
 """Hooks: callbacks that run before and after a resource's steps, or decide on retries.
 
-The state records only their names. The callbacks exist only while the program runs that registers them.
+The state records only their names. The callbacks exist only while the program that registers them is running.
 """
 
 import threading
@@ -22,7 +22,7 @@ from engine.values import wire
 Result = TypeVar("Result")
 
 MAX_RETRIES: Final = 100
-"""Maximum number of calls, regardless of the error hooks. Equal to Pulumi's."""
+"""Maximum number of attempts, regardless of the error hooks. Matches Pulumi's limit."""
 
 
 @dataclass(frozen=True)
@@ -85,7 +85,7 @@ class Hooks:
     def after(
         self, action: str, *, old: ResourceState | None = None, new: ResourceState | None = None
     ) -> None:
-        """Run the hooks after a step. If one fails, the run fails, but the step stays done.
+        """Run the hooks after a step. A failed hook fails the run, but does not undo the step.
 
         A component's hooks wait until its outputs are registered.
         """
@@ -112,26 +112,26 @@ class Hooks:
             self._fail(error, state.urn)
 
     def call_with_retries(self, subject: Subject, call: Callable[[], Result]) -> Result:
-        """Call a provider, and repeat the call while it fails and an error hook requests a retry.
+        """Call a provider, and retry while it fails and an error hook requests a retry.
 
-        A resource that was partly created is not created again. If a hook fails, the call fails.
+        A partially created resource is not created again. If a hook fails, the call fails.
         """
         errors: list[str] = []
         while True:
             try:
                 return call()
             except PartialFailure as error:
-                if subject.action == "create" or not self._wants_retry(subject, errors, error):
+                if subject.action == "create" or not self._should_retry(subject, errors, error):
                     raise
             except ProviderError as error:
-                if not self._wants_retry(subject, errors, error):
+                if not self._should_retry(subject, errors, error):
                     raise
 
     def _fail(self, error: EngineError, urn: str) -> None:
         stop = not self._run.options.continue_on_error
         self._run.fail(str(error), urn=urn, cause=error, stop=stop)
 
-    def _wants_retry(self, subject: Subject, errors: list[str], error: ProviderError) -> bool:
+    def _should_retry(self, subject: Subject, errors: list[str], error: ProviderError) -> bool:
         """Call the error hooks. `errors` has the earlier errors, newest first; this one is added."""
         names = subject.state.resource_hooks.get("OnError", ())
         errors.insert(0, str(error))
@@ -143,13 +143,13 @@ class Hooks:
                 f"maximum number of error hook retries ({MAX_RETRIES}) reached", severity="warning", urn=urn
             )
             return False
-        retry_requests = [self._asks_for_retry(name, subject, errors) for name in names]
+        retry_requests = [self._run_error_hook(name, subject, errors) for name in names]
         if any(retry_requests):
             text = f"retrying {subject.action} due to on-error hook request ({len(errors)}/{MAX_RETRIES})"
             self._run.events.diagnostic(text, severity="warning", urn=urn)
         return any(retry_requests)
 
-    def _asks_for_retry(self, name: str, subject: Subject, errors: list[str]) -> bool:
+    def _run_error_hook(self, name: str, subject: Subject, errors: list[str]) -> bool:
         if name not in self._hooks:  # the error of the call is more important
             text = f"error hook {name!r} was not registered, so it did not run"
             self._run.events.diagnostic(text, severity="warning", urn=subject.state.urn)
@@ -211,7 +211,7 @@ def _has_hooks(old: ResourceState | None, new: ResourceState | None) -> bool:
 
 
 def _arguments(subject: Subject) -> dict[str, Any]:
-    """Return the fields about the resource that all hook requests have."""
+    """Return the resource fields that all hook requests share."""
     old, new, state = subject.old, subject.new, subject.state
     name = parse(state.urn).name
     fields: dict[str, Any] = {"urn": state.urn, "id": state.id, "name": name, "type": state.type}

@@ -1,4 +1,4 @@
-"""Requests of a program to providers without a registration: function calls and existence checks."""
+"""Provider requests that register no resource: function calls and existence checks."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -57,9 +57,9 @@ class Invokes:
             return InvokeResult(failures=rejection.failures)
 
     def exists(self, goal: Goal, id_: str) -> bool | None:
-        """Return whether a resource with this id exists; None if a preview cannot know. Records nothing.
+        """Return whether a resource with this ID exists, or None if that is unknown in a preview.
 
-        Raises ProviderError if the provider cannot find out.
+        Nothing is recorded. Raises ProviderError if the provider's read fails.
         """
         self._run.check()
         provider = self._providers.get(self._registrar.provider_reference(goal))

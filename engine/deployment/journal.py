@@ -1,7 +1,7 @@
 """The state of a running operation, and its writes to storage.
 
-A checkpoint written during a run has the states finished in this run, in order of completion, followed by the
-remaining states of the old checkpoint in their old order. A resource therefore always comes after its
+A checkpoint written during a run lists the states finished in this run, in order of completion. The remaining
+states of the old checkpoint follow in their old order. A resource therefore always comes after its
 dependencies.
 
 Crash safety needs only one write: the one before a provider call, which records the call as pending. Calls
@@ -9,9 +9,9 @@ that begin during a write share the next one (group commit). Changes made while 
 flushed after a delay, because users may already rely on them.
 
 The write before a call syncs the new content but not the file's new name. The next write syncs the name, or
-the flush a second later. This saves a wait before each call. If the machine loses power in between, a
-resource may exist without its pending operation, and the next update reports that it already exists. A killed
-process loses nothing.
+the flush does so one second later. This saves a wait before each call. If the machine loses power in between,
+a resource may exist without its pending operation, and the next update reports that it already exists. A
+killed process loses nothing.
 """
 
 import contextlib
@@ -33,8 +33,8 @@ _RESOLVABLE_KINDS: Final = frozenset({"updating", "deleting"})
 """Kinds of pending operations whose outcome a provider can determine."""
 
 
-class Save(Protocol):
-    """Stores a snapshot durably. `forced` is that of `backend.Backend.write`."""
+class SnapshotWriter(Protocol):
+    """Stores a snapshot durably. `forced` is passed to `backend.Backend.write`."""
 
     def __call__(self, snapshot: Snapshot, *, forced: bool) -> None:
         """Store the snapshot."""
@@ -45,7 +45,7 @@ class Closed(EngineError):
 
 
 class Entry:
-    """A resource of the old checkpoint. The run may change its state or mark it as gone.
+    """A resource of the old checkpoint. The run may change its state or mark it as removed.
 
     `carried` means that the state is carried forward: it is written unchanged among the new states.
     """
@@ -64,7 +64,7 @@ class Journal:
     `save` stores a snapshot durably. None keeps everything in memory, for previews.
     """
 
-    def __init__(self, snapshot: Snapshot, save: Save | None) -> None:
+    def __init__(self, snapshot: Snapshot, save: SnapshotWriter | None) -> None:
         self._save = save
         self._extra = snapshot.extra
         self._base = [Entry(state) for state in snapshot.resources]
@@ -138,7 +138,7 @@ class Journal:
     def record(self, state: ResourceState, *, old: Entry | None = None, token: int | None = None) -> None:
         """Add a finished state.
 
-        `old` is the entry that it replaces, `token` the call that has ended.
+        `old` is the entry that it replaces, and `token` identifies the completed call.
         """
         with self._lock:
             if old is not None:
@@ -184,7 +184,7 @@ class Journal:
             self._end_call(token)
 
     def remove(self, entry: Entry, *, token: int | None = None) -> None:
-        """Remove an old entry, because the resource does not exist or is not managed any more."""
+        """Remove an old entry, because the resource no longer exists or is no longer managed."""
         with self._lock:
             self._undo_carry(entry)
             entry.gone = True
@@ -223,7 +223,7 @@ class Journal:
             self._revision += 1
 
     def rebase(self) -> None:
-        """Make the states recorded so far the old checkpoint of the following steps."""
+        """Use the recorded states as the base checkpoint for later steps."""
         with self._lock:
             snapshot = self.snapshot()
             self._base = [Entry(state) for state in snapshot.resources]
@@ -250,11 +250,11 @@ class Journal:
         """
         with self._lock:
             replaced, entry = self.old(state.urn), Entry(state)
-            needed = state.needs()
+            dependencies = state.needs()
             position = len(self._base)
             if replaced is not None:
                 index = self._base.index(replaced)
-                if needed.isdisjoint(later.state.urn for later in self._base[index:] if not later.gone):
+                if dependencies.isdisjoint(later.state.urn for later in self._base[index:] if not later.gone):
                     position = index  # before the resources that depend on the URN
                 if replaced.state.pending_replacement and position == index:
                     replaced.gone = True
@@ -298,7 +298,10 @@ class Journal:
         return self._closed
 
     def commit(self, *, forced: bool = True) -> None:
-        """Return when everything recorded so far is stored. Raises the errors of `save`, and Closed."""
+        """Block until all recorded changes are stored.
+
+        Raises the errors of `save`, or JournalClosed if the operation was abandoned.
+        """
         with self._lock:
             target_revision = self._revision if self._save is not None else 0
             while (
@@ -367,8 +370,8 @@ class Journal:
         if entry is None or entry.carried or urn in self._finished:
             return
         entry.carried = True
-        for needed in sorted(entry.state.needs()):
-            self._carry(needed)
+        for dependency in sorted(entry.state.needs()):
+            self._carry(dependency)
         self._finished[urn] = entry.state
         self._revision += 1
 
@@ -396,7 +399,7 @@ class Journal:
             self._revision += 1
 
 
-def _save_checked(snapshot: Snapshot, save: Save, *, forced: bool) -> None:
+def _save_checked(snapshot: Snapshot, save: SnapshotWriter, *, forced: bool) -> None:
     problem = integrity.problem(snapshot.resources)
     if problem is None:
         save(snapshot, forced=forced)

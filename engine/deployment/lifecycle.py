@@ -1,4 +1,4 @@
-"""The lifecycle of a registered resource: create, update, replace or keep it, compared with its old state."""
+"""Compares a registered resource with its old state, and creates, updates, replaces or keeps it."""
 
 import os
 from collections.abc import Collection, Mapping

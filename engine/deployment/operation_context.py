@@ -73,7 +73,7 @@ class Run:
     def fail(
         self, message: str, *, urn: str = "", cause: BaseException | None = None, stop: bool = True
     ) -> None:
-        """Add an error for the user. With `stop` no new step begins."""
+        """Record an error for the user. If `stop` is set, no new steps start."""
         self._stopped = self._stopped or stop
         message = self.events.mask_secrets(message)
         text = f"{urn}: {message}" if urn else message
@@ -84,11 +84,11 @@ class Run:
         self.events.diagnostic(message, severity="error", urn=urn)
 
     def halt(self) -> None:
-        """Begin no new steps. The reason must be in the diagnostics already."""
+        """Start no new steps. The reason must already be in the diagnostics."""
         self._stopped = True
 
     def cancel(self) -> None:
-        """Begin no new steps because of a cancellation, and interrupt waits."""
+        """Cancel the operation: start no new steps, and interrupt waits."""
         if self.canceled:
             return
         self.canceled = True
@@ -98,7 +98,7 @@ class Run:
 
     @contextlib.contextmanager
     def interrupted_by(self, interrupt: Callable[[], None]) -> Iterator[None]:
-        """Call a function if the operation is cancelled inside the block. The function must not wait."""
+        """Call `interrupt` if the operation is canceled inside the block. It must not block."""
         self._interrupts.append(interrupt)
         try:
             if self.canceled:
@@ -155,7 +155,7 @@ class Request:
 
     @property
     def hidden(self) -> frozenset[str]:
-        """Texts of the secret configuration, including those inside JSON values."""
+        """The strings to mask: secret configuration values, including those inside JSON values."""
         return config_secret_strings(self.secret_config.values())
 
     @property

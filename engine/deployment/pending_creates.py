@@ -87,14 +87,14 @@ class Recovery:
         self._run.journal.adopt(operation, self._adopted_state(state, created))
 
     def _provider(self, state: ResourceState) -> Provider | None:
-        """Return the provider of the interrupted call; None if it is not recorded any more."""
+        """Return the provider of the interrupted call, or None if it is no longer recorded."""
         urn, _, id_ = state.provider.rpartition("::")
         if not state.custom or self._run.journal.provider(urn, id_) is None:
             return None
         return self._steps.provider_for(state)
 
     def _is_recorded(self, type_: str, id_: str) -> bool:
-        """Return whether the state has this resource. One that awaits its replacement was deleted."""
+        """Return whether the state has this resource. One with a pending replacement counts as deleted."""
         states = (entry.state for entry in self._run.journal.entries())
         return any(
             (state.type, state.id) == (type_, id_) and not state.pending_replacement for state in states
@@ -116,7 +116,7 @@ class Recovery:
         self._run.events.diagnostic(f"{_INCOMPLETE}; {text}", severity="warning", urn=state.urn)
 
 
-def warn_of_pending_creates(run: Run) -> None:
+def warn_about_pending_creates(run: Run) -> None:
     """Warn the user about resources that may exist without being recorded."""
     pending = run.journal.pending_creates
     if not pending:

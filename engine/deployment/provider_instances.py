@@ -50,7 +50,7 @@ class Providers:
         """Return a new instance. Raises Unsupported if the package has no provider."""
         factory = self._factories.get(package)
         if factory is None:
-            raise self._unsupported(package)
+            raise self._unsupported_error(package)
         return factory()
 
     def reject_unsupported(self, states: Iterable[ResourceState]) -> None:
@@ -63,12 +63,12 @@ class Providers:
         for reference, state in used.items():
             package = urns.package_of(urns.parse(reference.rpartition("::")[0]).type)
             if package not in self._factories:
-                raise Unsupported(f"{self._unsupported(package)} (needed by {state.urn})")
+                raise Unsupported(f"{self._unsupported_error(package)} (needed by {state.urn})")
 
-    def _unsupported(self, package: str) -> Unsupported:
-        known = ", ".join(sorted(self._factories)) or "none"
+    def _unsupported_error(self, package: str) -> Unsupported:
+        supported = ", ".join(sorted(self._factories)) or "none"
         return Unsupported(
-            f"no provider for package {package!r}: the embedded engine has providers for {known}; "
+            f"no provider for package {package!r}: the embedded engine has providers for {supported}; "
             "run the stack with Pulumi's own engine, or remove the package"
         )
 
@@ -216,7 +216,10 @@ class ProviderResources:
 
 
 class Unconfigured:
-    """Stands in for a provider whose configuration is unknown in a preview. All results are unknown."""
+    """A placeholder for a provider whose configuration is unknown in a preview.
+
+    All its results are unknown.
+    """
 
     def check_config(self, urn: str, olds: Properties, news: Properties) -> CheckResult:
         """Return the configuration as given."""
@@ -261,17 +264,17 @@ class Unconfigured:
         return ReadResult(id=id, inputs=inputs)
 
     def invoke(self, token: str, args: Properties) -> Properties:
-        """Raise ProviderError. The caller returns unknown before this."""
+        """Raise ProviderError. Callers return an unknown result instead of calling this."""
         raise ProviderError(f"{token} cannot be called: its provider's configuration is not known yet")
 
 
 def reference(urn: str, id_: str) -> str:
-    """Return the reference of a provider. In a preview an unknown id becomes the text for unknown values."""
+    """Return a provider reference. In a preview, a missing ID becomes the unknown-value sentinel."""
     return f"{urn}::{id_ or UNKNOWN_TEXT}"
 
 
 def provider_config(inputs: Properties) -> Properties:
-    """Return a provider resource's inputs without those of the engine."""
+    """Return a provider resource's inputs without the engine's reserved inputs."""
     return {key: value for key, value in inputs.items() if key not in _RESERVED}
 
 

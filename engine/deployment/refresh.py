@@ -55,7 +55,7 @@ class Refresh:
         readable = set(map(id, self._targets.readable([entry.state for entry in entries])))
         with self._workers.executor(self._run.parallel) as pool:
             list(pool.map(self._refresh, [entry for entry in entries if id(entry.state) in readable]))
-        self._prune(entries)
+        self._prune_references(entries)
         if self._run.failed:
             self._run.halt()
 
@@ -71,7 +71,7 @@ class Refresh:
         ]
         with self._workers.executor(self._run.parallel) as pool:
             list(pool.map(self._resolve_entry, interrupted))
-        self._prune(entries)
+        self._prune_references(entries)
 
     def _resolve_entry(self, entry: Entry) -> None:
         try:
@@ -83,7 +83,7 @@ class Refresh:
         self._run.journal.resolve_interrupted(entry.state.urn)
         if after is None:
             self._run.journal.remove(entry)
-        elif not _unchanged(entry.state, after):
+        elif not _is_unchanged(entry.state, after):
             self._record_live_state(entry, after)
 
     def _refresh(self, entry: Entry) -> None:
@@ -106,13 +106,13 @@ class Refresh:
             reasons = "".join(f"\n* {reason}" for reason in after.init_errors)
             text = f"Refreshed resource is in an unhealthy state:{reasons}"
             self._run.events.diagnostic(text, severity="warning", urn=after.urn)
-        if _unchanged(before, after):
+        if _is_unchanged(before, after):
             return Step(op=Op.SAME, old=before, new=before)
         self._record_live_state(entry, after)
         return self._drift_step(before, entry.state)
 
     def _read_live_state(self, state: ResourceState) -> ResourceState | None:
-        """Return the resource's current state; None if it does not exist."""
+        """Return the resource's current state, or None if it does not exist."""
         result = self._run.call(
             self._provider(state).read,
             urn=state.urn,
@@ -176,7 +176,7 @@ class Refresh:
         }
         return Step(op=op, old=before, new=after, diffs=diff.diffs, detailed=detailed)
 
-    def _prune(self, entries: list[Entry]) -> None:
+    def _prune_references(self, entries: list[Entry]) -> None:
         """Remove references to removed resources. Children of a removed parent move to its parent."""
         remaining_urns = {entry.state.urn for entry in entries if not entry.gone}
         parents = {entry.state.urn: entry.state.parent for entry in entries if entry.gone}
@@ -189,7 +189,7 @@ def _is_readable(state: ResourceState) -> bool:
     return state.custom and not is_provider_type(state.type) and not state.pending_replacement
 
 
-def _unchanged(before: ResourceState, after: ResourceState) -> bool:
+def _is_unchanged(before: ResourceState, after: ResourceState) -> bool:
     return (
         (before.id, before.init_errors) == (after.id, after.init_errors)
         and same(before.inputs, after.inputs)

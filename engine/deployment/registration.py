@@ -29,7 +29,7 @@ class RegistrationResult:
 
     state: ResourceState
     failed: bool = False
-    """The resource failed, or needs one that failed, and the operation continues without it."""
+    """The resource or one of its dependencies failed, and the operation continues without it."""
     unknown: bool = False
     """The resource does not exist, and this operation must not create it."""
 
@@ -65,7 +65,7 @@ class Registrar:
         self._alias_owners: dict[str, str] = {}  # old URN -> new URN
         self._claimed: set[str] = set()  # all registered URNs, new and old
         self._lifecycle = Lifecycle(run, steps, targets, aliased=self._aliased, registered=self._claimed)
-        self._failed_urns: set[str] = set()  # failed, or skipped because a resource they need failed
+        self._failed_urns: set[str] = set()  # failed, or skipped because a dependency failed
         self._absent: set[str] = set()  # missing resources that this operation must not create
         self._defaults: dict[Package, Future[str]] = {}
         self._lock = threading.Lock()
@@ -83,7 +83,7 @@ class Registrar:
         )
 
     def prepare(self, goal: Goal) -> Goal:
-        """Return the program's goal with the parent's options, changed by the transforms."""
+        """Return the program's goal after inheriting the parent's options and applying the transforms."""
         self._run.check()
         return self._transforms.apply_to_resource(
             self._inherit_options(goal), self._inherited_transforms(goal)
@@ -104,14 +104,14 @@ class Registrar:
             return self._skip(_state(self._claim(goal), goal))
         urn = self._claim(goal)
         new = _state(urn, goal)
-        old = self._find(urn, goal)
+        old = self._find_old_entry(urn, goal)
         try:
             return self._deploy(goal, new, old)
         except StepFailed:
             return self._skip(dataclasses.replace(new, id=old.state.id) if old else new)
 
     def mark_failed(self, goal: Goal) -> RegistrationResult:
-        """Record that a component failed. Resources that need it are skipped, or the operation stops."""
+        """Record that a component failed. Its dependents are skipped, or the operation stops."""
         return self._skip(_state(self._urn(goal), goal))
 
     def read(self, goal: Goal, id_: str) -> RegistrationResult:
@@ -130,22 +130,22 @@ class Registrar:
         if self._run.preview and self.awaits_creation(goal.dependencies):
             new = dataclasses.replace(new, id="")  # it may not exist until its dependencies do
         try:
-            return RegistrationResult(self._steps.read(new, self._find(urn, goal)))
+            return RegistrationResult(self._steps.read(new, self._find_old_entry(urn, goal)))
         except StepFailed:
             return self._skip(new)
 
-    def awaits_creation(self, needed: Collection[str]) -> bool:
+    def awaits_creation(self, resource_urns: Collection[str]) -> bool:
         """Return whether one of the resources, or a descendant of one, does not exist yet."""
         missing = self._failed_urns | self._absent
-        return not missing.isdisjoint(needed) or self._journal.awaits_creation(needed)
+        return not missing.isdisjoint(resource_urns) or self._journal.awaits_creation(resource_urns)
 
     def provider_reference(self, goal: Goal) -> str:
         """Return the reference of the resource's provider. Default providers are created on first use."""
         name = urns.package_of(goal.type)
         parent = self._goals.get(goal.parent)
-        chosen = goal.provider or goal.providers.get(name) or (parent and parent.providers.get(name))
-        if chosen:
-            return chosen
+        explicit = goal.provider or goal.providers.get(name) or (parent and parent.providers.get(name))
+        if explicit:
+            return explicit
         if default_providers.is_default_provider_disabled(name, self._config):
             raise EngineError(
                 f"Default provider for {name!r} disabled. {goal.type!r} must use an explicit provider, "
@@ -191,7 +191,7 @@ class Registrar:
         return RegistrationResult(self._lifecycle.advance(goal, new, old))
 
     def _state_for_destroy(self, new: ResourceState, old: Entry | None) -> RegistrationResult | None:
-        """Return the recorded state for a destroy; None if the resource must be created for it."""
+        """Return the recorded state during a destroy, or None if the resource must be created."""
         managed = new.custom and not urns.is_provider_type(new.type)
         if not self._absent.isdisjoint(new.needs()) or (managed and old is None):
             return self._leave_unchanged(new, None)
@@ -225,13 +225,13 @@ class Registrar:
         return unknown or not self._failed_urns.isdisjoint(new.needs())
 
     def _keep_dependencies(self, new: ResourceState) -> None:
-        """Check that the resources that this one needs exist, and record them before it."""
-        needs = new.needs()
-        for urn in sorted(needs & self._absent):
+        """Check that the resource's dependencies exist, and record them before it."""
+        dependencies = new.needs()
+        for urn in sorted(dependencies & self._absent):
             text = f"Resource {new.urn!r} depends on {urn!r} which was not specified in --target list."
             self._run.fail(text, urn=new.urn, stop=not self._run.preview)
         self._run.check()
-        self._journal.carry_forward(sorted(needs))
+        self._journal.carry_forward(sorted(dependencies))
 
     def _inherit_options(self, goal: Goal) -> Goal:
         parent = self._goals.get(goal.parent)
@@ -244,7 +244,7 @@ class Registrar:
             inherited["retain_on_delete"] = parent.retain_on_delete
         if not goal.deleted_with and parent.deleted_with:
             inherited["deleted_with"] = parent.deleted_with
-        if not goal.provider and parent.provider and _shared_package(goal, parent):
+        if not goal.provider and parent.provider and _inherits_provider(goal, parent):
             inherited["provider"] = parent.provider
         if not goal.custom and parent.providers:
             inherited["providers"] = {**parent.providers, **goal.providers}
@@ -276,7 +276,7 @@ class Registrar:
         self._lifecycle.delete_first.await_deletion(urn)
         return urn
 
-    def _find(self, urn: str, goal: Goal) -> Entry | None:
+    def _find_old_entry(self, urn: str, goal: Goal) -> Entry | None:
         existing = self._journal.old(urn)
         if existing is not None:
             return existing
@@ -301,7 +301,7 @@ class Registrar:
         return True
 
 
-def _shared_package(goal: Goal, parent: Goal) -> bool:
+def _inherits_provider(goal: Goal, parent: Goal) -> bool:
     """Return whether the parent's provider belongs to the goal's package."""
     provider = urns.parse(urns.parse_reference(parent.provider).urn)
     return urns.package_of(provider.type) == urns.package_of(goal.type)

@@ -56,7 +56,7 @@ class Components:
         )
 
     def _register(self, resource: Goal, component: Goal) -> Registered:
-        if not _is_same(resource, component):  # the component itself was transformed already
+        if not _is_same(resource, component):  # the component itself was already transformed
             resource = self._registrar.prepare(resource)
         result = self._registrar.register(resource)
         if result.failed:

@@ -11,7 +11,7 @@ from engine.values import paths
 from engine.values.model import UNKNOWN, Secret, contains_unknown, same, secret, unwrap
 
 _INIT_ERROR: Final = "#initerror"
-"""Stands for a resource's incomplete initialization in replaceOnChanges."""
+"""The replaceOnChanges path that matches a resource with initialization errors."""
 
 
 def with_fallback_diff(diff: DiffResult, old_inputs: Properties, news: Properties) -> DiffResult:
@@ -50,7 +50,7 @@ def with_replacements(
 
 
 def forced_replacement_reason(old: ResourceState, goal: Goal, replaced: Iterable[str]) -> str | None:
-    """Return the reason that forces a replacement regardless of the provider; None if there is none."""
+    """Return the reason for a replacement that the provider does not decide, or None."""
     if old.taint:
         return "id"
     replaced_urns = set(replaced)
@@ -66,11 +66,14 @@ def forced_replacement_reason(old: ResourceState, goal: Goal, replaced: Iterable
 
 
 def with_unknowns(state: ResourceState, replaced: set[str]) -> Properties | None:
-    """Return the inputs with values of replaced resources unknown; None if there are no such values."""
+    """Return the inputs with each value that depends on a replaced resource marked as unknown.
+
+    Return None if there are no such values.
+    """
     affected = {
         key
-        for key, needed in state.property_dependencies.items()
-        if key in state.inputs and replaced.intersection(needed)
+        for key, dependency_urns in state.property_dependencies.items()
+        if key in state.inputs and replaced.intersection(dependency_urns)
     }
     if not affected:
         return None
@@ -78,7 +81,7 @@ def with_unknowns(state: ResourceState, replaced: set[str]) -> Properties | None
 
 
 def with_secrets(outputs: Properties, state: ResourceState) -> Properties:
-    """Mark outputs as secret if they are declared secret or the input of that name is."""
+    """Mark outputs as secret if they are declared secret or the input of the same name is secret."""
     marked = {
         key: secret(value) if key in state.additional_secret_outputs else value
         for key, value in outputs.items()
@@ -87,7 +90,7 @@ def with_secrets(outputs: Properties, state: ResourceState) -> Properties:
 
 
 def copy_secret_marks(outputs: Properties, inputs: Properties) -> Properties:
-    """Mark values as secret if the input of that name is."""
+    """Mark each output as secret if the input of the same name is secret."""
     marked = dict(outputs)
     for key, value in inputs.items():
         if key in marked:

@@ -80,7 +80,7 @@ class Goal:
 def from_request(request: resource_pb2.RegisterResourceRequest) -> Goal:
     """Decode a registration.
 
-    Raises Unsupported for options that this engine lacks, ValueError for malformed values.
+    Raises Unsupported for options that this engine does not support, and ValueError for malformed values.
     """
     _reject_unsupported(request)
     trigger = request.replacement_trigger if request.HasField("replacement_trigger") else None
@@ -128,7 +128,7 @@ def _property_dependencies(
 
 
 def seconds(duration: str) -> float:
-    """Return the seconds of a Go duration such as `1h30m` or `500ms`.
+    """Parse a Go duration such as `1h30m` or `500ms` as seconds.
 
     Raises ValueError if it is malformed.
     """

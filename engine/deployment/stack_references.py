@@ -1,4 +1,4 @@
-"""References to other stacks, stashes, and functions that read states: the provider of package `pulumi`."""
+"""The built-in `pulumi` provider: stack references, stashes and functions that read state."""
 
 import uuid
 from collections.abc import Callable
@@ -136,14 +136,14 @@ class Builtin:
         raise ProviderError(f"package 'pulumi' has no function {token!r}")
 
     def _resource(self, args: Properties) -> Properties:
-        urn = _text(args, "urn")
+        urn = _require_string(args, "urn")
         state = self._registered(urn)
         if state is None:
             raise ProviderError(f"unknown resource {urn}: it is not registered in this run")
         return {"urn": urn, "id": state.id, "provider": state.provider, "state": state.outputs}
 
     def _stack_outputs(self, args: Properties, key: str) -> Properties:
-        name = _text(args, key)
+        name = _require_string(args, key)
         try:
             outputs = self._reader.outputs(parse_stack_reference(name, self._stack.project))
         except EngineError as error:
@@ -152,7 +152,7 @@ class Builtin:
         return {"name": name, "outputs": outputs, "secretOutputNames": secret}
 
     def _stack_resources(self, args: Properties, key: str) -> Properties:
-        name = _text(args, key)
+        name = _require_string(args, key)
         try:
             snapshot = self._reader.snapshot(parse_stack_reference(name, self._stack.project))
         except EngineError as error:
@@ -165,7 +165,7 @@ class Builtin:
         return {"name": name, "outputs": outputs}
 
 
-def _text(args: Properties, key: str) -> str:
+def _require_string(args: Properties, key: str) -> str:
     value = unwrap(args.get(key))
     if not isinstance(value, str):
         raise ProviderError(f"property {key!r} must be a string, not {type(value).__name__}")
@@ -184,7 +184,8 @@ def _expect_stash(urn: str) -> None:
 def parse_stack_reference(name: str, project: str) -> StackRef:
     """Return the stack that a StackReference names. `project` is the project of the referring stack.
 
-    The name is `stack`, `organization/stack` or `organization/project/stack`. Raises EngineError for others.
+    The name is `stack`, `organization/stack` or `organization/project/stack`. Any other form raises
+    EngineError.
     """
     organization, *path = name.split("/") if "/" in name else (ORGANIZATION, name)
     if organization != ORGANIZATION or len(path) > 2:

@@ -46,7 +46,10 @@ class Protected(EngineError):
 
 @dataclasses.dataclass
 class Outcome:
-    """Result of a step, if it differs from the reported start: the new state or the whole step."""
+    """The result of a step if it differs from what was reported at its start.
+
+    It is either a new state or a different step.
+    """
 
     new: ResourceState | None = None
     step: Step | None = None
@@ -67,7 +70,7 @@ class Steps:
         self._hooks = hooks
 
     def provider_for(self, state: ResourceState) -> Provider | None:
-        """Return the resource's provider; None for components."""
+        """Return the resource's provider, or None for a component."""
         if not state.custom:
             return None
         return (
@@ -82,7 +85,7 @@ class Steps:
         )
         if state == before and same(state.inputs, before.inputs):
             state = before
-        elif state.custom:  # the outputs that are secret may have changed
+        elif state.custom:  # the set of secret outputs may have changed
             state = altered(state, outputs=with_secrets(before.outputs, state))
         with self.running(Step(op=Op.SAME, old=before, new=state)):
             if is_provider_type(state.type):
@@ -176,7 +179,7 @@ class Steps:
         replacing = before is not None and not before.pending_replacement
         op = Op.IMPORT_REPLACEMENT if replacing else Op.IMPORT
         with self.running(Step(op=op, old=before, new=new, logical=not replacing)) as outcome:
-            with self._pending("importing", new) as token:
+            with self._track_pending_call("importing", new) as token:
                 state = outcome.new = self._read_for_import(new)
             if replacing and before is not None and not before.external and state.id == before.id:
                 # This is the recorded resource with its ID in another form, so it must not be deleted.
@@ -191,9 +194,9 @@ class Steps:
 
     @contextlib.contextmanager
     def running(self, step: Step, *, fatal: bool = True) -> Iterator[Outcome]:
-        """Report the start and the end of a step around its work. The work may change the outcome.
+        """Report the start and the end of a step. The block may change the yielded outcome.
 
-        With `fatal` unset, other steps continue if it fails.
+        If `fatal` is false, other steps continue after this one fails.
         """
         self._run.check()
         events = self._run.events
@@ -226,7 +229,7 @@ class Steps:
 
     def _create(self, new: ResourceState, provider: Provider, old: Entry | None) -> ResourceState:
         request_state = self._with_creation_id(new, provider)
-        with self._pending("creating", request_state) as token:
+        with self._track_pending_call("creating", request_state) as token:
             try:
                 result = self._call(
                     Subject("create", new=new),
@@ -258,7 +261,7 @@ class Steps:
 
     def _update(self, new: ResourceState, provider: Provider, old: Entry) -> ResourceState:
         before = old.state
-        with self._pending("updating", new) as token:
+        with self._track_pending_call("updating", new) as token:
             try:
                 outputs = self._call(
                     Subject("update", before, new),
@@ -286,7 +289,7 @@ class Steps:
         provider = self.provider_for(state)
         if provider is None:
             return None
-        with self._pending("deleting", state) as token:
+        with self._track_pending_call("deleting", state) as token:
             self._call(
                 Subject("delete", state),
                 provider.delete,
@@ -353,7 +356,7 @@ class Steps:
         *args: Arguments.args,
         **kwargs: Arguments.kwargs,
     ) -> Result:
-        """Call a provider. The resource's error hooks decide whether a failed call is repeated."""
+        """Call a provider. The resource's error hooks decide whether a failed call is retried."""
         with progress.receiving(partial(self._report, subject)):
             if not subject.state.resource_hooks:
                 return self._run.call(function, *args, **kwargs)
@@ -364,7 +367,7 @@ class Steps:
         self._run.events.diagnostic(text, severity="info", urn=subject.state.urn, ephemeral=True)
 
     @contextlib.contextmanager
-    def _pending(self, kind: str, state: ResourceState) -> Iterator[int | None]:
+    def _track_pending_call(self, kind: str, state: ResourceState) -> Iterator[int | None]:
         """Record a provider call as pending while it runs.
 
         After a ProviderError nothing has changed, so the record is removed. After any other exception the

@@ -14,21 +14,21 @@ class Patterns:
     def __init__(self, texts: Iterable[str]) -> None:
         texts = tuple(texts)
         self.literals = tuple(text for text in texts if "*" not in text)
-        """Complete URNs, in their order."""
+        """The URNs without wildcards, in their original order."""
         self._globs = tuple(re.compile(_pattern_to_regex(text)) for text in texts if "*" in text)
-        self._known = frozenset(self.literals)
+        self._literal_set = frozenset(self.literals)
 
     def __bool__(self) -> bool:
         return bool(self.literals or self._globs)
 
     def match(self, urn: str) -> bool:
         """Return whether the URN matches."""
-        if urn in self._known:
+        if urn in self._literal_set:
             return True
         return bool(self._globs) and any(glob.fullmatch(urn) for glob in self._globs)
 
     def unknown(self, known: Collection[str]) -> list[str]:
-        """Return the complete URNs that are not in `known`."""
+        """Return the URNs without wildcards that are not in `known`."""
         return [urn for urn in self.literals if urn not in known]
 
 
@@ -43,14 +43,14 @@ class Targets:
         self.named = Patterns(options.targets)
         self.replaced = Patterns(options.replace)
         self.excluded = Patterns(options.excludes)
-        self._with_dependents = options.target_dependents
-        self._without_dependents = options.exclude_dependents
+        self._target_dependents = options.target_dependents
+        self._exclude_dependents = options.exclude_dependents
         self._matched_urns: set[str] = set()  # targets or excluded resources so far, to find their dependents
         self.limited = bool(self.named or self.excluded)
-        """Whether any resources are left out."""
+        """Whether targets or excludes restrict the operation."""
 
     def covers(self, state: ResourceState) -> bool:
-        """Return whether a resource may be changed. The stack and providers always may."""
+        """Return whether a resource may be changed. The stack and providers are always included."""
         if not self.limited:
             return True
         return self._is_selected(state) or is_provider_type(state.type) or state.type == STACK_TYPE
@@ -68,18 +68,18 @@ class Targets:
         if self.named:
             return dependents(states, {state.urn for state in states if self.named.match(state.urn)})
         retained = {state.urn for state in states if self.excluded.match(state.urn)}
-        if self._without_dependents:
+        if self._exclude_dependents:
             retained = dependents(states, retained)
         retained = _with_dependencies(states, retained)
         return {state.urn for state in states} - retained
 
     def is_untargeted(self, urn: str) -> bool:
         """Return whether the targets do not allow the deletion of a resource."""
-        return bool(self.named) and not self._with_dependents and not self.named.match(urn)
+        return bool(self.named) and not self._target_dependents and not self.named.match(urn)
 
     def _is_selected(self, state: ResourceState) -> bool:
         by_target = bool(self.named)
-        include_dependents = self._with_dependents if by_target else self._without_dependents
+        include_dependents = self._target_dependents if by_target else self._exclude_dependents
         matches = (self.named if by_target else self.excluded).match(state.urn)
         if matches or (include_dependents and not self._matched_urns.isdisjoint(state.needs())):
             self._matched_urns.add(state.urn)
@@ -109,7 +109,7 @@ def _pattern_to_regex(pattern: str) -> str:
     return ".*".join("[^:]*".join(map(re.escape, part.split("*"))) for part in pattern.split("**"))
 
 
-def unknown_target(urn: str) -> str:
+def unknown_target_message(urn: str) -> str:
     """Return the message for a target that neither the state nor the program has."""
     text = f"Target {urn!r} could not be found in the stack."
     return text if "$" in urn else f"{text} Did you forget to escape $ in your shell?"

@@ -36,7 +36,7 @@ class InvokeGoal:
 
     @property
     def resource(self) -> Goal:
-        """A resource with these options, to find the provider."""
+        """A placeholder resource with the same options, used to resolve the provider."""
         return Goal(
             type=self.token,
             name="",
@@ -132,7 +132,7 @@ def _wrap_errors(description: str) -> Iterator[None]:
 def _with_properties(goal: Goal, properties: struct_pb2.Struct) -> Goal:
     output_dependencies: dict[str, set[str]] = {}
     inputs = wire.from_struct(properties, output_dependencies)
-    # The SDK returns no dependencies from transforms, so each input keeps its own.
+    # The SDK returns no dependencies from transforms, so each input keeps its original dependencies.
     declared = goal.property_dependencies
     dependencies = {
         key: sorted({*declared.get(key, ()), *output_dependencies.get(key, ())}) for key in sorted(inputs)
@@ -178,7 +178,7 @@ def _options(goal: Goal) -> resource_pb2.TransformResourceOptions:
     The SDK's transforms drop hide_diff and fail on the replacement trigger. Both are left out and stay
     unchanged.
     """
-    timeouts = {name: _duration(seconds) for name, seconds in goal.custom_timeouts.items()}
+    timeouts = {name: _format_duration(seconds) for name, seconds in goal.custom_timeouts.items()}
     options = resource_pb2.TransformResourceOptions(
         depends_on=goal.dependencies,
         protect=goal.protect,
@@ -213,7 +213,7 @@ def _alias(alias: Alias) -> alias_pb2.Alias:
     return alias_pb2.Alias(spec=spec)
 
 
-def _duration(seconds: float) -> str:
+def _format_duration(seconds: float) -> str:
     """Return the duration in the largest unit that has an integral value."""
     for unit, size in _TIMEOUT_UNITS:
         if seconds % size == 0:

@@ -46,9 +46,9 @@ class UpdateReporter:
         self._commit()
         self._write_history()
         self._run.events.finish(result=self._result, unsure=self._run.journal.has_pending_calls)
-        # Exceptions that end the process take precedence over the failure that they caused.
+        # Exceptions that exit the process take precedence over the failure that they caused.
         if self._run.failed and (error is None or isinstance(error, Exception)):
-            raise self._failure() from self._run.cause
+            raise self._failure_error() from self._run.cause
 
     def _commit(self) -> None:
         try:
@@ -82,7 +82,7 @@ class UpdateReporter:
     def _result(self) -> str:
         return "failed" if self._run.failed else "succeeded"
 
-    def _failure(self) -> UpdateFailed:
+    def _failure_error(self) -> UpdateFailed:
         operation = f"{self._kind} of {self._run.stack}"
         diagnostics = tuple(self._run.diagnostics)
         if not self._run.canceled:

@@ -1,4 +1,7 @@
-"""Worker threads that operations share. Starting one costs a tenth of the time of a small update."""
+"""Worker threads that all operations share.
+
+Starting a thread would add about 10% to the duration of a small update.
+"""
 
 import contextlib
 import queue
@@ -13,7 +16,7 @@ Result = TypeVar("Result")
 _Queue = queue.SimpleQueue[Callable[[], None]]
 
 IDLE_SECONDS: Final = 30.0
-"""Seconds until an idle thread ends."""
+"""Seconds until an idle thread exits."""
 
 
 class Workers:
@@ -50,7 +53,7 @@ class Workers:
                 self._idle.append(inbox)
 
     def _retire(self, inbox: _Queue) -> bool:
-        """Remove a thread from the idle ones. Returns False if it is about to get work."""
+        """Remove a thread from the idle list. Return False if it is about to receive work."""
         with self._lock:
             if inbox not in self._idle:
                 return False
@@ -87,7 +90,7 @@ class Executor(futures.Executor):
 
     @contextlib.contextmanager
     def blocking(self) -> Iterator[None]:
-        """Allow one more thread while this one waits for work that may need one."""
+        """Raise the thread limit by one while this thread waits for work that may need a thread."""
         with self._changed:
             self._limit += 1
         self._start()
@@ -97,14 +100,14 @@ class Executor(futures.Executor):
             with self._changed:
                 self._limit -= 1
 
-    def ends_within(self, seconds: float) -> bool:
-        """Accept no more calls, and return whether all end within the time."""
+    def shutdown_within(self, seconds: float) -> bool:
+        """Stop accepting calls, and return whether all calls finish within `seconds`."""
         with self._changed:
             self._closed = True
             return self._changed.wait_for(lambda: not self._running, seconds)
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """Accept no more calls. With `wait`, return when all have ended."""
+        """Stop accepting calls. With `wait`, block until all calls have finished."""
         with self._changed:
             self._closed = True
             if cancel_futures:
@@ -136,7 +139,7 @@ def _resolve_future(future: futures.Future[Any], call: Callable[[], Any]) -> Non
         return
     try:
         result = call()
-    # The future raises every error of the call.
+    # The future re-raises any error from the call.
     except BaseException as error:
         future.set_exception(error)
     else:

@@ -18,8 +18,9 @@ class KubernetesProviders:
 
     Each combination of kubeconfig content, context and cluster has one connection pool for all instances and
     threads. A changed kubeconfig file gets a new pool. Keep one object for the life of the process.
-    `server_previews` makes previews by dry runs of the API server; the default is PULUMI_K8S_SERVER_PREVIEWS
-    or else off. With `delete_in_background` a delete does not wait for the object's dependents, unless
+
+    `server_previews` enables server-side dry runs for previews. It defaults to PULUMI_K8S_SERVER_PREVIEWS, or
+    to false. With `delete_in_background`, a delete does not wait for the object's dependents, unless
     `pulumi.com/deletionPropagationPolicy` requests it.
     """
 
@@ -37,7 +38,7 @@ class KubernetesProviders:
         )
 
     def close(self) -> None:
-        """Close all connections. Earlier instances cannot be used any more."""
+        """Close all connections. Existing provider instances can no longer be used."""
         with self._lock:
             clusters, self._clusters = list(self._clusters.values()), {}
         for cluster in clusters:
@@ -52,10 +53,10 @@ class KubernetesProviders:
 
 
 @functools.cache
-def _process_wide() -> KubernetesProviders:
+def _shared_providers() -> KubernetesProviders:
     return KubernetesProviders()
 
 
 def provider_factory() -> Provider:
     """Return an unconfigured provider. Its connections are shared by the process and never closed."""
-    return _process_wide()()
+    return _shared_providers()()

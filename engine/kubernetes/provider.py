@@ -106,9 +106,9 @@ class KubernetesProvider:
             return CheckResult(inputs=olds)
         token = type_of(urn)
         identity = Identity.of(token, news)
-        if reason := unsupported_type_reason(token, news) or self._unknown(identity):
+        if reason := unsupported_type_reason(token, news) or self._unknown_kind_reason(identity):
             return CheckResult(inputs=news, failures=(CheckFailure("", reason),))
-        self._warn(urn, news)
+        self._warn_about_helm_hooks(urn, news)
         result = check_inputs(
             urn=urn,
             identity=identity,
@@ -146,7 +146,7 @@ class KubernetesProvider:
             live=live,
             news=document,
             namespaced=self._addressing.is_namespaced(identity),
-            mutable_data=self._mutable_data(identity.kind, live, document),
+            mutable_data=self._is_data_mutable(identity.kind, live, document),
             ignored=ignore_changes,
             force_replace=identity.kind == "Job"
             and is_true(document, REPLACE_UNREADY)
@@ -160,7 +160,7 @@ class KubernetesProvider:
         """Create the object and wait until it is ready. For previews see `previews`."""
         identity = Identity.of(type_of(urn), inputs)
         if preview:
-            return CreateResult(id="", outputs=self._previewed_create(identity, inputs))
+            return CreateResult(id="", outputs=self._preview_create(identity, inputs))
         document, inputs = _split_creation_id(inputs)
         if self._renderer:
             return CreateResult(id=recorded_id(document), outputs=self._render(document, inputs, {}))
@@ -175,7 +175,7 @@ class KubernetesProvider:
             raise provider_error(error, "create", target) from error
         finally:
             self._reader.invalidate(target)
-        outputs = self._awaited(target, live, inputs, manager, document["apiVersion"], deadline)
+        outputs = self._await_outputs(target, live, inputs, manager, document["apiVersion"], deadline)
         return CreateResult(id=target.id, outputs=outputs)
 
     def can_mark(self, *, urn: str, inputs: Properties) -> bool:
@@ -217,7 +217,7 @@ class KubernetesProvider:
         """
         identity = Identity.of(type_of(urn), news)
         if preview:
-            return self._previewed_update(identity, old_outputs, news)
+            return self._preview_update(identity, old_outputs, news)
         document = recorded_state.document_of(news)
         if self._renderer:
             return self._render(document, news, old_outputs)
@@ -232,7 +232,8 @@ class KubernetesProvider:
                 target, document, live, identity, self._settings, managers, ignore_changes
             )
         except Unreachable as error:
-            # It may have taken effect. Recorded as pending, it is read before the next update.
+            # The update may have taken effect. It stays recorded as pending, so the object is read before the
+            # next update.
             raise OutcomeUnknown(error_message(error, "update", target)) from error
         except ApiError as error:
             if is_missing(error):
@@ -246,7 +247,7 @@ class KubernetesProvider:
             raise PartialFailure(id=id, outputs=outputs, reasons=reasons) from error
         finally:
             self._reader.invalidate(target)
-        return self._awaited(target, updated, news, managers[0], initial, deadline)
+        return self._await_outputs(target, updated, news, managers[0], initial, deadline)
 
     def delete(
         self,
@@ -296,7 +297,7 @@ class KubernetesProvider:
         outputs: Properties,
         timeout: float | None = None,
     ) -> ReadResult:
-        """Read the object: for a refresh with recorded outputs, for an import without.
+        """Read the object. A refresh passes the recorded outputs, and an import passes none.
 
         `timeout` has no effect, as in Pulumi's provider. Each request is limited by
         kubeClientSettings.timeout.
@@ -341,22 +342,22 @@ class KubernetesProvider:
         """Construct a component of `kubernetes.yaml.v2` or `kubernetes.kustomize.v2`."""
         return components.construct(component, register, self._addressing)
 
-    def _previewed_create(self, identity: Identity, inputs: Properties) -> Properties:
-        if not self._asks_server(identity, inputs):
+    def _preview_create(self, identity: Identity, inputs: Properties) -> Properties:
+        if not self._can_dry_run(identity, inputs):
             return inputs
         document = recorded_state.document_of(inputs)
         target = self._addressing.target(identity, document, time.monotonic())
         return previews.create(target, document, inputs)
 
-    def _previewed_update(self, identity: Identity, old_outputs: Properties, news: Properties) -> Properties:
-        if not self._asks_server(identity, news):
+    def _preview_update(self, identity: Identity, old_outputs: Properties, news: Properties) -> Properties:
+        if not self._can_dry_run(identity, news):
             recorded = recorded_state.recorded_inputs(old_outputs)
             return recorded_state.preview_outputs(recorded_state.recorded_live(old_outputs), recorded, news)
         document = recorded_state.document_of(news)
         target = self._addressing.target(identity, document, time.monotonic())
         return previews.update(target, document, news, old_outputs, force=self._settings.patch_force)
 
-    def _asks_server(self, identity: Identity, inputs: Properties) -> bool:
+    def _can_dry_run(self, identity: Identity, inputs: Properties) -> bool:
         """Return whether a dry run can preview these inputs."""
         possible = self._server_previews and not (identity.patch or self._renderer or self._unreachable)
         return (
@@ -375,8 +376,14 @@ class KubernetesProvider:
         initial = recorded.get(recorded_state.INITIAL_API_VERSION) or document["apiVersion"]
         return recorded_state.outputs_of(document, inputs, manager=manager, initial_api_version=initial)
 
-    def _awaited(
-        self, target: Target, live: Json, inputs: Properties, manager: str, initial: str, deadline: float
+    def _await_outputs(
+        self,
+        target: Target,
+        live: Json,
+        inputs: Properties,
+        manager: str,
+        initial_api_version: str,
+        deadline: float,
     ) -> Properties:
         """Wait until the object is ready, and return the outputs.
 
@@ -387,12 +394,14 @@ class KubernetesProvider:
             live = wait_until_ready(target, live, max(0.0, deadline - time.monotonic()))
         except NotReady as error:
             live, reasons = error.live, error.reasons
-        outputs = recorded_state.outputs_of(live, inputs, manager=manager, initial_api_version=initial)
+        outputs = recorded_state.outputs_of(
+            live, inputs, manager=manager, initial_api_version=initial_api_version
+        )
         if reasons:
             raise PartialFailure(id=target.id, outputs=outputs, reasons=reasons)
         return outputs
 
-    def _mutable_data(self, kind: str, live: Json, document: Json) -> bool:
+    def _is_data_mutable(self, kind: str, live: Json, document: Json) -> bool:
         switches = {"ConfigMap": self._settings.config_map_mutable, "Secret": self._settings.secret_mutable}
         return switches.get(kind, False) and not (
             live.get("immutable") is True or document.get("immutable") is True
@@ -411,7 +420,7 @@ class KubernetesProvider:
         except (ApiError, Unreachable) as error:
             raise provider_error(error, "read", id) from error
 
-    def _unknown(self, identity: Identity) -> str | None:
+    def _unknown_kind_reason(self, identity: Identity) -> str | None:
         """Return the reason to reject an unknown kind, if the configuration requires this."""
         if not self._settings.reject_unknown or self._addressing.find_kind(
             identity.api_version, identity.kind
@@ -422,13 +431,13 @@ class KubernetesProvider:
             "provider's configuration sets rejectUnknownResources"
         )
 
-    def _warn(self, urn: str, news: Properties) -> None:
+    def _warn_about_helm_hooks(self, urn: str, news: Properties) -> None:
         hooks = [key for key in annotations_of(news) if key.startswith(HELM_HOOK)]
         if hooks and self._settings.helm_hook_warnings:
             logger.warning("%s: Helm hooks are not run (%s)", urn, ", ".join(hooks))
 
 
 def _split_creation_id(inputs: Properties) -> tuple[Json, Properties]:
-    """Return the document of a create, which has the creation id, and the inputs to record, which do not."""
+    """Return the document to create, with the creation ID, and the inputs to record, without it."""
     recorded = without_creation_id(inputs)
     return creation_id.add(recorded_state.document_of(recorded), inputs.get(CREATION_ID)), recorded

@@ -1,6 +1,6 @@
-"""The resource monitor that the Pulumi SDK talks to, as an object in this process.
+"""An in-process implementation of the resource monitor that the Pulumi SDK calls.
 
-Methods have the names and messages of Pulumi's ResourceMonitor service. The SDK calls them on threads of the
+Method names and messages match Pulumi's ResourceMonitor service. The SDK calls the methods on threads of the
 loop's executor, so a registration may block until its step is done.
 """
 
@@ -54,7 +54,7 @@ FEATURES: Final = (
     resource_pb2.RESOURCE_MONITOR_FEATURE_INVOKE_DEPENDS_ON,
     resource_pb2.RESOURCE_MONITOR_FEATURE_INVOKE_PARENT,
 )
-"""Features announced to the SDK. The SDK raises an error if a program uses any other."""
+"""Features advertised to the SDK. The SDK raises an error if a program uses any other."""
 
 _SEVERITIES: Final = {
     engine_pb2.INFO: "info#err",
@@ -83,7 +83,7 @@ class MonitorError(grpc.RpcError):  # type: ignore[misc]
 class Monitor:
     """Serves one run of a program.
 
-    `finish` runs the deletions after the program has ended without an error.
+    `finish` runs the deletions after the program has finished successfully.
     """
 
     def __init__(
@@ -97,9 +97,9 @@ class Monitor:
         finish: Callable[[], None],
     ) -> None:
         self.stack_outputs: Properties | None = None
-        """The program's exports; None if the program ended before it exported them."""
+        """The program's exports, or None if the program exited before it exported them."""
         self.completed = False
-        """Whether the program ended without an error and every step ran."""
+        """Whether the program finished successfully and every step ran."""
         self._run = run
         self._registrar = registrar
         self._components = components
@@ -123,9 +123,9 @@ class Monitor:
         )
 
     def RegisterResource(self, request: resource_pb2.RegisterResourceRequest) -> RegisterResponse:
-        """Bring one resource to its desired state. Returns when that is done.
+        """Bring one resource to its desired state, and block until that is done.
 
-        Returns the SDK's own stand-in for the response message.
+        The result is the SDK's own substitute for the response message.
         """
         with self._grpc_errors():
             goal = resource_options.from_request(request)
@@ -230,7 +230,7 @@ class Monitor:
             return resource_pb2.RegisterPackageResponse(ref=self._registrar.packages.register(package))
 
     def SignalAndWaitForShutdown(self, _: empty_pb2.Empty) -> empty_pb2.Empty:
-        """Run the deletions. The SDK calls this when the program has ended without an error."""
+        """Run the deletions. The SDK calls this after the program has finished successfully."""
         with self._grpc_errors():
             self._run.check()
             self._finish()
@@ -252,12 +252,12 @@ class Monitor:
     # The SDK calls these four on the thread of its event loop, so they must not block.
 
     def RegisterStackTransform(self, callback: callback_pb2.Callback) -> empty_pb2.Empty:
-        """Register a transform for all further resources."""
+        """Register a transform for all later resources."""
         self._transforms.register(callback.token)
         return _EMPTY
 
     def RegisterStackInvokeTransform(self, callback: callback_pb2.Callback) -> empty_pb2.Empty:
-        """Register a transform for all further invokes."""
+        """Register a transform for all later invokes."""
         self._transforms.register_invoke(callback.token)
         return _EMPTY
 
@@ -314,7 +314,7 @@ class Monitor:
 
     @contextlib.contextmanager
     def _grpc_errors(self) -> Iterator[None]:
-        """Turn errors into gRPC errors for the SDK. Each error is recorded and ends the program."""
+        """Convert errors to gRPC errors for the SDK. Each error is recorded and stops the program."""
         try:
             yield
         except MonitorError:
@@ -352,7 +352,7 @@ class LogSink:
         return _EMPTY
 
     def RequirePulumiVersion(self, _: Any) -> empty_pb2.Empty:
-        """Accept any range: it is about the Pulumi CLI, not about this engine."""
+        """Accept any version range, because it applies to the Pulumi CLI and not to this engine."""
         return _EMPTY
 
 

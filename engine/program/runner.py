@@ -1,7 +1,7 @@
 """Runs a Pulumi program in this process with its own context, settings, event loop and threads.
 
-The SDK keeps its settings in context variables. Any number of programs can run at once if each has its own
-context and everything that belongs to the run is created inside it.
+The SDK keeps its settings in context variables. Any number of programs can run concurrently if each has its
+own context and creates all of its objects inside it.
 """
 
 import asyncio
@@ -34,7 +34,10 @@ THREADS_PER_STEP: Final = 2
 
 
 class _Loop(asyncio.SelectorEventLoop):
-    """An event loop whose default executor is the engine's; asyncio accepts only one of its own type."""
+    """An event loop that uses the engine's executor by default.
+
+    asyncio accepts only its own executor type as the default, so this class overrides `run_in_executor`.
+    """
 
     def __init__(self, threads: Executor) -> None:
         super().__init__()
@@ -60,9 +63,9 @@ def execute(
     config: Mapping[str, str],
     secret_keys: Collection[str],
 ) -> None:
-    """Run the program to its end against the monitor, in a context (`contextvars`) of its own.
+    """Run the program to completion against the monitor, in its own `contextvars` context.
 
-    Raises the program's own exception, or CancelledError if the run was cancelled. Returns or raises only
+    Raises the program's own exception, or CancelledError if the run was canceled. Returns or raises only
     after every running step is done.
     """
     _reject_running_loop()
@@ -88,7 +91,7 @@ def execute(
     flush_task = loop.create_task(_flush_periodically(run, workers))
 
     def interrupt() -> None:
-        with contextlib.suppress(RuntimeError):  # the program and its loop have ended meanwhile
+        with contextlib.suppress(RuntimeError):  # the program has finished and its loop is already closed
             loop.call_soon_threadsafe(main.cancel)
 
     try:
@@ -129,7 +132,7 @@ def _finish_steps(
     The program's loop keeps running if these steps may call hooks, or if they take long, so that finished
     steps are still written.
     """
-    if not callbacks.used and executor.ends_within(journal.FLUSH_SECONDS):
+    if not callbacks.used and executor.shutdown_within(journal.FLUSH_SECONDS):
         return
     with workers.executor(1) as shutdown_executor:
         loop.run_until_complete(asyncio.wrap_future(shutdown_executor.submit(executor.shutdown), loop=loop))

@@ -23,10 +23,10 @@ _LEAVES: Final = frozenset({str, int, float, bool, type(None)})
 def install(monitor_type: type) -> None:
     """Install the shortcuts. `monitor_type` is the type of the engine's own monitors."""
     _omit_stack_traces(monitor_type)
-    _search_unknowns_quickly()
-    _wait_for_all_at_once(monitor_type)
-    _resolve_properties_directly()
-    _make_plain_urns()
+    _patch_contains_unknowns()
+    _patch_wait_for_rpcs(monitor_type)
+    _patch_transfer_properties()
+    _patch_create_urn()
 
 
 def _omit_stack_traces(monitor_type: type) -> None:
@@ -46,14 +46,14 @@ def _omit_stack_traces(monitor_type: type) -> None:
     resource._get_stack_trace = get_stack_trace
 
 
-def _search_unknowns_quickly() -> None:
+def _patch_contains_unknowns() -> None:
     """Search for unknown values only in leaves that are not plain JSON."""
     if hasattr(rpc, "contains_unknowns"):
         rpc.contains_unknowns = contains_unknowns
 
 
 def contains_unknowns(val: Any) -> bool:
-    """Return whether the value contains one of the SDK's unknown values. The value may contain itself."""
+    """Return whether the value contains one of the SDK's unknown values. Cycles are allowed."""
     if type(val) in _LEAVES:
         return False
     seen: set[int] = set()
@@ -72,8 +72,11 @@ def contains_unknowns(val: Any) -> bool:
     return False
 
 
-def _wait_for_all_at_once(monitor_type: type) -> None:
-    """Wait until everything is done or one thing failed, before the SDK checks one future after another."""
+def _patch_wait_for_rpcs(monitor_type: type) -> None:
+    """Make the SDK wait for all futures together, until all are done or one fails.
+
+    By default, it checks the futures one after another.
+    """
     original = stack.wait_for_rpcs
 
     async def wait_for_rpcs(await_all_outstanding_tasks: bool = True) -> None:
@@ -85,7 +88,7 @@ def _wait_for_all_at_once(monitor_type: type) -> None:
 
 
 async def _wait_for_pending() -> None:
-    """Return when no output and no call of the program is pending, or as soon as one has failed."""
+    """Wait until no output or call of the program is pending, or until one fails."""
     calls = settings._get_rpc_manager().rpcs
     while True:
         with settings.SETTINGS.lock:
@@ -100,7 +103,7 @@ def _failed(future: asyncio.Future[Any]) -> bool:
     return future.cancelled() or future.exception() is not None
 
 
-def _resolve_properties_directly() -> None:
+def _patch_transfer_properties() -> None:
     """Create one future for each property of a resource, as the SDK does for `urn` and `id`."""
 
     def transfer_properties(res: Any, props: Any, custom: bool) -> dict[str, Callable[..., None]]:
@@ -128,11 +131,11 @@ def _resolve(
     if failed is not None:
         future.set_exception(failed)
         return
-    needed = {*(deps or ()), res}
-    future.set_result(_OutputData(resources=needed, value=value, is_known=is_known, is_secret=is_secret))
+    resources = {*(deps or ()), res}
+    future.set_result(_OutputData(resources=resources, value=value, is_known=is_known, is_secret=is_secret))
 
 
-def _make_plain_urns() -> None:
+def _patch_create_urn() -> None:
     """Build a URN directly from strings. The SDK makes one for every resource, in case there is no engine."""
     original = resource.create_urn
 

@@ -47,14 +47,14 @@ def changes(metadata: Mapping[str, Any]) -> list[Change]:
         return []
     detailed = metadata.get("detailedDiff")
     if detailed:
-        return [_detail(path, item, old, new) for path, item in detailed.items()]
+        return [_detailed_change(path, item, old, new) for path, item in detailed.items()]
     before, after = old.get("inputs") or {}, new.get("inputs") or {}
     reported_keys = [str(key).split(".")[0].split("[")[0] for key in metadata.get("diffs") or ()]
     keys = list(dict.fromkeys(reported_keys)) or list(dict.fromkeys([*before, *after]))
     result: list[Change] = []
     for key in keys:
         nested_changes = list(_compare(key, before.get(key, ABSENT), after.get(key, ABSENT)))
-        # A provider that names a property found a difference, maybe only in a masked value.
+        # The provider reported a difference in this property, which may be inside a masked value.
         result += nested_changes or (
             [Change(key, before.get(key, ABSENT), after.get(key, ABSENT))] if reported_keys else []
         )
@@ -63,7 +63,7 @@ def changes(metadata: Mapping[str, Any]) -> list[Change]:
 
 
 def reason(metadata: Mapping[str, Any]) -> str:
-    """Return why the resource is replaced. Empty if it is not replaced or there is no reason."""
+    """Return why the resource is replaced, or an empty string if there is no reason."""
     keys = [str(key) for key in metadata.get("keys") or ()]
     changed_paths = [*map(str, metadata.get("diffs") or ()), *(metadata.get("detailedDiff") or {})]
     property_keys = [
@@ -75,7 +75,9 @@ def reason(metadata: Mapping[str, Any]) -> str:
     return "; ".join([*texts, *(_REASONS[key] for key in keys if key not in property_keys)])
 
 
-def _detail(path: str, item: Mapping[str, Any], old: Mapping[str, Any], new: Mapping[str, Any]) -> Change:
+def _detailed_change(
+    path: str, item: Mapping[str, Any], old: Mapping[str, Any], new: Mapping[str, Any]
+) -> Change:
     kind = str(item.get("diffKind"))
     sides = ("inputs", "outputs") if item.get("inputDiff") else ("outputs", "inputs")
     before = ABSENT if kind.startswith("add") else _first(path, [old.get(side) or {} for side in sides])

@@ -73,7 +73,7 @@ class Step:
 
     @property
     def state(self) -> ResourceState:
-        """The new state, or the old one where there is no new one."""
+        """The new state, or the old state if there is no new one."""
         state = self.new or self.old
         assert state is not None
         return state
@@ -93,7 +93,7 @@ class Events:
         """Successful steps in order, without those on default providers."""
         self._sink = sink
         self._planning = planning
-        self._hidden = hidden  # texts to mask in messages
+        self._hidden = hidden  # strings to mask in messages
         self._sequence = 0
         self._deferred_steps: dict[str, Step] = {}
         self._closed = False
@@ -131,7 +131,7 @@ class Events:
             self._emit("resOutputsEvent", body)
 
     def report_failure(self, step: Step) -> None:
-        """Report a failed step. Its diagnostic must be reported before."""
+        """Report a failed step. Its diagnostic must be reported first."""
         if self._sink is not None:
             self._emit("resOpFailedEvent", {"metadata": _metadata(step), "status": 0, "steps": 0})
 
@@ -148,7 +148,8 @@ class Events:
     def finish(self, *, result: str, unsure: bool) -> None:
         """End the stream. Later events are dropped.
 
-        `result` is succeeded or failed. `maybe_corrupt` means that the outcome of a provider call is unknown.
+        `result` is `succeeded` or `failed`. `unsure` means that the outcome of a provider call is unknown,
+        and is reported as `maybeCorrupt`.
         """
         summary = {
             "maybeCorrupt": unsure,

@@ -9,7 +9,7 @@ from engine.provider import PartialFailure
 from engine.values.model import Secret, unwrap
 
 MASK: Final = "[secret]"
-"""Stands for a secret wherever one would be shown."""
+"""The placeholder that is shown instead of a secret."""
 _MIN_SECRET_LENGTH: Final = 4
 """Shorter secrets are not masked, because they would match ordinary words."""
 
@@ -38,7 +38,7 @@ def secret_strings(value: Any, *, hidden: bool = False) -> Iterator[str]:
 
 
 def config_secret_strings(values: Iterable[str]) -> frozenset[str]:
-    """Return the texts of secret configuration values, including those inside JSON lists and maps."""
+    """Return the secret configuration strings, including those inside JSON lists and maps."""
     return frozenset(text for value in values for text in (value, *_json_strings(value)))
 
 

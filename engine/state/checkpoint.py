@@ -94,7 +94,7 @@ def parse(data: bytes) -> Document:
 
 
 def parse_document(document: Any, *, special: bool = True) -> Document:
-    """Like `parse`, for a document that is parsed already."""
+    """Like `parse`, but for JSON that is already parsed."""
     if not isinstance(document, dict):
         raise CheckpointRefused("the state is not a JSON object")
     if document.get("version") not in (3, 4):

@@ -75,7 +75,8 @@ class Codec:
         self._secrets = secrets
         # Ciphertexts by the identity of their Secret, so that an unchanged secret is not encrypted again.
         self._ciphertexts: dict[int, tuple[Secret, str]] = {}
-        # Ciphertexts of byte strings. The file must declare them as a feature, although they are not visible.
+        # Ciphertexts that contain byte strings. The file must declare that feature even though they are
+        # encrypted.
         self._with_bytes: set[str] = set()
 
     def decode(self, document: Document, *, verify: bool = True) -> Snapshot:
@@ -125,33 +126,33 @@ class Codec:
         if "plaintext" in fields:
             return secret(_Plain().value(json.loads(fields["plaintext"], parse_float=number)))
         ciphertext = fields["ciphertext"]
-        plaintext = self._open(ciphertext)
+        plaintext = self._decrypt(ciphertext)
         decoded = secret(_Plain().value(json.loads(plaintext, parse_float=number)))
-        self._remember(decoded, plaintext, ciphertext)
+        self._cache_ciphertext(decoded, plaintext, ciphertext)
         return decoded
 
-    def _open(self, ciphertext: str) -> str:
+    def _decrypt(self, ciphertext: str) -> str:
         return self._secrets.decrypt(ciphertext)
 
-    def _seal(self, value: Secret) -> dict[str, str]:
+    def _encrypt(self, value: Secret) -> dict[str, str]:
         cached = self._ciphertexts.get(id(value))
         if cached is None:
             plaintext = _dump(value.value, _Plain().leaf)
-            cached = self._remember(value, plaintext, self._secrets.encrypt(plaintext))
+            cached = self._cache_ciphertext(value, plaintext, self._secrets.encrypt(plaintext))
         return {SIGNATURE: SECRET, "ciphertext": cached[1]}
 
-    def _remember(self, value: Secret, plaintext: str, ciphertext: str) -> tuple[Secret, str]:
+    def _cache_ciphertext(self, value: Secret, plaintext: str, ciphertext: str) -> tuple[Secret, str]:
         self._ciphertexts[id(value)] = (value, ciphertext)
         if BYTES in plaintext:
             self._with_bytes.add(ciphertext)
         return self._ciphertexts[id(value)]
 
     def leaf(self, value: Any) -> Any:
-        """Return the JSON form of a value that JSON lacks. For the `default` argument of json.dumps."""
-        return self._seal(value) if isinstance(value, Secret) else specials.encode(value)
+        """Return the JSON form of a non-JSON value. Passed as the `default` argument of json.dumps."""
+        return self._encrypt(value) if isinstance(value, Secret) else specials.encode(value)
 
     def _resource(self, raw: Mapping[str, Any], transform: Callable[[Any], Any]) -> ResourceState:
-        known: dict[str, Any] = {"custom": False, "type": "", "urn": ""}
+        attributes: dict[str, Any] = {"custom": False, "type": "", "urn": ""}
         extra: dict[str, Any] = {}
         for name, item in raw.items():
             attribute = _ATTRIBUTES.get(name)
@@ -159,11 +160,11 @@ class Codec:
                 if name not in _DROPPED:
                     extra[name] = item
             elif item is not None:
-                known[attribute] = integrity.validate_attribute(attribute, item)
+                attributes[attribute] = integrity.validate_attribute(attribute, item)
         for name in ("inputs", "outputs", "replacement_trigger"):
-            if name in known:
-                known[name] = transform(known[name])
-        return ResourceState(**known, extra=extra)
+            if name in attributes:
+                attributes[name] = transform(attributes[name])
+        return ResourceState(**attributes, extra=extra)
 
     def _deployment(self, snapshot: Snapshot) -> str:
         resources = [self._fragment(state) for state in snapshot.resources]
@@ -184,7 +185,7 @@ class Codec:
 
     def _fragment(self, state: ResourceState) -> str:
         if state.encoded is None:
-            # A cache on an immutable value. Two threads that race here store equal texts.
+            # Caches on an immutable value. Threads that race here store equal strings.
             object.__setattr__(state, "encoded", _dump(_members(state), self.leaf))
         return state.encoded or ""
 
@@ -196,22 +197,22 @@ class _Plain(Codec):
         self._ciphertexts = {}
         self._with_bytes = set()
 
-    def _open(self, ciphertext: str) -> str:
+    def _decrypt(self, ciphertext: str) -> str:
         return ciphertext
 
-    def _seal(self, value: Secret) -> dict[str, str]:
+    def _encrypt(self, value: Secret) -> dict[str, str]:
         return {SIGNATURE: SECRET, "ciphertext": _dump(value.value, self.leaf)}
 
 
 def now() -> str:
     """Return the current time as states record it: RFC 3339, UTC, microseconds."""
     seconds, nanoseconds = divmod(time.time_ns(), 1_000_000_000)
-    return f"{_second(seconds)}.{nanoseconds // 1000:06d}Z"
+    return f"{_format_seconds(seconds)}.{nanoseconds // 1000:06d}Z"
 
 
 @functools.lru_cache(maxsize=1)
-def _second(seconds: int) -> str:
-    """Return a time without its fraction. Cached, because a small update records a dozen times."""
+def _format_seconds(seconds: int) -> str:
+    """Format a time without its fraction. Cached, because a small update needs a dozen timestamps."""
     return time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
 
 
@@ -265,7 +266,7 @@ def _dump(value: Any, default: Callable[[Any], Any] | None = None) -> str:
     try:
         return _dumps(value, default)
     except ValueError:
-        return _dumps(_finite(value), default)
+        return _dumps(_replace_non_finite(value), default)
 
 
 def _dumps(value: Any, default: Callable[[Any], Any] | None) -> str:
@@ -280,11 +281,11 @@ def _dumps(value: Any, default: Callable[[Any], Any] | None) -> str:
     )
 
 
-def _finite(value: Any) -> Any:
+def _replace_non_finite(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: _finite(item) for key, item in value.items()}
+        return {key: _replace_non_finite(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [_finite(item) for item in value]
+        return [_replace_non_finite(item) for item in value]
     return (
         specials.encode_non_finite(value) if isinstance(value, float) and not math.isfinite(value) else value
     )

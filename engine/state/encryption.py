@@ -34,7 +34,7 @@ def cipher_for(passphrase: str, salt: bytes) -> AESGCM:
     cached = _keys.get((passphrase, salt))
     if cached is not None:
         return cached
-    # One at a time: threads that need the same key must not each derive it.
+    # The lock keeps threads that need the same key from each deriving it.
     with _derivation_lock:
         if (passphrase, salt) not in _keys:
             _keys[passphrase, salt] = AESGCM(derive(passphrase, salt))
@@ -97,17 +97,17 @@ def open_state(passphrase: str, state: str) -> AESGCM:
 
 
 class Secrets:
-    """Encrypts and decrypts the secrets of a checkpoint or of a stack's configuration file. Thread-safe.
+    """Encrypts and decrypts the secrets of a checkpoint or a stack configuration file. Thread-safe.
 
-    `state` is the checkpoint's salt record, None if there is none yet. The first secret then takes its record
-    from `fresh`, so that many stacks of one engine share one derived key. Without `fresh` it gets a new
-    record.
+    `state` is the checkpoint's salt record, or None if there is none yet. In that case, the first secret gets
+    its record from `fresh`, so that many stacks of one engine share one derived key. By default, a
+    new record is generated.
     """
 
     def __init__(self, passphrase: str, state: str | None, fresh: Callable[[], str] | None = None) -> None:
         self.state = state
         self._passphrase = passphrase
-        self._fresh = fresh or (lambda: new_state(passphrase))
+        self._create_record = fresh or (lambda: new_state(passphrase))
         self._cipher: AESGCM | None = None
         self._lock = threading.Lock()
 
@@ -116,11 +116,11 @@ class Secrets:
         self._get_cipher()
 
     def encrypt(self, text: str) -> str:
-        """Encrypt a text. Adds a salt record if there is none."""
+        """Encrypt a string. Adds a salt record if there is none."""
         return encrypt(self._get_cipher(), text)
 
     def decrypt(self, token: str) -> str:
-        """Decrypt a text. Raises CheckpointRefused if the state has no secrets provider."""
+        """Decrypt a string. Raises CheckpointRefused if the state has no secrets provider."""
         if self.state is None:
             raise CheckpointRefused("the state has secrets but no secrets provider to decrypt them")
         return decrypt(self._get_cipher(), token)
@@ -128,7 +128,7 @@ class Secrets:
     def _get_cipher(self) -> AESGCM:
         with self._lock:
             if self._cipher is None:
-                self.state = self.state or self._fresh()
+                self.state = self.state or self._create_record()
                 self._cipher = open_state(self._passphrase, self.state)
             return self._cipher
 
@@ -141,12 +141,12 @@ def _decode(text: str) -> bytes:
     return base64.b64decode(text, validate=True)
 
 
-def change_secrets(value: Any, change: Callable[[Document], Document]) -> Any:
+def map_secrets(value: Any, change: Callable[[Document], Document]) -> Any:
     """Return the value with `change` applied to each secret, `{signature, ciphertext or plaintext}`."""
     if isinstance(value, dict):
         if value.get(SIGNATURE) == SECRET:
             return change(value)
-        return {key: change_secrets(item, change) for key, item in value.items()}
+        return {key: map_secrets(item, change) for key, item in value.items()}
     if isinstance(value, list):
-        return [change_secrets(item, change) for item in value]
+        return [map_secrets(item, change) for item in value]
     return value

@@ -1,6 +1,6 @@
-"""Renames a stack inside of its checkpoint: every URN, without decoding the resources.
+"""Renames a stack in its checkpoint by rewriting every URN, without decoding the resources.
 
-Everything else stays as written, including members that this engine does not know.
+Everything else is preserved, including members that this engine does not know.
 """
 
 from dataclasses import dataclass

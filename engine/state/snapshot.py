@@ -22,7 +22,7 @@ class ResourceState:
     id: str = ""
     """The provider's id. Empty for components."""
     delete: bool = False
-    """Whether the resource was replaced and is still to be deleted."""
+    """Whether the resource was replaced and is pending deletion."""
     inputs: Properties = field(default_factory=dict)
     """Inputs as returned by the provider's check."""
     outputs: Properties = field(default_factory=dict)
@@ -40,14 +40,14 @@ class ResourceState:
     """Whether the resource was deleted and not yet created again."""
     additional_secret_outputs: tuple[str, ...] = ()
     custom_timeouts: Mapping[str, float] = field(default_factory=dict)
-    """Seconds by `create`, `update`, `delete`, `read`."""
+    """Timeouts in seconds, keyed by `create`, `update`, `delete` or `read`."""
     import_id: str = ""
     retain_on_delete: bool = False
     deleted_with: str = ""
     replace_with: tuple[str, ...] = ()
     replacement_trigger: Any = None
     created: str = ""
-    """RFC 3339, UTC; so is `modified`."""
+    """Creation time in RFC 3339 format, in UTC. `modified` has the same format."""
     modified: str = ""
     ignore_changes: tuple[str, ...] = ()
     replace_on_changes: tuple[str, ...] = ()
@@ -64,7 +64,7 @@ class ResourceState:
     """The state's JSON, so that an unchanged state is encoded only once. Set by the codec."""
 
     def needs(self) -> set[str]:
-        """Return the URNs of the resources that this one needs as long as it exists."""
+        """Return the URNs of all resources that this one depends on."""
         dependency_urns = {*self.dependencies, *self.replace_with, self.parent, self.deleted_with}
         for urns in self.property_dependencies.values():
             dependency_urns.update(urns)
@@ -103,7 +103,7 @@ class PendingOperation:
 class Snapshot:
     """A deployment: the `latest` member of a checkpoint.
 
-    `resources` are in dependency order: a resource comes after the ones that it needs.
+    `resources` are in dependency order: a resource comes after its dependencies.
     """
 
     resources: tuple[ResourceState, ...] = ()

@@ -86,7 +86,7 @@ def parse_reference(reference: str) -> ProviderReference:
 def inherited_alias(*, name: str, type_: str, parent_name: str, parent_alias: str) -> str:
     """Return the URN that a child had under its parent's old URN.
 
-    A child's name that begins with its parent's name is assumed to have changed with it.
+    If the child's name starts with its parent's name, that prefix is assumed to have been renamed too.
     """
     old = parse(parent_alias)
     if name.startswith(parent_name):

@@ -1,9 +1,8 @@
-"""Hashes of assets and archives, by which the engine detects changed files.
+"""Computes the hashes of assets and archives, which the engine uses to detect changed files.
 
-The hash of an asset, and of an archive file, is the sha256 of its bytes. Any other archive is hashed as the
-tar stream that Pulumi makes of its members: in the order of their names, with fixed modes and times
-(`engine.values.tar`). The hashes equal Pulumi's, so that nothing is updated when a stack moves between the
-engines.
+The hash of an asset or an archive file is the SHA-256 of its bytes. Any other archive is hashed as the tar
+stream that Pulumi builds from its members: sorted by name, with fixed modes and times (`engine.values.tar`).
+The hashes match Pulumi's, so nothing is updated when a stack moves between the engines.
 """
 
 import dataclasses
@@ -39,7 +38,7 @@ def with_hash(value: AssetOrArchive) -> AssetOrArchive:
     if value.hash:
         return value
     try:
-        content = _bytes(value) if isinstance(value, Asset) else _archive(value)
+        content = _bytes(value) if isinstance(value, Asset) else _read_archive(value)
     except (OSError, tarfile.TarError, zipfile.BadZipFile) as error:
         raise ValueError(
             f"cannot read the {type(value).__name__.lower()} at {_location(value)}: {error}"
@@ -56,7 +55,7 @@ def _bytes(asset: Asset) -> bytes:
     return path.read_bytes()
 
 
-def _archive(archive: Archive) -> bytes:
+def _read_archive(archive: Archive) -> bytes:
     path = _path(archive)
     if path is not None and path.name.endswith((*_TARS, *_ZIPS)):
         return path.read_bytes()
@@ -111,7 +110,7 @@ def _zip_members(path: Path) -> Iterator[Member]:
 
 
 def _path(value: Asset | Archive) -> Path | None:
-    """Return the path of the file or folder; None if the value contains its content."""
+    """Return the path of the file or folder, or None if the content is inline."""
     if value.uri:
         parts = urlsplit(value.uri)
         if parts.scheme != "file" or parts.netloc not in ("", "localhost"):

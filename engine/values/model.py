@@ -91,7 +91,7 @@ def contains_secret(value: Any) -> bool:
 
 
 def _any_part(value: Any, test: Callable[[Any], bool]) -> bool:
-    """Return whether an item of a dict or list passes the test. Its strings are left out, for speed."""
+    """Return whether any item of a dict or list passes the test. Strings are skipped for speed."""
     if isinstance(value, dict):
         value = value.values()
     elif not isinstance(value, list):
@@ -104,8 +104,7 @@ def _any_part(value: Any, test: Callable[[Any], bool]) -> bool:
 
 def same(left: Any, right: Any) -> bool:
     """Return whether two values are equal in JSON: `1` equals `1.0` but not `true`."""
-    # Python's == runs in C and detects nearly every difference. Only True == 1 has to be ruled out
-    # afterwards.
+    # Python's == runs in C and detects nearly every difference. Only True == 1 must be ruled out afterwards.
     return bool(left == right) and (left is right or _same_kinds(left, right))
 
 

@@ -20,7 +20,7 @@ BYTES: Final = "803fd3297a5875dc03ca845dda5d2a98"
 NON_FINITE: Final = "8ad145fe-0d11-4827-bfd7-1abcbf086f5c"
 
 UNKNOWN_TEXT: Final = "04da6b54-80e4-46f7-96ec-b56ff0331ba9"
-"""Text of an unknown value of any type."""
+"""Sentinel string for an unknown value of any type."""
 
 UNKNOWN_TEXTS: Final = frozenset(
     {
@@ -88,7 +88,7 @@ def _decode_bytes(fields: dict[str, Any]) -> bytes:
 def _decode_asset(fields: dict[str, Any]) -> Asset:
     asset_fields = _pick(fields, "hash", "text", "path", "uri")
     if not asset_fields.keys() & {"text", "path", "uri"} and asset_fields.get("hash") == _EMPTY_SHA256:
-        asset_fields["text"] = ""  # Pulumi omits an empty text in states
+        asset_fields["text"] = ""  # Pulumi omits an empty `text` field from the state
     return Asset(**_strings(asset_fields))
 
 

@@ -7,9 +7,9 @@ import posixpath
 from collections.abc import Iterable
 from typing import Final
 
-_BLOCK: Final = 512
-_NAME: Final = 100
-_PREFIX: Final = 155
+_BLOCK_SIZE: Final = 512
+_NAME_SIZE: Final = 100
+_PREFIX_SIZE: Final = 155
 _MODE: Final = 0o600
 
 
@@ -24,7 +24,7 @@ def stream(members: Iterable[tuple[str, bytes]]) -> bytes:
         if name not in seen:
             seen.add(name)
             parts += [*_headers(name, len(data)), _padded(data)]
-    return b"".join([*parts, bytes(2 * _BLOCK)])
+    return b"".join([*parts, bytes(2 * _BLOCK_SIZE)])
 
 
 def _headers(name: str, size: int) -> list[bytes]:
@@ -36,20 +36,20 @@ def _headers(name: str, size: int) -> list[bytes]:
     record = _record(f"path={name}\n".encode())
     extended = posixpath.join(folder, "PaxHeaders.0", file)
     extended_header = _header(
-        _ascii(extended)[:_NAME].rstrip("/"), len(record), kind=b"x", mode=0, device=b""
+        _ascii(extended)[:_NAME_SIZE].rstrip("/"), len(record), kind=b"x", mode=0, device=b""
     )
     return [extended_header, _padded(record), _header(_ascii(name), size)]
 
 
 def _split(name: str) -> tuple[str, str] | None:
-    """Return prefix and name for the USTAR fields; None if the name does not fit."""
+    """Return the prefix and name for the USTAR fields, or None if the name does not fit."""
     if not name.isascii():
         return None
-    if len(name) <= _NAME:
+    if len(name) <= _NAME_SIZE:
         return "", name
-    cut = name[: _PREFIX + 1].rfind("/")  # the longest prefix that fits; Python uses the shortest
+    cut = name[: _PREFIX_SIZE + 1].rfind("/")  # the longest prefix that fits; Python uses the shortest
     prefix, rest = name[: max(cut, 0)], name[cut + 1 :]
-    return (prefix, rest) if prefix and 0 < len(rest) <= _NAME else None
+    return (prefix, rest) if prefix and 0 < len(rest) <= _NAME_SIZE else None
 
 
 def _header(
@@ -61,13 +61,18 @@ def _header(
     mode: int = _MODE,
     device: bytes = b"0000000\0",
 ) -> bytes:
-    before = _text(name, _NAME) + _octal(mode, 8) + _octal(0, 8) * 2 + _octal(size, 12) + _octal(0, 12)
+    before = _text(name, _NAME_SIZE) + _octal(mode, 8) + _octal(0, 8) * 2 + _octal(size, 12) + _octal(0, 12)
     owners = bytes(64)
     after = (
-        kind + bytes(_NAME) + b"ustar\x0000" + owners + device.ljust(8, b"\0") * 2 + _text(prefix, _PREFIX)
+        kind
+        + bytes(_NAME_SIZE)
+        + b"ustar\x0000"
+        + owners
+        + device.ljust(8, b"\0") * 2
+        + _text(prefix, _PREFIX_SIZE)
     )
     total = sum(before) + sum(b" " * 8) + sum(after)
-    return (before + b"%06o\0 " % total + after).ljust(_BLOCK, b"\0")
+    return (before + b"%06o\0 " % total + after).ljust(_BLOCK_SIZE, b"\0")
 
 
 def _record(field: bytes) -> bytes:
@@ -91,4 +96,4 @@ def _octal(value: int, width: int) -> bytes:
 
 
 def _padded(data: bytes) -> bytes:
-    return data + bytes(-len(data) % _BLOCK)
+    return data + bytes(-len(data) % _BLOCK_SIZE)

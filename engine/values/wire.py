@@ -97,7 +97,7 @@ def _put(target: struct_pb2.Value, value: Any) -> None:
 
 
 def _put_fields(struct: struct_pb2.Struct, value: dict[str, Any]) -> None:
-    struct.SetInParent()  # an empty object is an object too
+    struct.SetInParent()  # marks the field as set even if the object is empty
     fields = struct.fields
     for key, item in value.items():
         _put(fields[key], item)

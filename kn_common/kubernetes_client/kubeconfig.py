@@ -1,8 +1,8 @@
-"""Finds the API server and its credentials: kubeconfig files and texts, contexts, in-cluster accounts.
+"""Loads the API server address and credentials from a kubeconfig or a service account.
 
 The `kubernetes` package handles KUBECONFIG lists, exec plugins, OIDC and certificates in temporary files. It
-is imported on first use, since it costs 0.2 s and 20 MB. This module returns a `Connection`: plain values, a
-TLS context, and a function for the Authorization header that follows rotating tokens.
+is imported on first use, because the import costs 0.2 s and 20 MB. This module returns a `Connection` with
+plain values, a TLS context, and a function that returns the Authorization header for the current token.
 """
 
 import hashlib
@@ -25,14 +25,14 @@ SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 """The folder with a pod's token, its namespace and the cluster's certificate authority."""
 
 TOKEN_CACHE_SECONDS = 60.0
-"""Seconds that a token is used before it is read again, from its file or from the `kubernetes` package.
+"""Seconds to cache a token before reading it again from its file or the `kubernetes` package.
 
-Both have a new token minutes before the old one expires.
+Both sources provide a new token minutes before the old one expires.
 """
 
 
 class ConfigError(Exception):
-    """The configuration names no usable cluster. The message gives the reason."""
+    """The configuration does not specify a usable cluster. The message gives the reason."""
 
 
 @dataclass(frozen=True)
@@ -43,10 +43,10 @@ class Source:
     context: str = ""
     cluster: str = ""
     timeout_seconds: float | None = None
-    """Time limit of one request; None: the transport's default."""
+    """Timeout for one request. If None, the transport's default applies."""
 
     def read(self) -> str:
-        """Return the kubeconfig's text. Empty: there is none, and the in-cluster account is used."""
+        """Read the kubeconfig. If the result is empty, the in-cluster service account is used."""
         if is_content(self.kubeconfig):
             return self.kubeconfig
         documents = [text for text in map(_read_file, self.paths()) if text is not None]
@@ -58,7 +58,10 @@ class Source:
         return "\n---\n".join(documents)
 
     def paths(self) -> list[Path]:
-        """Return the kubeconfig files: the given one, else $KUBECONFIG's list, else ~/.kube/config."""
+        """Return the kubeconfig paths from the setting, $KUBECONFIG or the default, in that order.
+
+        The default is ~/.kube/config.
+        """
         listed = self.kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
         names = [listed] if self.kubeconfig else listed.split(os.pathsep)
         return [Path(name).expanduser() for name in names if name]
@@ -170,8 +173,10 @@ def _from_kubeconfig(source: Source) -> Connection:
     package: Any = kube_config
     try:
         if is_content(source.kubeconfig):
-            text = _merge(source.read())
-            loader = package.KubeConfigLoader(text, source.context or None, config_base_path=os.getcwd())
+            merged_config = _merge(source.read())
+            loader = package.KubeConfigLoader(
+                merged_config, source.context or None, config_base_path=os.getcwd()
+            )
         else:
             files = package.KubeConfigMerger(os.pathsep.join(map(str, source.paths())))
             loader = package.KubeConfigLoader(files.config, source.context or None)
@@ -184,11 +189,11 @@ def _from_kubeconfig(source: Source) -> Connection:
         configuration = Configuration()
         loader.load_and_set(configuration)
         proxy = proxy_for(configuration.host, loader._cluster.safe_get("proxy-url"))
-        acting_as = impersonation(user)
+        impersonation_headers = impersonation(user)
     # The package reads the files itself, in the system's encoding.
     except (ConfigException, YAMLError, ValueError) as error:
         raise ConfigError(f"invalid kubeconfig: {error}") from error
-    return replace(_connection(configuration, namespace), proxy=proxy, impersonation=acting_as)
+    return replace(_connection(configuration, namespace), proxy=proxy, impersonation=impersonation_headers)
 
 
 def _require_supported_auth(user: Mapping[str, Any]) -> None:
@@ -202,7 +207,8 @@ def _require_supported_auth(user: Mapping[str, Any]) -> None:
 
 def _connection(configuration: Any, namespace: str) -> Connection:
     """Convert the package's Configuration. Its hook renews tokens five minutes before they expire."""
-    # Cached, because the package reads the whole environment on every call, a sixth of a request's time.
+    # Cached, because the package reads the whole environment on every call. That takes a sixth of the request
+    # time.
     header = RotatingHeader(lambda: configuration.get_api_key_with_prefix("BearerToken"))
     return Connection(
         url=configuration.host,

@@ -20,7 +20,7 @@ def report(text: str) -> None:
 
 @contextmanager
 def receiving(listener: Callable[[str], None]) -> Iterator[None]:
-    """Receive the messages that this thread reports inside the block. Repeated ones are received once."""
+    """Receive the messages that this thread reports inside the block, skipping repeats."""
     last = ""
 
     def deduplicate(text: str) -> None:

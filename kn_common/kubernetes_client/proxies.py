@@ -1,4 +1,4 @@
-"""Chooses the proxy for the API server by kubectl's rules."""
+"""Selects the proxy for the API server, following the same rules as kubectl."""
 
 import ipaddress
 from urllib.parse import urlsplit

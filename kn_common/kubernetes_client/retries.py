@@ -68,7 +68,7 @@ class Retries:
 def retry_delay(method: str, status: int, headers: Mapping[str, str], attempt: int) -> float | None:
     """Return the seconds to wait before a retry, or None if the request must not be retried.
 
-    `status` is that of the response. `attempt` counts from 0.
+    `status` is the response status code. `attempt` starts at 0.
     """
     retry_after = headers.get("Retry-After", "")
     backoff = min(0.1 * 2**attempt, _MAX_BACKOFF_SECONDS)
@@ -82,7 +82,7 @@ def retry_delay(method: str, status: int, headers: Mapping[str, str], attempt: i
 
 
 def _with_jitter(retry_after: str, backoff: float) -> float:
-    """Return the server's Retry-After, else the backoff, plus up to a quarter of the backoff."""
+    """Return Retry-After if set, otherwise the backoff. Add jitter of up to 25% of the backoff."""
     base = float(retry_after) if retry_after.isdigit() else backoff
     return base + random.uniform(0, 0.25 * backoff)  # noqa: S311 (spreads retries, guards nothing)
 

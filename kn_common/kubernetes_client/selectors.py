@@ -1,4 +1,4 @@
-"""Label selectors, as the API server reads them."""
+"""Formats label selectors for the API server."""
 
 from collections.abc import Mapping
 

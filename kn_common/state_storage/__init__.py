@@ -1,1 +1,1 @@
-"""Stacks in a folder or a bucket, as Pulumi lays them out: checkpoints, history and locks."""
+"""Stores stack checkpoints, history and locks in a folder or bucket, in Pulumi's layout."""

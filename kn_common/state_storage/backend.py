@@ -1,7 +1,7 @@
-"""Stores of named files, in a folder or in a bucket.
+"""The protocol for storage backends, which store named files in a folder or a bucket.
 
-Keys are paths with `/`, relative to the backend's root. `stack_files` decides which key has which content, so
-that another kind of backend has to implement only this protocol.
+Keys are `/`-separated paths, relative to the backend's root. `stack_files` defines the content of each key,
+so a new backend only has to implement this protocol.
 """
 
 from collections.abc import Iterator, Sequence
@@ -18,28 +18,30 @@ class Backend(Protocol):
 
     @property
     def url(self) -> str:
-        """The address of the root, as users write it."""
+        """The URL of the root, in the form that users write."""
 
     def read(self, key: str) -> bytes | None:
         """Return the content, or None if the file does not exist."""
 
     def write(self, key: str, data: bytes, *, durable: bool = True, forced: bool = True) -> None:
-        """Write a file unconditionally. Readers see the old or the new content, never a part.
+        """Write a file unconditionally and atomically.
 
-        `durable` also guarantees this after a machine crash. `forced` is then as in `replace`.
+        With `durable`, the write is also atomic across a machine crash. In that case, `forced` has the same
+        meaning as in `replace`.
         """
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
-        """Write a file durably if its content is `known`, or it is absent for None. Raises Replaced.
+        """Write a file durably if its current content is `known`. Otherwise raise Replaced.
 
-        The storage makes the comparison, so a writer's delay does not matter. With `forced`, the new content
-        survives a machine crash. Without it, a crash within some seconds may restore the old content.
+        If `known` is None, the file must not exist. The storage performs the comparison, so a delayed writer
+        is safe. With `forced`, the new content survives a machine crash. Without it, a crash within a few
+        seconds may restore the old content.
         """
 
     def create(self, key: str, data: bytes) -> None:
-        """Write a new small file, without a temporary file in its folder. Its name must be unique.
+        """Write a small new file without a temporary file in its folder. Its name must be unique.
 
-        Readers see all of it or no file, also if this process is killed.
+        The write is atomic, even if this process is killed.
         """
 
     def copy(self, source: str, target: str) -> None:
@@ -58,24 +60,27 @@ class Backend(Protocol):
         """
 
     def modified(self, *keys: str) -> dict[str, float]:
-        """Return the times of the last write of the files that exist, in seconds since the epoch.
+        """Return the modification times of the files that exist, in seconds since the epoch.
 
-        In the order of the keys. The cost does not depend on the number of other files in the folder.
+        The result is in the order of `keys`. The cost does not depend on the number of other files in the
+        folder.
         """
 
     def touch(self, key: str, *, durable: bool = False) -> bool:
         """Set a file's modification time to now, without creating a temporary file.
 
-        Returns False if the file does not exist. `durable` retries as long as a durable write.
+        Returns False if the file does not exist. With `durable`, it retries for as long as a durable write
+        does.
         """
 
     def age(self, key: str) -> float | None:
-        """Return the seconds since a file was written, by the storage's clock; None if it does not exist."""
+        """Return a file's age in seconds by the storage's clock, or None if it does not exist."""
 
     def is_ordered(self) -> bool | None:
-        """Return whether exactly one of several concurrent `replace` calls wins; None: not known yet.
+        """Return whether exactly one of several concurrent `replace` calls succeeds.
 
-        True changes to False if conditional writes stop working.
+        Returns None if this is not known yet. The result changes from True to False if conditional writes
+        stop working.
         """
 
     def keeps_versions(self) -> bool:
@@ -84,19 +89,19 @@ class Backend(Protocol):
 
 @runtime_checkable
 class RemoteBackend(Backend, Protocol):
-    """A high-latency backend, for which requests should be few and parallel."""
+    """A high-latency backend. Callers should minimize requests and send them in parallel."""
 
     def latest(self, *keys: str) -> tuple[Sequence[str], bytes | None]:
         """Return the keys of the files that exist, oldest first, and the content of the newest."""
 
     def recent(self, key: str) -> bytes | None:
-        """Return the content that was just read or written; None if it is not cached."""
+        """Return the most recently read or written content, or None if it is not cached."""
 
 
 def open_backend(url: str, system: System = REAL) -> Backend:
-    """Return the backend of an address: a path, `file://…` or `s3://bucket/prefix?…`.
+    """Create the backend for a URL: a path, `file://…` or `s3://bucket/prefix?…`.
 
-    Reads and writes nothing yet. Raises BackendError for other schemes and malformed addresses.
+    This does not access the storage. Raises BackendError for other schemes and malformed URLs.
     """
     scheme, separator, _ = url.partition("://")
     if not separator or scheme == "file":

@@ -8,7 +8,7 @@ from typing import Final, Literal
 from kn_common.state_storage.errors import CheckpointRefused
 
 Compression = Literal["none", "gzip", "zstd"]
-"""As chosen by Pulumi's PULUMI_DIY_BACKEND_GZIP and PULUMI_DIY_BACKEND_ZSTD."""
+"""Selected by Pulumi's PULUMI_DIY_BACKEND_GZIP and PULUMI_DIY_BACKEND_ZSTD variables."""
 
 EXTENSIONS: Final[dict[Compression, str]] = {"none": "", "gzip": ".gz", "zstd": ".zst"}
 """Suffixes of compressed files. If two files are equally old, the later one in this list is used."""

@@ -20,7 +20,7 @@ _UNCONDITIONAL: Final = contextlib.nullcontext()
 
 
 class FileBackend:
-    """States in a folder, given as path or `file://` URL. The first write creates the folder."""
+    """Stores state in a folder, given as a path or `file://` URL. The first write creates it."""
 
     def __init__(self, url_or_path: str | Path, system: System = REAL) -> None:
         self._system = system
@@ -108,7 +108,7 @@ class FileBackend:
         with self._translate_errors("create", key):
             if os.path.lexists(path):
                 raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST))
-            self._write_atomically(path, self._temporary(os.path.basename(path)), data, durable=False)
+            self._write_atomically(path, self._temporary_path(os.path.basename(path)), data, durable=False)
 
     def copy(self, source: str, target: str) -> None:
         """Create a hard link under the second name. Safe because files are replaced, never changed."""
@@ -148,7 +148,7 @@ class FileBackend:
             yield Part(files, start < len(names))
 
     def _version_tag(self, key: str) -> str:
-        """Return a string that changes with every write of a file; empty if it does not exist."""
+        """Return a string that changes with every write of a file, or "" if it does not exist."""
         with self._translate_errors("read", key), contextlib.suppress(FileNotFoundError):
             status = os.stat(self._path(key))
             if stat.S_ISREG(status.st_mode):
@@ -173,10 +173,10 @@ class FileBackend:
         return True
 
     def age(self, key: str) -> float | None:
-        """Compare the file with a new one, because the server of a shared folder has its own clock."""
+        """Compare the file's time with a new file's, because a network file server has its own clock."""
         with self._translate_errors("read", key), contextlib.suppress(FileNotFoundError):
             written = os.stat(self._path(key)).st_mtime
-            probe = self._temporary("clock")
+            probe = self._temporary_path("clock")
             try:
                 self._write_new_file(probe, b"", durable=False)
                 return max(0.0, os.stat(probe).st_mtime - written)
@@ -185,10 +185,11 @@ class FileBackend:
         return None
 
     def _path(self, key: str) -> str:
-        # Strings, because creating a Path costs as much as opening a file, and an event needs a dozen files.
+        # Use strings: creating a Path costs as much as opening a file, and each event accesses about a dozen
+        # files.
         return f"{self._root}/{key}"
 
-    def _temporary(self, name: str) -> str:
+    def _temporary_path(self, name: str) -> str:
         return self._temporary_sibling(self._path(f".pulumi/{name}"))
 
     def _temporary_sibling(self, path: str) -> str:
@@ -202,7 +203,10 @@ class FileBackend:
         durable: bool,
         only: contextlib.AbstractContextManager[None] = _UNCONDITIONAL,
     ) -> None:
-        """Write a temporary file, and rename it inside `guard`, which may raise to prevent that."""
+        """Write a temporary file, then rename it inside the given context manager.
+
+        The context manager can raise to prevent the rename.
+        """
         try:
             self._write_new_file(temporary, data, durable)
             with only:

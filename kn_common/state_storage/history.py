@@ -73,7 +73,7 @@ class History:
         `page_size` limits their number, and 0 returns all. `page` counts from 1. Pages past the end are
         empty. Entries that a power failure corrupted are skipped.
         """
-        names = self._names(stack)[::-1]
+        names = self._list_entry_names(stack)[::-1]
         if page_size > 0:
             start = (max(page, 1) - 1) * page_size
             names = names[start : start + page_size]
@@ -90,7 +90,7 @@ class History:
             for name in self._backend.list(folder):
                 self._backend.delete(f"{folder}/{name}")
 
-    def _names(self, stack: StackRef) -> list[str]:
+    def _list_entry_names(self, stack: StackRef) -> list[str]:
         return [name for name in self._backend.list(stack.history_folder) if _ENTRY.fullmatch(name)]
 
     def _prune(self, stack: StackRef, *, newest: str) -> None:
@@ -100,7 +100,7 @@ class History:
         """
         if self._limit is None:
             return
-        names = [name for name in self._names(stack) if name != newest]
+        names = [name for name in self._list_entry_names(stack) if name != newest]
         for name in names[: max(len(names) + 1 - self._limit, 0)]:
             base, _, extension = name.rpartition(".history.")
             stamp = base.removeprefix(f"{stack.name}-")

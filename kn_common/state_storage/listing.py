@@ -1,7 +1,7 @@
-"""Stacks in the order of their names, from paged listings of files.
+"""Lists stacks in name order, using paginated file listings.
 
-Storages sort files, not stacks: `a-b.json` comes before `a.json`. If the file of a stack may be on a later
-page, the stack is looked up by name.
+Storage backends sort by file name, not by stack name: `a-b.json` comes before `a.json`. If a stack's file may
+be on a later page, the stack is looked up by name.
 """
 
 import re
@@ -16,9 +16,9 @@ from kn_common.state_storage.system import REAL, System
 STACKS: Final = ".pulumi/stacks"
 CHECKPOINT: Final = re.compile(r"(?P<stack>.+)\.json(\.gz|\.zst)?")
 KEY_CACHE_SECONDS: Final = 60.0
-"""Seconds for which the keys of checkpoints are remembered."""
+"""How long checkpoint keys are cached, in seconds."""
 _SEPARATOR: Final = re.compile(r"[-.]")
-"""Characters of names that sort before the `.json` of a file."""
+"""Characters in stack names that sort before the `.json` suffix."""
 
 
 class ListedStack(NamedTuple):
@@ -82,8 +82,8 @@ def checkpoint_keys(stack: StackRef) -> list[str]:
 class CheckpointKeyCache:
     """Caches the keys of listed, read and written checkpoints for 60 seconds. Thread-safe.
 
-    The time is short, because another process may write the checkpoint with another compression and thus
-    another key.
+    The TTL is short because another process may write the checkpoint with different compression, which
+    changes its key.
     """
 
     def __init__(self, system: System = REAL) -> None:
@@ -92,7 +92,7 @@ class CheckpointKeyCache:
         self._lock = system.lock()
 
     def remember(self, stack: StackRef, key: str) -> None:
-        """Remember a key."""
+        """Cache a stack's checkpoint key."""
         now = self._system.monotonic()
         with self._lock:
             self._keys.pop(stack, None)
@@ -101,6 +101,6 @@ class CheckpointKeyCache:
                 del self._keys[next(iter(self._keys))]
 
     def key(self, stack: StackRef) -> str:
-        """Return the key. Empty if it is unknown or too old."""
+        """Return the cached key, or an empty string if it is unknown or has expired."""
         cached_at, key = self._keys.get(stack, (0.0, ""))
         return key if self._system.monotonic() - cached_at <= KEY_CACHE_SECONDS else ""

@@ -49,7 +49,7 @@ class Lease:
             self._renew()
 
     def _renew(self) -> None:
-        """Touch the file if the lock is still held. `confirm` finds failures."""
+        """Touch the file if the lock is still held. Failures are detected by `confirm`."""
         with self._renewing, contextlib.suppress(BackendError):
             if not self._ended.is_set() and not self._touch() and not self._may_be_lost():
                 # A user deleted the lock before it expired. This does not stop the operation.
@@ -68,7 +68,7 @@ class Lease:
                 )
 
     def end(self) -> None:
-        """Stop touching the file. Waits for a running touch, which might recreate a deleted file."""
+        """Stop renewing the lease. Waits for a renewal in progress, which could recreate the file."""
         with self._renewing:
             self._ended.set()
 

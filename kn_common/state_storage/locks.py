@@ -31,10 +31,10 @@ _OWN_LOCKS: Final = set[str]()
 os.register_at_fork(after_in_child=_OWN_LOCKS.clear)
 
 _LEASE_FIELD: Final = "leaseSeconds"
-"""Member of a lock file with the lease in seconds. Pulumi's CLI ignores it."""
+"""Lock file field that contains the lease duration in seconds. The Pulumi CLI ignores it."""
 
 _PROCESS_IDENTITY_FIELD: Final = "processBirth"
-"""Member that distinguishes the holder from other processes with its process id."""
+"""Lock file field that distinguishes the holder from other processes with the same PID."""
 
 _INITIAL_DELAY_SECONDS: Final = 0.05
 _MAX_DELAY_SECONDS: Final = 2.0
@@ -46,9 +46,9 @@ def _never() -> bool:
 
 
 class StackMutexes:
-    """Mutexes for stacks, between the threads of this process. Thread-safe.
+    """Per-stack mutexes for the threads of this process. Thread-safe.
 
-    Lock files alone would also work, but with them two contenders may both fail.
+    Lock files alone would also work, but two contenders for a lock file may both fail.
     """
 
     def __init__(self, system: System = REAL) -> None:
@@ -109,7 +109,7 @@ def acquire_lock(
             yield lease
         except BaseException:
             lease.end()
-            with contextlib.suppress(BackendError):  # the error of the operation is more important
+            with contextlib.suppress(BackendError):  # Do not mask the operation's error.
                 backend.delete(key)
             raise
         lease.end()
@@ -136,7 +136,7 @@ def _acquire_with_retries(
             remaining = deadline - system.monotonic()
             if remaining <= 0:
                 raise
-        # Random delays, because contenders with equal delays would collide for ever.
+        # Add jitter, because contenders with equal delays would collide forever.
         system.sleep(min(remaining, delay * system.random.uniform(0.5, 1.0)))
         delay, check_first = min(2 * delay, _MAX_DELAY_SECONDS), True
 
@@ -157,7 +157,7 @@ def _try_acquire(backend: Backend, stack: StackRef, name: str, system: System, *
         raise_if_locked(backend, stack, own_name=name)
     key = f"{stack.locks_folder}/{name}"
     try:
-        backend.create(key, _content(system.now()))
+        backend.create(key, _lock_file_content(system.now()))
         raise_if_locked(backend, stack, own_name=name)
     except BaseException:
         backend.delete(key)
@@ -165,7 +165,7 @@ def _try_acquire(backend: Backend, stack: StackRef, name: str, system: System, *
 
 
 def folder_of(project: str) -> str:
-    """Return the folder with the lock folders of a project's stacks."""
+    """Return the parent folder of the lock folders of a project's stacks."""
     return f".pulumi/locks/{ORGANIZATION}/{project}"
 
 
@@ -178,11 +178,14 @@ def break_all(backend: Backend, stack: StackRef) -> int:
 
 
 def break_abandoned(backend: Backend, stack: StackRef, older_than_seconds: float) -> int:
-    """Delete the locks of holders that no longer run, and return their number.
+    """Delete the locks of holders that are no longer running, and return how many were deleted.
 
-    A lock is abandoned if its holder was a process of this host that has ended, if it is older than its lease
-    and the holder is not known to run, or if it is older than `older_than_seconds`. An empty or corrupt file
-    has a lease of 60 seconds, because its writer was killed or lost power.
+    A lock is abandoned in any of these cases:
+    - Its holder was a process on this host that has exited.
+    - It is older than its lease, and its holder is not known to be running.
+    - It is older than `older_than_seconds`.
+
+    An empty or corrupt file has a lease of 60 seconds, because its writer was killed or lost power.
     """
     abandoned = [
         name for name in _names(backend, stack) if _is_abandoned(backend, stack, name, older_than_seconds)
@@ -209,7 +212,7 @@ def _is_abandoned(backend: Backend, stack: StackRef, name: str, older_than_secon
 
 
 def _lease_seconds(content: bytes) -> float:
-    """Return the seconds for which a lock counts as held after its last touch; 0 if its holder has ended."""
+    """Return how long a lock stays valid after its last renewal, or 0 if its holder has exited."""
     try:
         lock = json.loads(content)
     except ValueError:
@@ -225,7 +228,7 @@ def _lease_seconds(content: bytes) -> float:
 
 
 def _is_holder_alive(lock: Mapping[str, Any]) -> bool | None:
-    """Return whether a lock holder on this host runs; None if another process may have its process id."""
+    """Return whether a lock holder on this host is running, or None if its PID may be reused."""
     pid = int(lock["pid"])
     if pid == os.getpid():
         return False  # Left by a process with our ID before this host or container restarted.
@@ -260,14 +263,14 @@ def _describe_owner(backend: Backend, key: str) -> str:
         return f"{backend.url}/{key}: cannot read the lock owner"
 
 
-def _content(now: datetime.datetime) -> bytes:
+def _lock_file_content(now: datetime.datetime) -> bytes:
     times = {"timestamp": f"{now:%Y-%m-%dT%H:%M:%S.%f}000Z", _LEASE_FIELD: LEASE_SECONDS}
     return json.dumps({**_holder(os.getpid()), **times}, separators=(",", ":")).encode()
 
 
 @functools.cache
 def _holder(pid: int) -> Mapping[str, Any]:
-    """Return the description of this process. Keyed by its id, because a forked process has another."""
+    """Describe this process. The cache is keyed by PID, because a fork changes it."""
     return {
         "pid": pid,
         "username": _user(),
@@ -279,16 +282,16 @@ def _holder(pid: int) -> Mapping[str, Any]:
 def _user() -> str:
     try:
         return getpass.getuser()
-    except (KeyError, OSError):  # the user of a container may be missing in the password file
+    except (KeyError, OSError):  # A container's user may be missing from the password file.
         return str(os.getuid())
 
 
 UNKNOWN: Final = ""
-"""The process runs, but cannot be distinguished from earlier ones with its id."""
+"""The process is running, but cannot be distinguished from earlier processes with the same PID."""
 
-_BOOT: Final = Path("/proc/sys/kernel/random/boot_id")
-_ENDED: Final = ("Z", "X")
-"""States of processes that have ended but were not waited for."""
+_BOOT_ID_PATH: Final = Path("/proc/sys/kernel/random/boot_id")
+_EXITED_STATES: Final = ("Z", "X")
+"""States of processes that have exited but have not been reaped."""
 
 
 def process_identity(pid: int) -> str | None:
@@ -300,7 +303,7 @@ def process_identity(pid: int) -> str | None:
         # The second field is the program's name in brackets, which may contain anything. See
         # proc_pid_stat(5).
         state, *fields = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
-        return None if state in _ENDED else f"{_BOOT.read_text().strip()}/{fields[18]}"
+        return None if state in _EXITED_STATES else f"{_BOOT_ID_PATH.read_text().strip()}/{fields[18]}"
     try:
         os.kill(pid, 0)
     except ProcessLookupError:

@@ -4,9 +4,9 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 FIRST_PAGE_SIZE: Final = 100
-"""Files on the first page. Most readers need no more, and 1000 files take 0.1 s."""
+"""Number of files on the first page. Most readers need no more, and listing 1000 files takes 0.1 s."""
 PAGE_SIZE: Final = 1000
-"""Files on further pages. The maximum of S3."""
+"""Number of files on later pages. This is the maximum that S3 allows."""
 
 
 class Part(NamedTuple):

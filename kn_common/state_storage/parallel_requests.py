@@ -11,9 +11,9 @@ _THREADS: Final = 32
 
 
 class ParallelRequests:
-    """Runs requests to a backend, in parallel or sequentially. Thread-safe.
+    """Runs backend requests in parallel or sequentially. Thread-safe.
 
-    A request to a bucket takes 20 to 50 ms. One to a folder is faster than handing it to a thread.
+    A request to a bucket takes 20 to 50 ms. A request to a folder is faster than dispatching it to a thread.
     """
 
     def __init__(self, *, is_parallel: bool, system: System = REAL) -> None:

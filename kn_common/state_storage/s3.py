@@ -1,7 +1,7 @@
 """The state backend for S3 and compatible servers such as MinIO.
 
-The keys are those of Pulumi's s3:// backend, so both can use the same bucket. Objects are written atomically,
-and readers see a write as soon as S3 has confirmed it. This module imports boto3, so `backend.open_backend`
+The keys match Pulumi's s3:// backend, so both can use the same bucket. Objects are written atomically, and
+readers see a write as soon as S3 has confirmed it. This module imports boto3, so `backend.open_backend`
 imports it only for s3:// URLs.
 """
 
@@ -65,10 +65,10 @@ _LOG: Final = logging.getLogger(__name__)
 
 
 class S3Backend:
-    """States under a prefix of a bucket, given as `s3://bucket/prefix?region=…&endpoint=…`.
+    """Stores state under a bucket prefix, given as `s3://bucket/prefix?region=…&endpoint=…`.
 
-    Credentials are found as by AWS tools: environment, shared files, the named profile, a role. The first
-    request is sent on the first use.
+    Credentials come from the standard AWS chain: environment, shared files, named profile or role. No request
+    is sent until first use.
     """
 
     def __init__(self, url: str, system: System = REAL) -> None:
@@ -129,9 +129,9 @@ class S3Backend:
             self._send(lambda: self._s3.put(self._address.bucket, self._key(key), data), durable=durable)
 
     def replace(self, key: str, data: bytes, known: bytes | None, *, forced: bool = True) -> None:
-        """Put the object on the condition of its ETag. Retries as a durable write.
+        """Put the object with an ETag precondition. Retries like a durable write.
 
-        Where conditional writes do not work, the comparison and the write are two requests.
+        If conditional writes do not work, the comparison and the write are separate requests.
         """
         with self._translate_errors("write", key):
             self._send(lambda: self._cache.put(key, data, self._replace_once(key, data, known)), durable=True)
@@ -151,7 +151,7 @@ class S3Backend:
         return self._s3.put(*location, data)
 
     def _put_conditionally(self, key: str, data: bytes, known: bytes | None) -> str | None:
-        """Put the object and return its ETag; None if the storage's conditions do not work."""
+        """Put the object and return its ETag, or None if conditional writes do not work."""
         location = self._address.bucket, self._key(key)
         tag = None if known is None else self._cache.etag(key, known)
         for delay in _CONDITIONAL_DELAYS:
@@ -246,7 +246,7 @@ class S3Backend:
     def create(self, key: str, data: bytes) -> None:
         """Put the object.
 
-        Names of new files are unique, so that no check for an existing object is needed.
+        New files have unique names, so there is no need to check for an existing object.
         """
         self.write(key, data, durable=False)
 
@@ -356,13 +356,13 @@ class S3Backend:
 
 
 def _is_plain(address: S3Address) -> bool:
-    """Return whether requests need no more than a signature."""
+    """Return whether requests need only a signature, without encryption or checksum options."""
     return not (address.anonymous or address.encryption or address.kms_key or address.request_checksums)
 
 
 def _session(address: S3Address) -> botocore.session.Session:
     session = botocore.session.Session(profile=address.profile)
-    session.register_component("data_loader", _loader(session.get_config_variable("data_path")))
+    session.register_component("data_loader", _get_loader(session.get_config_variable("data_path")))
     # Timestamps stay strings, because parsing them dominates the time of a long listing.
     session.get_component("response_parser_factory").set_parser_defaults(timestamp_parser=str)
     return session
@@ -383,8 +383,8 @@ def _client(address: S3Address, core: botocore.session.Session) -> Any:
 
 
 @functools.cache
-def _loader(folders: str | None) -> Any:
-    """Return the loader of botocore's API descriptions. All backends share it, because it takes megabytes."""
+def _get_loader(folders: str | None) -> Any:
+    """Return the loader of botocore's API models. It is shared because it uses megabytes of memory."""
     return create_loader(folders)
 
 

@@ -1,6 +1,7 @@
 """Parses bucket URLs as Pulumi does: `s3://bucket/prefix?region=…&endpoint=…`.
 
-The parameters are those of gocloud, which Pulumi's CLI uses, under their current and former names.
+The query parameters come from gocloud, which the Pulumi CLI uses. Both their current and former names are
+accepted.
 """
 
 from dataclasses import dataclass

@@ -26,7 +26,7 @@ class ObjectCache:
         self._lock = system.lock()
 
     def put(self, key: str, data: bytes, etag: str) -> None:
-        """Remember an object's content."""
+        """Cache an object's content and ETag."""
         with self._lock:
             self._entries.pop(key, None)
             content = data if len(data) <= _MAX_BYTES else None
@@ -40,7 +40,7 @@ class ObjectCache:
         return data if cached_etag == etag else None
 
     def recent(self, key: str) -> bytes | None:
-        """Return an object's content if it was cached in the last few seconds; otherwise None."""
+        """Return an object's content if it was cached in the last few seconds, otherwise None."""
         _, _, data, cached_at = self._entries.get(key, _MISS)
         return data if self._system.monotonic() - cached_at < _RECENT_SECONDS else None
 

@@ -27,7 +27,7 @@ from kn_common.state_storage.s3_retries import ATTEMPTS, error_code
 from kn_common.state_storage.system import REAL, System
 
 if TYPE_CHECKING:
-    from obstore import GetOptions, PutMode  # exist only for type checkers
+    from obstore import GetOptions, PutMode  # These exist only for type checkers.
 
 FALLBACK_SECONDS: Final = 60.0
 """How long a bucket uses botocore after obstore fails, because most requests would fail again."""
@@ -42,14 +42,17 @@ _DEFAULT_CONTENT_TYPE: Final = "binary/octet-stream"
 _MAX_STORES: Final = 64
 """Number of buckets whose connections are cached. Opening one takes 20 ms."""
 _CREDENTIALS_TTL: Final = timedelta(minutes=6)
-"""obstore asks for credentials 5 minutes before they expire: with this lifetime, every minute. botocore
-renews them 10 minutes before."""
+"""Credential lifetime reported to obstore.
+
+obstore requests new credentials 5 minutes before they expire, so this makes it request them every minute.
+botocore renews credentials 10 minutes before they expire.
+"""
 
 _Result = TypeVar("_Result")
 
 
 class S3Client:
-    """The objects of all buckets that the credentials allow. Thread-safe."""
+    """An S3 client for all buckets that the credentials can access. Thread-safe."""
 
     def __init__(
         self,
@@ -73,19 +76,22 @@ class S3Client:
         self._write_options = write_options or {}
         self._store = functools.lru_cache(_MAX_STORES)(self._open_store)
         self._fallback_until: dict[str, float] = {}
-        """Until when each bucket's requests use botocore."""
+        """For each bucket, the time until which requests use botocore."""
 
     def get(
         self, bucket: str, key: str, version: str = "", span: tuple[int, int] | None = None
     ) -> bytes | None:
-        """Return an object or a span of it, None if it does not exist; with `version`, only that version."""
+        """Return an object or a byte range of it, or None if it does not exist.
+
+        If `version` is set, the object must have that version.
+        """
         result = self.get_with_etag(bucket, key, version, span)
         return result and result[0]
 
     def get_with_etag(
         self, bucket: str, key: str, version: str = "", span: tuple[int, int] | None = None
     ) -> tuple[bytes, str] | None:
-        """Return what `get` does, with the object's ETag."""
+        """Like `get`, but also return the object's ETag."""
         get_options: GetOptions = {}
         options: dict[str, str] = {}
         if version:
@@ -243,7 +249,7 @@ class S3Client:
         return self._send(bucket, key, request, fallback) if bucket == target_bucket else fallback()
 
     def delete(self, bucket: str, key: str) -> None:
-        """Delete an object; a missing one is a success."""
+        """Delete an object. Succeeds if the object does not exist."""
 
         def fallback() -> None:
             self.client.delete_object(Bucket=bucket, Key=key)
@@ -253,7 +259,7 @@ class S3Client:
     def _read_with_botocore(
         self, bucket: str, key: str, options: Mapping[str, str]
     ) -> tuple[bytes, str] | None:
-        """Read an object with botocore, which by itself retries only until a response starts."""
+        """Read an object with botocore. Retry here, because botocore does not retry body reads."""
         attempts_left = ATTEMPTS
         while (response := self._get_object(bucket, key, options)) is not None:
             try:
@@ -272,7 +278,7 @@ class S3Client:
         request: Callable[[S3Store], _Result],
         fallback: Callable[[], _Result],
     ) -> _Result:
-        """Send a request with obstore, or else with botocore."""
+        """Send a request with obstore, falling back to botocore."""
         is_in_fallback = self._system.monotonic() < self._fallback_until.get(bucket, 0.0)
         # obstore treats `/a` as `a`.
         if self._plain and not (is_in_fallback or key.startswith("/") or os.getpid() != _obstore_pid()):
@@ -287,7 +293,7 @@ class S3Client:
     def _open_store(self, bucket: str) -> S3Store:
         """Return the store for a bucket, with the client's endpoint, region and addressing style."""
         url = self.client.generate_presigned_url("get_object", Params={"Bucket": bucket, "Key": "key"})
-        authorities = self._session.get_config_variable("ca_bundle")
+        ca_bundle = self._session.get_config_variable("ca_bundle")
         return S3Store(
             bucket,
             aws_endpoint_url_s3=url.partition("?")[0].removesuffix("/key"),
@@ -300,7 +306,7 @@ class S3Client:
                 "allow_http": True,
                 "connect_timeout": self._connect,
                 "timeout": self._read,
-                **({"root_certificate": Path(authorities).read_bytes()} if authorities else {}),
+                **({"root_certificate": Path(ca_bundle).read_bytes()} if ca_bundle else {}),
             },
             retry_config={"max_retries": 0},
         )
@@ -308,7 +314,7 @@ class S3Client:
 
 @functools.cache
 def _obstore_pid() -> int:
-    """Return the id of the process with obstore's threads. A forked process would wait for them forever."""
+    """Return the PID that owns obstore's threads. A forked process would wait for them forever."""
     return os.getpid()
 
 

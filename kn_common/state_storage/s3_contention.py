@@ -1,6 +1,6 @@
-"""Tests whether a storage's conditional writes work: of several concurrent writers, exactly one must win.
+"""Tests whether conditional writes work: exactly one concurrent writer must succeed.
 
-Some storages compare and write in two steps, which only concurrent writers reveal. Others reject every
+Some storage systems compare and write in two steps, which only concurrent writers reveal. Others reject every
 writer, because they expect ETags in another format.
 """
 
@@ -21,7 +21,7 @@ REPLACED: Final = "If-Match"
 KEYS: Final = 10
 WRITERS: Final = 4
 _ATTEMPTS: Final = 4
-"""Attempts of a write whose condition holds. A busy storage rejects such a write with 409."""
+"""Maximum attempts for a write with a valid precondition. Busy storage can reject it with 409."""
 _UNUSED_ETAG: Final = f'"{"0" * 32}"'
 """An ETag that no object has."""
 
@@ -34,7 +34,7 @@ class IfMatch(NamedTuple):
     gone: bool
     """Whether it rejects a write to a deleted object. MinIO before September 2025 does not."""
     quoted: bool = True
-    """Whether it accepts ETags as it returns them. Ceph's gateway needs them without quotes."""
+    """Whether it accepts quoted ETags, as it returns them. The Ceph gateway requires unquoted ETags."""
 
     def format(self, etag: str | None) -> str | None:
         """Return an ETag in the format that the storage accepts."""
@@ -75,9 +75,9 @@ def find_broken_conditions(
     conditions: Collection[str] = (CREATED, REPLACED),
     system: System = REAL,
 ) -> frozenset[str]:
-    """Return the conditions under which not exactly one concurrent writer won. Deletes what it has written.
+    """Return the conditions for which the number of successful concurrent writers was not one.
 
-    Raises botocore's errors if the storage cannot be tested.
+    The test objects are deleted afterwards. Raises botocore's errors if the storage cannot be tested.
     """
     failed = set[str]()
     support = probe_if_match(s3, bucket, folder + system.uuid().hex) if REPLACED in conditions else _UNUSABLE
@@ -100,7 +100,7 @@ def find_broken_conditions(
 def _has_one_winner(
     s3: S3Client, bucket: str, key: str, etag: str | None, threads: Executor, system: System
 ) -> bool:
-    """Send concurrent writes with one condition that holds, and return whether exactly one took effect."""
+    """Send concurrent writes with the same precondition. Return whether exactly one succeeded."""
     ready, arrived = system.condition(), set[int]()
 
     def write(number: int) -> bool:
@@ -112,10 +112,11 @@ def _has_one_winner(
 
     writes = [threads.submit(partial(write, number)) for number in range(WRITERS)]
     for pending in writes:
-        pending.exception()  # a write that ended after the cleanup would leave its object behind
+        # Wait for each write. One that finished after the cleanup would leave its object behind.
+        pending.exception()
     try:
         winners = sum(pending.result() for pending in writes)
-        # Without a winner, its response may have been lost, or the storage may have been busy.
+        # If no write succeeded, the winner's response may have been lost, or the storage may have been busy.
         return winners == 1 or (
             not winners and (bool(s3.get(bucket, key)) or _accepts(s3, bucket, key, etag))
         )
@@ -126,7 +127,7 @@ def _has_one_winner(
 
 
 def _accepts(s3: S3Client, bucket: str, key: str, etag: str | None) -> bool:
-    """Return whether the storage accepts a write whose condition holds."""
+    """Return whether the storage accepts a write with a valid precondition."""
     return any(_takes_effect(s3, bucket, key, etag, b"accepted") for _ in range(_ATTEMPTS))
 
 

@@ -9,7 +9,7 @@ from botocore.exceptions import ConnectionError as Unreachable
 from kn_common.state_storage.system import REAL, System
 
 ATTEMPTS: Final = 4
-"""Maximum number of attempts for a request. botocore waits up to some seconds between them."""
+"""Maximum number of attempts for a request. botocore waits up to a few seconds between them."""
 
 RETRY_MODE: Final = "legacy"
 """botocore's retry mode without a shared quota.
@@ -19,10 +19,10 @@ update with 30 requests would then never succeed.
 """
 
 DURABLE_DELAYS: Final = (1.0, 1.2, 1.44, 1.728, 2.07, 2.49, 2.99, 3.58, 4.3, 5.16)
-"""Seconds between further attempts to write a checkpoint: as many and as long as in Pulumi's CLI."""
+"""Delays in seconds between retries of a checkpoint write. They match the Pulumi CLI."""
 
 DURABLE_SECONDS: Final = 120.0
-"""Seconds after which no further attempt starts, however long each one took."""
+"""Deadline in seconds after which no further retry starts."""
 
 
 def send(request: Callable[[], object], *, durable: bool, system: System = REAL) -> None:
@@ -48,5 +48,5 @@ def _is_transient(error: Exception) -> bool:
 
 
 def error_code(error: ClientError) -> str:
-    """Return S3's name of an error."""
+    """Return the S3 error code."""
     return str(error.response.get("Error", {}).get("Code", ""))

@@ -1,8 +1,8 @@
-"""A stack's files: the checkpoint with its backup, and the other files of Pulumi's layout.
+"""Reads and writes a stack's checkpoint, its backup, and the other files of Pulumi's layout.
 
-While a stack is held by a lock or a claim, its holder looks up its file names only once, because on S3 a
-lookup costs as much as a write. A partitioned holder may have lost its lock without knowing. Each write
-therefore replaces only the checkpoint that was read, and the storage decides who was first.
+While a stack is locked or claimed, the holder looks up its file names only once, because on S3 a lookup costs
+as much as a write. After a network partition, a holder may have lost its lock without noticing. Each write is
+therefore conditional on the checkpoint that was read, so the storage decides which writer succeeds.
 """
 
 import contextlib
@@ -49,7 +49,7 @@ class StorageOptions:
     """Options for stored files: Pulumi's PULUMI_DIY_BACKEND_ variables."""
 
     compression: Compression = "none"
-    """Compression of new checkpoints, history entries and backups. Reading supports all."""
+    """Compression for new checkpoints, history entries and backups. All formats can be read."""
     backups: bool = True
     """Whether each operation leaves a copy of the checkpoint (not DISABLE_CHECKPOINT_BACKUPS)."""
     retain_checkpoints: bool = False
@@ -68,22 +68,22 @@ PULUMI_DEFAULTS: Final = StorageOptions()
 
 @dataclass
 class _LockedStack:
-    """What is known of a stack's files while its lock is held."""
+    """Cached state of a stack's files while its lock is held."""
 
     lease: Lease | None = None
     look: Future[object] | None = None
     """The check for other locks, which completes before the first write."""
     present: Sequence[str] | None = None
-    """Keys of its checkpoints, the valid one last. None if they were not looked up yet."""
+    """Keys of the stack's checkpoints, with the current one last. None until they are looked up."""
     content: bytes | None = None
-    """The valid checkpoint file as it was read or written last."""
+    """The content of the current checkpoint, as last read or written."""
     unanswered: bytes | None = None
     """The content of the last write, if it failed. It may have been stored anyway."""
     backup: Future[object] | None = None
-    """The write of the checkpoint before the operation to `.bak`."""
+    """The pending write of the previous checkpoint to `.bak`."""
 
     def wait_for_backup(self) -> None:
-        """Return when the backup has ended, whether or not it has succeeded."""
+        """Wait for the backup to finish, ignoring errors."""
         if self.backup:
             with contextlib.suppress(Exception):
                 self.backup.result()
@@ -131,7 +131,7 @@ class Storage:
                 del self._locked_stacks[stack]
                 state.wait_for_backup()
             if state.backup:
-                state.backup.result()  # raises its error
+                state.backup.result()  # Raises if the backup failed.
 
     @contextlib.contextmanager
     def claimed(self, stack: StackRef) -> Iterator[None]:
@@ -147,7 +147,8 @@ class Storage:
         check_locks = partial(locks.raise_if_locked, self.backend, stack)
         state = self._locked_stacks[stack] = _LockedStack(look=self._requests.submit(check_locks))
         if self._remote and (key := self._key_cache.key(stack)) and (content := self._remote.recent(key)):
-            # The state on which the caller decided. If it has changed, the first write is rejected.
+            # This is the state that the caller based its decision on. If it has changed, the first write is
+            # rejected.
             state.present, state.content = [key], content
         try:
             yield
@@ -163,18 +164,18 @@ class Storage:
         self.backend.read(_META_KEY)
 
     def cancel(self, stack: StackRef) -> int:
-        """Delete every lock of the stack and return their number."""
+        """Delete all locks of the stack, and return how many were deleted."""
         return locks.break_all(self.backend, stack)
 
     def cancel_abandoned(self, stack: StackRef, older_than_seconds: float) -> int:
-        """Delete the locks of operations that no longer run, and return their number."""
+        """Delete the locks of operations that are no longer running, and return the count."""
         return locks.break_abandoned(self.backend, stack, older_than_seconds)
 
     def load(self, stack: StackRef, *, fresh: bool = False) -> bytes | None:
-        """Return the uncompressed checkpoint, None if the stack does not exist.
+        """Return the uncompressed checkpoint, or None if the stack does not exist.
 
-        While a thread of this process holds the stack, that is the holder's version. It is outdated if the
-        holder has lost its lease, so other threads pass `fresh`.
+        While a thread of this process holds the stack, this returns the holder's cached version. That version
+        is stale if the holder has lost its lease, so other threads must pass `fresh`.
         """
         self._check_meta(create=False)
         state = None if fresh else self._locked_stacks.get(stack)
@@ -184,7 +185,7 @@ class Storage:
             self._locked_state(stack)
             keys, data = state.present or [], state.content
         else:
-            keys, data = self._latest(stack)
+            keys, data = self._read_latest(stack)
         if data is None:
             return None
         if len(keys) == 1:
@@ -192,7 +193,7 @@ class Storage:
         return compression.decompress(data, f"{self.backend.url}/{keys[-1]}")
 
     def age(self, stack: StackRef) -> float | None:
-        """Return the checkpoint's age in seconds, by the storage's clock; None: there is none."""
+        """Return the checkpoint's age in seconds by the storage's clock, or None if there is none."""
         keys = self._locked_state(stack).present
         return self.backend.age(keys[-1]) if keys else None
 
@@ -236,7 +237,7 @@ class Storage:
             self.backend.write(f"{key}.{int(self.system.time() * 1e9)}", compressed)
 
     def _after_write(self, stack: StackRef, state: _LockedStack, key: str, compressed: bytes) -> None:
-        """Record the written checkpoint, and start backing up the one before the operation."""
+        """Record the written checkpoint, and start backing up the previous one."""
         self._remember_key(stack, key)
         earlier = state.present or [key]
         if not state.backup:
@@ -247,11 +248,12 @@ class Storage:
         state.present, state.content, state.unanswered = [key], compressed, None
 
     def _back_up(self, key: str, content: bytes | None) -> None:
-        if content is not None and not self._options.keeps_versions():  # None: the stack is new
+        # A new stack has no content to back up.
+        if content is not None and not self._options.keeps_versions():
             self.backend.write(f"{key}.bak", content, durable=False)
 
     def _remember_key(self, stack: StackRef, key: str) -> None:
-        """Remember the key of a stack's only checkpoint if looking it up costs as much as reading it."""
+        """Cache the key of a stack's only checkpoint, if a lookup costs as much as a read."""
         if self._remote:
             self._key_cache.remember(stack, key)
 
@@ -286,9 +288,9 @@ class Storage:
         return {name for name in self.backend.list(folder) if self.backend.list(f"{folder}/{name}")}
 
     def remove(self, stack: StackRef, *, backups: bool = False, last_write: bytes | None = None) -> None:
-        """Delete checkpoint, tags and history. Raises StackNotFound.
+        """Delete the checkpoint, tags and history. Raises StackNotFound.
 
-        `.bak` files and backups are deleted only with `backups`. `last_write` is as in `retire`.
+        `.bak` files and backups are deleted only if `backups` is true. `last_write` is passed to `retire`.
         """
         if not self.retire(stack, last_write):
             raise StackNotFound(f"no stack named {stack.name!r} found in project {stack.project!r}")
@@ -301,7 +303,7 @@ class Storage:
     def retire(self, stack: StackRef, last_write: bytes | None = None) -> bool:
         """Delete the stack's checkpoint, but keep a copy as `.bak`. Return whether there was one.
 
-        A holder without a lock passes `last_write`: a checkpoint that keeps others from writing until it is
+        A holder without a lock passes `last_write`, a checkpoint that blocks other writers until it is
         deleted.
         """
         state = self._locked_state(stack)
@@ -309,7 +311,7 @@ class Storage:
             return False
         if state.look:
             state.look.result()
-        # Storage copies and deletes without a condition. These writes fail if the checkpoint has changed.
+        # Copies and deletes are unconditional. These conditional writes fail if the checkpoint has changed.
         self.backend.replace(state.present[-1], state.content, state.content)
         for key in state.present:
             self.backend.copy(key, f"{key}.bak")
@@ -325,16 +327,17 @@ class Storage:
         """Return the cached state of a stack's files, reading them first if needed."""
         state = self._locked_stacks.get(stack) or _LockedStack()
         if state.present is None:
-            latest = self._latest(stack)
-            # Readers share the holder's knowledge. Only the first result counts: the holder may have decided
-            # on it, and a newer one would let its conditional write replace another process's update.
+            latest = self._read_latest(stack)
+            # Readers share the holder's cache. Keep only the first result, because the holder may already
+            # have used it. A newer result would let the holder's conditional write overwrite another
+            # process's update.
             with self._first_read:
                 if state.present is None:
                     state.content, state.present = latest[1], latest[0]
         return state
 
-    def _latest(self, stack: StackRef) -> tuple[Sequence[str], bytes | None]:
-        """Return the keys of the stack's checkpoints, and the content of the last one, which is valid."""
+    def _read_latest(self, stack: StackRef) -> tuple[Sequence[str], bytes | None]:
+        """Return the keys of the stack's checkpoints, oldest first, and the content of the newest."""
         if self._remote:
             return self._remote.latest(*checkpoint_keys(stack))
         keys = oldest_first(self.backend.modified(*checkpoint_keys(stack)))

@@ -1,4 +1,4 @@
-"""Names of stacks, and the paths of their files below a backend's root, as Pulumi lays them out."""
+"""Stack names, and the paths of a stack's files in Pulumi's backend layout."""
 
 import re
 from dataclasses import dataclass

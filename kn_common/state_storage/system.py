@@ -16,17 +16,17 @@ from typing import Any, Final, Protocol
 
 
 class Lock(AbstractContextManager[Any], Protocol):
-    """A mutex, as `threading.Lock` and `threading.RLock`."""
+    """A mutex, like `threading.Lock` or `threading.RLock`."""
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
-        """Take the lock. Return False if that was not possible in time."""
+        """Acquire the lock. Return False on timeout."""
 
     def release(self) -> None:
         """Release the lock."""
 
 
 class Event(Protocol):
-    """A flag that threads can wait for, as `threading.Event`."""
+    """A flag that threads can wait for, like `threading.Event`."""
 
     def set(self) -> None:
         """Set the flag, and wake all waiting threads."""
@@ -42,7 +42,7 @@ class Event(Protocol):
 
 
 class Condition(AbstractContextManager[Any], Protocol):
-    """A condition variable with its own reentrant lock, as `threading.Condition`."""
+    """A condition variable with its own reentrant lock, like `threading.Condition`."""
 
     def wait(self, timeout: float | None = None) -> bool:
         """Release the lock until a notification arrives. Return False after the timeout."""
@@ -58,14 +58,14 @@ class Thread(Protocol):
     """A thread that has started."""
 
     def join(self, timeout: float | None = None) -> None:
-        """Wait until the thread has ended, or the timeout has passed."""
+        """Wait until the thread exits or the timeout expires."""
 
     def is_alive(self) -> bool:
         """Return whether the thread is still running."""
 
 
 class System:
-    """The operating system's implementation. Thread-safe."""
+    """The real implementation, backed by the standard library. Thread-safe."""
 
     def __init__(self) -> None:
         self.random = random.Random()  # noqa: S311 - for jitter, never for secrets
@@ -79,7 +79,7 @@ class System:
         return datetime.datetime.fromtimestamp(self.time(), datetime.UTC)
 
     def monotonic(self) -> float:
-        """Return the seconds of a clock that is never set back."""
+        """Return the value of a monotonic clock, in seconds."""
         return time.monotonic()
 
     def sleep(self, seconds: float) -> None:
@@ -95,7 +95,7 @@ class System:
         return threading.Lock()
 
     def reentrant_lock(self) -> Lock:
-        """Return a new mutex that its holder may take again."""
+        """Return a new reentrant mutex."""
         return threading.RLock()
 
     def event(self) -> Event:
@@ -107,7 +107,7 @@ class System:
         return threading.Condition()
 
     def spawn(self, work: Callable[[], object], name: str) -> Thread:
-        """Start a thread that does not keep the process from exiting."""
+        """Start a daemon thread."""
         thread = threading.Thread(target=work, name=name, daemon=True)
         thread.start()
         return thread
@@ -121,4 +121,4 @@ class System:
 
 
 REAL: Final = System()
-"""The default of every argument of this type."""
+"""The default value for all `System` parameters."""

@@ -18,9 +18,13 @@ def read(path: Path) -> str:
 
 
 def decode(data: bytes, name: str) -> str:
-    r"""Return the text without its byte order mark, with `\n` at the end of lines. Raises UnreadableText."""
+    """Decode a file, strip its byte order mark, and convert line endings to LF.
+
+    Raises UnreadableText.
+    """
     try:
-        # Despite its module, this only inspects the byte order mark and the positions of leading zero bytes.
+        # `json.detect_encoding` is not specific to JSON. It only inspects the byte order mark and leading
+        # zero bytes.
         text = data.decode(json.detect_encoding(data))
     except UnicodeDecodeError as error:
         raise UnreadableText(f"{name} is not UTF-8 (byte {error.start + 1}); save it as UTF-8") from None

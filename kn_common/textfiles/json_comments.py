@@ -9,7 +9,7 @@ _TRAILING_COMMA: Final = re.compile(r'("(?:\\.|[^"\\\n])*")|,(?=\s*[}\]])')
 
 
 def loads(text: str) -> Any:
-    """Return the value. Raises ValueError."""
+    """Parse JSON with comments. Raises ValueError."""
     return json.loads(_strip(_TRAILING_COMMA, without_comments(text)))
 
 

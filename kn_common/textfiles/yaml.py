@@ -16,7 +16,10 @@ NUMBER_FIRST_CHARACTERS: Final = list("-+0123456789.")
 
 
 def loader() -> Any:
-    """Return a safe YAML loader without dates, base 60 and `=`, but with floats without a dot (`1e3`)."""
+    """Create a safe YAML loader that resolves scalars as Kubernetes tools do.
+
+    It does not parse dates, base 60 numbers or `=`. It does parse floats without a dot, such as `1e3`.
+    """
     import yaml  # Imported lazily: it takes 20 ms.
 
     # libyaml's parser takes a tenth of the time. PyYAML may be built without it.
@@ -28,11 +31,11 @@ def loader() -> Any:
     }
     for tag, pattern in NUMBER_PATTERNS.items():
         Loader.add_implicit_resolver(tag, pattern, NUMBER_FIRST_CHARACTERS)
-    Loader.add_constructor("tag:yaml.org,2002:int", _integer)
+    Loader.add_constructor("tag:yaml.org,2002:int", _construct_integer)
     return Loader
 
 
-def _integer(_: Any, node: Any) -> int:
+def _construct_integer(_: Any, node: Any) -> int:
     """Return the value of an integer in Go's notation, in which `0o17` and `017` are octal."""
     text = str(node.value).replace("_", "")
     digits = text.lstrip("+-")

@@ -39,7 +39,7 @@ def list_builds(args: Namespace, output: Output) -> None:
 
 
 def logs(args: Namespace, output: Output) -> int:
-    """Print a build's log until the build ends. The exit status is its result."""
+    """Follow a build's log until the build finishes. The exit status reflects the build result."""
     with connect_service(args) as service:
         build = _resolve_build_id(service, args.build)
         for name, data, id_ in service.stream_events(build_path("builds", build, "logs")):
@@ -98,7 +98,7 @@ def _post_action(args: Namespace, output: Output, action: str) -> None:
 
 
 def _resolve_build_id(service: Service, text: str) -> str:
-    """Return a build's id. A function's name selects its latest build."""
+    """Return a build ID. A function name resolves to the function's latest build."""
     if text.startswith("build-") and "/" not in text:
         return text
     name = service.qualify_name(text)

@@ -22,7 +22,10 @@ _PLATFORM_TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda."
 
 
 def invoke(args: Namespace, output: Output) -> int:
-    """Invoke a function. Standard output gets only its response, or with `-o json` its `error`."""
+    """Invoke a function and print only its response to standard output.
+
+    With `-o json`, a failed invocation prints its `error`.
+    """
     data = read_data(args.data, is_text=args.text, is_bytes=args.bytes)
     if isinstance(data, bytes) and not args.bytes:
         output.info(f"the data is not text; sending {len(data)} bytes as binary")
@@ -74,7 +77,7 @@ def _start_job(args: Namespace, data: Any, output: Output) -> int:
     if isinstance(data, bytes):
         raise CommandError(
             "the data of a Job must be JSON or text",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "to send binary data, use `invoke` without --job",
         )
     resources = {name: value for name in ("cpu", "memory") if (value := vars(args)[name])}
@@ -102,7 +105,7 @@ def _start_job(args: Namespace, data: Any, output: Output) -> int:
 
 
 def _short_run_id(name: str, cloud_event: Mapping[str, Any]) -> str:
-    """Return the ID of an invocation's run, shortened as in lists."""
+    """Return the ID of an invocation's run, in the short form that listings use."""
     from automation.events.model import FunctionId
     from automation.runs.record import run_id
 
@@ -118,7 +121,7 @@ def send(args: Namespace, output: Output) -> int:
     data = read_data(args.data)
     if isinstance(data, bytes):
         raise CommandError(
-            "the data of an event must be JSON or text", Exit.MISUSED, "to send binary data, use `invoke`"
+            "the data of an event must be JSON or text", Exit.USAGE_ERROR, "to send binary data, use `invoke`"
         )
     with connect_service(args) as service:
         is_custom, subject = not args.type.startswith(_PLATFORM_TYPE_PREFIXES), args.subject
@@ -142,7 +145,7 @@ def send(args: Namespace, output: Output) -> int:
     if args.plan and response.status < 400:
         _print_planned_event(reply, cloud_event["id"], output)
         return Exit.DONE
-    # A function's event is passed through unchanged. That of a prebuilt image may contain anything.
+    # A function's response event is passed through unchanged. A prebuilt image can return any content.
     is_from_function = "functionName" in reply or ("ce-type" in response.headers and "message" not in reply)
     text = json.dumps(reply) if is_from_function else reply["message"]
     output.result(reply, sanitize(text), [cloud_event["id"]])
@@ -157,7 +160,10 @@ def send(args: Namespace, output: Output) -> int:
 
 
 def _print_planned_event(reply: Mapping[str, Any], event_id: str, output: Output) -> None:
-    """Print the reply to a dry run: the plan of an event that changes a function, otherwise its message."""
+    """Print the reply to a dry run.
+
+    For an event that changes a function, print the plan. For other events, print the message.
+    """
     if reply.get("plan_id"):
         show_plan(reply, output)
     else:

@@ -13,7 +13,7 @@ from kn_lambda.client import Service, build_path, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output, sanitize, table
-from kn_lambda.plans import as_another, print_reply, send_change
+from kn_lambda.plans import other_user_flag, print_reply, send_change
 from kn_lambda.prompts import can_prompt, confirm
 from kn_lambda.responses import error_from_response
 from kn_lambda.run_formatting import RUN_CHARACTERS, describe_difference, invocation_label
@@ -30,7 +30,7 @@ def approve(args: Namespace, output: Output) -> int:
             return Exit.DONE
         if args.pending_plan:
             path = build_path("plans", args.pending_plan, "approve")
-            approver_flag = as_another(service)
+            approver_flag = other_user_flag(service)
             response = service.request("POST", path, accept=(HTTPStatus.FORBIDDEN,) if approver_flag else ())
             if response.status == HTTPStatus.FORBIDDEN:
                 error = error_from_response(response, path)
@@ -94,12 +94,13 @@ def trial(args: Namespace, output: Output) -> None:
 
 
 def promote(args: Namespace, output: Output) -> int:
-    """Set the newest revision's share of the traffic: by default its canary's next step."""
+    """Set the newest revision's traffic percentage. The default is the canary's next step."""
     if args.all and args.percent is not None:
-        raise CommandError("specify either a percentage or --all, not both", Exit.MISUSED)
+        raise CommandError("specify either a percentage or --all, not both", Exit.USAGE_ERROR)
     if args.trial and (args.all or args.percent is not None):
         raise CommandError(
-            "--trial cannot be combined with a percentage or --all; it rolls out like `deploy`", Exit.MISUSED
+            "--trial cannot be combined with a percentage or --all; it rolls out like `deploy`",
+            Exit.USAGE_ERROR,
         )
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
@@ -130,14 +131,14 @@ def _roll_out(service: Service, name: str, args: Namespace, output: Output) -> i
 def rollback(args: Namespace, output: Output) -> int:
     """Restore an earlier revision, and wait until it is ready."""
     if args.revision and args.event:
-        raise CommandError("specify either a revision or --event, not both", Exit.MISUSED)
-    target, began = str(args.revision or args.event), time.monotonic()
+        raise CommandError("specify either a revision or --event, not both", Exit.USAGE_ERROR)
+    target, started_at = str(args.revision or args.event), time.monotonic()
     with connect_service(args) as service:
         name, data = service.qualify_name(args.name), {"revision": target} if target else {}
         may_widen = _may_become_public(service.get(function_path(name))) and not args.plan
         warning = _confirm_wider_access(service, name, data, args, output) if may_widen else ""
         reply = send_change(service, "function.rollback", data, args, name)
-        if warning and "notes" in reply:  # it was printed before the rollback
+        if warning and "notes" in reply:  # The warning was already printed before the rollback.
             reply["notes"] = [note for note in reply["notes"] if note != warning]
         status = print_reply(reply, output, [name], service)
         if reply["status"] in ("started", "queued"):
@@ -146,12 +147,15 @@ def rollback(args: Namespace, output: Output) -> int:
             deadline = rollout.deadline(args.timeout)
             with rollout.explain_interrupt(name):
                 function = rollout.wait(service, name, reply.get("revision"), deadline, output)
-            rollout.report(name, function, output, time.monotonic() - began)
+            rollout.report(name, function, output, time.monotonic() - started_at)
         return status
 
 
 def _may_become_public(function: Mapping[str, Any]) -> bool:
-    """Whether a rollback could restore a public revision. Those of a deleted function are not listed."""
+    """Return whether a rollback could restore a public revision.
+
+    A deleted function's revisions are not listed, so they are assumed to be public.
+    """
     configurations = (revision["configuration"] for revision in function.get("revisions", ()))
     return bool(function.get("deleted_revision")) or any(
         "public" in configuration for configuration in configurations
@@ -161,9 +165,10 @@ def _may_become_public(function: Mapping[str, Any]) -> bool:
 def _confirm_wider_access(
     service: Service, name: str, data: dict[str, str], args: Namespace, output: Output
 ) -> str:
-    """Warn if a rollback widens access from the internet, and ask on a terminal. Return the warning.
+    """Warn if a rollback widens access from the internet, and return the warning.
 
-    Scripts are warned and not stopped. Raises CommandError if the user declines.
+    On a terminal, ask for confirmation and raise CommandError if the user declines. Scripts only get the
+    warning.
     """
     dry_run = Namespace(**{**vars(args), "plan": True, "plan_id": ""})
     widening = send_change(service, "function.rollback", data, dry_run, name).get("widens_access")
@@ -177,7 +182,7 @@ def _confirm_wider_access(
 
 
 def delete(args: Namespace, output: Output) -> int:
-    """Delete functions, one after the other."""
+    """Delete functions sequentially."""
     exit_status = Exit.DONE
     with connect_service(args) as service:
         names = [_require_function(service, name) for name in args.names]
@@ -194,7 +199,7 @@ def delete(args: Namespace, output: Output) -> int:
 
 
 def _describe_active_runs(service: Service, name: str) -> str:
-    """Describe what deletion does to a function's latest runs; empty if all have ended."""
+    """Describe how deletion affects a function's active runs. Return "" if there are none."""
     outcomes = Counter(
         "will be stopped" if run["kind"] == "durable" else _JOB_OUTCOMES[run["state"]]
         for run in service.latest_runs(name)

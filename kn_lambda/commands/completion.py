@@ -69,7 +69,7 @@ _SCRIPTS: Final = {"bash": _BASH, "zsh": _ZSH, "fish": _FISH}
 
 
 def completion(args: Namespace, output: Output) -> None:
-    """Print the script."""
+    """Print the completion script for a shell."""
     output.out.write(_SCRIPTS[args.shell].lstrip("\n"))
 
 
@@ -80,7 +80,7 @@ FILES: Final = ":files"
 FOLDERS: Final = ":folders"
 """Markers that make the shell complete paths itself."""
 _TIMEOUT_SECONDS: Final = 3
-"""Timeout for the control plane. The shell is blocked while it waits."""
+"""Timeout for control plane requests. The shell is blocked until they finish."""
 _MAX_FUNCTIONS: Final = 1000
 _RUN_ID: Final = re.compile(r"[0-9a-f]{6,16}")
 _ENV_SUBCOMMANDS: Final = "new doctor restore up preview refresh destroy config stack state cancel"
@@ -146,7 +146,7 @@ def _suggest_arguments(command: str, previous: list[str], current: str) -> Itera
         yield from _suggest_values(by_word[previous[-1]]["name"], by_word[previous[-1]], current, previous)
     elif current.startswith("-"):
         for words, settings in flags:
-            # Further long names of a flag are aliases, which are accepted but not offered.
+            # Additional long names of a flag are aliases. They are accepted but not suggested.
             yield from islice(((word, settings["help"]) for word in words if word.startswith("--")), 1)
     else:
         positional_values = [
@@ -168,7 +168,7 @@ def _takes_value(settings: Mapping[str, Any] | None) -> bool:
 def _suggest_values(
     name: str, settings: Mapping[str, Any], current: str, previous: Iterable[str]
 ) -> Iterator[Suggestion]:
-    """Yield the values of an argument by its name."""
+    """Yield the possible values of the named argument."""
     if choices := settings.get("choices"):
         yield from ((str(choice), "") for choice in choices)
     elif name in ("folder", "more", "data", "event"):

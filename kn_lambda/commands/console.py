@@ -12,7 +12,7 @@ from service.sign_in_links import VALID_MINUTES, create_link
 
 
 def console(args: Namespace, output: Output) -> None:
-    """Print a page's URL and open it. A port forwarding stays open until Ctrl-C."""
+    """Print a console page's URL and open it. Port forwarding stays active until Ctrl-C."""
     with connect_service(args) as service:
         page = function_path(service.qualify_name(args.name)) if args.name else ""
         # Without a session the console returns its sign-in page, which is enough to know that it is enabled.

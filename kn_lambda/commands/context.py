@@ -73,7 +73,7 @@ def set_context(args: Namespace, output: Output) -> None:
     if not context.get("server") and not context.get("kube"):
         raise CommandError(
             "the control plane's address is required: use --server URL, or --kube-context and --namespace",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
         )
     if args.plan:
         action = "updated" if existing else "created"
@@ -98,7 +98,8 @@ def _trust_local_platform(args: Namespace, output: Output) -> None:
     other_options = (args.kube_context, args.namespace, args.third_party, args.token_stdin)
     if not args.server or any(other_options):
         raise CommandError(
-            f"the context name {LOCAL} is reserved for the local platform; choose another name", Exit.MISUSED
+            f"the context name {LOCAL} is reserved for the local platform; choose another name",
+            Exit.USAGE_ERROR,
         )
     local_platforms.trust(args.server, Path.cwd(), state_folder(os.environ), dry_run=args.plan)
     if args.plan:
@@ -131,7 +132,7 @@ def _read_token() -> str:
     try:
         return textfiles.decode(prompts.read_secret("token"), "standard input").partition("\n")[0].strip()
     except textfiles.UnreadableText as error:
-        raise CommandError(str(error), Exit.MISUSED) from error
+        raise CommandError(str(error), Exit.USAGE_ERROR) from error
 
 
 def _describe_cluster(context: dict[str, Any]) -> str:
@@ -144,7 +145,7 @@ def login(args: Namespace, output: Output) -> None:
     config = _load_config()
     name, _ = resolve_context({"context": args.context}, os.environ)
     if name not in config["contexts"]:
-        raise CommandError("the local platform does not require a login", Exit.MISUSED, "context ls")
+        raise CommandError("the local platform does not require a login", Exit.USAGE_ERROR, "context ls")
     config["contexts"][name]["token"] = _read_token()
     if args.plan:
         print_dry_run(output, f"the token would be saved for context {name}", name)

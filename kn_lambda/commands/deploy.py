@@ -23,16 +23,16 @@ from kn_lambda.plans import print_reply, send_change
 AUTO: Final = "auto"
 """Flag value that restores the default."""
 _EVENT_TYPE: Final = "service.update"
-"""This event keeps all options that are not given. `function.deploy` would reset them."""
+"""This event type preserves settings that it does not specify. `function.deploy` would reset them."""
 
 
 def deploy(args: Namespace, output: Output, shared: Service | None = None) -> int:
     """Build and deploy a folder, and print the function's URL when it is ready.
 
-    Several folders use one `shared` client, because a client retries refused connections only after the
-    control plane has responded once.
+    When several folders are deployed, they use one `shared` client. A client retries refused connections only
+    after the control plane has responded once.
     """
-    deadline, began = rollout.deadline(args.timeout), time.monotonic()
+    deadline, started_at = rollout.deadline(args.timeout), time.monotonic()
     with contextlib.nullcontext(shared) if shared else connect_service(args) as service:
         name, data, excluded = _prepare_deployment(args, service, output)
         data |= git.commit_of(args)
@@ -42,7 +42,7 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
             status = print_reply(reply, output, [name], service)
             suggest_check(reply, args, name, output)
             return status
-        output.info(f"{reply['message']} ({time.monotonic() - began:.1f} s)")
+        output.info(f"{reply['message']} ({time.monotonic() - started_at:.1f} s)")
         for note in reply.get("notes", ()):
             output.info(f"  {note}")
         is_building = reply["status"] in ("started", "queued")
@@ -67,7 +67,7 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
                 "replay test skipped: there is no earlier revision, or no change that could affect a response"
             )
         url = function.get("url") or reply.get("url") or ""
-        print_ready(service, name, function, Path(args.folder), began, output)
+        print_ready(service, name, function, Path(args.folder), started_at, output)
     details = {
         key: function[key] for key in ("public_url", "phase", "revision", "rollout") if key in function
     }
@@ -86,11 +86,14 @@ def print_ready(
 
 
 def build_event_data(args: Namespace, service: Service, output: Output) -> tuple[str, dict[str, Any]]:
-    """Return the function's name and the event's data without its code, from function.yaml and flags."""
+    """Build the event data from function.yaml and the flags, without the code.
+
+    Return the function name and the data.
+    """
     folder = Path(args.folder)
     if not args.image and not folder.exists():
         raise CommandError(
-            f"{folder} does not exist; specify a folder that contains code", Exit.MISUSED, "init hello"
+            f"{folder} does not exist; specify a folder that contains code", Exit.USAGE_ERROR, "init hello"
         )
     has_folder = not (args.image and args.folder == ".")
     manifest = read_manifest(folder if folder.is_dir() else folder.parent) if has_folder else {}
@@ -108,14 +111,14 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
     if has_folder:
         layers["file"] = {key: value for key, value in spec.items() if key != "source"}
     if "env" not in spec and (args.env or args.secret or args.unset):
-        spec["env"] = _current_variables(service, name)
+        spec["env"] = _fetch_current_variables(service, name)
     spec = _apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
     return name, {"metadata": metadata, "spec": spec, "layers": layers}
 
 
-def _current_variables(service: Service, name: str) -> dict[str, Any]:
-    """Return a function's current variables, because flags change single ones."""
+def _fetch_current_variables(service: Service, name: str) -> dict[str, Any]:
+    """Fetch a function's current variables, because the flags change individual variables."""
     configuration = service.find(function_path(name)).get("configuration", {})
     secrets = {
         secret["name"]: {"valueFrom": {"secretKeyRef": {"name": secret["secret"], "key": secret["key"]}}}
@@ -175,7 +178,7 @@ def _parse_pairs(values: Iterable[str], flag: str, form: str) -> dict[str, str]:
     for text in values:
         name, equals, value = text.partition("=")
         if not name or not equals:
-            raise CommandError(f"invalid {flag} {text!r}: expected {form}", Exit.MISUSED)
+            raise CommandError(f"invalid {flag} {text!r}: expected {form}", Exit.USAGE_ERROR)
         parsed[name] = value
     return parsed
 
@@ -185,12 +188,12 @@ def _parse_percentages(text: str) -> list[int]:
         return [int(part) for part in text.split(",")]
     except ValueError:
         raise CommandError(
-            f"invalid --canary {text!r}: expected percentages such as 10,50", Exit.MISUSED
+            f"invalid --canary {text!r}: expected percentages such as 10,50", Exit.USAGE_ERROR
         ) from None
 
 
 def plan(args: Namespace, output: Output) -> int:
-    """Show the changes of a deployment."""
+    """Show the changes that a deployment would make."""
     vars(args).update(plan=True, plan_id="", id="", reason="")
     with connect_service(args) as service:
         name, data, _ = _prepare_deployment(args, service, output)

@@ -62,10 +62,11 @@ def deploy_folders(args: Namespace, output: Output) -> int:
         return deploy(args, output)
     for flag in (name for name in _SINGLE_FUNCTION_FLAGS if vars(args)[name]):
         raise CommandError(
-            f"--{flag.replace('_', '-')} cannot be used with several folders or with --changed", Exit.MISUSED
+            f"--{flag.replace('_', '-')} cannot be used with several folders or with --changed",
+            Exit.USAGE_ERROR,
         )
     rollout.deadline(args.timeout)  # Reject an invalid timeout before anything is sent.
-    began = time.monotonic()
+    started_at = time.monotonic()
     with connect_service(args) as service:
         deployments = _create_deployments(_find_folders(args, output), args, service)
         try:
@@ -75,7 +76,7 @@ def deploy_folders(args: Namespace, output: Output) -> int:
             for deployment in deployments:
                 if not deployment.exit and not (args.plan or args.no_wait):
                     with _isolate_errors(deployment, output):
-                        _wait(deployment, service, args, output, began)
+                        _wait(deployment, service, args, output, started_at)
         except KeyboardInterrupt:
             raise KeyboardInterrupt(
                 "the deployments that were already submitted continue\n  to follow them: kn-lambda ls"
@@ -85,12 +86,12 @@ def deploy_folders(args: Namespace, output: Output) -> int:
 
 
 def _find_folders(args: Namespace, output: Output) -> list[Path]:
-    """Return the folders of the functions, each once. Raises CommandError."""
+    """Return the function folders without duplicates. Raises CommandError."""
     folders: dict[Path, Path] = {}
     unrecognized: list[Path] = []
     for folder in map(Path, (args.folder, *args.more)):
         if not folder.exists():
-            raise CommandError(f"{folder} does not exist; nothing was deployed", Exit.MISUSED)
+            raise CommandError(f"{folder} does not exist; nothing was deployed", Exit.USAGE_ERROR)
         function_folders = _find_functions(folder, unrecognized) if args.changed and folder.is_dir() else []
         folders |= {path.resolve(): path for path in function_folders or [folder]}
     if names := [sanitize(path) for path in unrecognized if path.resolve() not in folders]:
@@ -135,7 +136,7 @@ def _create_deployments(folders: Iterable[Path], args: Namespace, service: Servi
         if name in by_name:
             raise CommandError(
                 f"{by_name[name].folder} and {folder} both define the function {name}; nothing was deployed",
-                Exit.MISUSED,
+                Exit.USAGE_ERROR,
                 "set a different `metadata.name` in the function.yaml of one of them",
             )
         by_name[name] = _Deployment(folder, name)
@@ -148,7 +149,7 @@ def _args_for_folder(folder: Path, args: Namespace, **flags: bool) -> Namespace:
 
 @contextlib.contextmanager
 def _isolate_errors(deployment: _Deployment, output: Output) -> Iterator[None]:
-    """Limit an error to this deployment, unless the control plane is unreachable."""
+    """Keep an error from affecting other deployments, unless the control plane is unreachable."""
     try:
         yield
     except UnreachableError:
@@ -172,17 +173,22 @@ def _submit(deployment: _Deployment, service: Service, args: Namespace, output: 
     deployment.reply, deployment.result = captured.data, captured.data["status"]
 
 
-def _wait(deployment: _Deployment, service: Service, args: Namespace, output: Output, began: float) -> None:
-    """Wait until a function is ready. An unchanged, broken function fails again so CI fails."""
+def _wait(
+    deployment: _Deployment, service: Service, args: Namespace, output: Output, started_at: float
+) -> None:
+    """Wait until a function is ready.
+
+    A broken function is reported as failed even if it is unchanged, so that CI fails.
+    """
     build = deployment.reply.get("build_id", "") if deployment.reply["status"] != "skipped" else ""
     revision = None if build else deployment.reply.get("revision")
-    deadline, trial = rollout.deadline(args.timeout), deployment.reply.get("trial_id", "")
-    function = rollout.wait(service, deployment.name, revision, deadline, output, build, trial)
+    deadline, replay_test_id = rollout.deadline(args.timeout), deployment.reply.get("trial_id", "")
+    function = rollout.wait(service, deployment.name, revision, deadline, output, build, replay_test_id)
     deployment.url = function.get("url") or ""
     if deployment.result == _UNCHANGED:
         return
     deployment.result = _READY
-    print_ready(service, deployment.name, function, deployment.folder, began, output)
+    print_ready(service, deployment.name, function, deployment.folder, started_at, output)
 
 
 def _report(deployments: list[_Deployment], output: Output) -> None:

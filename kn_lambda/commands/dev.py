@@ -31,7 +31,7 @@ def dev(args: Namespace, output: Output) -> int:
     """Run the function until Ctrl-C."""
     folder = Path(args.folder).resolve()
     if not folder.is_dir():
-        raise CommandError(f"{args.folder} is not a folder", Exit.MISUSED, "init hello")
+        raise CommandError(f"{args.folder} is not a folder", Exit.USAGE_ERROR, "init hello")
     event = read_data(args.event) if args.event else None
     _require_free_port(args.port)
     _reject_durable(folder, args)  # Fail now, because no file change can fix this.
@@ -71,7 +71,7 @@ def _reject_durable(folder: Path, args: Namespace) -> None:
         raise CommandError(
             f"{folder.name} is a durable function and needs a platform to store its runs; start one with "
             f"`kn-lambda run` in another terminal, then deploy {folder.name} after each change",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             f"deploy {shlex.quote(args.folder)}",
         )
 
@@ -82,5 +82,5 @@ def _require_free_port(port: int) -> None:
         socket.create_server((LOCALHOST, port)).close()
     except (OSError, OverflowError) as error:
         raise CommandError(
-            f"port {port} is not available: {error}", Exit.MISUSED, "choose another port with --port"
+            f"port {port} is not available: {error}", Exit.USAGE_ERROR, "choose another port with --port"
         ) from error

@@ -15,7 +15,7 @@ _COLOURS: Final = {"+": "green", "-": "red", "@": "dim"}
 
 
 def diff(args: Namespace, output: Output) -> None:
-    """Print the code and configuration differences of two revisions, or the drift."""
+    """Print the code and configuration differences between two revisions, or the drift."""
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
         if args.drift:
@@ -23,14 +23,16 @@ def diff(args: Namespace, output: Output) -> None:
             return
         revisions = service.get(function_path(name))["revisions"]
         old, new = _select_revisions(args.revisions, revisions, name)
-        texts = [_load_revision_files(service, name, revision) for revision in (old, new)]
+        revision_files = [_load_revision_files(service, name, revision) for revision in (old, new)]
     titles = [f"revision {revision['revision']}" for revision in (old, new)]
     lines = [
         line
-        for path in sorted({*texts[0], *texts[1]}, key=lambda path: (path == _CONFIGURATION, path))
+        for path in sorted(
+            {*revision_files[0], *revision_files[1]}, key=lambda path: (path == _CONFIGURATION, path)
+        )
         for line in difflib.unified_diff(
-            texts[0].get(path, []),
-            texts[1].get(path, []),
+            revision_files[0].get(path, []),
+            revision_files[1].get(path, []),
             f"{path} ({titles[0]})",
             f"{path} ({titles[1]})",
             lineterm="",
@@ -63,24 +65,24 @@ def _select_revisions(
 
 
 def _load_revision_files(service: Service, name: str, revision: dict[str, Any]) -> dict[str, list[str]]:
-    """Return text lines by path: the code, if it is still stored, and the configuration."""
+    """Return the lines of each file by path: the configuration, and the code if it is still stored."""
     code = download_archive(service, name, revision["revision"])
     # The image adds no information if the code is available.
     keys = ("handler", "configuration", *(["image_uri"] if code is None else []))
     configuration = {key: revision[key] for key in keys}
-    texts = {_CONFIGURATION: json.dumps(configuration, indent=1, ensure_ascii=False).splitlines()}
+    lines_by_path = {_CONFIGURATION: json.dumps(configuration, indent=1, ensure_ascii=False).splitlines()}
     if code is None:
-        return texts
+        return lines_by_path
     with code as archive:
         for member in archive:
             content = archive.extractfile(member) if member.isfile() else None
             if content:
-                texts[member.name] = content.read().decode(errors="replace").splitlines()
-    return texts
+                lines_by_path[member.name] = content.read().decode(errors="replace").splitlines()
+    return lines_by_path
 
 
 def _print_drift(service: Service, name: str, output: Output, *, dry_run: bool) -> None:
-    # A new check also reverts the drift if the policy says so.
+    # A new check also reverts the drift if the drift policy requires it.
     function = service.get(function_path(name)) if dry_run else service.post(function_path(name, "drift"))
     if dry_run:
         output.info("dry run: showing the result of the last drift check")

@@ -14,7 +14,7 @@ from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
 
 _PATH: Final = "/api/dlq"
 _MAX_BATCH: Final = 100
-"""Maximum number of dead letters to list or replay at once."""
+"""Maximum number of dead letters to list or replay in one request."""
 _MAX_PURGE_BATCH: Final = 1000
 
 
@@ -35,7 +35,7 @@ def list_dead_letters(args: Namespace, output: Output) -> None:
 
 
 def _print_dead_letters(service: Service, letters: list[dict[str, Any]], output: Output) -> list[str]:
-    """Print dead letters with their failed invocations, if recent. Return those run IDs."""
+    """Print dead letters and their recent failed invocations. Return the IDs of those runs."""
     from automation.dead_letters import views
 
     runs_by_id = {run["id"]: run for run in service.latest_runs()} if any(map(views.run_of, letters)) else {}
@@ -93,7 +93,7 @@ def show(args: Namespace, output: Output) -> None:
 
 
 def replay(args: Namespace, output: Output) -> None:
-    """Replay one dead letter, all of them, or those with a cause. Asks first on a terminal."""
+    """Replay one dead letter, all of them, or those with a given cause. Prompts on a terminal."""
     _require_one_choice(args)
     with connect_service(args) as service:
         letter_id = _resolve_id(service, args) if args.letter else ""
@@ -121,7 +121,7 @@ def replay(args: Namespace, output: Output) -> None:
 
 
 def purge(args: Namespace, output: Output) -> None:
-    """Delete a dead letter, all of them, or those of a cause."""
+    """Delete one dead letter, all of them, or those with a given cause."""
     _require_one_choice(args)
     with connect_service(args) as service:
         letter_id = _resolve_id(service, args) if args.letter else ""
@@ -171,7 +171,7 @@ def _selection(args: Namespace, letter_id: str = "") -> dict[str, str]:
 
 def _require_one_choice(args: Namespace) -> None:
     if args.letter and args.cause:
-        raise CommandError("specify either a dead letter ID or --cause, not both", Exit.MISUSED, "dlq ls")
+        raise CommandError("specify either a dead letter ID or --cause, not both", Exit.USAGE_ERROR, "dlq ls")
 
 
 def _resolve_id(service: Service, args: Namespace) -> str:
@@ -183,6 +183,6 @@ def _resolve_id(service: Service, args: Namespace) -> str:
     if len(matches) > 1:
         hint = "dlq ls --poison" if args.poison else "dlq ls"
         raise CommandError(
-            f"ambiguous ID: {len(matches)} dead letters start with {prefix}", Exit.MISUSED, hint
+            f"ambiguous ID: {len(matches)} dead letters start with {prefix}", Exit.USAGE_ERROR, hint
         )
     return matches[0] if matches else prefix

@@ -22,7 +22,7 @@ from kn_lambda.restoration import all_functions, broker_problem
 from kn_lambda.settings import config_file, permissions_warning
 
 CheckResult = tuple[str, bool | None, str, str]
-"""Subject, success, details and remedy. A success of None marks a note, which is not a failure."""
+"""Subject, success, details and remedy. If success is None, the result is a note, not a failure."""
 
 _STATUS_LABELS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
 _LABELS: Final = {"service": "control plane", "rights": "permissions"}
@@ -35,7 +35,7 @@ _FUNCTION_KINDS: Final = "ksvc,domainmappings,triggers,pingsources,configmaps,se
 
 
 def doctor(args: Namespace, output: Output) -> int:
-    """Run the checks in order. Stop at an error that makes the others fail."""
+    """Run the checks in order. Stop at an error that would make the remaining checks fail."""
     results: list[CheckResult] = []
     for result in _run_checks(args):
         if result[0] == _ENVIRONMENT and any(
@@ -58,7 +58,7 @@ def doctor(args: Namespace, output: Output) -> int:
             for name, ok, details, remedy in results
         ]
         output.result(entries, "", failed)
-    return Exit.UNREACHED if failed else Exit.DONE
+    return Exit.UNREACHABLE if failed else Exit.DONE
 
 
 def _run_checks(args: Namespace) -> Iterator[CheckResult]:
@@ -174,6 +174,6 @@ def _check_functions(service: Service) -> Iterator[CheckResult]:
 
 
 def _remedy(condition: conditions.Json) -> str:
-    """Return the remedy for a condition. The doctor never advises running itself again."""
+    """Return the remedy for a condition. It never suggests running this command again."""
     command = next(iter(conditions.remedy_commands([condition])), "ls")
     return _ENV_DOCTOR_HINT if command == "doctor" else f"kn-lambda {command}"

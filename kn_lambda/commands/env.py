@@ -29,7 +29,7 @@ _PYTHON: Final = (sys.executable, "-P", "-m")
 """Runs a module. -P keeps a module of the same name in the current folder from shadowing it."""
 _DISTRIBUTION: Final = "knative-lambda"
 _TOOL_INSTALLERS: Final = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
-"""Install commands of tools that manage their own virtual environment, by their marker file."""
+"""Install commands for tools that manage their own virtual environment, keyed by marker file."""
 
 
 def env(argv: list[str]) -> int:
@@ -42,7 +42,7 @@ def env(argv: list[str]) -> int:
         raise CommandError(
             f"no {_PROGRAM} found in {Path.cwd()} or its parents; run this in an environment's project "
             "folder",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "env new",
         )
     command = argv if argv[:1] == ["doctor"] else ["engine", *argv]
@@ -50,9 +50,9 @@ def env(argv: list[str]) -> int:
 
 
 def has_program() -> bool:
-    """Return whether this folder, or one above it, has the program of an environment."""
-    here = Path.cwd()
-    return any((folder / _PROGRAM).exists() for folder in (here, *here.parents))
+    """Return whether this folder or one of its parents contains an environment's Pulumi.yaml."""
+    current_folder = Path.cwd()
+    return any((folder / _PROGRAM).exists() for folder in (current_folder, *current_folder.parents))
 
 
 def run_engine(*words: str) -> int:
@@ -61,7 +61,7 @@ def run_engine(*words: str) -> int:
 
 
 def load_offline_restore_plans() -> list[dict[str, Any]] | None:
-    """Return the restore plans for a lost cluster's functions; None if they cannot be read."""
+    """Return the restore plans for a lost cluster's functions, or None if they cannot be read."""
     result = _run("doctor.lost_functions", stdout=subprocess.PIPE)
     return None if result.returncode else json.loads(result.stdout)
 
@@ -76,10 +76,12 @@ def _run(module: str, *words: str, stdout: int | None = None) -> "subprocess.Com
 def _create_project(argv: list[str]) -> int:
     """Create a project folder with the platform's program and stack configuration files."""
     if len(argv) > 1 or (argv and argv[0].startswith("-")):
-        raise CommandError("usage: kn-lambda env new [FOLDER]", Exit.MISUSED)
+        raise CommandError("usage: kn-lambda env new [FOLDER]", Exit.USAGE_ERROR)
     folder = Path(*argv or ["platform"])
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "choose another folder name")
+        raise CommandError(
+            f"{folder} exists and is not empty", Exit.USAGE_ERROR, "choose another folder name"
+        )
     ignore = shutil.ignore_patterns("Pulumi.local.yaml")
     shutil.copytree(platform_code.ROOT / "stacks", folder / "stacks", ignore=ignore, dirs_exist_ok=True)
     for name in (_PROGRAM, "__main__.py"):
@@ -109,7 +111,7 @@ def _require_platform_extra(package: str) -> None:
     if find_spec(package) is None:
         raise CommandError(
             "this command requires the `platform` extra, but only the client is installed",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             f"to install it: {platform_install_command()}",
         )
 
@@ -134,7 +136,7 @@ def demo(args: Namespace, output: Output) -> NoReturn:
 def platform_install_command(prefix: Path = Path(sys.prefix)) -> str:
     """Return the command that installs the `platform` extra from this package's origin.
 
-    The package is not in a public index. A package of the same name there would belong to a stranger.
+    The package is not in a public index, so a public package with the same name would belong to someone else.
     """
     if platform_code.IS_CHECKOUT:
         checkout = shlex.quote(f"{platform_code.ROOT}[platform]")
@@ -153,7 +155,7 @@ def _installer(package: Distribution, prefix: Path) -> str:
 
 
 def _origin(package: Distribution) -> str:
-    """Return the URL of the package, as installers record it (PEP 610). Empty if it came from an index."""
+    """Return the package URL that the installer recorded (PEP 610), or "" for an index install."""
     recorded = json.loads(package.read_text("direct_url.json") or "{}")
     if not recorded:
         return ""

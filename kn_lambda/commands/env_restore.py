@@ -64,22 +64,22 @@ def restore(args: Namespace, output: Output) -> int:
 
 
 def _is_local(args: Namespace) -> bool:
-    """Whether the control plane is the local platform, which no stack in this folder describes."""
+    """Return whether the control plane is the local platform, which has no stack in this folder."""
     return "api" in settings_from_args(args).cluster
 
 
 def _print_offline_plan(output: Output) -> int:
     """Print the restore plan without access to the cluster or the control plane."""
-    planned = env.load_offline_restore_plans()
-    if planned is None:
+    plans = env.load_offline_restore_plans()
+    if plans is None:
         output.info(
             "cannot read the functions' state from here; the control plane will check it during the restore"
         )
-        return Exit.UNREACHED
-    for plan in planned:
+        return Exit.UNREACHABLE
+    for plan in plans:
         plan["missing_secrets"] = plan["secrets"]
-    planned.sort(key=restoration.restore_order)
-    output.result(planned, _format_summary(planned), [name_of(plan) for plan in planned])
+    plans.sort(key=restoration.restore_order)
+    output.result(plans, _format_summary(plans), [name_of(plan) for plan in plans])
     return Exit.DONE
 
 
@@ -100,37 +100,38 @@ def _restore_when_ready(args: Namespace, output: Output) -> int:
 
 
 def _restore_functions(args: Namespace, output: Output) -> int:
-    began = time.monotonic()
+    started_at = time.monotonic()
     with connect_service(args) as service:
         if problem := restoration.broker_problem(service):
             if env.has_program() and not args.plan and not _is_local(args):
                 raise UnreachableError(problem)
             output.info(f"{problem}\n  see: kn-lambda env doctor, in the environment's project folder")
-        planned = restoration.load_plans(service, output.info)
-        _add_missing_secrets(args, service, planned, output)
+        plans = restoration.load_plans(service, output.info)
+        _add_missing_secrets(args, service, plans, output)
         if args.plan:
-            output.result(planned, _format_summary(planned), [name_of(plan) for plan in planned])
+            output.result(plans, _format_summary(plans), [name_of(plan) for plan in plans])
             return Exit.DONE
-        output.info(_format_summary(planned))
-        unrestored = [plan for plan in planned if plan["action"] == "impossible"]
-        unrestored += _run_plans(service, planned, output)
+        output.info(_format_summary(plans))
+        unrestored = [plan for plan in plans if plan["action"] == "impossible"]
+        unrestored += _run_plans(service, plans, output)
     rows = [(name_of(plan), plan["why"]) for plan in unrestored]
     output.result(unrestored, table(("NOT RESTORED", "REASON"), rows), [name_of(plan) for plan in unrestored])
     if not unrestored:
-        output.info(f"all functions are running ({time.monotonic() - began:.1f} s)")
+        output.info(f"all functions are running ({time.monotonic() - started_at:.1f} s)")
     return Exit.FAILED if unrestored else Exit.DONE
 
 
-def _run_plans(service: Service, planned: list[Plan], output: Output) -> list[Plan]:
+def _run_plans(service: Service, plans: list[Plan], output: Output) -> list[Plan]:
     """Run the restore plans, and return those of functions that were not restored."""
-    pending = [plan for plan in planned if plan["action"] in ("heal", "wait", "build")]
-    began, unrestored = time.monotonic(), []
+    pending = [plan for plan in plans if plan["action"] in ("heal", "wait", "build")]
+    started_at, unrestored = time.monotonic(), []
     try:
         for number, plan in enumerate(restoration.run_plans(service, pending), 1):
             is_running = plan["action"] == "none"
             unrestored += [] if is_running else [plan]
             status = (
-                f"{'is running' if is_running else 'was not restored'} ({time.monotonic() - began:.1f} s)"
+                f"{'is running' if is_running else 'was not restored'} ({time.monotonic() - started_at:.1f} "
+                f"s)"
             )
             output.info(f"  {number} of {len(pending)}  {sanitize(name_of(plan))} {status}")
     except KeyboardInterrupt:
@@ -140,9 +141,9 @@ def _run_plans(service: Service, planned: list[Plan], output: Output) -> list[Pl
     return unrestored
 
 
-def _add_missing_secrets(args: Namespace, service: Service, planned: list[Plan], output: Output) -> None:
+def _add_missing_secrets(args: Namespace, service: Service, plans: list[Plan], output: Output) -> None:
     """Add the missing Secrets to the plans. Only the user's account can read Secrets."""
-    waiting = [plan for plan in planned if plan["action"] != "none"]
+    waiting = [plan for plan in plans if plan["action"] != "none"]
     needed = {(reference["secret"], reference["key"]) for plan in waiting for reference in plan["secrets"]}
     if not needed:
         return
@@ -158,28 +159,28 @@ def _add_missing_secrets(args: Namespace, service: Service, planned: list[Plan],
         ]
 
 
-def _format_summary(planned: list[Plan]) -> str:
-    if not planned:
+def _format_summary(plans: list[Plan]) -> str:
+    if not plans:
         return "no functions found"
-    counts = Counter(plan["action"] for plan in planned)
-    lines = [f"{len(planned)} function{'s' if len(planned) > 1 else ''}"]
+    counts = Counter(plan["action"] for plan in plans)
+    lines = [f"{len(plans)} function{'s' if len(plans) > 1 else ''}"]
     for action in ("none", *restoration.ACTION_ORDER[:-1]):
         if counts[action]:
             lines.append(
-                f"  {counts[action]:>5}  {_ACTION_LABELS[action]}{_format_action_note(planned, action)}"
+                f"  {counts[action]:>5}  {_ACTION_LABELS[action]}{_format_action_note(plans, action)}"
             )
             lines += (
                 f"         {sanitize(text)}"
-                for plan in planned
+                for plan in plans
                 if plan["action"] == action
-                for text in _details(plan)
+                for text in _describe_problems(plan)
             )
     return "\n".join(lines)
 
 
-def _format_action_note(planned: list[Plan], action: str) -> str:
+def _format_action_note(plans: list[Plan], action: str) -> str:
     """Describe the last build time, or the number of images that could not be checked."""
-    matching = [plan for plan in planned if plan["action"] == action]
+    matching = [plan for plan in plans if plan["action"] == action]
     seconds = sum(plan["build_seconds"] or 0 for plan in matching)
     unknown = sum(plan["has_image"] is None for plan in matching) if action == "heal" else 0
     if unknown:
@@ -193,7 +194,7 @@ def _format_action_note(planned: list[Plan], action: str) -> str:
     )
 
 
-def _details(plan: dict[str, Any]) -> Iterable[str]:
+def _describe_problems(plan: dict[str, Any]) -> Iterable[str]:
     """Yield why a function needs a rebuild or cannot be restored, and its missing Secrets."""
     if plan["action"] in ("build", "impossible"):
         yield f"{name_of(plan)}: {plan['why']}"

@@ -20,10 +20,10 @@ _MAX_SUGGESTIONS: Final = 3
 def list_functions(args: Namespace, output: Output) -> None:
     """List functions.
 
-    The control plane inspects 50 functions per page in detail. It knows of a broken Trigger once an event or
-    `describe` has encountered it. A backlog of 100 or more events is reported if the stack sets
-    `functionPrometheusUri`. A run that has waited for a callback since before 0.2.0 appears only in `runs
-    ls`.
+    The control plane inspects 50 functions per page in detail. It reports a broken Trigger only after an
+    event or `describe` has encountered it. It reports a backlog of 100 or more events if the stack sets
+    `functionPrometheusUri`. A run that has been waiting for a callback since before 0.2.0 appears only in
+    `runs ls`.
     """
     with connect_service(args) as service:
         limit = max(args.limit, 0)
@@ -79,13 +79,13 @@ def _conditions(function: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
 
 def _status_message(function: Mapping[str, Any]) -> str:
-    """Return a function's worst condition, and how many others there are."""
+    """Return a function's most severe condition and the number of other conditions."""
     first, *others = _conditions(function) or [{"line": function.get("why") or ""}]
     return str(first["line"]) + (f" (and {len(others)} more)" if others else "")
 
 
 def describe(args: Namespace, output: Output) -> int:
-    """Print a function's status, and the next step."""
+    """Print a function's status and suggest next steps."""
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
         for function in _watch_function(service, name):
@@ -145,13 +145,13 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
 
 def _format_condition(condition: Mapping[str, Any], output: Output) -> str:
     """Format a condition with its full cause and its start time."""
-    began = f"started {output.format_time(condition['since'])}" if condition["since"] else ""
+    start_text = f"started {output.format_time(condition['since'])}" if condition["since"] else ""
     author = (
         f", after a change by {condition['by']}"
-        if began and condition["by"] and condition["by"] not in condition["title"]
+        if start_text and condition["by"] and condition["by"] not in condition["title"]
         else ""
     )
-    details = ". ".join(filter(None, [began + author, condition["note"]]))
+    details = ". ".join(filter(None, [start_text + author, condition["note"]]))
     return "\n  ".join(filter(None, [*conditions.format_lines(condition), details]))
 
 
@@ -196,7 +196,7 @@ def events(args: Namespace, output: Output) -> None:
         name = service.qualify_name(args.name)
         seen: set[tuple[str, str]] = set()
         for function in _watch_function(service, name):
-            failed = [] if seen else _failed_invocations(service, name)
+            failed = [] if seen else _fetch_failed_invocations(service, name)
             for entry in sorted([*function["events"], *failed], key=lambda entry: str(entry["handled_at"])):
                 if (entry["source"], entry["id"]) not in seen:
                     seen.add((entry["source"], entry["id"]))
@@ -210,8 +210,8 @@ def events(args: Namespace, output: Output) -> None:
                 return
 
 
-def _failed_invocations(service: Service, name: str) -> list[dict[str, Any]]:
-    """Return the latest failed invocations in the format of events."""
+def _fetch_failed_invocations(service: Service, name: str) -> list[dict[str, Any]]:
+    """Fetch the latest failed invocations, in the same format as events."""
     return [
         {
             **{key: run["event"][key] for key in ("id", "source", "type")},

@@ -14,17 +14,19 @@ def init(args: Namespace, output: Output) -> None:
     """Write a starter function to a new folder."""
     folder = Path(args.folder)
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
-        raise CommandError(f"{folder} exists and is not empty", Exit.MISUSED, "choose another folder name")
+        raise CommandError(
+            f"{folder} exists and is not empty", Exit.USAGE_ERROR, "choose another folder name"
+        )
     function_names.name_from_folder(folder)
     try:
         template = load_starter(args.template, args.language)
         if not args.plan:
             folder.mkdir(parents=True, exist_ok=True)
     except LookupError as error:
-        raise CommandError(str(error), Exit.MISUSED) from None
+        raise CommandError(str(error), Exit.USAGE_ERROR) from None
     except OSError as error:
-        raise CommandError(f"cannot create {folder}: {error.strerror}", Exit.MISUSED) from None
-    # An empty requirements.txt shows where packages go.
+        raise CommandError(f"cannot create {folder}: {error.strerror}", Exit.USAGE_ERROR) from None
+    # An empty requirements.txt shows the user where to list dependencies.
     files = {"requirements.txt": ""} if args.language == "python" else {}
     files |= template.files
     if args.plan:

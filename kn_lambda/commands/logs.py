@@ -42,7 +42,7 @@ def _print_correlated(service: Service, args: Namespace, since: int | None, outp
     if args.follow or args.tail or args.revision:
         raise CommandError(
             "--correlation cannot be combined with --follow, --tail or --revision; use --since or --grep",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "logs --help",
         )
     function_filter = service.qualify_name(args.name) if args.name else None

@@ -1,4 +1,4 @@
-"""Finds references to Secrets or keys that do not exist, with the user's access to the cluster."""
+"""Finds references to missing Secrets or keys, using the user's cluster credentials."""
 
 from argparse import Namespace
 from collections.abc import Collection, Mapping
@@ -15,7 +15,7 @@ Reference = tuple[str, str]
 """The name of a Secret, and one of its keys."""
 
 _TIMEOUT_SECONDS: Final = 10
-"""Limit for each read. The check is optional, so an unreachable cluster must not block a deployment."""
+"""Timeout for each read. The check is optional, so an unreachable cluster must not block a deployment."""
 
 
 def find_missing(args: Namespace, service: Service, references: Collection[Reference]) -> set[Reference]:
@@ -31,9 +31,10 @@ def find_missing(args: Namespace, service: Service, references: Collection[Refer
 def require_secrets(
     args: Namespace, service: Service, name: str, layers: Mapping[str, Any], output: Output
 ) -> None:
-    """Raise CommandError if function.yaml or a flag references a missing secret; a plan only warns.
+    """Raise CommandError if function.yaml or a flag references a missing secret.
 
-    Nothing is checked without access to the cluster's Secrets. The rollout then reports the missing one.
+    A dry run only warns. The check is skipped if the user cannot read the cluster's Secrets. In that case,
+    the rollout reports the missing Secret.
     """
     from_flags = variables_of(layers["flags"].get("env"))
     variables = variables_of(layers.get("file", {}).get("env")) | from_flags
@@ -69,7 +70,10 @@ def _parse_reference(value: Any) -> Reference | None:
 
 
 def _find_overridable(service: Service, name: str, references: Mapping[str, Reference]) -> set[str]:
-    """Return the variables that have another source now. An earlier flag may override function.yaml there."""
+    """Return the variables whose deployed value has a different source.
+
+    For these variables, a flag from an earlier deployment may override function.yaml.
+    """
     configuration = service.find(function_path(name)).get("configuration", {})
     current: dict[str, Reference | None] = dict.fromkeys(configuration.get("env", ()))
     current |= {

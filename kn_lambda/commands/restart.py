@@ -12,38 +12,44 @@ from kn_lambda.function_names import folder_of
 from kn_lambda.output import Output
 from kn_lambda.plans import print_reply, send_change
 
-_WITHOUT_RESTART: Final = "spec.source: missing"
-"""Error text of a control plane that does not support `restart`. Its version may be the same."""
+_RESTART_UNSUPPORTED_ERROR: Final = "spec.source: missing"
+"""Error text from a control plane that does not support `restart`.
+
+The version number does not reveal this.
+"""
 
 
 def restart(args: Namespace, output: Output) -> int:
     """Roll out a new revision of the running image, and wait until it is ready."""
-    deadline, began = rollout.deadline(args.timeout), time.monotonic()
+    deadline, started_at = rollout.deadline(args.timeout), time.monotonic()
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
-        service.get(function_path(name))  # reports an unknown name with a suggestion
+        service.get(function_path(name))  # Fail with a suggestion if the name is unknown.
         with rollout.explain_interrupt(name):
             reply = request_restart(service, name, args)
         status = print_reply(reply, output, [name], service)
         if reply["status"] not in ("planned", "parked") and not args.no_wait:
             function = wait_for_restart(service, name, reply, deadline, output)
-            rollout.report(name, function, output, time.monotonic() - began)
+            rollout.report(name, function, output, time.monotonic() - started_at)
         return status
 
 
 def request_restart(service: Service, name: str, args: Namespace) -> dict[str, Any]:
-    """Send the restart event with the flags of a change, and return the reply. Raises CommandError."""
+    """Send the restart event, using the common change flags, and return the reply.
+
+    Raises CommandError.
+    """
     tenant, function = name.split("/")
     data = {"metadata": {"namespace": tenant, "name": function}, "restart": True}
     try:
         return send_change(service, "function.deploy", data, args, name)
     except CommandError as error:
-        if _WITHOUT_RESTART not in error.message:
+        if _RESTART_UNSUPPORTED_ERROR not in error.message:
             raise
         raise CommandError(
             "the control plane is too old to restart functions; upgrade it, or change an environment "
             "variable",
-            Exit.UNREACHED,
+            Exit.UNREACHABLE,
             f"deploy {folder_of(name)} --name {name} --env restarted_at={int(time.time())}",
         ) from error
 
@@ -51,7 +57,7 @@ def request_restart(service: Service, name: str, args: Namespace) -> dict[str, A
 def wait_for_restart(
     service: Service, name: str, reply: Mapping[str, Any], deadline: float, output: Output
 ) -> dict[str, Any]:
-    """Return the function when the revision of a restart is ready. Raises CommandError."""
+    """Wait until the restart's revision is ready, and return the function. Raises CommandError."""
     with rollout.explain_interrupt(name):
-        revision, trial = reply.get("revision"), reply.get("trial_id", "")
-        return rollout.wait(service, name, revision, deadline, output, trial=trial)
+        revision, replay_test_id = reply.get("revision"), reply.get("trial_id", "")
+        return rollout.wait(service, name, revision, deadline, output, trial=replay_test_id)

@@ -28,7 +28,7 @@ from kn_lambda.run_formatting import (
 )
 
 _MAX_RETRIED: Final = 100
-"""Maximum number of failed invocations to retry at once."""
+"""Maximum number of failed invocations that one command retries."""
 _MAX_SEARCHED: Final = 1000
 """Number of recent runs to search for failed invocations."""
 _BOOLEAN_WORDS: Final = {"yes": "true", "y": "true", "no": "false", "n": "false"}
@@ -119,7 +119,7 @@ def show(args: Namespace, output: Output) -> None:
 
 
 def logs(args: Namespace, output: Output) -> None:
-    """Print the log of a run. With --follow wait for new lines until it has ended."""
+    """Print the log of a run. With --follow, stream new lines until the run finishes."""
     with connect_service(args) as service:
         path = build_path("runs", args.run, "logs")
         while True:
@@ -151,9 +151,11 @@ def cancel(args: Namespace, output: Output) -> None:
 def retry(args: Namespace, output: Output) -> int:
     """Retry one or all failed invocations on the current revision."""
     if bool(args.all) == bool(args.run):
-        raise CommandError("specify either a run ID, or --all with a function name", Exit.MISUSED, "runs ls")
+        raise CommandError(
+            "specify either a run ID, or --all with a function name", Exit.USAGE_ERROR, "runs ls"
+        )
     if args.all and args.step:
-        raise CommandError("--from cannot be combined with --all", Exit.MISUSED, "runs retry --help")
+        raise CommandError("--from cannot be combined with --all", Exit.USAGE_ERROR, "runs retry --help")
     with connect_service(args) as service:
         if args.all:
             return _retry_all(service, args, output)
@@ -197,7 +199,7 @@ def _retry_all(service: Service, args: Namespace, output: Output) -> int:
                 f"failed again: {_format_error(reply)}" if reply["status"] == "failed" else reply["status"]
             )
         except CommandError as error:
-            if error.status == Exit.UNREACHED:
+            if error.status == Exit.UNREACHABLE:
                 raise
             reply = {"run_id": run["id"], "status": "refused", "message": error.message}
             outcome = f"not retried: {error.message}"
@@ -230,12 +232,12 @@ def callback(args: Namespace, output: Output) -> None:
     """Send a result or an error to a durable run that waits for a callback."""
     step, data = (args.step, args.data) if args.data or args.fail else ("", args.step)
     if bool(data) is bool(args.fail):
-        raise CommandError("specify either DATA or --fail TEXT", Exit.MISUSED, "runs callback --help")
+        raise CommandError("specify either DATA or --fail TEXT", Exit.USAGE_ERROR, "runs callback --help")
     if literal := _BOOLEAN_WORDS.get(data.casefold()):
         words = filter(None, ("runs callback", args.run, step and quote(step), literal))
         raise CommandError(
             f"the callback result must be JSON: write {literal} instead of {data}",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             " ".join(words),
         )
     body = {"error": args.fail} if args.fail else {"result": read_data(data)}

@@ -18,7 +18,7 @@ from kn_lambda.run_formatting import RUN_CHARACTERS
 _REPLAY_REQUEST_KEY: Final = "DurableExecutionChecks"
 """Key in an invocation's data that asks the runtime wrapper to replay runs."""
 _VARIABLES: Final = {"DURABLE": "replays", "AWS_REGION": "local", "AWS_DEFAULT_REGION": "local"}
-"""The AWS client does not start without a region."""
+"""Environment for local replays. The AWS client requires a region."""
 _CONTINUES: Final = "continues"
 _NO_RUNS_MESSAGE: Final = "{} has no runs waiting on an earlier revision"
 
@@ -47,7 +47,7 @@ def _check_code(args: Namespace, output: Output) -> None:
     folder = Path(args.code).resolve()
     if not folder.is_dir():
         hint = f"runs check {args.name} --code {folder_of(args.name)}"
-        raise CommandError(f"{args.code} is not a folder", Exit.MISUSED, hint)
+        raise CommandError(f"{args.code} is not a folder", Exit.USAGE_ERROR, hint)
     with connect_service(args) as service:
         name = service.qualify_name(args.name)
         questions = service.get(_path(name, "questions"))["questions"]
@@ -127,7 +127,7 @@ def suggest_check(plan: Mapping[str, Any], args: Namespace, name: str, output: O
 
 
 def print_waiting_runs(service: Service, name: str, revision: int, output: Output) -> None:
-    """Print how many runs wait on revisions before this one, if any."""
+    """Print the number of runs that are waiting on earlier revisions, if any."""
     revisions = service.find(_path(name), 503).get("revisions", {})
     if count := sum(runs for number, runs in revisions.items() if int(number) < revision):
         output.info(_format_waiting(count))

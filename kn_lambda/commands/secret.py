@@ -37,13 +37,13 @@ def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str
         raise CommandError(
             f"cannot determine the cluster of {service.url}: pass --kube-context NAME to this command or "
             "to `context set`",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             "to list kubeconfig contexts: kubectl config get-contexts",
         )
     namespace = args.namespace or location.get("namespace") or service.get("/whoami").get("namespace") or ""
     if not namespace:
         raise CommandError(
-            "the control plane does not report its namespace; specify --namespace", Exit.MISUSED
+            "the control plane does not report its namespace; specify --namespace", Exit.USAGE_ERROR
         )
     return Cluster(location), namespace, build_path("api", "v1", "namespaces", namespace, "secrets")
 
@@ -62,7 +62,7 @@ class _Secret:
         return f"the Secret {self._namespace}/{self.name} {self._cluster}"
 
     def read(self) -> dict[str, str]:
-        """Return the values by their keys, in base64."""
+        """Return the base64-encoded values by key."""
         return (self._cluster.request("get", f"{self._path}/{self.name}") or {}).get("data") or {}
 
     def update(self, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
@@ -99,20 +99,21 @@ def set_value(args: Namespace, output: Output) -> None:
         raise CommandError(
             "pass only the key, not the value: arguments are visible to other users and are saved in the "
             "shell history",
-            Exit.MISUSED,
+            Exit.USAGE_ERROR,
             f"secret set {args.name} {args.key.partition('=')[0]}{_cluster_flags(args)}",
         )
     if not VARIABLE_NAME.fullmatch(args.key):
         raise CommandError(
-            f"invalid environment variable name {args.key!r}: use only letters, digits and _", Exit.MISUSED
+            f"invalid environment variable name {args.key!r}: use only letters, digits and _",
+            Exit.USAGE_ERROR,
         )
-    rollout.deadline(args.timeout)  # rejects an invalid one before the value is stored
+    rollout.deadline(args.timeout)  # Reject an invalid timeout before the value is stored.
     with connect_service(args) as service:
         secret = _Secret(args, service)
         value = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
         if b"\0" in value:
             raise CommandError(
-                "environment variables cannot contain NUL bytes; encode the value in base64", Exit.MISUSED
+                "environment variables cannot contain NUL bytes; encode the value in base64", Exit.USAGE_ERROR
             )
         secret.update(lambda data: {**data, args.key: base64.b64encode(value).decode()})
         if args.plan:
@@ -142,7 +143,7 @@ def _preview_set(service: Service, secret: _Secret, args: Namespace, output: Out
 
 
 def _apply_value(service: Service, secret: _Secret, args: Namespace, output: Output) -> list[Restart]:
-    """Restart the functions that use the stored key, or print how to make use of it."""
+    """Restart the functions that use the stored key. If none do, print how to use it."""
     try:
         names = find_consumers(service, secret.function, secret.name, args.key)
     except CommandError as error:
@@ -181,7 +182,7 @@ def remove(args: Namespace, output: Output) -> None:
         if args.key in _keys_in_use(service, secret):
             raise CommandError(
                 f"cannot delete {args.key}: {secret.function} uses it and could not start without it",
-                Exit.MISUSED,
+                Exit.USAGE_ERROR,
                 f"deploy {folder_of(args.name)} --unset {args.key}",
             )
         secret.update(lambda data: {key: value for key, value in data.items() if key != args.key})
@@ -200,6 +201,6 @@ def _keys_in_use(service: Service, secret: _Secret) -> set[str]:
 
 
 def _cluster_flags(args: Namespace) -> str:
-    """Return the flags that chose the cluster, for a hint."""
+    """Return the flags that selected the cluster, for use in a hint."""
     flags = {"--kube-context": args.kube_context, "--namespace": args.namespace}
     return "".join(f" {flag} {shlex.quote(value)}" for flag, value in flags.items() if value)

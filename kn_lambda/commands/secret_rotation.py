@@ -11,7 +11,7 @@ from kn_lambda.commands.restart import request_restart, wait_for_restart
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
 from kn_lambda.output import Output
-from kn_lambda.plans import as_another
+from kn_lambda.plans import other_user_flag
 from kn_lambda.restoration import all_functions
 
 
@@ -32,11 +32,12 @@ class Restart:
 
 
 def find_consumers(service: Service, owner: str, secret: str, key: str) -> list[str]:
-    """Return the functions that run with a key of the Secret of `owner`. Raises CommandError."""
+    """Return the functions that use a key of `owner`'s Secret. Raises CommandError."""
     reference = f"{secret}/{key}"
-    # An older control plane lists no references, but its description of the owner has them.
-    described = service.find(function_path(owner))
-    names = [owner] if described and reference in secret_references(described) else []
+    # An older control plane omits secret references from the function list, but includes them in a function's
+    # details.
+    owner_details = service.find(function_path(owner))
+    names = [owner] if owner_details and reference in secret_references(owner_details) else []
     names += (
         name_of(function) for function in all_functions(service) if reference in function.get("secrets", ())
     )
@@ -55,7 +56,7 @@ def restart_consumers(
         _start(service, restart, key, output)
     for restart in restarts:
         if deadline is not None and restart.result == "started":
-            # Check each function at least once, even if an earlier one has used up the time.
+            # Check each function at least once, even if the deadline passed while waiting for an earlier one.
             _wait(service, restart, key, max(deadline, rollout.deadline("1s")), output)
     return restarts
 
@@ -90,7 +91,7 @@ def _start(service: Service, restart: Restart, key: str, output: Output) -> None
     if restart.reply["status"] == "parked":
         restart.result = "pending_approval"
         restart.message = f"the restart requires approval ({', '.join(restart.reply['gates'])})"
-        approve = f"kn-lambda approve {restart.reply['plan_id']}{as_another(service)}"
+        approve = f"kn-lambda approve {restart.reply['plan_id']}{other_user_flag(service)}"
         _warn(restart, key, f"next, as a different user: {approve}", output)
     else:
         output.info(f"restarting {restart.name}")

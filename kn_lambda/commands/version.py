@@ -8,9 +8,9 @@ from service import VERSION
 
 
 def overview() -> str:
-    """Return the client's version. On a terminal, add the control plane's if it responds promptly."""
-    service = _control_plane_version() if sys.stdout.isatty() else ""
-    return f"{VERSION}\n{service}".rstrip()
+    """Return the client version. On a terminal, add the control plane version if it is available."""
+    server_version = _control_plane_version() if sys.stdout.isatty() else ""
+    return f"{VERSION}\n{server_version}".rstrip()
 
 
 def _control_plane_version() -> str:

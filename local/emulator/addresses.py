@@ -21,7 +21,7 @@ PYTHON_IMAGE = f"python:{sys.version_info.major}.{sys.version_info.minor}-slim"
 MAX_BUILDS = max(2, (os.cpu_count() or 1) // 2)
 """Maximum number of concurrent build pods."""
 INGRESS_HOST = "broker.localhost"
-"""The Brokers' ingress in URLs of objects, which stay as they are when its port changes."""
+"""Host name of the Broker ingress in object URLs. The URLs stay valid when its port changes."""
 ACCESS_KEY, SECRET_KEY = "local", "local-secret"
 _FILE = "addresses.json"
 OBJECTS = "objects.jsonl"
@@ -41,9 +41,9 @@ class Addresses:
     gateway: str
     """Gateway for Knative Services, which it selects by the Host header."""
     service: str
-    """The automation service; empty until it runs."""
+    """URL of the automation service. Empty until it is running."""
     dead_letter_api: str = ""
-    """URL of the dead letter API. Empty: it is not running."""
+    """URL of the dead letter API. Empty if it is not running."""
     data: str
     """Folder with all data of this platform."""
 
@@ -65,9 +65,9 @@ class Addresses:
     def save(self, name: str = _FILE) -> None:
         """Write a file into the data folder, atomically."""
         target = Path(self.data) / name
-        draft = target.with_suffix(".tmp")
-        draft.write_text(json.dumps(dataclasses.asdict(self), indent=1))
-        draft.replace(target)
+        temporary = target.with_suffix(".tmp")
+        temporary.write_text(json.dumps(dataclasses.asdict(self), indent=1))
+        temporary.replace(target)
 
     @classmethod
     def load(cls, data: Path, name: str = _FILE) -> "Addresses":

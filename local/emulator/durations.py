@@ -1,4 +1,4 @@
-"""Durations as Go writes them, for Knative's annotations and Kaniko's flags."""
+"""Parses Go durations, for Knative's annotations and Kaniko's flags."""
 
 import re
 
@@ -7,7 +7,7 @@ _PART = r"([0-9]*\.?[0-9]+)(ms|s|m|h)"
 
 
 def go_duration(text: str) -> float:
-    """Return the seconds of a duration such as `1m30s`. Raises ValueError."""
+    """Parse a duration such as `1m30s` as seconds. Raises ValueError."""
     if not re.fullmatch(f"({_PART})+", text):
         raise ValueError(f"invalid duration {text!r}; expected numbers with ms, s, m or h, such as 1m30s")
     return sum(float(number) * _SECONDS[unit] for number, unit in re.findall(_PART, text))

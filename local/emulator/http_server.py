@@ -1,4 +1,4 @@
-"""What the platform's HTTP servers share."""
+"""The base class and helpers of the local platform's HTTP servers."""
 
 from collections.abc import Awaitable, Callable
 from functools import partial
@@ -58,7 +58,7 @@ async def send_continue(request: web.BaseRequest) -> None:
 
 
 async def read_at_most(stream: StreamReader, limit: int) -> bytes | None:
-    """Return a whole body; None if it has more bytes than the limit."""
+    """Read a whole body. Return None if it exceeds `limit` bytes."""
     content = bytearray()
     async for chunk in stream.iter_any():
         content += chunk

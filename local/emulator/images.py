@@ -34,8 +34,8 @@ _REPOSITORY = re.compile(
     r"[a-z0-9]+(?:[._-]+[a-z0-9]+)*(?:/[a-z0-9]+(?:[._-]+[a-z0-9]+)*)*"
 )
 _TAG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9._-]{0,127}")
-_MAX_REFERENCE = 200
-"""Characters of repository and tag together, so that the quoted form is a file name everywhere."""
+_MAX_REFERENCE_LENGTH = 200
+"""The maximum length of repository and tag, so that the quoted form is a valid file name."""
 
 
 class ImageError(Exception):
@@ -51,26 +51,26 @@ class InvalidReference(ImageError, ValueError):
 
 
 class InvalidRootfs(ImageError, ValueError):
-    """The folder cannot become an image: it is missing, or holds a device, socket or pipe."""
+    """The folder is missing, or contains a device, socket or pipe, so it cannot be an image."""
 
 
 class ImageConfig(NamedTuple):
-    """How a container of the image starts; the fields are those of the OCI image configuration."""
+    """The start settings of a container, with the fields of the OCI image configuration."""
 
     entrypoint: tuple[str, ...] = ()
     cmd: tuple[str, ...] = ()
     env: Mapping[str, str] = {}
     workdir: str = "/"
-    """Absolute, inside the image."""
+    """An absolute path in the image."""
     user: str = ""
-    """`uid`, `uid:gid` or a name; empty: root."""
+    """`uid`, `uid:gid` or a name. An empty string means root."""
     exposed_ports: tuple[str, ...] = ()
     """For example `8080/tcp`."""
     labels: Mapping[str, str] = {}
 
 
 class Image(NamedTuple):
-    """A stored image. `rootfs` is the folder that stands for `/`; it is shared, do not write to it."""
+    """A stored image. `rootfs` is its root folder, which is shared and must not be modified."""
 
     digest: str
     config: ImageConfig
@@ -87,7 +87,7 @@ class ImageSummary(NamedTuple):
 
 
 class Reference(NamedTuple):
-    """A parsed image reference. At least one of `tag` and `digest` is set; the digest decides."""
+    """A parsed image reference with a tag, a digest or both. The digest takes precedence."""
 
     repository: str
     tag: str | None
@@ -102,15 +102,15 @@ class Reference(NamedTuple):
                 f"{text!r} has an invalid digest; expected sha256:<64 hex digits> after '@'"
             )
         repository, tag = _split_tag(name, default=None if at else "latest")
-        if len(name) > _MAX_REFERENCE or not _REPOSITORY.fullmatch(repository):
-            raise InvalidReference(f"invalid image reference {text!r}: {_ALLOWED}")
+        if len(name) > _MAX_REFERENCE_LENGTH or not _REPOSITORY.fullmatch(repository):
+            raise InvalidReference(f"invalid image reference {text!r}: {_FORMAT_HINT}")
         if tag is not None and not _TAG.fullmatch(tag):
-            raise InvalidReference(f"invalid tag in {text!r}: {_ALLOWED}")
+            raise InvalidReference(f"invalid tag in {text!r}: {_FORMAT_HINT}")
         return cls(repository, tag, digest or None)
 
     @property
     def tagged(self) -> str:
-        """`repo:tag`; only for a reference with a tag."""
+        """`repo:tag`. Valid only for a reference with a tag."""
         return f"{self.repository}:{self.tag}"
 
 
@@ -120,7 +120,7 @@ def _split_tag(name: str, default: str | None) -> tuple[str, str | None]:
     return (repository, tag) if colon and "/" not in tag else (name, default)
 
 
-_ALLOWED = "expected [host[:port]/]path[:tag][@sha256:…] with a lowercase path, at most 200 characters"
+_FORMAT_HINT = "expected [host[:port]/]path[:tag][@sha256:…] with a lowercase path, at most 200 characters"
 
 
 class ImageStore:
@@ -144,7 +144,7 @@ class ImageStore:
 
         Raises InvalidRootfs and leaves the folder unchanged if it cannot be an image.
         """
-        manifest = _manifest(rootfs, config)
+        manifest = _build_manifest(rootfs, config)
         digest = hashlib.sha256(manifest).hexdigest()
         staging = Path(tempfile.mkdtemp(prefix="add-", dir=self._tmp))
         try:
@@ -158,7 +158,7 @@ class ImageStore:
         return f"sha256:{digest}"
 
     def register_builtin(self, reference: str, config: ImageConfig) -> str:
-        """Tag an image without files, which stands for programs of this machine, and return its digest."""
+        """Register and tag an empty image that represents host programs. Return its digest."""
         with tempfile.TemporaryDirectory(prefix="builtin-", dir=self._tmp) as folder:
             rootfs = Path(folder, "rootfs")
             rootfs.mkdir(mode=0o755)
@@ -184,11 +184,11 @@ class ImageStore:
 
         Raises ImageNotFound, or InvalidReference.
         """
-        return self._read(self._digest_of(reference), wanted=reference)
+        return self._read(self._resolve_digest(reference), reference=reference)
 
     def list(self) -> tuple[ImageSummary, ...]:
-        """Return all images, the oldest first."""
-        references = self._references()
+        """Return all images, oldest first."""
+        references = self._read_references()
         summaries = []
         for folder in self._images.iterdir():
             with contextlib.suppress(FileNotFoundError):
@@ -202,37 +202,37 @@ class ImageStore:
 
         An image without a tag stays until `collect_garbage`. Raises ImageNotFound, InvalidReference.
         """
-        digest = self._digest_of(reference)
+        digest = self._resolve_digest(reference)
         if "@" not in reference and not DIGEST.fullmatch(reference):
             self._tag_file(Reference.parse(reference)).unlink(missing_ok=True)
             return
-        self._read(digest, wanted=reference)
-        for tagged in self._references().get(digest, ()):
+        self._read(digest, reference=reference)
+        for tagged in self._read_references().get(digest, ()):
             self._tag_file(Reference.parse(tagged)).unlink(missing_ok=True)
         self._discard(digest)
 
     def collect_garbage(
         self, *, in_use: Collection[str] = (), min_age_seconds: float = 3600.0
     ) -> tuple[str, ...]:
-        """Remove images with their tags, and leftovers of killed processes. Return the images' digests.
+        """Remove unused images, their tags and stale temporary files. Return the removed digests.
 
-        Images in `in_use` stay, and all that are younger than `min_age_seconds`.
+        Images in `in_use` and images younger than `min_age_seconds` are kept.
         """
-        horizon = time.time() - min_age_seconds
+        cutoff = time.time() - min_age_seconds
         garbage = [
             summary.digest
             for summary in self.list()
-            if summary.digest not in in_use and summary.created <= horizon
+            if summary.digest not in in_use and summary.created <= cutoff
         ]
         for digest in garbage:
             self.remove(digest)
         for leftover in self._tmp.iterdir():
             with contextlib.suppress(FileNotFoundError):
-                if leftover.stat().st_mtime <= horizon:
-                    _erase(leftover)
+                if leftover.stat().st_mtime <= cutoff:
+                    _remove_path(leftover)
         return tuple(garbage)
 
-    def _digest_of(self, reference: str) -> str:
+    def _resolve_digest(self, reference: str) -> str:
         if DIGEST.fullmatch(reference):
             return reference
         parsed = Reference.parse(reference)
@@ -252,20 +252,22 @@ class ImageStore:
         available = [name for name in tagged if name.rpartition(":")[0] == repository]
         return f" (available: {', '.join(available[:5])})" if available else ""
 
-    def _read(self, digest: str, *, wanted: str = "") -> Image:
+    def _read(self, digest: str, *, reference: str = "") -> Image:
         if not DIGEST.fullmatch(digest):
             raise InvalidReference(f"invalid digest {digest!r}: expected sha256:<64 hex digits>")
         folder = self._images / digest.removeprefix("sha256:")
         try:
             document = json.loads((folder / "config.json").read_bytes())
         except FileNotFoundError:
-            raise ImageNotFound(f"no image {wanted or digest!r} in the local store; build it first") from None
+            raise ImageNotFound(
+                f"no image {reference or digest!r} in the local store; build it first"
+            ) from None
         return Image(digest, _config(document), folder / "rootfs")
 
     def _tag_file(self, reference: Reference) -> Path:
         return self._tags / quote(reference.tagged, safe="")
 
-    def _references(self) -> dict[str, set[str]]:
+    def _read_references(self) -> dict[str, set[str]]:
         references: dict[str, set[str]] = {}
         for file in self._tags.iterdir():
             with contextlib.suppress(FileNotFoundError):
@@ -273,11 +275,11 @@ class ImageStore:
         return references
 
     def _discard(self, digest: str) -> None:
-        # Renamed first, so that a half removed image cannot be resolved.
+        # Rename first, so that a partly removed image cannot be resolved.
         trash = Path(tempfile.mkdtemp(prefix="remove-", dir=self._tmp))
         with contextlib.suppress(FileNotFoundError):
             (self._images / digest.removeprefix("sha256:")).rename(trash / "image")
-        _erase(trash)
+        _remove_path(trash)
 
 
 def _rename_unless_present(folder: Path, target: Path) -> None:
@@ -293,26 +295,29 @@ def _config(document: dict[str, Any]) -> ImageConfig:
     return ImageConfig(**{**document, **sequences})
 
 
-def _manifest(rootfs: Path, config: ImageConfig) -> bytes:
-    """Return the canonical JSON of configuration and files. Equal content and modes give equal bytes."""
+def _build_manifest(rootfs: Path, config: ImageConfig) -> bytes:
+    """Return the canonical JSON of the configuration and files.
+
+    Equal content and modes produce equal bytes.
+    """
     if not rootfs.is_dir():
         raise InvalidRootfs(f"{rootfs} is not a folder")
-    entries = sorted(_entries(rootfs), key=lambda entry: str(entry["path"]))
+    entries = sorted(_scan_entries(rootfs), key=lambda entry: str(entry["path"]))
     return json.dumps({"config": config._asdict(), "files": entries}, sort_keys=True, indent=0).encode()
 
 
-def _entries(rootfs: Path) -> Iterator[dict[str, str | int]]:
+def _scan_entries(rootfs: Path) -> Iterator[dict[str, str | int]]:
     pending = [str(rootfs)]
-    base = len(pending[0]) + 1
+    prefix_length = len(pending[0]) + 1
     while pending:
         with os.scandir(pending.pop()) as scan:
             for entry in scan:
-                yield _entry(entry, entry.path[base:])
+                yield _describe_entry(entry, entry.path[prefix_length:])
                 if entry.is_dir(follow_symlinks=False):
                     pending.append(entry.path)
 
 
-def _entry(entry: os.DirEntry[str], path: str) -> dict[str, str | int]:
+def _describe_entry(entry: os.DirEntry[str], path: str) -> dict[str, str | int]:
     status = entry.stat(follow_symlinks=False)
     description: dict[str, str | int] = {"path": path}
     if stat.S_ISLNK(status.st_mode):
@@ -324,15 +329,15 @@ def _entry(entry: os.DirEntry[str], path: str) -> dict[str, str | int]:
         raise InvalidRootfs(
             f"{path!r} is a device, socket or pipe; an image can contain only files, folders and links"
         )
-    return description | {"sha256": _sha256(entry.path)}
+    return description | {"sha256": _hash_file(entry.path)}
 
 
-def _sha256(path: str) -> str:
+def _hash_file(path: str) -> str:
     with open(path, "rb", buffering=0) as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
 
-def _erase(path: Path) -> None:
+def _remove_path(path: Path) -> None:
     if path.is_dir() and not path.is_symlink():
         shutil.rmtree(path, ignore_errors=True)
     else:

@@ -1,8 +1,9 @@
-"""Finds the languages other than Python that this machine can build and run, on the PATH.
+"""Finds the toolchains on the PATH for languages other than Python.
 
-Node.js and Go are detected once per process. The Node.js base image has the installed version in its name, so
-a build that requests another version fails as if the base image were not in the registry. The Go image stands
-for all versions: Go builds older code unchanged, and downloads a newer compiler if go.mod requires one.
+Node.js and Go are detected once per process. The name of the Node.js base image contains the installed
+version, so a build that requests another version fails as if the base image were not in the registry. The Go
+image covers all versions: Go builds older code unchanged, and downloads a newer compiler if go.mod requires
+one.
 """
 
 import functools
@@ -29,7 +30,7 @@ class Toolchain:
     folder: Path
     """The folder of its programs."""
     images: tuple[str, ...]
-    """Base images that stand for it, the one for builds first."""
+    """The base images that it provides. The build image is first."""
     env: Mapping[str, str] = field(default_factory=dict)
     """Variables that the images set in addition to PATH."""
 
@@ -41,7 +42,7 @@ class _Requirement:
     question: str
     oldest: tuple[int, int]
     image: str
-    """A template for the version's numbers."""
+    """An image name template that takes the version numbers."""
 
 
 _REQUIREMENTS: Final[Mapping[str, _Requirement]] = {
@@ -63,7 +64,7 @@ def missing() -> dict[str, str]:
 
 
 def service_environment() -> dict[str, str]:
-    """Return the automation service's settings that name the base images of installed languages."""
+    """Return the control plane settings that name the base images of installed languages."""
     variables = {"GO_RUN_IMAGE": GO_RUN_IMAGE}
     names = {"nodejs": "NODE_BASE_IMAGE", "go": "GO_BASE_IMAGE"}
     return variables | {names[language]: toolchain.images[0] for language, toolchain in installed().items()}
@@ -78,17 +79,17 @@ def _detect(language: str) -> Toolchain | str:
             return f"{program} is not on the PATH"
     try:
         command = [str(paths[0]), requirement.question]
-        text = subprocess.run(
+        output = subprocess.run(
             command, capture_output=True, text=True, timeout=_TIMEOUT_SECONDS, check=True
         ).stdout
     except (OSError, subprocess.SubprocessError) as error:
         return f"cannot determine the version of {requirement.programs[0]}: {error}"
-    match = _VERSION.search(text)
+    match = _VERSION.search(output)
     version = (int(match[1]), int(match[2])) if match else (0, 0)
     if version < requirement.oldest:
-        return f"{text.strip()} is older than {requirement.oldest[0]}.{requirement.oldest[1]}"
+        return f"{output.strip()} is older than {requirement.oldest[0]}.{requirement.oldest[1]}"
     folder, image = Path(str(paths[0])).parent, requirement.image.format(*version)
     if language != "go":
         return Toolchain(folder, (image,))
-    others = (requirement.image.format(1, minor) for minor in _GO_MINORS)
-    return Toolchain(folder, (image, *others, GO_RUN_IMAGE), {"GOTOOLCHAIN": "auto"})
+    other_images = (requirement.image.format(1, minor) for minor in _GO_MINORS)
+    return Toolchain(folder, (image, *other_images, GO_RUN_IMAGE), {"GOTOOLCHAIN": "auto"})

@@ -1,7 +1,7 @@
 """Persists in-memory state as a file of JSON lines, one per change, with periodic compaction.
 
-A line is written when `append` returns, so it survives the end of the process, even by `kill -9`. Lines are
-not synced to disk individually, so a power failure may lose the last ones.
+A line is written when `append` returns, so it survives a process exit, even after `kill -9`. Lines are not
+synced to disk individually, so a power failure may lose the last ones.
 """
 
 import contextlib
@@ -21,9 +21,9 @@ def encode(value: Any) -> bytes:
 
 
 class LineFile:
-    """One file. Synchronous, for one process and one thread. Read it before the first `append`.
+    """A JSON lines file for one process and one thread. Read it before the first `append`.
 
-    `state` returns the lines that represent the current state.
+    All methods are synchronous. `state` returns the lines that represent the current state.
     """
 
     def __init__(self, path: Path, state: Callable[[], Iterable[Any]]) -> None:
@@ -33,14 +33,14 @@ class LineFile:
         self._file = -1
 
     def read(self) -> Iterator[Any]:
-        """Yield the lines of an earlier process, decoded."""
+        """Yield the decoded lines that an earlier process wrote."""
         with contextlib.suppress(FileNotFoundError), self._path.open("rb") as file:
             for line in file:
-                with contextlib.suppress(ValueError):  # the last line of a process that was killed
+                with contextlib.suppress(ValueError):  # a killed process may leave an incomplete last line
                     yield json.loads(line)
 
     def append(self, line: Any) -> None:
-        """Add a line. Raises OSError, and leaves nothing of the line."""
+        """Append a line. Raises OSError without leaving a partial line."""
         if self._file < 0 or self._size > self._threshold:
             self._rewrite()
         self._size += _write(self._file, encode(line) + b"\n", self._size)
@@ -77,7 +77,7 @@ class LineFile:
 
 
 def _write(file: int, content: bytes, size: int) -> int:
-    """Write all of the content to a file of this size, or nothing. Raises OSError."""
+    """Append the content to a file of `size` bytes, and undo a partial write. Raises OSError."""
     written = os.write(file, content)
     if written != len(content):
         os.ftruncate(file, size)

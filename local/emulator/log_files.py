@@ -1,7 +1,7 @@
-"""Log files of containers: paths, reading, following and size limit.
+"""Container log files: paths, reading, following and the size limit.
 
-Containers write straight into the files, so logging costs the platform nothing. A container has one file
-for each start; the one before the latest is `previous`. Lines carry no time stamps.
+Containers write directly to the files, so logging adds no work for the platform. A container has one file per
+start. `previous` is the file before the latest one. Lines have no timestamps.
 """
 
 import asyncio
@@ -11,15 +11,15 @@ from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
 TRUNCATION_MARKER = re.compile(rb"\[(\d+) earlier lines are left out\]\n")
-"""First line of a log that was shortened."""
+"""The first line of a truncated log."""
 MAX_BYTES = 10 * 1024 * 1024
-"""Size in bytes beyond which a log file loses its older half."""
+"""The size in bytes above which the older half of a log file is removed."""
 _FOLLOW_SECONDS = 0.05
 _CHUNK_BYTES = 64 * 1024
 
 
 def tail(path: Path, max_bytes: int) -> bytes:
-    """Return the last bytes of a file; empty if it does not exist."""
+    """Return the last bytes of a file, or empty bytes if it does not exist."""
     try:
         with path.open("rb") as file:
             file.seek(max(0, file.seek(0, os.SEEK_END) - max_bytes))
@@ -37,9 +37,9 @@ async def read(path: Path, ended: Callable[[], bool], *, follow: bool = False) -
     while True:
         done = not follow or ended()
         if path.exists() and path.stat().st_size < position:
-            # It was shortened in the meantime. New lines follow after the remaining ones.
+            # The file was truncated. New lines are appended after the remaining ones.
             position = path.stat().st_size
-        while chunk := _chunk(path, position):
+        while chunk := _read_chunk(path, position):
             position += len(chunk)
             yield chunk
         if done:
@@ -47,7 +47,7 @@ async def read(path: Path, ended: Callable[[], bool], *, follow: bool = False) -
         await asyncio.sleep(_FOLLOW_SECONDS)
 
 
-def _chunk(path: Path, position: int) -> bytes:
+def _read_chunk(path: Path, position: int) -> bytes:
     if not path.exists():
         return b""
     with path.open("rb") as file:
@@ -57,13 +57,13 @@ def _chunk(path: Path, position: int) -> bytes:
 
 
 def shorten(path: Path) -> None:
-    """Remove the older half of a file above MAX_BYTES. Lines written at that moment may be lost."""
+    """Remove the older half of a file above MAX_BYTES. Lines written concurrently may be lost."""
     if path.stat().st_size > MAX_BYTES:
         content = path.read_bytes()
         end = content.find(b"\n", len(content) - MAX_BYTES // 2) + 1
-        before = TRUNCATION_MARKER.match(content)
-        lines = content.count(b"\n", 0, end) + (int(before[1]) - 1 if before else 0)
+        marker = TRUNCATION_MARKER.match(content)
+        line_count = content.count(b"\n", 0, end) + (int(marker[1]) - 1 if marker else 0)
         with path.open("r+b") as file:
             # Containers have the file open for appending, so they continue after these lines.
             file.truncate(0)
-            file.write(b"[%d earlier lines are left out]\n" % lines + content[end:])
+            file.write(b"[%d earlier lines are left out]\n" % line_count + content[end:])

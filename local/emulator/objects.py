@@ -11,26 +11,26 @@ Key = tuple[str, str]
 """Namespace and name."""
 
 _ALPHABET = "bcdfghjklmnpqrstvwxz2456789"
-"""Letters of generated names, as in the real server: without vowels and similar letters."""
+"""The characters of generated names. As in the real server, vowels and lookalikes are excluded."""
 
 
 def now() -> datetime.datetime:
-    """Return the time with its zone, UTC."""
+    """Return the current time in UTC."""
     return datetime.datetime.now(datetime.UTC)
 
 
 def timestamp(moment: datetime.datetime | None = None) -> str:
-    """Return a moment, or the present one, as Kubernetes writes it: in whole seconds."""
+    """Format a time as Kubernetes does, in whole seconds. The default is the current time."""
     return (moment or now()).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def generated_name(base: str) -> str:
-    """Return `generateName` with five random letters behind it, cut so that it fits a label."""
+    """Return `generateName` with a random five-character suffix, truncated to fit a label."""
     return base[:58] + random_suffix()
 
 
 def random_suffix() -> str:
-    """Return the five letters that end a generated name."""
+    """Return the random five-character suffix of a generated name."""
     return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
@@ -64,7 +64,7 @@ def iter_matches(value: Any, pattern: str, path: str = "") -> Iterator[tuple[str
 
 
 def label(obj: Json, name: str) -> str:
-    """Return the value of a label, empty where there is none."""
+    """Return the value of a label, or an empty string if it is not set."""
     return str(obj["metadata"].get("labels", {}).get(name, ""))
 
 
@@ -92,7 +92,7 @@ def owner_reference(owner: Json) -> Json:
 
 
 def controller_of(obj: Json) -> Json:
-    """Return the owner reference of the object's controller, empty where it has none."""
+    """Return the owner reference of the object's controller, or an empty dict."""
     return next(
         (
             reference
@@ -104,7 +104,7 @@ def controller_of(obj: Json) -> Json:
 
 
 def condition(obj: Json, type: str) -> Json:
-    """Return the status condition of that type, empty where there is none."""
+    """Return the status condition of a type, or an empty dict."""
     return next((entry for entry in at(obj, "status.conditions", ()) if entry.get("type") == type), {})
 
 
@@ -114,7 +114,7 @@ def is_true(obj: Json, type: str) -> bool:
 
 
 def with_transitions(conditions: list[Json], before: Json, moment: str = "") -> list[Json]:
-    """Return the conditions with `lastTransitionTime`, that of the object `before` where nothing changed."""
+    """Add `lastTransitionTime` to the conditions. Unchanged ones keep their time from `before`."""
     result = []
     for entry in conditions:
         old = condition(before, entry["type"])

@@ -47,7 +47,7 @@ _Part = TypeVar("_Part", bound=HttpServer | Node | JobController | Serving)
 
 
 async def start(options: argparse.Namespace, running: AsyncExitStack) -> None:
-    """Start all parts in the order of their dependencies, then announce them. `running` stops them."""
+    """Start all components in dependency order, then write their addresses. `running` stops them."""
 
     async def start_component(component: _Part) -> _Part:
         await component.start()
@@ -93,11 +93,11 @@ async def start(options: argparse.Namespace, running: AsyncExitStack) -> None:
     )
     addresses.kubeconfig.touch(mode=0o600)
     addresses.kubeconfig.write_text(json.dumps(api.kubeconfig()))
-    addresses.save()  # last: other commands wait for this file
+    addresses.save()  # written last, because other commands wait for this file
 
 
 def register_images(images: ImageStore, cache: Path) -> None:
-    """Register images that stand for programs of this machine: Kaniko, languages, the build monitor."""
+    """Register the images that represent host programs: Kaniko, languages and the build monitor."""
     register_builder_images(
         images, kaniko_image=KANIKO_IMAGE, repo_root=ROOT, cache_dir=cache, base_images=(PYTHON_IMAGE,)
     )

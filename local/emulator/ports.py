@@ -12,7 +12,7 @@ from pathlib import Path
 
 @dataclass(frozen=True, kw_only=True)
 class Ports:
-    """TCP ports on loopback. 0 takes any free port, and so does a port that is in use."""
+    """TCP ports on loopback. A port that is 0 or in use is replaced by a free one."""
 
     api: int = 0
     storage: int = 0
@@ -28,7 +28,7 @@ FIXED_PORTS = Ports(
 """Default ports of `run`. They are fixed, so that commands still work after a restart."""
 
 _FREE_RANGE = range(20_000, 32_000)
-"""Below the range of outgoing connections, which could take a port before the server listens on it."""
+"""Below the ephemeral range, where an outgoing connection could take a port before the server."""
 
 
 _port_locks: dict[int, int] = {}
@@ -62,8 +62,8 @@ def _is_free(port: int) -> bool:
 def _try_reserve(port: int) -> bool:
     """Lock a port, and return whether no other process has reserved it.
 
-    Otherwise two platforms that start at the same moment would take the same port. The kernel frees the locks
-    when the process ends.
+    Without the lock, two platforms that start concurrently could take the same port. The kernel releases the
+    locks when the process exits.
     """
     folder = Path(tempfile.gettempdir()) / f"knative-lambda-ports-{os.getuid()}"
     folder.mkdir(mode=0o700, exist_ok=True)

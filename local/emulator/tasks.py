@@ -14,7 +14,7 @@ _log = logging.getLogger(__name__)
 
 
 class Tasks:
-    """Tasks that end together."""
+    """A group of tasks that are stopped together."""
 
     def __init__(self) -> None:
         self._running: set[asyncio.Task[None]] = set()
@@ -31,7 +31,7 @@ class Tasks:
         self.spawn(_follow(watch, handle)).add_done_callback(lambda _: watch.close())
 
     async def stop(self) -> None:
-        """Cancel all tasks, and wait for their end."""
+        """Cancel all tasks, and wait for them to finish."""
         for task in self._running:
             task.cancel()
         await asyncio.gather(*self._running, return_exceptions=True)
@@ -42,14 +42,14 @@ async def _follow(watch: Watch, handle: Callable[[Event], None]) -> None:
         try:
             handle(event)
         except ApiError as error:
-            # The object was changed or deleted meanwhile. The event about that comes next.
+            # The object was changed or deleted concurrently. A later event reports the change.
             _log.info("overtaken: %s", error)
         except Exception:
             _log.exception("failed to handle an event for %s %s", event.object["kind"], key(event.object))
 
 
 async def pause(seconds: float, unless: asyncio.Event) -> None:
-    """Wait for some seconds, or until an event is set."""
+    """Wait for `seconds`, or until an event is set."""
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(seconds):
             await unless.wait()

@@ -28,9 +28,10 @@ FIRST_PASS_SECONDS = 180.0
 """Time limit for the first pass over the invocations."""
 REPEAT_SECONDS = 60.0
 MAX_ROUNDS = 12
-"""With a random binary choice, the new code is the outlier in one attempt of four.
+"""Maximum number of rounds for an invocation that appears to differ.
 
-It is the outlier in every round for about one invocation in ten million.
+With a random binary choice, the new code is the outlier in one attempt out of four. The probability that it
+is the outlier in every round is about one in ten million.
 """
 MIN_SAMPLES = 40
 """Minimum total number of attempts, so that random variation can be observed."""
@@ -53,7 +54,7 @@ class Function:
         self._connection = http.client.HTTPConnection(host, port)
 
     def wait_until_listening(self, seconds: float) -> bool:
-        """Wait until it accepts connections. Return False on timeout."""
+        """Wait until the instance accepts connections. Return False on timeout."""
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline:
             with contextlib.suppress(OSError), socket.create_connection(self._address, 1):
@@ -127,12 +128,15 @@ def _parse_body(body: Any) -> Any:
 
 
 def run_replay_test(invocations: Sequence[Json], functions: Sequence[Function]) -> dict[str, Any]:
-    """Run a replay test and return its report. `functions` are old, again and new."""
+    """Run a replay test and return its report.
+
+    `functions` are the two instances of the old code, followed by the instance of the new code.
+    """
     for name, function in zip(("old", "again", "new"), functions, strict=True):
         if not function.wait_until_listening(START_SECONDS):
             return {"silent": name}
     comparison = Comparison([invocation["failed"] for invocation in invocations])
-    tries = comparison.attempts
+    all_attempts = comparison.attempts
     with ThreadPoolExecutor(len(functions)) as threads:
 
         def replay(numbers: Sequence[int], repeat_deadline: float) -> bool:
@@ -149,8 +153,10 @@ def run_replay_test(invocations: Sequence[Json], functions: Sequence[Function]) 
 
         may_continue = replay(range(len(invocations)), time.monotonic() + FIRST_PASS_SECONDS)
         repeat_deadline = time.monotonic() + REPEAT_SECONDS
-        varied = [index for index, attempts in enumerate(tries) if attempts and not attempts[0].is_identical]
-        while may_continue and varied and sum(map(len, tries)) < MIN_SAMPLES:
+        varied = [
+            index for index, attempts in enumerate(all_attempts) if attempts and not attempts[0].is_identical
+        ]
+        while may_continue and varied and sum(map(len, all_attempts)) < MIN_SAMPLES:
             may_continue = replay(varied, repeat_deadline)
         findings = comparison.findings()
         for _ in range(1, MAX_ROUNDS):
@@ -162,16 +168,19 @@ def run_replay_test(invocations: Sequence[Json], functions: Sequence[Function]) 
         {**invocation["about"], **finding._asdict()}
         for invocation, finding in zip(invocations, findings, strict=True)
     ]
-    return {"calls": entries, "slower": _find_slowdown(invocations, tries, functions) if may_continue else ""}
+    return {
+        "calls": entries,
+        "slower": _find_slowdown(invocations, all_attempts, functions) if may_continue else "",
+    }
 
 
 def _find_slowdown(
-    invocations: Sequence[Json], tries: Sequence[Sequence[Attempt]], functions: Sequence[Function]
+    invocations: Sequence[Json], all_attempts: Sequence[Sequence[Attempt]], functions: Sequence[Function]
 ) -> str:
-    """Describe the worst slowdown by best-case durations; empty if it is less than twofold."""
+    """Describe the worst slowdown, comparing best-case durations. Return "" if it is below 2x."""
     slowdowns = [
         (attempts[0].new.ms - 2 * min(attempts[0].old.ms, attempts[0].again.ms), index)
-        for index, attempts in enumerate(tries)
+        for index, attempts in enumerate(all_attempts)
     ]
     for excess, index in sorted(slowdowns, reverse=True)[:_MEASURED]:
         old, new = float("inf"), float("inf")

@@ -1,8 +1,9 @@
-"""Decides for each invocation whether the new code responds like the old code. Pure.
+"""Decides for each invocation whether the new code responds like the old code.
 
-Recorded responses are not usable for this, because most contain IDs, times or random values. The old code is
-therefore invoked twice, together with the new code. Where the two old responses agree, the new one must match
-them. Elsewhere it must be similar (see `variation`). A difference counts only if it occurs in every attempt.
+Recorded responses cannot be used for this, because most contain IDs, times or random values. The old code is
+therefore invoked twice, at the same time as the new code. Where the two old responses agree, the new one must
+match them. Elsewhere it must be similar (see `variation`). A difference counts only if it occurs in every
+attempt. This module has no side effects.
 """
 
 import functools
@@ -20,7 +21,10 @@ _MISSING = "(missing)"
 _LENGTH, _ITEM = "#", "[]"
 """Path segments for a list's length and for its items."""
 _SIGNIFICANT_COUNT = 14
-"""The chance that the new code is the outlier of three this often in a row is one in five million."""
+"""Number of occurrences that rules out chance.
+
+The probability that the new code is the outlier of three this many times in a row is one in five million.
+"""
 _MAX_EXAMPLE_LENGTH = 80
 _MAX_NAMED_FIELDS = 5
 
@@ -32,12 +36,12 @@ class Outcome(NamedTuple):
 
     value: Any = None
     error: str = ""
-    """Type of the exception, else the error's class."""
+    """The exception type if known, otherwise the error code."""
     message: str = ""
     stack: str = ""
     ms: float = 0.0
     needs: str = ""
-    """A resource that the invocation lacked in the replay test; empty if none is known."""
+    """A resource that the invocation needed but did not have in the replay test. Empty if none is known."""
 
 
 class Attempt(NamedTuple):
@@ -60,7 +64,7 @@ class Finding(NamedTuple):
     what: str = ""
     """The fields that differ, or the error. Invocations with the same problem have the same value."""
     example: str = ""
-    """The first differing value, with the old one."""
+    """The first differing value, together with the old value."""
     stack: str = ""
     is_doubted: bool = False
     """Whether more attempts may show that the difference is random."""
@@ -95,7 +99,7 @@ class Comparison:
         return [item._replace(is_doubted=not is_certain) if item.kind == FAILS else item for item in results]
 
     def _differences_for(self, call: int) -> Iterator["_Differences"]:
-        """Yield the differences of an invocation's attempts in which nothing failed."""
+        """Yield the differences for each attempt of an invocation in which no instance failed."""
         for number, attempt in enumerate(self.attempts[call]):
             if (call, number) not in self._differences and not any(outcome.error for outcome in attempt):
                 old, *others = (self._sort_unordered(outcome.value) for outcome in attempt)
@@ -126,7 +130,7 @@ class _Differences(NamedTuple):
 
 
 def _finding_from_errors(attempts: Sequence[Attempt], *, has_failed: bool) -> Finding | None:
-    """Return the result for an invocation that fails or lacks a resource; otherwise None."""
+    """Return the result for an invocation that fails or lacks a resource, otherwise None."""
     if not attempts:
         return Finding(UNJUDGED, "the replay test timed out")
     old, again, new = attempts[0]
@@ -137,8 +141,9 @@ def _finding_from_errors(attempts: Sequence[Attempt], *, has_failed: bool) -> Fi
             UNJUDGED, f"the current code fails intermittently: {old.message or again.message}".strip(": ")
         )
     if old.error and new.needs:
-        # A fix may get as far as a database. An invocation that succeeded with the old code is judged below:
-        # otherwise a change could pass an approval gate by making every invocation need something.
+        # Fixed code may now run far enough to need a database. This exception does not apply if the old code
+        # succeeded. Otherwise a change could pass an approval gate by making every invocation need an
+        # unavailable resource.
         return Finding(UNJUDGED, f"needs {new.needs}")
     if old.error and old.error == new.error:
         return (
@@ -171,7 +176,7 @@ class _ValueComparator:
         self._new_only_values = {
             value for value, count in choice_counts.items() if count >= _SIGNIFICANT_COUNT
         } - known
-        """Values that the new code often chooses, and the old one never."""
+        """Values that the new code often returns and the old code never does."""
         first_attempt_counts = Counter(
             path
             for group in attempts
@@ -204,7 +209,7 @@ class _ValueComparator:
             if path in certain or all(self._is_significant(attempt, path) for attempt in attempts)
         ]
         lists = [path[:-1] for path in differing if path[-1] == _LENGTH]
-        # The items of a list that has another length are likely to be shifted.
+        # If a list's length differs, its items are probably shifted, so only the length is reported.
         reported = [
             path
             for path in differing
@@ -232,7 +237,7 @@ class _ValueComparator:
 
 def _differences(left: Any, right: Any, path: FieldPath = ()) -> Iterator[tuple[FieldPath, Any, Any]]:
     """Yield the differences of two values, ignoring key order and floating-point rounding."""
-    if left == right and repr(left) == repr(right):  # for Python, 1 is True
+    if left == right and repr(left) == repr(right):  # Compare the reprs too, because 1 == True in Python.
         return
     if isinstance(left, dict) and isinstance(right, dict):
         for key in left | right:

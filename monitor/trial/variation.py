@@ -1,7 +1,8 @@
-"""Models how the old code's values vary at one path, and tests new values against that. Pure.
+"""Models how the old code's values vary at one path, and tests new values against the model.
 
-The model is learned from pairs of simultaneous responses of the old code to the same event. A trait counts
-only after enough observations, because a false alarm costs more trust than a missed subtle change.
+The model is learned from pairs of simultaneous responses of the old code to the same event. A pattern is used
+only after enough observations, because a false positive is worse than missing a subtle change. This module
+has no side effects.
 """
 
 import datetime
@@ -17,14 +18,14 @@ CLOCK_TOLERANCE_SECONDS = 30.0
 _TOLERANCE_FACTOR = 3
 """A new number may deviate by this multiple of the old code's own spread."""
 _MIN_WORD_SAMPLES = 12
-"""Number of distinct words needed before their length, case and first character count."""
+"""Number of distinct words required before their length, case and first character are checked."""
 _TIME = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::\d\d(?:[.,]\d+)?)?(?:Z|[+-]\d\d:?\d\d)?")
 _SORTED = json.JSONEncoder(sort_keys=True)
 _WORD = re.compile(rf"{_TIME.pattern}|[A-Za-z0-9]+|.", re.DOTALL)
 
 
 class Variation:
-    """The variation at one path. `pairs` are the old code's differing values there."""
+    """The variation at one path. `pairs` are the old code's differing values at that path."""
 
     def __init__(self, pairs: Sequence[tuple[Any, Any]]) -> None:
         self._types = {_type(value) for pair in pairs for value in pair}
@@ -65,8 +66,8 @@ class Variation:
         step = max(map(abs, self._steps))
         if abs(new - old) <= _TOLERANCE_FACTOR * step or is_clock_reading(old, new):
             return True
-        # One process may always be ahead, as with its ID or uptime. Then only a nearly constant number is
-        # evidence.
+        # One process may always have the higher value, as with a PID or uptime. In that case, only a change
+        # to a nearly constant number is significant.
         is_random = self._steps[0] < 0 < self._steps[1]
         return not (is_random or _epoch_unit(old) or (1000 * step < abs(old) < 10 * abs(new - old)))
 
@@ -114,13 +115,13 @@ def canonical_json(value: Any) -> str:
 
 
 def _epoch_unit(number: float) -> float:
-    """Return the units per second if a number may be a current Unix timestamp; otherwise 0."""
+    """Return the units per second if a number may be a current Unix timestamp, otherwise 0."""
     return next((unit for unit in (1, 1e3, 1e6, 1e9) if 1.5e9 < number / unit < 3e9), 0)
 
 
 @functools.lru_cache(maxsize=16_384)  # Each round evaluates all attempts again.
 def _seconds_between(left: str, right: str) -> float | None:
-    """Return the seconds between two timestamps of the same format; otherwise None."""
+    """Return the seconds between two timestamps of the same format, otherwise None."""
     if not (_TIME.fullmatch(left) and _TIME.fullmatch(right)):
         return None
     if len({re.sub(r"\d", "9", re.sub(r"[.,]\d+", "", timestamp)) for timestamp in (left, right)}) > 1:

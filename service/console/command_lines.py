@@ -16,7 +16,7 @@ _COMMANDS: Final[Mapping[str, tuple[str, str]]] = {
     "invoke.sync": ("invoke", "payload"),
     "invoke.async": ("invoke --async", "payload"),
 }
-"""Command by event type, with the data field that is a positional argument."""
+"""Maps each event type to its command, and to the data field that becomes a positional argument."""
 
 
 def format_command(event: Mapping[str, Any]) -> str:

@@ -13,7 +13,7 @@ class CodeLine(NamedTuple):
     element: str
     """HTML element: `ins`, `del`, or `span` for an unchanged line."""
     number: int | None
-    """Line number, in the old file for a deleted line. None marks omitted lines."""
+    """The line number, which refers to the old file for a deleted line. None marks omitted lines."""
     text: str
 
 

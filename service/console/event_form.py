@@ -38,20 +38,23 @@ class Field:
     """A form field for a value, or for an object with known fields."""
 
     name: str
-    """Path with a dot before each part, for example `.spec.source`. The data itself has an empty path."""
+    """The field's path, with a dot before each segment, such as `.spec.source`.
+
+    The root has an empty path.
+    """
     help: str = ""
     required: bool = False
     types: frozenset[str] = _ALL_TYPES
     """Allowed JSON types."""
     choices: Mapping[str, Any] = field(default_factory=dict)
-    """All allowed values by their label. Empty: any value."""
+    """All allowed values, by label. If empty, any value is allowed."""
     example: str = ""
     fields: tuple["Field", ...] = ()
     """Fields of an object. Empty for a single value."""
 
     @property
     def label(self) -> str:
-        """Its name in the data."""
+        """The field's name in the data."""
         return self.name.rpartition(".")[2]
 
     @property
@@ -64,7 +67,7 @@ class Field:
 
     @property
     def others(self) -> tuple["Field", ...]:
-        """Fields that are collapsed."""
+        """Fields that are initially collapsed."""
         return tuple(child for child in self.fields if child not in self.needed)
 
     @property
@@ -79,7 +82,7 @@ class Field:
 
     @property
     def is_spare(self) -> bool:
-        """Whether it is an alias or has no effect. It is shown only if it has a value."""
+        """Whether the field is an alias or has no effect. It is shown only if it has a value."""
         return self.help.startswith(("An alias of", "Ignored"))
 
     def uses_others(self, names: Container[str]) -> bool:
@@ -188,7 +191,7 @@ class Form:
         return self._parse_object(self.data, texts, problems), problems
 
     def written(self, data: Any) -> dict[str, str] | None:
-        """Return the input for this data; None if it contains a value without a field."""
+        """Convert data to form input. Return None if the form cannot represent the data exactly."""
         texts = dict(self._format_fields(self.data, data)) if isinstance(data, dict) else {}
         parsed, problems = self.read(texts)
         # Browsers normalise line breaks, so a CR would be lost.
@@ -200,7 +203,7 @@ class Form:
     def group_errors(self, problems: Iterable[str], *, whole: bool = False) -> dict[str, list[str]]:
         """Group errors by the nearest enclosing field.
 
-        Errors without a field have the key ''. `single_field` means that one field contains all data.
+        Errors without a field have an empty key. `whole` means that a single field contains all the data.
         """
         names = {_normalize_path(child.name): child.name for child in self.data.within()}
         by_field: dict[str, list[str]] = {}
@@ -229,9 +232,10 @@ class Form:
         return values
 
     def _parse_value(self, field: Field, text: str) -> Any:
-        """Return the value of a field's input. Raises ValueError for invalid JSON.
+        """Parse a field's input. Raises ValueError for invalid JSON.
 
-        A value of a wrong type is returned unchanged: the event's parser has the better error message.
+        A value of the wrong type is returned unchanged, because the event parser gives a better error
+        message.
         """
         if field.choices or field.types == {"string"}:
             return field.choices.get(text, text)
@@ -289,7 +293,7 @@ def _canonical(value: Any) -> str:
 
 
 def _normalize_path(path: str) -> str:
-    """Return a path in a normal form, because a name has several spellings."""
+    """Normalize a path, because a field name can have several spellings."""
     return path.replace("_", "").lower()
 
 

@@ -21,7 +21,7 @@ _MIN_BAR_HEIGHT: Final = {"calls": 2, "fails": 10}
 _WINDOW_STEP_MINUTES: Final = 15
 """A chart's time range is a multiple of this value."""
 _MIN_LABEL_GAP: Final = 26
-"""Minimum distance between two labels, in percent of a phone's width."""
+"""Minimum distance between two labels, as a percentage of a phone screen's width."""
 
 
 _SPARKLINE_HEIGHT: Final = 28
@@ -35,7 +35,7 @@ class Pin:
 
     text: str
     at: float
-    """Position in percent of the width."""
+    """Position as a percentage of the width."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -50,7 +50,7 @@ class InvocationChart:
 
     @classmethod
     def of(cls, calls: Sequence[float], errors: Sequence[float], pins: Sequence[Pin]) -> Self:
-        """Return the chart of an hour, without the empty period before the first invocation."""
+        """Create the chart for one hour, omitting the empty period before the first invocation."""
         first = next((index for index, value in enumerate(calls) if value > 0), 0)
         skipped = max(
             0, min(first // _WINDOW_STEP_MINUTES * _WINDOW_STEP_MINUTES, len(calls) - _WINDOW_STEP_MINUTES)
@@ -81,7 +81,7 @@ class InvocationChart:
 
     @property
     def svg(self) -> Markup:
-        """The chart."""
+        """The chart as SVG."""
         parts = [
             Markup('<text x="0" y="10">{} {}</text>').format(format_count(self.top), self._rate),
             Markup('<line class="rule" x1="0" x2="100%" y1="{0}.5" y2="{0}.5"/>').format(_BASE),
@@ -151,7 +151,10 @@ def hourly_sparkline(calls: tuple[float, ...], errors: tuple[float, ...]) -> Mar
 def pins_of(
     revisions: Iterable[tuple[int, str]], now: datetime.datetime, seconds: float = 3600
 ) -> tuple[Pin, ...]:
-    """Return the pins of revisions, given with their times, that were deployed in the last `seconds`."""
+    """Return pins for the revisions that were deployed in the last `seconds`.
+
+    `revisions` contains pairs of a revision number and a timestamp.
+    """
     ages = [
         (number, (now - datetime.datetime.fromisoformat(timestamp)).total_seconds())
         for number, timestamp in revisions

@@ -1,4 +1,4 @@
-"""Renders pages from templates, whose values are always escaped, and reads the static files."""
+"""Renders pages from templates with autoescaping, and loads the static files."""
 
 import datetime
 import hashlib
@@ -41,7 +41,7 @@ _MAX_SUMMARY_LENGTH: Final = 160
 
 
 def render(template: str, **values: Any) -> str:
-    """Return the page of a template."""
+    """Render a template."""
     now = datetime.datetime.now(datetime.UTC)
     return _ENVIRONMENT.get_template(f"{template}.html").render(now=now, **values)
 
@@ -52,7 +52,7 @@ def set_program_name(program: str) -> None:
 
 
 def asset_url(name: str) -> str:
-    """Return a static file's URL, with a hash of the content: browsers can cache it for ever."""
+    """Return a static file's URL. It includes a content hash, so browsers can cache it forever."""
     return f"{PREFIX}{name}?v={hashlib.sha256(ASSETS[name].content).hexdigest()[:12]}"
 
 
@@ -90,7 +90,7 @@ def _you(context: Context, name: str | None) -> str | None:
 
 
 def _traffic_share(revision: Mapping[str, Any], function: Mapping[str, Any]) -> tuple[int, int] | None:
-    """Return a revision's number and its share of the traffic in percent; None if it has none."""
+    """Return a revision's number and traffic percentage, or None if it receives no traffic."""
     percent = texts.traffic_percent(function, revision)
     return (revision["revision"], percent) if percent else None
 
@@ -103,7 +103,7 @@ def _short_digest(text: str | None) -> str:
 _ENVIRONMENT: Final = Environment(
     loader=FileSystemLoader(_TEMPLATES),
     autoescape=True,
-    auto_reload=False,  # Templates change only with the code that fills them.
+    auto_reload=False,  # Templates change only with a new release.
     undefined=StrictUndefined,
     trim_blocks=True,
     lstrip_blocks=True,

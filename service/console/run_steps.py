@@ -35,7 +35,7 @@ _TICK_INTERVALS: Final = (
 _MAX_TICKS: Final = 4
 """Maximum number of ticks. Their labels must fit on a phone."""
 _MIN_LABEL_GAP: Final = 19
-"""Minimum distance between a label and `now`, in percent of a phone's width."""
+"""Minimum distance between a label and `now`, as a percentage of a phone screen's width."""
 
 
 @dataclass(frozen=True)
@@ -62,10 +62,10 @@ def tree(steps: Sequence[Json]) -> list[Step]:
 
 def format_step_duration(step: Json) -> str:
     """Return a step's duration, or its start time if it took less than a second."""
-    began = _parse_time(step["began_at"])
-    length = (_parse_time(step["ended_at"]) - began).total_seconds() if step["ended_at"] else 0.0
-    tries = f", {step['attempts']} attempts" if step["attempts"] > 1 else ""
-    return (format_long_duration(length) if length >= 1 else f"{began:%H:%M:%S}") + tries
+    start_time = _parse_time(step["began_at"])
+    seconds = (_parse_time(step["ended_at"]) - start_time).total_seconds() if step["ended_at"] else 0.0
+    attempts_text = f", {step['attempts']} attempts" if step["attempts"] > 1 else ""
+    return (format_long_duration(seconds) if seconds >= 1 else f"{start_time:%H:%M:%S}") + attempts_text
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,7 @@ class Timeline:
 
     @property
     def words(self) -> str:
-        """The drawing's text alternative."""
+        """The timeline's text alternative."""
         steps = [step for step in self.run["steps"] if step["parent"] is None]
         waits = self.run["waits_for"]
         until = max((wait["until"] for wait in waits if wait["until"]), default="")
@@ -160,15 +160,15 @@ class Timeline:
             timestamp += unit
 
     def _bars(self, step: Json) -> Iterator[Markup]:
-        began = _parse_time(step["began_at"]).timestamp()
-        ended = _parse_time(step["ended_at"]).timestamp() if step["ended_at"] else self._last
-        until = _parse_time(step["until"]).timestamp() if step["until"] else ended
+        start_time = _parse_time(step["began_at"]).timestamp()
+        end_time = _parse_time(step["ended_at"]).timestamp() if step["ended_at"] else self._last
+        until = _parse_time(step["until"]).timestamp() if step["until"] else end_time
         if step["type"] in _WAIT_TYPES:
-            yield _bar("wait", self._position(began), self._position(until))
-            yield _bar("past", self._position(began), self._position(ended))
+            yield _bar("wait", self._position(start_time), self._position(until))
+            yield _bar("past", self._position(start_time), self._position(end_time))
         else:
             css_class = "fails" if step["state"] == "failed" else "done"
-            yield _bar(css_class, self._position(began), self._position(ended))
+            yield _bar(css_class, self._position(start_time), self._position(end_time))
 
 
 def _bar(css_class: str, start: float, end: float) -> Markup:

@@ -78,7 +78,7 @@ class Starter:
 
     @property
     def code(self) -> str:
-        """The handler's file."""
+        """The content of the handler's file."""
         return self.files[self.language.file]
 
     @property

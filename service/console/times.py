@@ -10,7 +10,7 @@ from automation.functions import texts
 MINUTE: Final = 60
 HOUR: Final = 60 * MINUTE
 DAY: Final = 24 * HOUR
-"""Seconds."""
+"""Durations in seconds."""
 
 
 def past_time_element(timestamp: str | None) -> str:
@@ -24,7 +24,7 @@ def past_time_element(timestamp: str | None) -> str:
 
 
 def format_remaining(timestamp: str) -> str:
-    """Return how long it is until a time, such as `48 minutes`."""
+    """Format the time remaining until a timestamp, such as `48 minutes`."""
     now = datetime.datetime.now(datetime.UTC)
     minutes = max(0, int((datetime.datetime.fromisoformat(timestamp) - now).total_seconds() // 60))
     for unit, size in (("day", 1440), ("hour", 60)):

@@ -1,4 +1,4 @@
-"""The pages of the console: their requests, data and limits. Their HTML is in `service/console`."""
+"""Request handlers for the console's pages. Their templates are in `service/console`."""
 
 import asyncio
 import contextlib

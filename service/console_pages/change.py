@@ -1,6 +1,6 @@
-"""Sends the events behind the console's buttons, after showing their plan.
+"""Shows the plan for a console action, and then sends its event.
 
-An event keeps its id from the plan on, so that a second click is recognised as a duplicate.
+The event keeps the ID that it had in the plan, so that a second click is recognised as a duplicate.
 """
 
 import datetime
@@ -24,12 +24,12 @@ from service.event_handler import EventResponse
 from service.routing import Endpoint
 
 SOURCE: Final = "console"
-"""`source` of events from the console."""
+"""The `source` attribute of events from the console."""
 
 _SHOWN_ON_PAGE: Final = frozenset(
     {"service_created", "updated", "rolled_back", "promoted", "deleted", "cancelled", "held"}
 )
-"""Replies whose result is shown on the function's page."""
+"""Reply statuses whose result is shown on the function's page."""
 
 
 def endpoints(console: Console) -> list[Endpoint]:
@@ -53,7 +53,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
 
 def event_from_form(fields: Mapping[str, str]) -> dict[str, Any]:
-    """Return the event of a form with `type`, `subject`, and `data` as JSON. Raises InvalidEvent."""
+    """Build an event from a form with `type`, `subject` and JSON `data`. Raises InvalidEvent."""
     try:
         data = strict_json.loads(fields.get("data", "{}"))
     except strict_json.InvalidJson as error:
@@ -88,7 +88,7 @@ async def send_for_reply(console: Console, request: Request, event: Mapping[str,
 
 
 def reply_data(response: EventResponse) -> dict[str, Any]:
-    """Return the data of a reply; a function's own response may be any text."""
+    """Return the data of a reply. A function's own response may be arbitrary text."""
     try:
         data = json.loads(response.body)
     except ValueError:
@@ -104,7 +104,7 @@ async def send_event(console: Console, request: Request, event: Mapping[str, Any
 
 
 def result_page(console: Console, request: Request, event: dict[str, Any], reply: dict[str, Any]) -> Response:
-    """Redirect to the plan, build or function that shows the result; otherwise show the reply."""
+    """Redirect to the plan, build or function that shows the result, or else show the reply."""
     if reply.get("status") == "parked":
         return redirect_to(f"/console/plans/{reply['plan_id']}")
     if reply.get("status") in ("started", "queued"):

@@ -50,7 +50,7 @@ class ArchiveFiles:
 
     @classmethod
     def from_archive(cls, archive: IO[bytes]) -> Self:
-        """Read an archive that `CodeKeeper.of_revision` returned."""
+        """Read a revision's code archive."""
         texts, sizes, remaining = {}, {}, MAX_EDITABLE_BYTES
         with tarfile.open(fileobj=archive, mode="r:gz") as files:
             for member in files:
@@ -128,7 +128,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def show(request: Request) -> Response:
         function = function_from_path(request)
         description = await require_function(function, automation.describe)
-        revision_text = request.query_params.get("revision") or str(_newest(description)["revision"])
+        revision_text = request.query_params.get("revision") or str(_latest_revision(description)["revision"])
         if not revision_text.isdecimal():
             raise InvalidEvent("revision: must be a revision number")
         files = await load_files(function, int(revision_text))
@@ -150,7 +150,7 @@ def endpoints(console: Console) -> list[Endpoint]:
     ) -> Response:
         defaults = {
             "name": str(function_from_path(request)),
-            "base": _newest(description)["revision"],
+            "base": _latest_revision(description)["revision"],
             "outdated": False,
         }
         return console.page(request, "code", found=description, **vars(files), **defaults | values)
@@ -166,7 +166,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         }
         if form.get("new"):
             submitted[form["new"]] = form.get("text", "")
-        newest, base = _newest(description), _revision(description, form.get("base", ""))
+        newest, base = _latest_revision(description), _revision(description, form.get("base", ""))
         current = await load_files(function, newest["revision"])
         diff = diff_files(current.texts, {**current.texts, **submitted})
         if newest["content_hash"] != base["content_hash"]:
@@ -232,7 +232,7 @@ async def _store_archive(
     return {"type": "s3", "s3": {"bucket": location.bucket, "key": location.key}}
 
 
-def _newest(description: Mapping[str, Any]) -> Mapping[str, Any]:
+def _latest_revision(description: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the latest revision. Raises NotFound."""
     if not description["revisions"]:
         raise NotFound("this function has no revision yet, so there is no code to show")
@@ -241,7 +241,7 @@ def _newest(description: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _revision(description: Mapping[str, Any], number: str) -> Mapping[str, Any]:
-    """Return the edited revision; if the history no longer lists it, one without a content hash."""
+    """Return the edited revision, or a stub without a content hash if it has left the history."""
     matches = (revision for revision in description["revisions"] if str(revision["revision"]) == number)
     return next(matches, {"content_hash": None})
 
@@ -265,7 +265,7 @@ def _parse_function_id(name: str) -> FunctionId:
 
 
 def _selected_starter(fields: Mapping[str, str]) -> Starter:
-    """Return the starter that a form names. Raises InvalidEvent."""
+    """Return the starter that is selected in a form. Raises InvalidEvent."""
     try:
         return load_starter(fields.get("template", "call"), fields.get("language", "python"))
     except LookupError as error:

@@ -36,7 +36,10 @@ PATH: Final = "/console/dead-letters"
 LETTER_PATH: Final = PATH + "/{letter}"
 PAGE_SIZE: Final = 50
 MAX_PER_ACTION: Final[Mapping[str, int]] = {"replay": 100, "purge": 1000}
-"""Maximum dead letters per request. A replay takes 100 ms each, while the browser waits."""
+"""Maximum number of dead letters per request.
+
+Each replay takes 100 ms, and the browser waits for all of them.
+"""
 _LETTER_ID: Final = re.compile(r"[0-9a-f]{32}")
 _API: Final = "/api/dlq"
 _ERRORS_BY_STATUS: Final[Mapping[int, type[PlatformError]]] = {
@@ -62,16 +65,16 @@ class FailureRow:
 
     run: Json | None = None
     letter: Json | None = None
-    """Includes its queue as `place`."""
+    """The dead letter, with its queue in `place`."""
 
     @property
     def at(self) -> str:
-        """The time of its last failure; empty if unknown."""
+        """The time of the last failure, or an empty string if it is unknown."""
         return str(self.run["ended_at"] if self.run else (self.letter or {})["kept_at"] or "")
 
     @property
     def address(self) -> str:
-        """The URL of its page."""
+        """The URL of the row's page."""
         if self.run:
             return f"/console/runs/{self.run['id']}"
         letter = self.letter or {}
@@ -90,7 +93,7 @@ def merge_rows(runs: Iterable[Json], letters: Iterable[Json]) -> list[FailureRow
 
 
 def endpoints(console: Console) -> list[Endpoint]:
-    """Return the endpoints. The path of a single dead letter matches any word, so it comes last."""
+    """Return the endpoints. The route for a single dead letter matches any segment, so it is last."""
 
     def page(
         request: Request, template: str, queue: DeadLetterQueue = DeadLetterQueue.WAITING, **values: Any
@@ -174,7 +177,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             selection: dict[str, object] = {"place": queue, "filter": f"{key}={value}"}
             selection["count"] = fields.get("count", "")
             if key == "cause":
-                # Leave out dead letters that arrived after the confirmed number was shown.
+                # Exclude dead letters that arrived after the confirmation page was shown.
                 selection["minAge"] = f"{_seconds_since(fields.get('looked', ''))}s"
             if action == "purge":
                 selection["confirm"] = True

@@ -31,7 +31,7 @@ from service.routing import Endpoint
 PATH: Final = "/console/events"
 FIELDS: Final = "fields"
 JSON: Final = "json"
-"""Values of the field `as`: show the data as form fields or as JSON, instead of planning."""
+"""Values of the `as` field, which switches between the form and JSON views without planning."""
 
 
 def title_of(event_type: str) -> str:
@@ -100,11 +100,14 @@ def endpoints(console: Console) -> list[Endpoint]:
             event = event_from_form(
                 {"type": f"{NEWER}invoke.sync", "subject": fields.get("function", ""), "data": data}
             )
-            began = time.perf_counter()
+            started_at = time.perf_counter()
             response = await send_event(console, request, event)
         except PlatformError as error:
             return invocation_form(request, fields, error=error)
-        response_info = {"status_code": response.status, "milliseconds": 1000 * (time.perf_counter() - began)}
+        response_info = {
+            "status_code": response.status,
+            "milliseconds": 1000 * (time.perf_counter() - started_at),
+        }
         return invocation_form(
             request, fields, answer=reply_data(response), event=event, run=_run_id(event), **response_info
         )
@@ -149,7 +152,7 @@ def _render_custom_form(
         title_of=title_of,
         takers=sorted(subscribers.items()),
         given={"team": next((tenant for _, tenant in subscribers), ""), **fields},
-        event_id=uuid.uuid4(),  # A second click is then recognised as a duplicate.
+        event_id=uuid.uuid4(),  # Generate the ID now, so that a second click is recognised as a duplicate.
         **{"answer": None, **values},
     )
 
@@ -204,7 +207,7 @@ async def _render_form(
 
 
 async def _function_names(console: Console) -> list[str]:
-    """Return the names that the form suggests; empty on an error, since users can type one."""
+    """Return the function names to suggest. Errors are ignored, because users can type a name."""
     try:
         page = await console.automation.list_functions(Query(limit=MAX_LIMIT))
     except PlatformError:
@@ -223,6 +226,6 @@ def _json_to_fields(form: Form, text: str) -> tuple[dict[str, str] | None, list[
 
 
 def _run_id(event: Mapping[str, Any]) -> str:
-    """Return the run ID under which a failed invocation is recorded; empty without a tenant."""
+    """Return the run ID under which a failed invocation is recorded, or "" without a tenant."""
     names = event["subject"].split("/")
     return run_id(FunctionId(*names), event["source"], event["id"]) if len(names) == 2 else ""

@@ -131,11 +131,11 @@ class EventChain:
     before: Sequence[EventRoute]
     after: Sequence[EventRoute]
     calls: Mapping[FunctionId, str]
-    """Their invocation counts in the last hour, where known."""
+    """The invocation counts of these functions in the last hour, where known."""
 
 
 async def load_event_chain(automation: Automation, function: FunctionId) -> EventChain | None:
-    """Return a function's upstream and downstream functions; None if it has none or on error."""
+    """Return a function's upstream and downstream functions, or None if there are none or on error."""
     try:
         before, after = automation.foreign_events.connections(function)
     except PlatformError:
@@ -166,9 +166,9 @@ class ChartPanel:
     errors: int = 0
     """Number of failed invocations."""
     instead: str = ""
-    """The reason why there is no chart."""
+    """Placeholder text that explains why there is no chart."""
     quiet: bool = False
-    """Whether the reason is that there were no invocations."""
+    """Whether the chart is missing because there were no invocations."""
 
 
 async def hour_chart(
@@ -181,19 +181,19 @@ async def hour_chart(
         return ChartPanel(instead=f"Unavailable: {error.message}")
     if not any((*history.calls, *history.instances)):
         day, hour_ago = await load_day_statistics(automation), datetime.datetime.now(datetime.UTC) - _HOUR
-        began = day.since if day and day.since and day.since > hour_ago else None
+        collection_start = day.since if day and day.since and day.since > hour_ago else None
         message = (
-            f"No invocations since metrics collection started at {began:%H:%M} UTC."
-            if began
+            f"No invocations since metrics collection started at {collection_start:%H:%M} UTC."
+            if collection_start
             else "No invocations in the last hour."
         )
         return ChartPanel(instead=message, quiet=True)
-    slow = [value for value in history.slow if math.isfinite(value)]
+    p95_values = [value for value in history.slow if math.isfinite(value)]
     errors = int(_sum(history.errors))
     figures = {
         "Invocations": format_count(_sum(history.calls)),
         "Failed": format_count(errors),
-        **({"p95 latency": "about " + texts.format_duration(max(slow))} if slow else {}),
+        **({"p95 latency": "about " + texts.format_duration(max(p95_values))} if p95_values else {}),
         "Replicas": format_count(history.instances[-1]) if history.instances else "0",
     }
     chart = InvocationChart.of(history.calls, history.errors, _pins(description, _HOUR))

@@ -1,4 +1,4 @@
-"""The list of all functions. Those that need attention come first, each with its reason."""
+"""The list of all functions. Functions that need attention come first, each with a reason."""
 
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
@@ -36,7 +36,7 @@ class Row:
 
     @property
     def why(self) -> Mapping[str, Any] | None:
-        """Its most severe condition, if that needs attention."""
+        """The function's most severe condition, if it needs attention."""
         first = next(iter(self.summary["status"]["conditions"]), None)
         return first if first and first["level"] != Level.WAITS else None
 
@@ -54,7 +54,7 @@ class Row:
         return f"{self.summary['third_party_id']}/{self.summary['parser_id']}"
 
     def matches(self, text: str) -> bool:
-        """Return whether its name, author, last change or conditions contain a string."""
+        """Return whether the function's name, author, last change or conditions contain a string."""
         deployed, conditions = self.summary["deployed"] or {}, self.summary["status"]["conditions"]
         texts = (
             self.name,
@@ -76,17 +76,17 @@ class FunctionGroups:
     """Functions in the order in which they are shown."""
 
     wrong: Sequence[Row]
-    """Those that need attention."""
+    """Functions that need attention."""
     busy: Sequence[Row]
-    """Those with a build or a rollout in progress."""
+    """Functions with a build or a rollout in progress."""
     fine: Sequence[Row]
-    """One page of the others."""
+    """One page of healthy functions."""
     others: int
-    """Number of all others."""
+    """Total number of healthy functions."""
     after: str = ""
-    """Name after which the next page begins; empty: there is none."""
+    """The name after which the next page starts. Empty on the last page."""
     gone: Sequence[Row] = ()
-    """Those that were deleted in the last day."""
+    """Functions that were deleted in the last 24 hours."""
 
     @classmethod
     def of(
@@ -160,7 +160,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
 
 async def load_day_statistics(automation: Automation) -> DailyCounts | None:
-    """Return all functions' invocations in the last day; None if unknown. Never raises."""
+    """Return the last 24 hours of invocation counts, or None if they are unavailable."""
     try:
         return await automation.calls.day()
     except PlatformError:

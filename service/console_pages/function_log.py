@@ -16,11 +16,11 @@ from service.console_pages.responses import SharedQuery
 from service.data_access import DataAccess
 
 MAX_SHOWN_LINES: Final = 100
-"""Lines on a page. `kn-lambda logs` shows all."""
+"""Maximum number of lines on a page. `kn-lambda logs` shows all lines."""
 MAX_CACHED_LINES: Final = 1000
-"""Lines that are cached and searched per function."""
+"""Maximum number of lines that are cached and searched per function."""
 _MAX_CACHED_FUNCTIONS: Final = 32
-"""Lines are cached so that only new ones are read while a page is open."""
+"""Maximum number of cached functions. With the cache, an open page reads only new lines."""
 _MAX_LOG_DELAY: Final = 2 * SECOND
 """How late a line may arrive relative to others, because pods run on several nodes."""
 _READ_TIMEOUT_SECONDS: Final = 3.0
@@ -28,7 +28,7 @@ _READ_TIMEOUT_SECONDS: Final = 3.0
 
 @dataclass(frozen=True, kw_only=True)
 class LogLine:
-    """A line as pages show it."""
+    """A log line, formatted for display."""
 
     at: str
     """Time of day in UTC."""
@@ -48,7 +48,7 @@ class LogPanel:
     lines: Sequence[LogLine] = ()
     instead: str = ""
     unread: str = ""
-    """Which lines are missing, and why."""
+    """A note that says which lines are missing, and why."""
 
 
 class RecentLines:
@@ -82,7 +82,7 @@ class RecentLines:
         cached = self._cache.pop(function, [])
         query = Query(after=cached[-1].at - _MAX_LOG_DELAY) if cached else Query(tail=MAX_CACHED_LINES)
         log = self._automation.function_logs.open(function, query)
-        new, complete, deadline = list[PodLine](), False, time.monotonic() + _READ_TIMEOUT_SECONDS
+        new_lines, complete, deadline = list[PodLine](), False, time.monotonic() + _READ_TIMEOUT_SECONDS
         unread = ""
         try:
             while (
@@ -90,13 +90,13 @@ class RecentLines:
                 and (remaining := deadline - time.monotonic()) > 0
                 and (batch := await log.read(remaining))
             ):
-                new += batch.lines
+                new_lines += batch.lines
                 complete, unread = batch.ended, unread or batch.unread
         finally:
             log.close()
-        if not complete and not (cached or new):
+        if not complete and not (cached or new_lines):
             raise DependencyUnavailable("the log is still loading; try again in a few seconds")
-        merged = sorted({*cached, *new}, key=lambda line: (line.at, line.pod))[-MAX_CACHED_LINES:]
+        merged = sorted({*cached, *new_lines}, key=lambda line: (line.at, line.pod))[-MAX_CACHED_LINES:]
         if complete and not unread:
             self._cache[function] = merged
             while len(self._cache) > _MAX_CACHED_FUNCTIONS:
@@ -105,7 +105,7 @@ class RecentLines:
 
 
 def to_log_line(function: FunctionId, line: PodLine) -> LogLine:
-    """Return a line of a pod's log as pages show it."""
+    """Convert a line of a pod's log for display."""
     timestamp = datetime.datetime.fromtimestamp(line.at / SECOND, datetime.UTC)
     message = parse_message(line.text)
     return LogLine(

@@ -44,12 +44,12 @@ def endpoints(console: Console) -> list[Endpoint]:
                 or "no plan with this ID is pending approval; it was already approved or has expired"
             )
         plan, problem = await preview_changes(request, plan_id)
-        sender, parked = request.state.holder.sender, matches[0]
+        sender, pending_plan = request.state.holder.sender, matches[0]
         is_own_plan = approval_policy.is_same_person(
-            (sender.name, *sender.also), (parked["parked_by"] or "",)
+            (sender.name, *sender.also), (pending_plan["parked_by"] or "",)
         )
         return console.page(
-            request, "plan", place="plans", parked=parked, own=is_own_plan, plan=plan, problem=problem
+            request, "plan", place="plans", parked=pending_plan, own=is_own_plan, plan=plan, problem=problem
         )
 
     async def preview_changes(request: Request, plan_id: str) -> tuple[dict[str, Any] | None, str]:

@@ -36,7 +36,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
 
 async def _load_build_queue(console: Console) -> tuple[BuildQueue | None, str]:
-    """Return the build queue, or the reason why it is unknown: the rest of the page is shown anyway."""
+    """Return the build queue, or an error message so that the rest of the page still renders."""
     try:
         return await console.automation.build_queue(), ""
     except PlatformError as error:

@@ -31,7 +31,7 @@ CONSOLE_HEADERS: Final[Mapping[str, str]] = {
 Result = TypeVar("Result")
 
 CACHE_SECONDS: Final = 1.0
-"""How long a result is reused; tabs refresh every five seconds."""
+"""How long a result is cached. Open tabs refresh every five seconds."""
 
 
 def page(template: str, status: int = 200, **values: Any) -> Response:
@@ -58,9 +58,9 @@ def error_page(console: "Console", request: Request, error: PlatformError) -> Re
 def sign_in_form(
     request: Request, address: str, *, problem: str = "", status: int = 200, again: str = ""
 ) -> Response:
-    """Return the sign-in page, which redirects to `address` afterwards.
+    """Render the sign-in page, which redirects to `address` afterwards.
 
-    `sign_out_url` ends the identity provider's session, so that the next page starts a new one.
+    `again` is the identity provider's sign-out URL, which lets the user start a new session.
     """
     return page("sign_in", status, next=address, problem=problem, again=again, trusted=_is_trusted(request))
 
@@ -81,12 +81,12 @@ def is_navigation(request: Request) -> bool:
 
 
 def without_empty(parameters: QueryParams) -> QueryParams:
-    """Return the parameters with a value, because forms also send empty fields."""
+    """Drop the parameters that have no value, because forms also send empty fields."""
     return QueryParams([(name, text) for name, text in parameters.multi_items() if text.strip()])
 
 
 def page_after(path: str, parameters: Mapping[str, str], after: str, name: str = "continue") -> str:
-    """Return the URL of the page that follows `after`; if that is empty, of the first page."""
+    """Return the URL of the page that follows `after`, or of the first page if `after` is empty."""
     query = {**parameters, name: after}
     return f"{path}?{urllib.parse.urlencode({name: text for name, text in query.items() if text})}"
 
@@ -100,7 +100,7 @@ class Console(ServiceDependencies):
 
     @property
     def sign_out(self) -> str:
-        """URL at which users of an identity provider sign out; empty: none."""
+        """The identity provider's sign-out URL, or an empty string if there is none."""
         return self.settings.identity.sign_out if self.settings.identity else ""
 
     def page(
@@ -122,7 +122,7 @@ class Console(ServiceDependencies):
         return response
 
     async def form(self, request: Request) -> Mapping[str, str]:
-        """Return the fields of a form that are not empty, with LF in place of browsers' CR LF."""
+        """Return a form's non-empty fields, with CRLF line endings converted to LF."""
         fields = urllib.parse.parse_qsl((await self.read(request)).decode("utf-8", "replace"))
         return {name: text.replace("\r\n", "\n") for name, text in fields}
 
@@ -145,10 +145,10 @@ class SharedQuery(Generic[Result]):
         self._cache: dict[Hashable, tuple[float, asyncio.Future[Result]]] = {}
 
     async def get(self, *arguments: Hashable) -> Result:
-        """Return the result of `read`, reused for a second. Raises its errors."""
+        """Return the result of `read`, cached for one second. Its errors are propagated."""
         now = time.monotonic()
-        for key, (began, future) in list(self._cache.items()):
-            if now - began > CACHE_SECONDS and future.done():
+        for key, (started_at, future) in list(self._cache.items()):
+            if now - started_at > CACHE_SECONDS and future.done():
                 del self._cache[key]
         if arguments not in self._cache:
             self._cache[arguments] = now, asyncio.ensure_future(self._read(*arguments))

@@ -59,7 +59,7 @@ RUN_PATH: Final = "/console/runs/{run_id}"
 
 PAGE_SIZE: Final = 30
 MAX_RECENT_RUNS: Final = 5
-"""Runs of a kind on a function's page."""
+"""Maximum number of runs of each kind on a function's page."""
 _JOB_LINES: Final = 20
 _RECENT: Final = datetime.timedelta(minutes=2)
 _BEFORE: Final = datetime.timedelta(minutes=10)
@@ -69,7 +69,7 @@ _AFTER: Final = datetime.timedelta(hours=1)
 RETRY_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/retry"
 
 MAX_RETRIED: Final = 100
-"""Maximum number of failed invocations to retry at once."""
+"""Maximum number of failed invocations that one request retries."""
 MAX_SEARCHED: Final = 1000
 """Number of recent runs to search for failed invocations."""
 RETRY_SECONDS: Final = 20.0
@@ -151,7 +151,7 @@ def endpoints(console: Console) -> list[Endpoint]:
                 (candidate for candidate in group_failures(runs) if candidate.kind == group.kind), group
             ),
             "lines": await failed_lines(automation, run),
-            "log": list(map(_line, run["lines"])) or await _job_lines(automation, record),
+            "log": list(map(_to_invocation_log_line, run["lines"])) or await _job_lines(automation, record),
         }
 
     async def _durable_values(request: Request, record: Run, run: dict[str, Any]) -> dict[str, Any]:
@@ -265,12 +265,12 @@ def _parse_input(text: str) -> Any:
         return text
 
 
-def _line(line: dict[str, Any]) -> LogLine:
+def _to_invocation_log_line(line: dict[str, Any]) -> LogLine:
     return LogLine(at=line["time"][11:19], text=line["text"], failed=line["level"] not in NON_ERROR_LEVELS)
 
 
 async def _job_lines(automation: Automation, run: Run) -> list[LogLine]:
-    """Return the last lines of a Job's log; none for other runs."""
+    """Return the last lines of a Job's log, or an empty list for other runs."""
     lines = await latest_lines(automation, run) if run.kind == JOB else []
     return [to_log_line(run.function, line) for line in lines[-_JOB_LINES:]]
 
@@ -293,11 +293,11 @@ class RetryReport:
 
     sent: int = 0
     failures: list[tuple[Mapping[str, Any], str]] = field(default_factory=list)
-    """Those that failed again or could not be sent, with the error."""
+    """The invocations that failed again or could not be sent, each with its error."""
     left: int = 0
-    """Number that were not attempted."""
+    """Number of invocations that were not attempted."""
     stopped: str = ""
-    """The reason for stopping, unless it was the time limit."""
+    """Why the retries stopped early. Empty if they did not, or if the time limit was the reason."""
 
 
 async def find_failed_invocations(
@@ -331,7 +331,8 @@ async def find_failed_invocations(
 async def retry_runs(console: Console, request: Request, runs: Sequence[Run]) -> RetryReport:
     """Retry runs, a few at a time."""
     report, deadline = RetryReport(), time.monotonic() + RETRY_SECONDS
-    # Runs without a stored event are searched in the dead-letter queue, which allows one reader at a time.
+    # Events that are not stored with their run are looked up in the dead-letter queue, which allows one
+    # reader at a time.
     limits = {True: asyncio.Semaphore(RETRY_CONCURRENCY), False: asyncio.Semaphore(1)}
 
     async def send(run: Run) -> None:

@@ -1,4 +1,4 @@
-"""Pages to sign in with a token or the ticket of a link, and to sign out."""
+"""Pages to sign in with a token or a single-use link, and to sign out."""
 
 import re
 import urllib.parse
@@ -33,7 +33,7 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
         return True
 
     async def arrive(request: Request) -> Response:
-        """Redirect to the requested page. A browser without the new cookie has not stored it."""
+        """Redirect to the requested page, or report that the browser did not store the cookie."""
         address = _safe_redirect(request.query_params.get("next", HOME))
         if not is_signed_in(request):
             problem = "Your browser did not store the session cookie. Use HTTPS and allow cookies."
@@ -48,7 +48,7 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
         try:
             value = sessions.redeem(ticket) if ticket else sessions.create(fields.get("token", ""))
         except (Unauthorized, AccessDenied) as error:
-            if ticket and is_signed_in(request):  # a second click on the link
+            if ticket and is_signed_in(request):  # The user clicked the link a second time.
                 return redirect_to(address)
             request.state.context.add_error(error)
             return sign_in_form(request, address, problem=error.message, status=error.status)

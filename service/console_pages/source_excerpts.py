@@ -18,11 +18,11 @@ _CONTEXT_LINES: Final = 3
 _CACHE_SIZE: Final = 256
 
 _cache: dict[tuple[object, ...], Sequence[Line]] = {}
-"""A revision's code never changes, and pages reload every few seconds."""
+"""Excerpts are cached because a revision's code never changes, and pages reload every few seconds."""
 
 
 async def failed_lines(automation: Automation, run: Mapping[str, Any]) -> Sequence[Line]:
-    """Return the code around a run's error; empty if it is unknown. Never raises."""
+    """Return the code around a run's error, or nothing if its location is unknown. Never raises."""
     frame = frame_of(run)
     return await lines_at(automation, run, {**frame, "revision": run["revision"]}) if frame else ()
 
@@ -67,7 +67,7 @@ async def _load_excerpt(
 
 
 def excerpt(text: str, number: int) -> Sequence[Line]:
-    """Return a line with its context; empty if the text has no such line."""
+    """Return a line with its context, or nothing if the text has no such line."""
     lines = text.splitlines()
     if not 0 < number <= len(lines):
         return ()
@@ -82,7 +82,7 @@ def excerpt(text: str, number: int) -> Sequence[Line]:
 
 
 def find_step_location(texts: Mapping[str, str], name: str) -> Mapping[str, Any] | None:
-    """Return the file and line with a step's quoted name; None unless there is exactly one."""
+    """Return the file and line of a step's quoted name, or None unless it occurs exactly once."""
     quoted = [quote + name + quote for quote in ("'", '"', "`")]
     matches = [
         {"file": file, "line": number}

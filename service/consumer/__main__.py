@@ -1,6 +1,6 @@
 """Runs the consumer: `python -m service.consumer`. `POST /` publishes an event to RabbitMQ.
 
-Exit status: 0 after a graceful shutdown, 2 for wrong settings, 3 if the port is in use.
+The exit status is 0 after a graceful shutdown, 2 for invalid settings, and 3 if the port is in use.
 """
 
 import asyncio
@@ -35,7 +35,7 @@ from service.routing import Endpoint, build_routes
 from service.server import run
 
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
-"""Seconds, including retries and the pauses between them."""
+"""Histogram buckets in seconds. A delivery's duration includes retries and backoff delays."""
 
 
 class Metrics(RequestMetrics):
@@ -66,7 +66,7 @@ class Metrics(RequestMetrics):
 
 
 def create_app(settings: Settings) -> Starlette:
-    """Return the application, which delivers events while it runs."""
+    """Create the application, which delivers events while it runs."""
     metrics, broker, http = Metrics(), settings.letters.server, settings.http
     dispatcher = Dispatcher(broker, RabbitmqDeadLetterStore(settings.letters), settings.route, metrics)
     ingress, memory = (
@@ -96,12 +96,12 @@ def create_app(settings: Settings) -> Starlette:
 
     @contextlib.asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncIterator[None]:
-        running = asyncio.create_task(dispatcher.run(grace_seconds=http.shutdown_grace_seconds))
+        dispatcher_task = asyncio.create_task(dispatcher.run(grace_seconds=http.shutdown_grace_seconds))
         try:
             yield
         finally:
             dispatcher.stop()
-            await running
+            await dispatcher_task
             await ingress.close()
 
     health = Health(check)

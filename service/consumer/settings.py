@@ -1,4 +1,4 @@
-"""Settings of the consumer, read once from environment variables; all mistakes are reported at once.
+"""Reads the consumer's settings from environment variables, and reports all errors together.
 
 docs/reference/environment-variables.md lists the variables.
 """
@@ -16,7 +16,7 @@ from service.variables import EVENT_TYPES, FUNCTION_URL, LABEL, QUEUE, WEB_URL, 
 
 @dataclass(frozen=True, kw_only=True)
 class Settings(ProgramSettings):
-    """The settings of the process."""
+    """The consumer's settings."""
 
     letters: RabbitmqSettings
     route: DispatcherConfig
@@ -34,7 +34,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     http = read_http(variables, environment, MAX_BODY_BYTES)
     route = DispatcherConfig(
         queue=variables.required("EVENTS_QUEUE", QUEUE),
-        routes=_routes(variables, environment),
+        routes=_read_routes(variables, environment),
         reply_exchange=variables.text("REPLY_EXCHANGE", QUEUE),
         prefetch=variables.integer("PREFETCH", 10, minimum=1, maximum=1000),
         retries=variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=100),
@@ -62,7 +62,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     )
 
 
-def _routes(variables: Variables, environment: str) -> Routes:
+def _read_routes(variables: Variables, environment: str) -> Routes:
     types = variables.text("SUBSCRIBER_TYPES", EVENT_TYPES)
     return Routes(
         service_url=variables.required("SUBSCRIBER_URL", WEB_URL),

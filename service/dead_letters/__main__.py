@@ -1,6 +1,6 @@
-"""Runs the dead letter service: `python -m service.dead_letters`.
+"""Runs the dead-letter service: `python -m service.dead_letters`.
 
-Exit status: 0 after a graceful shutdown, 2 for wrong settings, 3 if the port is in use.
+The exit status is 0 after a graceful shutdown, 2 for invalid settings, and 3 if the port is in use.
 """
 
 import sys

@@ -41,26 +41,28 @@ from service.sessions import Sessions
 from service.tokens import Tokens
 
 AGE_BUCKETS: Final = (1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600, 7 * 24 * 3600)
-"""Seconds; up to a week, after which dead letters expire."""
+"""Histogram buckets in seconds. They go up to a week, after which dead letters expire."""
 
 
 REPLAY_OUTCOMES: Final = ("done", "held_back", "taken", "failed")
-"""Outcomes of a scheduled replay: completed; stopped by back-pressure; done by another process; error."""
+"""Outcomes of a scheduled replay, in order: completed, stopped by backpressure, handled by another process,
+and failed.
+"""
 
 
 READY_TIMEOUT_SECONDS: Final = 2.5
-"""Below the timeout of the readiness probe, 3 seconds, so that the probe sees the reason."""
+"""Shorter than the readiness probe's 3-second timeout, so that the probe receives the reason."""
 
 logger = logging.getLogger(__name__)
 
 INITIAL_BACKOFF_SECONDS: Final = 0.2
 MAX_BACKOFF_SECONDS: Final = 3.0
 DEPTH_TIMEOUT_SECONDS: Final = 2.0
-"""Well below the scrape timeout, so that this service does not look down while RabbitMQ is."""
+"""Well below the scrape timeout, so that a RabbitMQ outage does not make this service appear down."""
 
 
 class Metrics(RequestMetrics):
-    """All metrics of one sink. Labels have fixed sets of values."""
+    """All metrics of the dead-letter service. Labels have fixed sets of values."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -97,10 +99,10 @@ class Metrics(RequestMetrics):
 
 
 def create_app(settings: Settings) -> Starlette:
-    """Return the application; its lifespan runs the schedule, and closes the store."""
-    letters, sessions = _stores(settings)
+    """Create the application. Its lifespan runs the replay schedule and closes the store."""
+    letters, sessions = _create_stores(settings)
     metrics, http, memory = Metrics(), settings.http, ByteBudget(settings.in_flight_bytes)
-    health = Health(lambda: _readiness(letters))
+    health = Health(lambda: _check_readiness(letters))
     manager = DeadLetterManager(sessions, settings.rules, metrics)
 
     async def store(request: Request) -> Response:
@@ -135,12 +137,12 @@ def create_app(settings: Settings) -> Starlette:
 
     @contextlib.asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncIterator[None]:
-        running = asyncio.create_task(run_replay_schedule(manager, metrics, settings.replay_seconds))
+        schedule_task = asyncio.create_task(run_replay_schedule(manager, metrics, settings.replay_seconds))
         try:
             yield
         finally:
-            running.cancel()  # Cancelling loses no dead letters.
-            await asyncio.gather(running, return_exceptions=True)
+            schedule_task.cancel()  # Cancelling loses no dead letters.
+            await asyncio.gather(schedule_task, return_exceptions=True)
             await letters.close()
 
     endpoints = [Endpoint("POST", "/", store), *health.endpoints(scrape), *rest.endpoints(manager)]
@@ -148,7 +150,7 @@ def create_app(settings: Settings) -> Starlette:
     return create_application(build_routes(DEAD_LETTER_ROUTES, endpoints, admit), metrics, health, lifespan)
 
 
-def _stores(settings: Settings) -> tuple[DeadLetterStore, QueueSessions]:
+def _create_stores(settings: Settings) -> tuple[DeadLetterStore, QueueSessions]:
     """Return the store of dead letters, and its sessions for browsing."""
     if settings.folder:
         return FolderDeadLetterStore(settings.folder), FolderSessions(settings.folder)
@@ -156,8 +158,8 @@ def _stores(settings: Settings) -> tuple[DeadLetterStore, QueueSessions]:
     return RabbitmqDeadLetterStore(settings.rabbitmq), RabbitmqSessions(settings.rabbitmq)
 
 
-async def _readiness(letters: DeadLetterStore) -> dict[str, str]:
-    """Return whether RabbitMQ is reachable, even with a full queue, or the reason why not."""
+async def _check_readiness(letters: DeadLetterStore) -> dict[str, str]:
+    """Return "ok" if RabbitMQ is reachable, even with a full queue. Otherwise return the reason."""
     try:
         async with asyncio.timeout(READY_TIMEOUT_SECONDS):
             await letters.check()
@@ -182,7 +184,10 @@ async def _put_with_retries(letters: DeadLetterStore, message: Message, retry_se
 
 
 async def run_replay_schedule(manager: DeadLetterManager, metrics: Metrics, interval_seconds: float) -> None:
-    """Replay periodically until cancelled. 0 disables it. Only one process replays at a time."""
+    """Replay dead letters periodically until cancelled.
+
+    An interval of 0 disables the schedule. Only one process replays at a time.
+    """
     while interval_seconds:
         await asyncio.sleep(interval_seconds)
         metrics.passes.labels(await _run_scheduled_replay(manager)).inc()

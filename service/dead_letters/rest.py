@@ -145,7 +145,7 @@ def _parse_queue(fields: Mapping[str, Any]) -> DeadLetterQueue:
 
 
 def replay_permission(event: Message) -> str:
-    """Return the permission that is required to replay an event, as the control plane will read it.
+    """Return the permission required to replay an event, parsed as the control plane would parse it.
 
     Only events that can change a function are parsed, because invocations can be large and this process has
     little memory.

@@ -1,6 +1,6 @@
-"""Settings of the dead letter service, read once from environment variables. All mistakes are reported.
+"""Reads the dead-letter service's settings from environment variables.
 
-docs/reference/environment-variables.md lists the variables.
+All errors are reported together. docs/reference/environment-variables.md lists the variables.
 """
 
 from collections.abc import Mapping
@@ -17,8 +17,9 @@ from service.variables import AMQP_URL, LABEL, PATH, QUEUE, WEB_URL, Variables
 MAX_STORE_RETRY_SECONDS: Final = 25.0
 """How long storing an event is retried before its sender gets an error.
 
-Below a delivery's timeout of 30 seconds. eventing-rabbitmq's dispatcher drops a dead letter after six
-attempts. Immediate errors would use these up in half a minute, late ones in three minutes.
+This is below the delivery timeout of 30 seconds. eventing-rabbitmq's dispatcher drops a dead letter after six
+attempts. Immediate errors would exhaust those attempts in half a minute. Delayed errors stretch them to three
+minutes.
 """
 
 MAX_BODY_BYTES: Final = 10 * 1024 * 1024 + 64 * 1024
@@ -28,15 +29,19 @@ A larger event would be lost, so no other limit is higher.
 """
 
 IN_FLIGHT_BYTES: Final = 16 * 1024 * 1024
-"""An event takes up to four times its size: 64 MiB of the container's 128; the process itself takes 40."""
+"""Memory budget for request bodies.
+
+An event uses up to four times its size in memory, so this allows for 64 MiB of the container's 128 MiB. The
+process itself uses 40 MiB.
+"""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Settings(ProgramSettings):
-    """The settings of the process; see the variables above."""
+    """The dead-letter service's settings."""
 
     folder: FolderSettings | None
-    """The folder for file-based storage. None: dead letters are in RabbitMQ."""
+    """The folder for file-based storage. If None, dead letters are stored in RabbitMQ."""
     rabbitmq: RabbitmqSettings | None
     rules: ReplayPolicy
     replay_seconds: float
@@ -52,7 +57,7 @@ def read(environ: Mapping[str, str]) -> Settings:
     settings = Settings(
         log_level=variables.log_level(),
         http=read_http(variables, environment, MAX_BODY_BYTES),
-        rules=(rules := _rules(variables)),
+        rules=(rules := _read_replay_policy(variables)),
         folder=(folder := _folder(variables, rules)),
         rabbitmq=None if folder else _rabbitmq(variables),
         replay_seconds=variables.seconds("REPLAY_INTERVAL_SECONDS", 0, minimum=0),
@@ -65,7 +70,7 @@ def read(environ: Mapping[str, str]) -> Settings:
 
 
 def read_server(variables: Variables) -> Server:
-    """Return address and credentials of RabbitMQ; `variables` collects the problems."""
+    """Read the RabbitMQ address and credentials. Errors are collected in `variables`."""
     names = ("RABBITMQ_CA_FILE", "RABBITMQ_CERT_FILE", "RABBITMQ_KEY_FILE")
     authority, certificate, key = map(variables.path, names)
     if bool(certificate) != bool(key):
@@ -102,7 +107,7 @@ def _rabbitmq(variables: Variables) -> RabbitmqSettings:
     )
 
 
-def _rules(variables: Variables) -> ReplayPolicy:
+def _read_replay_policy(variables: Variables) -> ReplayPolicy:
     default = ReplayPolicy()
     gap_ms = variables.integer("REPLAY_DELAY_MS", 100, minimum=0, maximum=60_000)
     return ReplayPolicy(

@@ -57,7 +57,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     automation = service.automation
 
     async def list_builds(request: Request) -> Response:
-        began = time.monotonic()
+        started_at = time.monotonic()
         filters: dict[str, Any] = parameters.validate(request.query_params, _PARAMETERS)
         query = Query(**filters | {"limit": int(filters.get("limit", DEFAULT_LIMIT))})
         builds = await automation.builds.list(query)
@@ -68,7 +68,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
                 "count": len(builds),
                 "limit": query.limit,
                 "timestamp": datetime.datetime.now(datetime.UTC).isoformat(),
-                "duration": round(time.monotonic() - began, 6),
+                "duration": round(time.monotonic() - started_at, 6),
             }
         )
 
@@ -209,13 +209,13 @@ def _outcome(build: Entry) -> dict[str, object]:
 
 
 def _media_type(attestation: bytes) -> str:
-    """Return the content type: a signed envelope, which begins with `payloadType`, or a plain statement."""
+    """Return the content type of an attestation: a signed envelope or a plain statement."""
     signed = attestation.startswith(b'{"payloadType"')
     return "application/vnd.dsse.envelope.v1+json" if signed else PAYLOAD_TYPE
 
 
 def _parse_search(query: QueryParams) -> tuple[str, str]:
-    """Return the only parameter of the query. Raises InvalidEvent with every problem."""
+    """Return the query's only parameter. Raises InvalidEvent, which lists every problem."""
     pairs = query.multi_items()
     unknown_first = sorted(pairs, key=lambda pair: pair[0] in _SEARCH_PARAMETERS)
     problems = [text for pair in unknown_first for text in parameter_errors(*pair, _SEARCH_PARAMETERS)]

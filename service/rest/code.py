@@ -24,7 +24,7 @@ from service.routing import Endpoint
 CODE_PATH: Final = "/functions/{third_party_id}/{parser_id}/code/{sha256}"
 
 CHUNK_BYTES: Final = 1024 * 1024
-"""The part of an archive that is in memory at once. The body timeout applies to each chunk."""
+"""Maximum part of an archive that is held in memory. The body timeout applies to each chunk."""
 
 _SHA256: Final = re.compile(r"[0-9a-f]{64}")
 
@@ -58,7 +58,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             )
         async with upload_slots:
             with tempfile.TemporaryFile() as archive:
-                size = await _receive(request, archive, automation.code.limit_bytes, chunk_seconds)
+                size = await _receive_archive(request, archive, automation.code.limit_bytes, chunk_seconds)
                 existed = await automation.code.has(location)
                 await automation.code.put(location, archive)
         body = {"sha256": request.path_params["sha256"], **vars(location), "size_bytes": size}
@@ -81,7 +81,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     ]
 
 
-async def _receive(request: Request, archive: IO[bytes], max_bytes: int, chunk_seconds: float) -> int:
+async def _receive_archive(request: Request, archive: IO[bytes], max_bytes: int, chunk_seconds: float) -> int:
     """Write the body to a file and return its size.
 
     Raises PayloadTooLarge, BodyTimeout, InvalidEvent if the content does not match the path's digest, and
@@ -115,7 +115,7 @@ async def _receive(request: Request, archive: IO[bytes], max_bytes: int, chunk_s
 
 
 async def _read_chunk(body: AsyncIterator[bytes], seconds: float) -> bytes:
-    """Return the next chunk of a body; empty at its end."""
+    """Return the next chunk of a body, or empty bytes at its end."""
     buffer = bytearray()
     try:
         async with asyncio.timeout(seconds):

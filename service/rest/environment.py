@@ -22,9 +22,9 @@ from service.responses import JSONResponse
 from service.routing import Endpoint
 
 CACHE_SECONDS: Final = 5.0
-"""How long a check's result is reused, because each check sends an event to the Broker."""
+"""How long a check's result is cached, because each check sends an event to the Broker."""
 CHECK_TIMEOUT_SECONDS: Final = 3.0
-"""Timeout per component, so that one that hangs is reported and does not hide the others."""
+"""Timeout per component, so that a hanging component is reported and does not hide the others."""
 STARTUP_GRACE_SECONDS: Final = 30.0
 """Startup time allowed for the dead-letter service, which starts together with the control plane."""
 _DEPTH_METRICS: Final = ("dlq_depth_gauge", "dlq_poison_depth")
@@ -40,7 +40,7 @@ class EnvironmentStatus:
         self._automation = service.automation
         self._health = service.health
         self._dead_letters = service.letters
-        self._began = time.monotonic()
+        self._started_at = time.monotonic()
         self._latest = EnvironmentObservations()
         self._checked_at = -math.inf
         self._running_check: asyncio.Task[None] | None = None
@@ -90,10 +90,10 @@ class EnvironmentStatus:
             return self._dead_letter_service_down(str(error.__cause__ or error))
 
     def _dead_letter_service_down(self, reason: str) -> dict[str, str]:
-        return {} if time.monotonic() - self._began < STARTUP_GRACE_SECONDS else {"dead letters": reason}
+        return {} if time.monotonic() - self._started_at < STARTUP_GRACE_SECONDS else {"dead letters": reason}
 
     async def _read_depths(self) -> tuple[int, ...]:
-        """Return the dead-letter counts from metrics, because listing would hide them from others."""
+        """Read the dead-letter counts from metrics. Listing the queue would hide its messages."""
         values: dict[str, float] = {}
         with contextlib.suppress(PlatformError, ValueError):
             families = text_string_to_metric_families((await self._dead_letters.probe("/metrics")).decode())

@@ -1,4 +1,4 @@
-"""Endpoints to list, get, watch and restore functions, and for their drift and replay tests."""
+"""Endpoints to list, get, watch and restore functions, and to read drift and replay tests."""
 
 import asyncio
 import hashlib
@@ -28,7 +28,7 @@ from service.routing import Endpoint
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
 
 MAX_WAIT_SECONDS: Final = 30
-"""Proxies close connections that are idle for a minute."""
+"""Maximum long-poll duration. Proxies close connections that are idle for a minute."""
 POLL_SECONDS: Final = 0.25
 """Interval between reads of a function's record while only one client waits."""
 MAX_READS_PER_SECOND: Final = 20
@@ -55,9 +55,7 @@ _RESTORE_PARAMETERS: Final = {"renew": Syntax("true, false", {"true", "false"}._
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     """Return the endpoints."""
     automation = service.automation
-    long_poll = LongPoll(
-        lambda get_function: automation.describe(get_function), lambda: service.health.draining
-    )
+    long_poll = LongPoll(lambda function: automation.describe(function), lambda: service.health.draining)
 
     async def list_functions(request: Request) -> Response:
         page = await automation.list_functions(parse_query(request.query_params))
@@ -65,7 +63,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         return parameters.page_response("functions", summaries, page.after)
 
     async def get_function(request: Request) -> Response:
-        # Other parameters have always been ignored; clients may use them to bypass a cache.
+        # Other parameters are ignored for backward compatibility. Clients may use them to bypass a cache.
         pairs = [
             (name, text) for name, text in request.query_params.multi_items() if name in _WAIT_PARAMETERS
         ]
@@ -99,23 +97,27 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         )
 
     async def plan_restoration(request: Request) -> Response:
-        get_function = function_from_path(request)
-        return JSONResponse(restoration_json(get_function, await automation.plan_restoration(get_function)))
+        function_id = function_from_path(request)
+        return JSONResponse(restoration_json(function_id, await automation.plan_restoration(function_id)))
 
     async def restore(request: Request) -> Response:
-        """Restore one function. A full restore can thus be interrupted, repeated and load-balanced."""
-        get_function, context = function_from_path(request), request.state.context
+        """Restore one function.
+
+        Because each request restores one function, a full restore can be interrupted, repeated and
+        load-balanced.
+        """
+        function_id, context = function_from_path(request), request.state.context
         meta = EventMeta(
             id=str(uuid.uuid4()),
             source=service.settings.source,
             type="io.knative.lambda.command.build.retry",
-            subject=str(get_function),
+            subject=str(function_id),
             sender=context.sender,
             **context.ids,
         )
         renew = parameters.validate(request.query_params, _RESTORE_PARAMETERS).get("renew") == "true"
         return JSONResponse(
-            restoration_json(get_function, await automation.restore(get_function, meta, renew=renew))
+            restoration_json(function_id, await automation.restore(function_id, meta, renew=renew))
         )
 
     return [
@@ -133,17 +135,17 @@ async def get_replay_test(
     automation: Automation, request: Request, description: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Return a function's latest replay test, with each invocation's result. Raises NotFound."""
-    function, trial = function_from_path(request), description["trial"]
-    if trial is None:
+    function, replay_test = function_from_path(request), description["trial"]
+    if replay_test is None:
         raise NotFound(f"{function} has no replay test; deploy it with --try, or set `try: true` in spec")
     invocations = await automation.replay_test_results(
-        function, trial["id"], with_data=request.state.holder.sees_data
+        function, replay_test["id"], with_data=request.state.holder.sees_data
     )
-    return {**trial, "calls": invocations}
+    return {**replay_test, "calls": invocations}
 
 
 def parse_query(query_params: QueryParams) -> Query:
-    """Return the query of the parameters. Raises InvalidEvent."""
+    """Parse the query parameters. Raises InvalidEvent."""
     values = parameters.validate_paged(query_params, _LIST_PARAMETERS, DEFAULT_LIMIT)
     return Query(text=values.pop("q", ""), **values)
 

@@ -64,13 +64,13 @@ STALLED_SECONDS: Final = 60.0
 EVENTS: Final = "text/event-stream"
 TEXT: Final = "text/plain"
 END: Final = "end"
-"""Name and id of the last event: a client that reconnects with it gets 204 and stops."""
+"""The name and ID of the final event. A client that reconnects with this ID gets 204 and stops."""
 
 _KEEP_ALIVE: Final = {EVENTS: ": nothing new\n\n", TEXT: ""}
 
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
-    """Return the endpoints of functions' logs; `follow` streams one until the client disconnects."""
+    """Return the function log endpoints. `follow` streams a log until the client disconnects."""
     automation = service.automation
 
     async def logs(request: Request) -> Response:
@@ -106,7 +106,7 @@ def log_response(
     function: FunctionId,
     run: Query = Query(),  # noqa: B008 - frozen
 ) -> Response:
-    """Return the log of a function, or what `run` selects of it. Raises PlatformError."""
+    """Return a function's log, filtered by the `run` query. Raises PlatformError."""
     content_type = negotiate_content_type(request)
     after, complete = parse_last_event_id(request, _TIMESTAMP_DIGITS)
     options = parameters.validate(request.query_params, _PARAMETERS)
@@ -130,7 +130,7 @@ def log_response(
 
 
 class _VisibleLog:
-    """A function's log as one reader may see it. Masks are rechecked for each part of a stream."""
+    """A function's log, redacted for one reader. Masks are rechecked for each chunk of a stream."""
 
     def __init__(self, log: Log[LogBatch], function: FunctionId, access: DataAccess) -> None:
         self._log = log
@@ -177,11 +177,11 @@ def _line_json(line: PodLine) -> dict[str, object]:
 
 
 class LogChunk(Protocol):
-    """A part of a log."""
+    """A chunk of a log."""
 
     @property
     def ended(self) -> object:
-        """Whether it is the last one."""
+        """Whether this is the last chunk."""
 
 
 _Chunk = TypeVar("_Chunk", bound=LogChunk)
@@ -192,7 +192,7 @@ class OpenLog(Protocol[_Chunk_co]):
     """A log that is being read."""
 
     async def read(self, patience_seconds: float) -> _Chunk_co | None:
-        """Return the next part; None if none arrives in time. Raises PlatformError."""
+        """Return the next chunk, or None if none arrives in time. Raises PlatformError."""
 
     def close(self) -> None:
         """Stop reading."""
@@ -253,12 +253,15 @@ async def _stream_log(
 
 
 def format_event(name: str, data: dict[str, object], id: str = "") -> str:
-    """Return a server-sent event with JSON."""
+    """Format a server-sent event with JSON data."""
     return f"event: {name}\n" + (f"id: {id}\n" if id else "") + f"data: {json.dumps(data)}\n\n"
 
 
 def negotiate_content_type(request: Request) -> str:
-    """Return the response's content type: events, unless only text is accepted. Raises NotAcceptable."""
+    """Select the content type: server-sent events, unless the client accepts only plain text.
+
+    Raises NotAcceptable.
+    """
     accept = request.headers.get("accept", "")
     ranges = set(map(media_type, accept.split(",")))
     if ranges & {"", "*/*", "text/*", EVENTS}:
@@ -273,9 +276,11 @@ def parse_last_event_id(request: Request, digits: int) -> tuple[int, bool]:
 
     Raises InvalidEvent.
     """
-    last = request.headers.get("last-event-id", "").strip()
-    if last in ("", END):
-        return 0, last == END
-    if not (last.isascii() and last.isdecimal() and len(last) <= digits):
-        raise InvalidEvent(f"last-event-id: {format_value(last)} is not an ID from this log; omit the header")
-    return int(last), False
+    last_event_id = request.headers.get("last-event-id", "").strip()
+    if last_event_id in ("", END):
+        return 0, last_event_id == END
+    if not (last_event_id.isascii() and last_event_id.isdecimal() and len(last_event_id) <= digits):
+        raise InvalidEvent(
+            f"last-event-id: {format_value(last_event_id)} is not an ID from this log; omit the header"
+        )
+    return int(last_event_id), False

@@ -32,7 +32,7 @@ def integer_range(maximum: int, minimum: int = 1) -> Syntax:
 
 
 def validate(parameters: QueryParams, allowed: Mapping[str, Syntax]) -> dict[str, str]:
-    """Return the parameters by name. Raises InvalidEvent with every problem."""
+    """Validate the parameters and return them by name. Raises InvalidEvent with every problem."""
     pairs = parameters.multi_items()
     names = [name for name, _ in pairs]
     problems = [text for name, value in pairs for text in parameter_errors(name, value, allowed)]
@@ -43,7 +43,7 @@ def validate(parameters: QueryParams, allowed: Mapping[str, Syntax]) -> dict[str
 
 
 def validate_paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit: int) -> dict[str, Any]:
-    """Validate a list's parameters, and return them with `limit`, and `continue` as `after`."""
+    """Validate a list request's parameters. The result has `limit`, and `continue` as `after`."""
     values = validate(parameters, allowed)
     after = values.pop("continue", "")
     return {**values, "after": after, "limit": int(values.get("limit", limit))}
@@ -68,7 +68,7 @@ _REVISION: Final = integer_range(MAX_REVISION)
 
 
 def function_from_path(request: Request) -> FunctionId:
-    """Return the function of the path. Raises NotFound."""
+    """Return the function named in the request path. Raises NotFound."""
     ids = (request.path_params["third_party_id"], request.path_params["parser_id"])
     for name in ids:
         if not NAME.accepts(name):
@@ -79,7 +79,7 @@ def function_from_path(request: Request) -> FunctionId:
 
 
 def revision_from_path(request: Request) -> int:
-    """Return the revision number of the path. Raises NotFound."""
+    """Return the revision number in the request path. Raises NotFound."""
     text = request.path_params["revision"]
     if not _REVISION.accepts(text):
         raise NotFound("revision not found; revisions are numbered from 1")

@@ -1,4 +1,4 @@
-"""Endpoints that list, approve and reject plans waiting for approval."""
+"""Endpoints that list, approve and reject plans that are pending approval."""
 
 import re
 from collections.abc import Mapping
@@ -35,7 +35,7 @@ _PARAMETERS: Final[Mapping[str, Syntax]] = {
 
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:
-    """Return the endpoints; an approval sends the plan's event again."""
+    """Return the endpoints. Approving a plan resends its event."""
     automation = service.automation
 
     async def list_plans(request: Request) -> Response:
@@ -121,34 +121,34 @@ async def resend_event(
 
 
 async def reject_plan(automation: Automation, request: Request, reason: str) -> dict[str, Any]:
-    """Reject the plan of the path, and return the response's body. Raises NotFound."""
+    """Reject the plan in the request path, and return the response body. Raises NotFound."""
     plan_id, holder = await resolve_plan_id(automation, request), request.state.holder
-    ending = ApprovalOutcome(reason=reason, by=holder.name)
-    rejected = await automation.reject_plan(plan_id, ending)
+    outcome = ApprovalOutcome(reason=reason, by=holder.name)
+    rejected = await automation.reject_plan(plan_id, outcome)
     if rejected is None:
         raise NotFound(
             await automation.plan_end_reason(plan_id)
             or "no pending plan has this ID; GET /plans lists all pending plans"
         )
-    function, parked = rejected
+    function, pending_plan = rejected
     return {
-        "status": ending.status,
-        "message": f"{parked.type} {parked.id} was rejected and will not be applied",
+        "status": outcome.status,
+        "message": f"{pending_plan.type} {pending_plan.id} was rejected and will not be applied",
         **vars(function),
         "plan_id": plan_id,
-        "event_id": parked.id,
+        "event_id": pending_plan.id,
         "reason": reason or None,
         "rejected_by": holder.name,
     }
 
 
 def parse_query(query_params: QueryParams) -> Query:
-    """Return the query of the parameters. Raises InvalidEvent."""
+    """Parse the query parameters. Raises InvalidEvent."""
     return Query(**parameters.validate_paged(query_params, _PARAMETERS, DEFAULT_LIMIT))
 
 
 def _parse_reason(body: dict[str, Any]) -> str:
-    """Return the reason of a rejection. Raises InvalidEvent."""
+    """Parse the reason for a rejection. Raises InvalidEvent."""
     problems = [f"unknown field {format_value(name)}; allowed: reason" for name in body if name != "reason"]
     reason = Fields(body, problems).free_text("reason", limit=MAX_REASON_CHARACTERS)
     if problems:

@@ -46,7 +46,7 @@ _PROGRESS_LINES: Final = 200
 """Number of recent log lines that are searched for a run's progress."""
 _LOG_TIMEOUT_SECONDS: Final = 3.0
 _MAX_LOG_DELAY: Final = datetime.timedelta(minutes=1)
-"""How long after the end of a run its last lines may come."""
+"""How long after a run finishes its last log lines may still arrive."""
 _CONTINUE_TOKEN: Final = Syntax(
     "the `continue` token of the previous page",
     lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
@@ -67,7 +67,7 @@ WAITING_PATH: Final = "/functions/{third_party_id}/{parser_id}/waiting-runs"
 _REPLAYS_EXAMPLE: Final = '{"answers": [{"run": "...", "entries": 3, "replays": [...]}]}'
 _CALLBACK_EXAMPLE: Final = '{"step": "approval", "result": true}'
 _END_FIELDS: Final = ("state", "ended_at", "duration_ms", "result", "error")
-"""Fields that the record of a run's end also has, with more detail such as the source location."""
+"""Fields that are also in the run's final record, which has more detail, such as the source location."""
 
 _T = TypeVar("_T")
 
@@ -105,9 +105,9 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         return log_response(service, request, run.function, log_query(run))
 
     async def count_waiting(request: Request) -> Response:
-        list_runs = await automation.durable_runs.open(function_from_path(request))
+        waiting_runs = await automation.durable_runs.open(function_from_path(request))
         return JSONResponse(
-            {"count": len(list_runs), "revisions": Counter(run.revision for run in list_runs)}
+            {"count": len(waiting_runs), "revisions": Counter(run.revision for run in waiting_runs)}
         )
 
     async def check(request: Request) -> Response:
@@ -116,9 +116,9 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         )
 
     async def move(request: Request) -> Response:
-        by = request.state.holder.name
+        user_name = request.state.holder.name
         return await report_response(
-            request, await automation.durable_checks.move(function_from_path(request), by)
+            request, await automation.durable_checks.move(function_from_path(request), user_name)
         )
 
     async def report_response(request: Request, report: Mapping[str, Any]) -> Response:
@@ -155,7 +155,10 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
 
 async def query_runs(automation: Automation, query_params: QueryParams, *, with_data: bool) -> Page:
-    """Return a page of runs. With any filter it includes recorded invocations. Raises PlatformError."""
+    """Return a page of runs. Raises PlatformError.
+
+    With `all`, `slowest` or `text`, the page includes recorded invocations.
+    """
     values = parameters.validate_paged(query_params, _PARAMETERS, DEFAULT_LIMIT)
     include_all, slowest, text = (values.pop(name, "") for name in ("all", "slowest", "text"))
     query = Query(**values)
@@ -167,7 +170,7 @@ async def query_runs(automation: Automation, query_params: QueryParams, *, with_
 
 
 async def get_requested_run(automation: Automation, request: Request) -> Run:
-    """Return the run whose ID or ID prefix is in the path, as the sender may see it.
+    """Return the run whose ID or ID prefix is in the path, redacted as needed for the sender.
 
     Raises PlatformError.
     """
@@ -197,7 +200,7 @@ async def run_details(automation: Automation, run: Run) -> dict[str, Any]:
 
 
 async def load_run_data(automation: Automation, run: Run) -> Any:
-    """Return the handler's input as JSON; None if the event is not stored or is redacted."""
+    """Return the handler's input as JSON, or None if the event is not stored or is redacted."""
     if run.is_redacted:
         return None
     message = await automation.runs.event(run.id) if run.has_event else None
@@ -205,20 +208,20 @@ async def load_run_data(automation: Automation, run: Run) -> Any:
 
 
 def _payload_of(message: bytes) -> Any:
-    """Return the payload of a stored invocation; its text if it is nested too deeply to be shown."""
+    """Return a stored invocation's payload, or its raw text if it is nested too deeply to show."""
     event = untrusted_json.loads_or_text(message.decode("utf-8", "replace"))
     return event["data"].get("payload") if isinstance(event, dict) else event
 
 
 async def load_progress(automation: Automation, run: Run) -> dict[str, Any] | None:
-    """Return a Job's progress, if its handler logs any; None for other runs."""
+    """Return a running Job's progress if its handler logs any, otherwise None."""
     if run.kind != JOB or run.state != RUNNING:
         return None
     return progress(await latest_lines(automation, run))
 
 
 async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
-    """Return the last readable lines of a run's log. Its node may be unresponsive."""
+    """Return the last readable lines of a run's log. Errors are ignored, as its node may be down."""
     lines = list[PodLine]()
     with contextlib.suppress(PlatformError):
         query = replace(log_query(run), tail=_PROGRESS_LINES)
@@ -243,7 +246,7 @@ def log_query(run: Run) -> LogQuery:
 
 
 async def cancel_run(automation: Automation, run: Run, by: str) -> None:
-    """Cancel a run. Raises StateConflict if it has ended."""
+    """Cancel a run. Raises StateConflict if it has already finished."""
     if run.kind == DURABLE and run.state == RUNNING:
         reason = f"cancelled by {by}" if by else "cancelled"
         await _conflict_if_rejected(automation.durable_runs.stop(run.id, {"ErrorMessage": reason}))
@@ -331,10 +334,10 @@ def _is_replay(value: Any) -> bool:
 
 
 async def _load_steps(automation: Automation, run: Run) -> Mapping[str, Any]:
-    """Return the data and steps of a durable run, and its end if that is not recorded yet."""
+    """Return a durable run's data and steps, and its final state if that is not recorded yet."""
     try:
         details = await automation.durable_runs.describe_steps(run.id)
-    except RequestRejected:  # Its steps were deleted some days after it ended.
+    except RequestRejected:  # The steps are deleted a few days after a run finishes.
         return {"data": None, "steps": []}
     details = redact_steps(details) if run.is_redacted else details
     return {name: value for name, value in details.items() if run.state == RUNNING or name not in _END_FIELDS}
@@ -368,9 +371,12 @@ async def complete_callback(
 
 
 async def _retry_durable(automation: Automation, request: Request, run: Run) -> dict[str, Any]:
-    """Start a new run with the data of an ended one, optionally `from` a step. Raises StateConflict."""
-    step, by = request.query_params.get("from", ""), request.state.holder.name
-    new_run_id = await _conflict_if_rejected(automation.durable_runs.retry_run(run.id, step, by))
+    """Start a new run with the data of a finished one, optionally `from` a step.
+
+    Raises StateConflict.
+    """
+    step, user_name = request.query_params.get("from", ""), request.state.holder.name
+    new_run_id = await _conflict_if_rejected(automation.durable_runs.retry_run(run.id, step, user_name))
     return {
         "run_id": new_run_id,
         "status": "accepted",

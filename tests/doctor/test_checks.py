@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from components.manifests.knative import FOR_DOMAINS, KnativeArgs, serving
+from components.manifests.knative import DOMAIN_MAPPING_CONFIG, KnativeArgs, serving
 from components.manifests.network_policies import NetworkArgs, network_policies
 from doctor import capacity, operators, public_addresses
 from doctor.cluster import DEFAULT_CLASS, Cluster, check_permissions, check_storage_class, check_version
@@ -240,7 +240,7 @@ def test_gateway_must_match_stack(places, labels, seen, expected, findings):
     ] == findings
 
 
-def configs(network=FOR_DOMAINS, issuer="{kind: ClusterIssuer, name: letsencrypt}"):
+def configs(network=DOMAIN_MAPPING_CONFIG, issuer="{kind: ClusterIssuer, name: letsencrypt}"):
     data_by_name = {"config-network": network, "config-certmanager": {"issuerRef": issuer}}
     return {"configmaps": [make_object(f"/{name}") | {"data": data} for name, data in data_by_name.items()]}
 
@@ -266,7 +266,7 @@ PUBLIC |= {ISSUER: ready("True"), "domainmappings": [ready("True")]}
     (
         configs({}),
         DOMAIN_STACK,
-        [f"missing: Knative's config-network does not enable {', '.join(FOR_DOMAINS)}", GATEWAY_OK],
+        [f"missing: Knative's config-network does not enable {', '.join(DOMAIN_MAPPING_CONFIG)}", GATEWAY_OK],
     ),
     (
         configs(issuer=""),

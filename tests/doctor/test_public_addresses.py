@@ -2,7 +2,7 @@
 
 import datetime
 
-from components.manifests.knative import FOR_DOMAINS, INGRESSES, KnativeArgs, serving
+from components.manifests.knative import DOMAIN_MAPPING_CONFIG, INGRESSES, KnativeArgs, serving
 from doctor import operators, public_addresses
 from doctor.command import _CHECKS
 from tests.automation.tables import cases
@@ -63,7 +63,7 @@ def acme(solver):
 
 
 def gateway(ingress="kourier", **kourier):
-    maps = configs(FOR_DOMAINS | {"ingress-class": INGRESSES[ingress]})["configmaps"]
+    maps = configs(DOMAIN_MAPPING_CONFIG | {"ingress-class": INGRESSES[ingress]})["configmaps"]
     return {"configmaps": [*maps, make_object("/config-kourier") | {"data": kourier}]}
 
 

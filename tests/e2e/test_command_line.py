@@ -44,7 +44,7 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
     assert "1 file, +1 \N{MINUS SIGN}1: parser.py" in plan
     await kn("rollback first")
     assert "Hello" in (await kn(GREET)).out
-    assert "no earlier healthy revision" in (await kn("rollback first", Exit.MISUSED)).err
+    assert "no earlier healthy revision" in (await kn("rollback first", Exit.USAGE_ERROR)).err
     assert re.search(r"^2 .* ticket 42 +was replaced$", (await kn("history first")).out, re.MULTILINE)
 
     assert "would be retried" in (await kn("build retry first --dry-run")).out
@@ -53,7 +53,7 @@ async def test_create_update_roll_back_and_delete(kn, tmp_path):
     await kn("send io.knative.lambda.command.service.delete '{}' --subject first --dry-run")
     assert "Hello" in (await kn(GREET)).out, "the dry run did not delete the function"
 
-    await kn("delete first", Exit.MISUSED)  # there is no terminal to confirm on
+    await kn("delete first", Exit.USAGE_ERROR)  # there is no terminal to confirm on
     await kn("delete first --yes")
     await kn("invoke first", Exit.UNKNOWN)
 
@@ -134,7 +134,8 @@ async def test_job_runs_and_failed_runs_are_retried(kn):
     assert "half of it" in (await kn(f"runs logs {run}")).out
     await kn.wait_for_output("running…progress: ", f"runs show {long}")
     assert (
-        "delete demo/report (1 run will be left to finish): " in (await kn("delete report", Exit.MISUSED)).err
+        "delete demo/report (1 run will be left to "
+        "finish): " in (await kn("delete report", Exit.USAGE_ERROR)).err
     )
     assert "would be cancelled" in (await kn(f"runs cancel {long} --dry-run")).out
     await kn(f"runs cancel {run} --dry-run", Exit.FAILED)

@@ -39,14 +39,14 @@ REQUEST_KINDS = {
 
 
 @cases(
-    *((json_response(status, error="no"), Exit.UNREACHED, "error: no") for status in (401, 403, 429, 503)),
+    *((json_response(status, error="no"), Exit.UNREACHABLE, "error: no") for status in (401, 403, 429, 503)),
     (json_response(412, **REJECTION), Exit.WAITS, "error: no\n  because\n  (correlation ID c-1)\n"),
     (json_response(404, **REJECTION), Exit.UNKNOWN, "error: no\n  because\n  see: kn-lambda ls\n"),
     (json_response(422, error="\x1b[31mred\x1b[0m"), Exit.UNKNOWN, r"error: \x1b[31mred\x1b[0m"),
-    ((302, {"location": "https://sign.in/"}, b""), Exit.UNREACHED, "redirects to https://sign.in/"),
-    ((200, HTML, b"<form>"), Exit.UNREACHED, "returned an HTML page"),
-    ((401, {}, b""), Exit.UNREACHED, "does not recognize this token"),
-    ((413, HTML, b"<h1>nginx</h1>"), Exit.MISUSED, "too large"),
+    ((302, {"location": "https://sign.in/"}, b""), Exit.UNREACHABLE, "redirects to https://sign.in/"),
+    ((200, HTML, b"<form>"), Exit.UNREACHABLE, "returned an HTML page"),
+    ((401, {}, b""), Exit.UNREACHABLE, "does not recognize this token"),
+    ((413, HTML, b"<h1>nginx</h1>"), Exit.USAGE_ERROR, "too large"),
     (json_response(functions=3), Exit.DEFECT, "TypeError: …\n  this is a bug in kn-lambda"),
 )
 def test_explains_error_responses_without_retry(found, status, said, cli, server):
@@ -72,10 +72,10 @@ def test_explains_response_from_wrong_server(kind, body, came, cli, server):
     write_files(".", handlers("parser.py"))
     expected = containing(f"{server.url}/… returned 200 without …\n…address with --server")
     for line in REMOTE_COMMANDS.split(", "):
-        assert cli(line) == (Exit.UNREACHED, "", expected), line
+        assert cli(line) == (Exit.UNREACHABLE, "", expected), line
     assert f": {came}\n" in cli("ls").err
     assert cli("doctor")[:2] == (
-        Exit.UNREACHED,
+        Exit.UNREACHABLE,
         containing("fail  control plane…not a Knative Lambda control plane"),
     )
 
@@ -97,7 +97,7 @@ def unknown_route_message():
 )
 def test_version_mismatch_error_shows_both_versions(code, why, version, told, cli, server):
     status, _, err = cli("ls", json_response(code, error=why), json_response(version=version))
-    assert status == {400: Exit.MISUSED, 404: Exit.UNKNOWN, 405: Exit.FAILED}[code]
+    assert status == {400: Exit.USAGE_ERROR, 404: Exit.UNKNOWN, 405: Exit.FAILED}[code]
     assert (f"the control plane is version {version} and kn-lambda is version {VERSION}" in err) is told
     assert [request.target for request in server.seen[1:]] == ["/health"]
 
@@ -117,7 +117,7 @@ def test_server_url_may_have_path(server):
 def test_unreachable_server_fails_fast_except_reset(error, cli, nobody, clock, monkeypatch):
     if error:
         monkeypatch.setattr(socket, "create_connection", Mock(side_effect=error))
-    expected = (Exit.UNREACHED, "", containing(f"{nobody} is not responding…see: kn-lambda doctor"))
+    expected = (Exit.UNREACHABLE, "", containing(f"{nobody} is not responding…see: kn-lambda doctor"))
     assert cli(f"ls --server {nobody}") == cli(f"logs f --server {nobody}") == expected
     assert (clock.now > 0) == isinstance(error, ConnectionResetError)
 
@@ -162,8 +162,8 @@ def test_retries_request_and_reports_reason(first, why, ends, last, server, serv
 
 @pytest.mark.parametrize("line", ["invoke a/f", f"send {CALL}"])
 @cases(
-    (None, Exit.UNREACHED, 1),
-    (json_response(503, RETRY_NOW, error="it is away"), Exit.UNREACHED, 1),
+    (None, Exit.UNREACHABLE, 1),
+    (json_response(503, RETRY_NOW, error="it is away"), Exit.UNREACHABLE, 1),
     (json_response(429, RETRY_NOW, error="32 calls wait"), Exit.DONE, 2),
 )
 def test_does_not_retry_possibly_delivered_invocation(first, status, tries, line, cli, server):
@@ -256,4 +256,4 @@ def test_failed_tunnel_reports_reason(kubectl):
     kubectl("#!/bin/sh\necho 'error: services \"knative-lambda-builder\" not found' >&2\nexit 1\n")
     with raises_command_error("not found") as error:
         Service(IN_A_CLUSTER)
-    assert error.value.status == Exit.UNREACHED
+    assert error.value.status == Exit.UNREACHABLE

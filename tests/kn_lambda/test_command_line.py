@@ -110,7 +110,7 @@ def test_usage_error_sends_no_request(line, said, cli, server, monkeypatch):
     monkeypatch.delenv("KN_LAMBDA_THIRD_PARTY")
     write_files(".", NO_JSON)
     result = cli(line, piped=b"\n")
-    assert (result, server.seen) == ((Exit.MISUSED, "", containing(said)), [])
+    assert (result, server.seen) == ((Exit.USAGE_ERROR, "", containing(said)), [])
     assert "hunter2" not in result.err, "a secret value is not repeated"
 
 

@@ -233,10 +233,10 @@ QUESTION = "delete shop/a (2 runs will be stopped, 1 run will be left to finish)
 
 
 @cases(
-    ("", None, Exit.MISUSED, f"{QUESTION}: cannot ask for confirmation without a terminal; use --yes"),
+    ("", None, Exit.USAGE_ERROR, f"{QUESTION}: cannot ask for confirmation without a terminal; use --yes"),
     ("--yes", None, Exit.DONE, "…"),
     *(("", typed, Exit.DONE, f"{QUESTION}? [y/N]") for typed in ("y", "YES")),
-    *(("", typed, Exit.MISUSED, "nothing was changed") for typed in ("", "no")),
+    *(("", typed, Exit.USAGE_ERROR, "nothing was changed") for typed in ("", "no")),
 )
 def test_delete_prompt_names_active_runs(flag, typed, status, said, cli, server):
     runs = [{"kind": kind, "state": "running"} for kind in ("durable", "job", "durable")]
@@ -304,11 +304,11 @@ BROKER_OK, NONE_ORPHANED, ORPHANED = (
 
 @cases(
     (BROKER_OK, NONE_ORPHANED, Exit.DONE, "ok    events         the Broker accepts events"),
-    (json_response(why="500"), NONE_ORPHANED, Exit.UNREACHED, "the Broker is not accepting events: 500"),
+    (json_response(why="500"), NONE_ORPHANED, Exit.UNREACHABLE, "the Broker is not accepting events: 500"),
     (
         BROKER_OK,
         ORPHANED,
-        Exit.UNREACHED,
+        Exit.UNREACHABLE,
         "shop/hello is running but is missing from the state…kubectl -n ns delete ksvc,",
     ),
     an_older_service=(json_response(404), json_response(404), Exit.DONE, "ok    events"),
@@ -333,7 +333,7 @@ WIDENING = "this rollback widens access: the public address no longer requires a
 @cases(
     ("", None, Exit.DONE, WIDENING),
     ("", "y", Exit.DONE, f"{WIDENING}\nroll back shop/a? [y/N]"),
-    ("", "n", Exit.MISUSED, f"{WIDENING}\nroll back shop/a? [y/N]…nothing was changed"),
+    ("", "n", Exit.USAGE_ERROR, f"{WIDENING}\nroll back shop/a? [y/N]…nothing was changed"),
     ("--yes", "n", Exit.DONE, WIDENING),
 )
 def test_rollback_warns_before_widening_access(flags, typed, status, said, cli, server):

@@ -72,7 +72,7 @@ def test_flags_become_settings(flags, field, expected, deploy, server):
 def test_rejects_plaintext_token(deploy, server):
     write_files(".", {".npmrc": "//npm.example.com/:_authToken=abc\n"})
     assert (deploy("", NEW), len(server.seen)) == (
-        (Exit.MISUSED, "", containing(".npmrc contains a plaintext token")),
+        (Exit.USAGE_ERROR, "", containing(".npmrc contains a plaintext token")),
         1,
     )
 
@@ -346,13 +346,13 @@ def steps(server):
     ("apps --changed", Exit.DONE, "sent:new ready:new", "ready unchanged"),
     ("apps --changed --plan", Exit.DONE, "", "planned unchanged"),
     ("broken --changed", Exit.FAILED, "", "failed"),
-    ("refused apps/new", Exit.MISUSED, "sent:new ready:new", "failed ready"),
+    ("refused apps/new", Exit.USAGE_ERROR, "sent:new ready:new", "failed ready"),
     ("broken apps/new", Exit.FAILED, "sent:broken sent:new ready:new", "failed ready"),
     ("gated apps/new", Exit.WAITS, "sent:gated sent:new ready:new", "parked ready"),
-    ("apps/new other/new", Exit.MISUSED, "", ""),
-    ("apps/new nowhere", Exit.MISUSED, "", ""),
-    ("apps/new apps/same --name one", Exit.MISUSED, "", ""),
-    ("apps/new apps/same --timeout soon", Exit.MISUSED, "", ""),
+    ("apps/new other/new", Exit.USAGE_ERROR, "", ""),
+    ("apps/new nowhere", Exit.USAGE_ERROR, "", ""),
+    ("apps/new apps/same --name one", Exit.USAGE_ERROR, "", ""),
+    ("apps/new apps/same --timeout soon", Exit.USAGE_ERROR, "", ""),
 )
 def test_sends_all_folders_before_waiting(words, status, done, results, steps, cli):
     apps = [f"apps/{name}" for name in ("new", "same", "new/inner", "node_modules/x", ".old/y")]

@@ -112,7 +112,7 @@ def test_shows_go_compile_errors(dev):
 )
 def test_rejects_durable_function_or_used_port(files, is_taken, said, cli, server):
     port = server.server_port if is_taken else 0
-    assert cli(f"dev {write_files('.', files)} --port {port}") == (Exit.MISUSED, "", containing(said))
+    assert cli(f"dev {write_files('.', files)} --port {port}") == (Exit.USAGE_ERROR, "", containing(said))
 
 
 AS_A_SHELL = """

@@ -97,12 +97,12 @@ def test_prints_action_and_sends_only_gets(line, responses, expected, cli, serve
 
 
 @cases(
-    ("build cancel build-1", [identity()], Exit.UNREACHED, "lacks the operate permission"),
+    ("build cancel build-1", [identity()], Exit.UNREACHABLE, "lacks the operate permission"),
     ("build cancel build-1", [OPERATOR, json_response(404, error="not found")], Exit.UNKNOWN, "not found"),
     ("build cancel build-1", [OPERATOR, build("succeeded")], Exit.FAILED, "has already succeeded"),
     ("build retry build-1", [OPERATOR, build("running")], Exit.FAILED, "it is running"),
     ("build retry build-1", [OPERATOR, build("failed"), latest_build("build-2")], Exit.FAILED, "the latest"),
-    ("runs cancel 3f9a01", [identity()], Exit.UNREACHED, "lacks the operate permission"),
+    ("runs cancel 3f9a01", [identity()], Exit.UNREACHABLE, "lacks the operate permission"),
     ("runs cancel 3f9a01", [OPERATOR, run("succeeded")], Exit.FAILED, "its state is succeeded"),
     ("runs callback 3f9a01 true", [OPERATOR, run("failed", "call")], Exit.FAILED, "not waiting"),
     ("runs callback 3f9a01 true", [OPERATOR, awaiting("a", "b")], Exit.FAILED, "specify one of a, b"),
@@ -110,8 +110,8 @@ def test_prints_action_and_sends_only_gets(line, responses, expected, cli, serve
     ("runs retry 3f9a01", [OPERATOR, run("running", "job")], Exit.FAILED, "wait until it finishes"),
     ("runs retry 3f9a01", [OPERATOR, SUCCESSFUL_INVOCATION], Exit.FAILED, "a successful invocation"),
     ("runs retry 3f9a01 --from pay", [OPERATOR, run("failed", steps=[])], Exit.FAILED, "has no step 'pay'"),
-    ("approve abcdef", [OPERATOR], Exit.UNREACHED, "lacks the approve permission"),
-    ("approve abcdef", [identity("approve", name="bob"), PLANS], Exit.UNREACHED, "cannot also approve"),
+    ("approve abcdef", [OPERATOR], Exit.UNREACHABLE, "lacks the approve permission"),
+    ("approve abcdef", [identity("approve", name="bob"), PLANS], Exit.UNREACHABLE, "cannot also approve"),
     ("approve abc", [APPROVER, PLANS], Exit.UNKNOWN, "no pending plan"),
     ("reject 999999", [APPROVER, PLANS], Exit.UNKNOWN, "no pending plan"),
 )

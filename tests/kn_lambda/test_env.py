@@ -59,7 +59,7 @@ def test_env_doctor_execs_doctor_module(cli, monkeypatch):
 def test_missing_platform_shows_install_command(line, cli, monkeypatch):
     monkeypatch.setattr(env, "find_spec", lambda package: None)
     assert cli(line) == (
-        Exit.MISUSED,
+        Exit.USAGE_ERROR,
         "",
         containing(f"install it: … -m pip install -e '{ROOT}[platform]'\n"),
     )
@@ -169,7 +169,7 @@ NO_EVENTS = "the Broker is not accepting events: 500"
 
 
 @cases(
-    ("service", "", "", Exit.UNREACHED, "run this command in the environment's project folder", [], []),
+    ("service", "", "", Exit.UNREACHABLE, "run this command in the environment's project folder", [], []),
     ("service", "Pulumi.yaml", "--plan", 0, "needs the key KEY in the Secret own", ["preview --refresh"], []),
     ("service", "Pulumi.yaml", "--yes", 0, "must be restored first", ["up --refresh --yes"], ["quick"]),
     ("broker", "Pulumi.yaml", "", 0, f"{NO_EVENTS}…waiting…{NO_EVENTS}", ["up --refresh"], ["quick"]),
@@ -199,7 +199,7 @@ def test_local_platform_never_triggers_stack_update(lost, cli, home, nobody, mon
     write_files(".", "Pulumi.yaml")
     monkeypatch.delenv("KN_LAMBDA_SERVER")
     assert (cli("env restore --yes"), lost.ran) == (
-        (Exit.UNREACHED, "", containing("see: kn-lambda run")),
+        (Exit.UNREACHABLE, "", containing("see: kn-lambda run")),
         [],
     )
 
@@ -249,14 +249,14 @@ def stored(local_api):
 def test_secret_set_ls_and_rm(secret, local_api):
     for key, value in (("ONE", b"first\n"), ("TWO", b"-----\nkey\n-----\n\n"), ("ONE", b"changed\r\n")):
         assert secret(f"set hello {key}", value)[::2] == (0, containing(f"next: … --secret {key}"))
-    assert secret("set hello ONE", b" \n") == (Exit.MISUSED, "", containing("was provided"))
-    assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHED, "", containing("nowhere"))
+    assert secret("set hello ONE", b" \n") == (Exit.USAGE_ERROR, "", containing("was provided"))
+    assert secret("set hello ONE --namespace nowhere") == (Exit.UNREACHABLE, "", containing("nowhere"))
     assert stored(local_api) == {"ONE": b"changed", "TWO": b"-----\nkey\n-----\n"}
     assert secret("ls hello")[:2] == (0, "ONE\nTWO\n")
     assert [secret(f"rm hello {key}").status for key in ("ONE", "TWO")] == [0, 0]
     assert local_api.get(f"secrets/{SECRET}").status == 404
     assert secret("set hello USED --no-restart")[::2] == (0, containing("next: kn-lambda restart shop/hello"))
-    assert secret("rm hello USED") == (Exit.MISUSED, "", containing("--unset USED"))
+    assert secret("rm hello USED") == (Exit.USAGE_ERROR, "", containing("--unset USED"))
     assert stored(local_api) == {"USED": b"x"}
 
 

@@ -123,9 +123,9 @@ def test_restart_sends_no_source_and_waits(platform, cli, server):
     ("hello --timeout 5s", RESTARTED, rollout(), Exit.LATE, "not ready yet"),
     ("hello --no-wait", RESTARTED, rollout(), Exit.DONE, ""),
     ("hello", PARKED, {}, Exit.WAITS, "kn-lambda approve plan-1"),
-    ("hello", OLD_SERVICE, {}, Exit.UNREACHED, "too old to restart functions…--env restarted_at="),
+    ("hello", OLD_SERVICE, {}, Exit.UNREACHABLE, "too old to restart functions…--env restarted_at="),
     ("nobody", None, {}, Exit.UNKNOWN, "there is no such function"),
-    ("hello --timeout soon", None, {}, Exit.MISUSED, "invalid duration"),
+    ("hello --timeout soon", None, {}, Exit.USAGE_ERROR, "invalid duration"),
 )
 def test_restart_exit_statuses(arguments, reply, state, status, message, platform, cli):
     platform.replies["shop/hello"], platform.overrides["shop/hello"] = reply, state

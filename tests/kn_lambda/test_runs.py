@@ -96,11 +96,11 @@ OUTCOMES = """11111111  invocation at 00:00:01: succeeded
     (
         "prices",
         None,
-        Exit.MISUSED,
+        Exit.USAGE_ERROR,
         "retry 3 failed invocations of shop/prices: cannot ask for confirmation",
         "",
     ),
-    ("prices", "n", Exit.MISUSED, "retry 3 failed invocations of shop/prices? [y/N]", ""),
+    ("prices", "n", Exit.USAGE_ERROR, "retry 3 failed invocations of shop/prices? [y/N]", ""),
     ("prices", "y", Exit.FAILED, "retry 3 failed invocations of shop/prices? [y/N]", "125"),
 )
 def test_retry_all_confirms_and_starts_with_oldest(
@@ -120,8 +120,8 @@ QUESTION = "replay 2 dead letters with cause timeout? [y/N]"
 
 @cases(
     ("purge nope --yes", None, Exit.UNKNOWN, "kn-lambda dlq ls", "", {}),
-    ("purge abc --yes", None, Exit.MISUSED, "kn-lambda dlq ls", "", {}),
-    ("purge", None, Exit.MISUSED, "delete 2 dead letters: cannot ask for confirmation", "", {}),
+    ("purge abc --yes", None, Exit.USAGE_ERROR, "kn-lambda dlq ls", "", {}),
+    ("purge", None, Exit.USAGE_ERROR, "delete 2 dead letters: cannot ask for confirmation", "", {}),
     ("purge --plan", None, Exit.DONE, "2 of 2 dead letters would be deleted", "", {}),
     ("purge --yes", None, Exit.DONE, "…", "purge", {"count": 2, "confirm": True}),
     ("replay --plan", None, Exit.DONE, "2 of 2 dead letters would be replayed", "", {}),
@@ -129,7 +129,7 @@ QUESTION = "replay 2 dead letters with cause timeout? [y/N]"
     ("replay", None, Exit.DONE, "…", "replay", {"count": 2}),
     ("replay --cause timeout --yes", "", Exit.DONE, "…", "replay", {"filter": "cause=timeout", "count": 2}),
     ("replay --cause timeout", "y", Exit.DONE, QUESTION, "replay", {"filter": "cause=timeout", "count": 2}),
-    *(("replay --cause timeout", no, Exit.MISUSED, QUESTION, "", {}) for no in ("", "n")),
+    *(("replay --cause timeout", no, Exit.USAGE_ERROR, QUESTION, "", {}) for no in ("", "n")),
 )
 def test_dlq_purge_and_replay_require_confirmation(words, typed, status, said, path, fields, cli, server):
     listed = json_response(

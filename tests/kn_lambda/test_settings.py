@@ -127,7 +127,11 @@ def test_rejects_untrusted_platform_until_chosen(address, api, home, cli):
         find_settings()
     assert all(text in error.value.message for text in (f"{home / RUN}/addresses.json", address, api))
     _, program, line = error.value.hint.partition(": kn-lambda ")
-    assert (error.value.status, error.value.hint.isprintable(), bool(program)) == (Exit.MISUSED, True, True)
+    assert (error.value.status, error.value.hint.isprintable(), bool(program)) == (
+        Exit.USAGE_ERROR,
+        True,
+        True,
+    )
     if address.isprintable():
         assert (cli(line).status, find_settings().server) == (0, address)
 
@@ -165,7 +169,7 @@ def test_sends_nothing_to_untrusted_platform(line, said, home, cli, server, monk
     write_platform_files(home / RUN, server.url, server.url)
     monkeypatch.setenv("KN_LAMBDA_TOKEN", "anns-token-0123456789")
     status, _, err = cli(line.replace("URL", server.url), piped=b"s3cr3t")
-    assert (status, server.seen) == (Exit.MISUSED if said else Exit.DONE, [])
+    assert (status, server.seen) == (Exit.USAGE_ERROR if said else Exit.DONE, [])
     assert said in err if said else "no request was sent" not in err
 
 
@@ -191,7 +195,7 @@ def test_unwritable_home_is_reported(variable, context, home, cli, monkeypatch):
     for name in ("TMPDIR", variable):
         monkeypatch.setenv(name, str(write_files(home, "file") / "file"))
     expected = containing(f"set {variable} to a writable folder")
-    assert cli(f"context set {context} --server {URL}") == (Exit.MISUSED, "", expected)
+    assert cli(f"context set {context} --server {URL}") == (Exit.USAGE_ERROR, "", expected)
 
 
 def test_doctor_reports_context_and_file_permissions(cli, monkeypatch):

@@ -94,7 +94,7 @@ async def test_cli_sends_callback(kn, caller, run):
     assert re.search(r"^finance +waiting .* until ", output, re.M)
     assert f"next: kn-lambda runs callback {run[:8]} DATA" in hint
 
-    assert (await kn("runs", "callback", run))[0] == Exit.MISUSED
+    assert (await kn("runs", "callback", run))[0] == Exit.USAGE_ERROR
     assert (await kn("runs", "callback", run, "other", "true"))[0] == Exit.FAILED
     assert (await kn("runs", "callback", run, "finance", '{"yes": 1}'))[0] == Exit.DONE
     await wait_for_state(caller, run, "succeeded")

@@ -51,7 +51,7 @@ from kn_common.state_storage.stack_names import StackRef
 # its own session, and a `Cancellation` stops it.
 
 INTERRUPT_INTERVAL_SECONDS: Final = 0.5
-"""Pause between interrupts when the CLI has to stop at once."""
+"""Interval between interrupts when the CLI must stop immediately."""
 MAX_INTERRUPTS: Final = 20
 """The CLI is killed if it still runs after this number of interrupts."""
 
@@ -59,7 +59,7 @@ _PASSPHRASES: Final = frozenset({"PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASS
 
 
 class CliMissing(ValueError):
-    """No usable CLI was found; the text says what to do."""
+    """No usable CLI was found. The message explains how to fix this."""
 
 
 def find() -> PulumiCommand:
@@ -104,7 +104,10 @@ class StoppableCommand(PulumiCommand):
         on_output: OnOutput | None = None,
         on_error: OnOutput | None = None,
     ) -> CommandResult:
-        """Run a command to its end. Raises CommandError if it fails. The output callbacks are not used."""
+        """Run a command to completion. Raises CommandError if it fails.
+
+        The output callbacks are not used.
+        """
         with (
             subprocess.Popen(
                 [self.command, "--non-interactive", *args],
@@ -154,7 +157,8 @@ def _stop_on_request(
 
 
 def _force_stop(process: "subprocess.Popen[str]", requests: "queue.SimpleQueue[bool]") -> None:
-    # Two signals in quick succession may arrive as one. The CLI stops at once only on its second interrupt.
+    # Two signals in quick succession may arrive as one. The CLI stops immediately only on its second
+    # interrupt.
     for _ in range(MAX_INTERRUPTS):
         try:
             if not requests.get(timeout=INTERRUPT_INTERVAL_SECONDS):
@@ -165,7 +169,10 @@ def _force_stop(process: "subprocess.Popen[str]", requests: "queue.SimpleQueue[b
 
 
 def kill_session(leader: int) -> None:
-    """Stop the remaining processes of a session whose leader has ended; a CLI may still release its lock."""
+    """Stop the remaining processes of a session whose leader has exited.
+
+    They are interrupted first, so that a CLI process can release its lock.
+    """
     for _ in range(MAX_INTERRUPTS):
         if not _signal_group(leader, signal.SIGINT):
             return
@@ -182,7 +189,10 @@ def _signal_group(leader: int, signal_number: signal.Signals) -> bool:
 
 
 def inherited_environment() -> dict[str, str]:
-    """Return this process's variables for a child, without passphrases, which may not be the engine's."""
+    """Return the environment for a child process.
+
+    Passphrases are removed, because they may differ from the engine's passphrase.
+    """
     return {name: value for name, value in os.environ.items() if name not in _PASSPHRASES}
 
 
@@ -204,17 +214,17 @@ class Home:
         (self.path / "plugins").symlink_to(user_plugins.resolve())
 
     def close(self) -> None:
-        """Remove it."""
+        """Remove the directory."""
         self._folder.cleanup()
 
     @contextmanager
     def folder(
         self, stack: StackRef, config: Mapping[str, str], secrets: Mapping[str, str], salt: str | None = None
     ) -> Iterator[str]:
-        """Create a folder for one operation on the stack; it is removed afterwards.
+        """Create a temporary folder for one operation on the stack.
 
-        `salt` is the `encryptionsalt` to use, by default the state's: with another one the CLI would encrypt
-        the whole state again.
+        `salt` is the `encryptionsalt` to use. It defaults to the salt in the state, because a different salt
+        would make the CLI re-encrypt the whole state.
         """
         key = self._reader.secrets(stack)
         if not salt and not key.state:
@@ -235,7 +245,7 @@ class Home:
 # Converts errors of the CLI, which are only text, to the engine's errors.
 
 _MAX_ERROR_CHARACTERS: Final = 2048
-"""Maximum length of the CLI's text in an error: its first lines give the cause."""
+"""Maximum length of CLI output in an error. The first lines contain the cause."""
 
 _LOCKED: Final = re.compile(
     r"the stack is currently locked by.*|\[409\] Conflict: Another update.*", re.DOTALL
@@ -278,7 +288,8 @@ def translate_update_error(
 ) -> EngineError:
     """Return the engine's error for a failed operation on resources.
 
-    `diagnostics` are the errors in its events. Without any, it failed before it changed a resource.
+    `diagnostics` are the errors in the operation's events. If there are none, the operation failed before it
+    changed a resource.
     """
     general = translate_error(error, operation, stack)
     if canceled:
@@ -295,7 +306,7 @@ def parse_warnings(stderr: str) -> tuple[str, ...]:
 
 
 def error_text(error: CommandError) -> str:
-    """Return the CLI's error text: its error output, or else its output."""
+    """Return the CLI's stderr, or its stdout if stderr is empty."""
     output = str(error)
     for pattern in (_STDERR, _STDOUT):
         match = pattern.search(output)
@@ -310,23 +321,23 @@ _COLOR: Final = re.compile(r"<\{%[^%]*%\}>")
 _GENERIC_FAILURE_MESSAGES: Final = frozenset(
     {"update failed", "preview failed", "destroy failed", "refresh failed"}
 )
-"""Texts that the CLI adds to every failed operation."""
+"""Messages that the CLI adds to every failed operation."""
 
 
 class EventCollector:
-    """An event sink that counts events and passes them on."""
+    """An event sink that counts and forwards events."""
 
     def __init__(self, on_event: EventSink | None) -> None:
         self.changes: dict[str, int] = {}
         """Number of steps by kind."""
         self._on_event = on_event
         self.steps: tuple[StepRecord, ...] = ()
-        """In the order in which they ended."""
+        """Steps in order of completion."""
         self.diagnostics: tuple[str, ...] = ()
-        """The errors, without colours."""
+        """Error messages without color codes."""
 
     def record(self, event: dict[str, Any]) -> None:
-        """Record an event, and pass it on."""
+        """Record and forward an event."""
         if "resOutputsEvent" in event:
             metadata = event["resOutputsEvent"]["metadata"]
             if not is_default_provider(metadata["urn"]):
@@ -375,7 +386,7 @@ def _decode_value(value: Any) -> Any:
 # Tracks the running operations of an engine, so that all of them can be stopped when it closes.
 
 TERMINATE_TIMEOUT_SECONDS: Final = 15.0
-"""Maximum wait for operations that have to stop at once."""
+"""Time to wait for terminated operations to stop."""
 
 
 class RunningOperations:
@@ -429,9 +440,9 @@ class RunningOperations:
 
 # Checks the expected version of a stack while the CLI holds the stack's lock.
 #
-# The CLI has no such check. But it runs the program under its lock, before it changes any resource but the
-# stack's own. So the check is the first step of the program. A destroy without a program is checked before
-# the CLI takes the lock.
+# The CLI has no such check. However, it runs the program while it holds the lock, before it changes any
+# resource other than the stack resource. The check is therefore the first step of the program. A destroy
+# without a program is checked before the CLI acquires the lock.
 
 _VERSION_CONFLICT: Final = re.compile(r"at version (\S+), not at the expected (\S+);")
 _NONE: Final = "(none)"
@@ -454,9 +465,9 @@ class VersionCheckedProgram:
 
 def check_version(storage: Storage, stack: StackRef, expect: str) -> None:
     """Raise StackMoved if the state is not at the expected version."""
-    present = stored_version(storage, stack)
-    if present != expect:
-        raise StackMoved(expected=expect, present=present)
+    current_version = stored_version(storage, stack)
+    if current_version != expect:
+        raise StackMoved(expected=expect, present=current_version)
 
 
 def stored_version(storage: Storage, stack: StackRef) -> str:
@@ -466,10 +477,10 @@ def stored_version(storage: Storage, stack: StackRef) -> str:
 
 
 def parse_stack_moved(diagnostics: Iterable[str]) -> StackMoved | None:
-    """Return the StackMoved that the program raised, from the CLI's diagnostics; None if there is none."""
+    """Return the StackMoved error reported in the CLI's diagnostics, or None."""
     for text in diagnostics:
         match = _VERSION_CONFLICT.search(text)
         if match:
-            present, expected = ("" if part == _NONE else part for part in match.groups())
-            return StackMoved(expected=expected, present=present)
+            current_version, expected = ("" if part == _NONE else part for part in match.groups())
+            return StackMoved(expected=expected, present=current_version)
     return None

@@ -1,7 +1,7 @@
-"""Pulumi's own engine as a StackEngine.
+"""Implements StackEngine with Pulumi's own engine.
 
-Only the CLI changes states, through the Automation API. Reads (outputs, resources, export, history, versions,
-locks) use `engine.stacks` on the same files: that takes milliseconds, and no process for each.
+Only the CLI writes state, through the Automation API. Reads (outputs, resources, export, history, versions,
+locks) use `engine.stacks` on the same files, which takes milliseconds and starts no process.
 """
 
 import json
@@ -53,7 +53,7 @@ from kn_common.state_storage.stack_names import StackRef
 # Runs operations on resources with the CLI, and returns their steps and changes.
 
 _LOCK_POLL_SECONDS: Final = 0.5
-"""Pause between two tries if another process has locked the stack; each try starts a CLI."""
+"""Retry interval while another process holds the stack's lock. Each attempt starts a CLI process."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -82,11 +82,11 @@ class OperationRequest:
 
 
 class AutomationApiEngine:
-    """A StackEngine over Pulumi's CLI, which must be on the PATH (CliMissing otherwise).
+    """A StackEngine that uses the Pulumi CLI. Raises CliMissing if the CLI is not on the PATH.
 
-    `passphrase` protects the secrets in the states; only the environment of the CLIs has it. `parallel` is
-    the maximum number of resources that one operation processes at the same time. Engines may share
-    `workers`, which their creator has to close. `close` stops running operations.
+    `passphrase` encrypts the secrets in the state. It is set only in the environment of CLI processes.
+    `parallel` is the maximum number of resources that one operation processes concurrently. Engines may share
+    `workers`, which the caller must then close. `close` stops running operations.
     """
 
     def __init__(
@@ -219,21 +219,23 @@ class AutomationApiEngine:
         return self._run_update(call)
 
     def init(self, stack: StackRef) -> None:
-        self._command(stack, "stack", "init", "--no-select", what="creation")
+        self._run_stack_command(stack, "stack", "init", "--no-select", operation_name="creation")
 
     def remove(self, stack: StackRef, force: bool = False) -> None:
         self._require_stack(stack)
-        self._command(stack, "stack", "rm", "--yes", *(["--force"] if force else []), what="removal")
+        self._run_stack_command(
+            stack, "stack", "rm", "--yes", *(["--force"] if force else []), operation_name="removal"
+        )
 
     def rename(self, stack: StackRef, new: StackRef) -> None:
         self._require_stack(stack)
-        self._command(stack, "stack", "rename", new.full_name, what="rename")
+        self._run_stack_command(stack, "stack", "rename", new.full_name, operation_name="rename")
 
     def outputs(self, stack: StackRef) -> StackOutputs:
         return self._reader.outputs(stack)
 
     def checkpoint(self, stack: StackRef) -> bytes | None:
-        """Return the stack's checkpoint as it is stored; None if there is none."""
+        """Return the stack's stored checkpoint, or None if there is none."""
         return self._storage.load(stack)
 
     def resources(self, stack: StackRef) -> list[ResourceRecord]:
@@ -247,19 +249,21 @@ class AutomationApiEngine:
     ) -> tuple[str, ...]:
         salt = checkpoint.parse_document(deployment).salt
         if self._storage.load(stack) is None:
-            self._command(stack, "stack", "init", "--no-select", what="creation", salt=salt)
+            self._run_stack_command(
+                stack, "stack", "init", "--no-select", operation_name="creation", salt=salt
+            )
         with tempfile.NamedTemporaryFile("w", suffix=".json", dir=self._home.path) as file:
             json.dump(deployment, file)
             file.flush()
             arguments = "stack", "import", "--file", file.name, *(["--force"] if force else [])
-            result = self._command(stack, *arguments, what="import", salt=salt)
+            result = self._run_stack_command(stack, *arguments, operation_name="import", salt=salt)
         return cli.parse_warnings(result.stderr)
 
     def history(self, stack: StackRef, *, page_size: int = 0, page: int = 1) -> list[dict[str, Any]]:
         return self._reader.history(stack, page_size=page_size, page=page)
 
     def cancel(self, stack: StackRef) -> int:
-        """See StackEngine; as `pulumi cancel` does."""
+        """Equivalent to `pulumi cancel`. See StackEngine."""
         return self._reader.cancel(stack)
 
     def cancel_abandoned(self, stack: StackRef, *, older_than_seconds: float) -> int:
@@ -285,7 +289,7 @@ class AutomationApiEngine:
         self._home.close()
 
     def _run_with_lock(self, call: OperationRequest) -> EventCollector:
-        """Run an operation that changes the stack; wait for its lock as long as the options say."""
+        """Run an operation that changes the stack. Wait up to `lock_timeout` for the lock."""
         deadline = time.monotonic() + call.options.lock_timeout
         with (
             self._running.stoppable(call.options.cancellation) as stop,
@@ -302,21 +306,23 @@ class AutomationApiEngine:
                 time.sleep(_LOCK_POLL_SECONDS)
 
     def _preview(self, call: OperationRequest) -> EventCollector:
-        """Preview the stack. One that does not exist gets a temporary backend, to leave no trace of it."""
+        """Preview the stack. A nonexistent stack uses a temporary backend, so nothing is stored."""
         with self._running.stoppable(call.options.cancellation) as stop, ExitStack() as stack:
             url = self._url
             if self._storage.load(call.stack) is None:
                 url = f"file://{stack.enter_context(self._home.scratch())}"
             return self._run_operation(call, url, stop)
 
-    def _command(self, stack: StackRef, *args: str, what: str, salt: str | None = None) -> CommandResult:
-        """Run another command of the CLI, on the stack. Raises EngineError."""
+    def _run_stack_command(
+        self, stack: StackRef, *args: str, operation_name: str, salt: str | None = None
+    ) -> CommandResult:
+        """Run a CLI command on the stack. Raises EngineError."""
         with (
             self._stack_mutexes.acquire(stack),
             self._running.stoppable(None) as stop,
             self._home.folder(stack, {}, {}, salt) as folder,
         ):
-            return self._run(stack, args, what, folder, self._url, stop)
+            return self._run(stack, args, operation_name, folder, self._url, stop)
 
     def _run_operation(self, call: OperationRequest, url: str, stop: Cancellation) -> EventCollector:
         if call.expect is not None:
@@ -355,7 +361,7 @@ class AutomationApiEngine:
         try:
             self._workers(request, collector.record, stop)
         except WorkerDied:
-            # The CLI may have ended without releasing its lock: remove the locks of dead processes.
+            # The CLI may have exited without releasing its lock. Remove the locks of dead processes.
             self._storage.cancel_abandoned(call.stack, math.inf)
             raise
         except CommandError as error:
@@ -369,21 +375,27 @@ class AutomationApiEngine:
                 terminated=stop.terminated,
             ) from error
         if stop.cancelled:
-            # The CLI reports success if it stopped between two waves of deletions.
+            # The CLI reports success if it stopped between two batches of deletions.
             raise UpdateCanceled(f"{call.name} of {call.stack} was canceled", collector.diagnostics)
         return collector
 
     def _run(
-        self, stack: StackRef, args: tuple[str, ...], what: str, folder: str, url: str, stop: Cancellation
+        self,
+        stack: StackRef,
+        args: tuple[str, ...],
+        operation_name: str,
+        folder: str,
+        url: str,
+        stop: Cancellation,
     ) -> CommandResult:
         command = StoppableCommand(self._workers.command, stop)
         try:
             return command.run([*args, "--stack", stack.full_name], folder, self._environment(url))
         except CommandError as error:
-            raise cli.translate_error(error, what, str(stack)) from error
+            raise cli.translate_error(error, operation_name, str(stack)) from error
 
     def _environment(self, url: str) -> dict[str, str]:
-        # The current variables of this process: a worker has those from the time of its start.
+        # Pass the current environment, because a worker only inherits the environment at startup.
         return {
             **inherited_environment(),
             "PULUMI_HOME": str(self._home.path),
@@ -411,7 +423,7 @@ class AutomationApiEngine:
 
 
 def _prepare_backend_url(backend: Backend, url: str) -> str:
-    """Return a backend's URL for the CLI; create its folder, which the CLI requires."""
+    """Return the backend URL for the CLI, and create the folder that a file backend requires."""
     if not isinstance(backend, FileBackend):
         return url
     try:
@@ -422,7 +434,7 @@ def _prepare_backend_url(backend: Backend, url: str) -> str:
 
 
 def _empty_program() -> None:
-    """Declare nothing: a program for operations that need one and have none."""
+    """Declare no resources. Used for operations that require a program."""
 
 
 def _selection_arguments(options: Options) -> dict[str, Any]:

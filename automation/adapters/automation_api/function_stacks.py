@@ -28,13 +28,13 @@ _Arguments = ParamSpec("_Arguments")
 _LOG: Final = logging.getLogger(__name__)
 
 _BUILD_JOB_URNS: Final = ("**kubernetes:batch/v1:Job::**",)
-"""URNs of build Jobs, which expire by themselves: a restored Job would build again."""
+"""URNs of build Jobs. These expire automatically, and restoring one would repeat the build."""
 
 _ALL_URNS: Final = ("**",)
 """URNs of all resources."""
 
 _FORCE_PATCH_CONFIG: Final = {"kubernetes:enablePatchForce": "true"}
-"""A manual change of a field also changes its owner. Restoring the field takes the ownership back."""
+"""A manual edit transfers ownership of a field. A forced patch reclaims the ownership."""
 
 
 class AutomationApiStacks:
@@ -49,7 +49,8 @@ class AutomationApiStacks:
         with _translate_errors(stack):
             ref = self._ref(stack)
             snapshot = Checkpoint(ref, self._config, self._engine.checkpoint(ref)).snapshot()
-        # Pulumi's `up` does not clear what marks an update as unfinished, so repeating it would never end.
+        # Pulumi's `up` does not clear the markers of an unfinished update, so the update would be retried
+        # forever.
         return replace(snapshot, is_unfinished=False, is_ahead=False)
 
     def up(
@@ -90,7 +91,8 @@ class AutomationApiStacks:
         step_events: list[Mapping[str, Any]] = []
 
         def collect(event: dict[str, Any]) -> None:
-            # A refresh announces all reads in the same way. Its results are in the events at their end.
+            # A refresh emits the same start event for every resource. The results are in the completion
+            # events.
             if "resOutputsEvent" in event:
                 step_events.append(event["resOutputsEvent"]["metadata"])
 
@@ -116,7 +118,7 @@ class AutomationApiStacks:
             self._engine.check()
 
     def is_unsafe(self) -> bool:
-        """Pulumi relies on its locks on any storage."""
+        """Return False, because Pulumi uses its own locks on every backend."""
         return False
 
     def close(self, grace_seconds: float) -> None:
@@ -136,7 +138,7 @@ class AutomationApiStacks:
         *args: _Arguments.args,
         **kwargs: _Arguments.kwargs,
     ) -> UpdateResult:
-        """Run an operation; repeat it once if it failed because of an abandoned lock."""
+        """Run an operation, and retry it once if it failed because of an abandoned lock."""
         try:
             return operation(stack, *args, **kwargs)
         except ConcurrentUpdateError:
@@ -172,7 +174,10 @@ _PULUMI_TYPE_PREFIX: Final = "pulumi:"
 
 
 def is_shown_in_plan(metadata: Mapping[str, Any]) -> bool:
-    """Return whether a plan shows a step: a replacement once, components and providers not at all."""
+    """Return whether a plan shows the step.
+
+    A replacement is shown once. Components and providers are not shown.
+    """
     state = metadata["new"] or metadata["old"]
     is_program_resource = bool(state.get("custom")) and not metadata["type"].startswith(_PULUMI_TYPE_PREFIX)
     return is_program_resource and bool(metadata["logical"]) and metadata["op"] not in _UNCHANGED

@@ -1,4 +1,4 @@
-"""Worker processes that run Pulumi's command line, each for one program."""
+"""Worker processes that run the Pulumi CLI, one program at a time."""
 
 import contextlib
 import functools
@@ -44,8 +44,8 @@ from engine.reporting.events import EventSink
 # The input is a `WorkerRequest` and the output is Pulumi's engine events. Raises CommandError if the CLI
 # fails. Except for the program, a request is plain data, so another process can run it.
 
-_LAST_EVENTS_SECONDS: Final = 5.0
-"""Maximum wait for the remaining events of a CLI that has ended."""
+_EVENT_DRAIN_TIMEOUT_SECONDS: Final = 5.0
+"""Time to wait for remaining events after the CLI process has exited."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -55,7 +55,7 @@ class WorkerRequest:
     operation: str
     """`up`, `preview`, `refresh` or `destroy`."""
     stack: str
-    """Fully qualified name; the stack exists."""
+    """Fully qualified name of an existing stack."""
     work_dir: str
     """Folder with Pulumi.yaml and the stack's configuration."""
     environment: Mapping[str, str] = field(repr=False)
@@ -98,10 +98,10 @@ class _Workspace(LocalWorkspace):
 
 
 class _Stack(Stack):
-    """A stack that runs the CLI only for the operation itself, and passes its events on unchanged.
+    """A stack that runs the CLI only for the operation itself, and forwards its events unchanged.
 
-    The SDK's stack runs the CLI three more times after each update, to read outputs and history. Our caller
-    reads them from the state.
+    The SDK's stack runs the CLI three more times after each update, to read outputs and history. The caller
+    reads them from the state instead.
     """
 
     def __init__(self, request: WorkerRequest, workspace: LocalWorkspace, on_event: EventSink) -> None:
@@ -110,11 +110,11 @@ class _Stack(Stack):
         self._events = _Events(on_event)
 
     def outputs(self) -> OutputMap:
-        """Leave the outputs to the caller."""
+        """Return no outputs. The caller reads them from the state."""
         return {}
 
     def info(self, show_secrets: bool = True) -> UpdateSummary:
-        """Leave the history to the caller."""
+        """Return a placeholder. The caller reads the history from the state."""
         return UpdateSummary(self._request.operation, None, "", {}, {}, "succeeded")  # type: ignore[arg-type]
 
     def _setup_event_log(self, command: str, on_event: OnEvent, pulumi_version: str) -> Any:
@@ -145,12 +145,12 @@ class _Events(events_pb2_grpc.EventsServicer):
         self._ended = threading.Event()
 
     def wait(self) -> None:
-        """Return once the last event was passed on; at once if the CLI has ended and sent none."""
+        """Wait until the last event is forwarded. Return immediately if the CLI sent no events."""
         if self._started:
-            self._ended.wait(_LAST_EVENTS_SECONDS)
+            self._ended.wait(_EVENT_DRAIN_TIMEOUT_SECONDS)
 
     def StreamEvents(self, request_iterator: Iterator[Any], context: Any) -> Any:  # noqa: N802 - gRPC's name
-        """Pass each event on; see Pulumi's events.proto."""
+        """Forward each event. See Pulumi's events.proto."""
         self._started = True
         try:
             for request in request_iterator:
@@ -172,7 +172,7 @@ def serialize(request: WorkerRequest) -> bytes:
     """Serialize the request. Raises EngineError if its program cannot be serialized."""
     buffer = io.BytesIO()
     try:
-        # `recurse` includes only the globals that a function uses, not all of its module's.
+        # `recurse` includes only the globals that a function uses, instead of all globals of its module.
         _Pickler(buffer, recurse=True).dump(request)
     except Exception as error:  # dill raises what the objects' own methods raise
         raise EngineError(
@@ -189,14 +189,14 @@ def deserialize(payload: bytes) -> WorkerRequest:
 
 
 class _Pickler(dill.Pickler):  # type: ignore[misc]
-    """Serializes importable classes by their names alone.
+    """Serializes importable classes by name.
 
-    dill copies a class if its package has the class under the name of its module, as the SDKs of Pulumi's
-    providers do. The copy would have no connection to its module.
+    dill copies a class if its package exports it under the same name as its module, as Pulumi's provider SDKs
+    do. The copy would be detached from its module.
     """
 
     def reducer_override(self, obj: Any) -> Any:
-        """Return how to serialize a class with an importable name; leave all else to dill."""
+        """Serialize an importable class by name. dill handles other objects."""
         if isinstance(obj, type) and _is_importable(obj):
             return _import_by_name, (obj.__module__, obj.__qualname__)
         return NotImplemented
@@ -256,7 +256,7 @@ class Worker:
                 cancellation.terminate()
             else:
                 cancellation = Cancellation()
-                # In another thread, because this one waits for requests to stop.
+                # Use another thread, so that this one can receive cancellation messages.
                 thread = threading.Thread(target=self._handle, args=(*message, cancellation))
                 thread.start()
 
@@ -265,19 +265,19 @@ class Worker:
             run_request(deserialize(payload), command, lambda event: self._send(EVENT, event), cancellation)
         except CommandError as error:
             self._send(FAILED, type(error), str(error))
-        # Top level of this process: the parent waits for a message, whatever the error is.
+        # Catch every error, because the parent process is waiting for a message.
         except Exception as error:
             self._send(BROKEN, f"{type(error).__name__}: {error}")
         else:
             self._send(DONE)
 
     def _send(self, kind: str, *content: Any) -> None:
-        with self._sending, contextlib.suppress(OSError):  # the parent may be gone
+        with self._sending, contextlib.suppress(OSError):  # the parent may have exited
             self._connection.send((kind, *content))
 
 
 def main(descriptor: int) -> None:
-    """Serve the connection with this file descriptor; ends the process."""
+    """Serve the connection with this file descriptor, then exit."""
     Worker(Connection(descriptor)).serve()
     sys.stdout.flush()
     # A normal exit would wait for the threads that the SDK left behind.
@@ -287,8 +287,8 @@ def main(descriptor: int) -> None:
 # Pool of worker processes. Each concurrent request has a worker, which is reused until it fails.
 
 MAX_IDLE: Final = 8
-"""Maximum number of idle workers; each holds the SDKs that its programs imported (some 100 MB)."""
-_END_SECONDS: Final = 10.0
+"""Maximum number of idle workers. Each keeps its imported SDKs in memory (about 100 MB)."""
+_SHUTDOWN_TIMEOUT_SECONDS: Final = 10.0
 
 
 class Workers:
@@ -317,7 +317,7 @@ class Workers:
         self._release(process)
 
     def close(self) -> None:
-        """End the idle workers."""
+        """Stop the idle workers."""
         with self._lock:
             idle, self._idle = self._idle, []
         for process in idle:
@@ -375,7 +375,7 @@ class _Process:
         """Ask the worker to exit, and kill it after 10 seconds."""
         self._connection.close()
         try:
-            self._process.wait(_END_SECONDS)
+            self._process.wait(_SHUTDOWN_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             self._process.kill()
             self._process.wait()
@@ -398,5 +398,5 @@ class _Process:
 
 
 def _import_path() -> str:
-    """Return where this process imports from, for a child that must find the same modules."""
+    """Return this process's import path, so that a child process finds the same modules."""
     return os.pathsep.join(path or os.getcwd() for path in sys.path)

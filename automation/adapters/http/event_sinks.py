@@ -17,7 +17,10 @@ BROKER_TIMEOUT_SECONDS: Final = 10.0
 """Timeout of one request to the Broker."""
 
 _REJECTION_STATUSES: Final = frozenset({400, 410, 413, 415, 422})
-"""Statuses for an invalid event. Any other may change with time or with the sink's configuration."""
+"""Statuses that mean the event is invalid.
+
+Other errors may be transient or caused by the sink's configuration.
+"""
 
 _DETAIL_CHARACTERS: Final = 256
 

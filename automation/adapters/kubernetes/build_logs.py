@@ -19,7 +19,7 @@ from automation.ports import ByteStream, LiveLog
 from components.manifests import kaniko, scan
 
 FOLLOW_TIMEOUT_SECONDS: Final = 300.0
-"""Read timeout of a followed log. It is then opened again, as its connection may be dead."""
+"""Read timeout of a followed log. The log is then reopened, because the connection may be dead."""
 
 _CHUNK_BYTES: Final = 64 * 1024
 
@@ -33,7 +33,7 @@ class KubernetesBuildLogs(NamespaceClient):
         return self._open(job_name, kaniko.EXECUTOR, follow=follow)
 
     def pending_reason(self, job_name: str) -> str:
-        pod = self._pod(job_name)
+        pod = self._find_latest_pod(job_name)
         return scheduling_wait_message(pod) if pod else self.rejection_reason(job_name)
 
     def open_scanner_log(self, job_name: str) -> ByteStream | None:
@@ -41,7 +41,7 @@ class KubernetesBuildLogs(NamespaceClient):
         return live_log.stream if live_log else None
 
     def _open(self, job_name: str, container: str, *, follow: bool) -> LiveLog | None:
-        pod = self._pod(job_name)
+        pod = self._find_latest_pod(job_name)
         state = _container_state(pod, container)
         if state.keys() & {"running", "terminated"}:
             path = f"{self._pods}/{pod['metadata']['name']}/log"
@@ -51,8 +51,8 @@ class KubernetesBuildLogs(NamespaceClient):
                 return LiveLog(_ResponseStream(stream), ended="terminated" in state)
         return None
 
-    def _pod(self, job_name: str) -> dict[str, Any]:
-        """Return the latest pod of a Job; an empty one if there is none."""
+    def _find_latest_pod(self, job_name: str) -> dict[str, Any]:
+        """Return the latest pod of a Job, or an empty dict if there is none."""
         return max(self._list_job_pods(job_name), key=_creation_timestamp, default={})
 
 
@@ -64,7 +64,7 @@ class _ResponseStream:
         self._chunks = response.stream(_CHUNK_BYTES)
 
     def read(self) -> bytes:
-        """See ByteStream. A log without new lines ends at the timeout; a follower then opens it again."""
+        """See ByteStream. An idle log stream ends at the timeout, and the follower reopens it."""
         try:
             return next(self._chunks, b"")
         except ReadTimeout:
@@ -85,7 +85,7 @@ def _creation_timestamp(pod: dict[str, Any]) -> str:
 
 
 def _container_state(pod: dict[str, Any], container: str) -> dict[str, Any]:
-    """Return the state of a container; an empty one before there is any."""
+    """Return the state of a container, or an empty dict if it has none yet."""
     statuses = pod.get("status", {}).get("containerStatuses") or ()
     states = (status.get("state") or {} for status in statuses if status["name"] == container)
     return next(states, {})

@@ -24,17 +24,20 @@ from monitor.events import Message
 
 _ADMISSIONS_TASK: Final = "build-turns"
 ADMISSIONS_CONFIG_MAP: Final = TASK_CONFIG_MAP_NAME.format(task=_ADMISSIONS_TASK)
-"""ConfigMap with the builds that were admitted last."""
+"""ConfigMap that lists the most recently admitted builds."""
 
 _UNFINISHED: Final = "status.successful=0"
-"""Selects Jobs that have not succeeded. Failed Jobs are deleted at once, successful ones after an hour."""
+"""Selects Jobs that have not succeeded.
+
+Failed Jobs are deleted immediately, and successful Jobs after an hour.
+"""
 _JOBS: Final = "jobs"
 _RESERVED: Final = "reserved"
 """Keys of that ConfigMap. Each reservation is one line: Job name, tenant ID and time."""
 _BUILD_SELECTOR: Final = "app.kubernetes.io/name=knative-lambda,app.kubernetes.io/component=build"
 
 _BROKER_BREAKER_POLICY: Final = BreakerPolicy(failures=1, open_seconds=20)
-"""A request takes 10 s if the Broker hangs. The next reconciliation, 30 s later, tries again."""
+"""A request takes 10 s if the Broker hangs. The next reconciliation retries after 30 s."""
 
 
 class KubernetesBuilds(NamespaceClient):
@@ -52,8 +55,8 @@ class KubernetesBuilds(NamespaceClient):
         for pod in self._list_build_objects(self._pods):
             labels = pod["metadata"].get("labels") or {}
             pods[labels.get(JOB_NAME_LABEL) or labels.get("job-name", "")].append(pod)
-        # Jobs are read after pods, so that a Job's state is never older than that of its pods. The next
-        # reconciliation sees a pod's end that this one missed.
+        # Jobs are read after pods, so that a Job's state is never older than the state of its pods. If a pod
+        # terminates in between, the next reconciliation detects it.
         return [
             BuildObjects(job, tuple(pods.get(job["metadata"]["name"], ())))
             for job in self._list_build_objects(self._jobs)
@@ -120,5 +123,5 @@ class KubernetesBuilds(NamespaceClient):
 
 
 def _parse_reservation(line: str) -> Reservation:
-    job_name, third_party_id, at = line.split()
-    return Reservation(job_name, third_party_id, datetime.datetime.fromisoformat(at))
+    job_name, third_party_id, timestamp = line.split()
+    return Reservation(job_name, third_party_id, datetime.datetime.fromisoformat(timestamp))

@@ -22,7 +22,7 @@ PAGE_SIZE: Final = 100
 """Objects per API response. Parsing a page of about 1 MB blocks all other threads."""
 
 READ_TIMEOUT_SECONDS: Final = 10.0
-"""Read timeout of a log that is read up to its current end."""
+"""Timeout for reading a log without following it."""
 
 
 class NamespaceClient:
@@ -39,7 +39,7 @@ class NamespaceClient:
         self._services = self._path("/apis/serving.knative.dev/v1", "services")
 
     def close(self) -> None:
-        """Close its connections. It cannot be used afterwards."""
+        """Close the connections. The client cannot be used afterwards."""
         self._client.close()
 
     def _path(self, api: str, subpath: str) -> str:
@@ -51,7 +51,7 @@ class NamespaceClient:
         return None
 
     def _patch(self, path: str, change: Json) -> bool:
-        """Change an object; return False if there is none."""
+        """Patch an object. Return False if it does not exist."""
         with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound):
             self._client.patch(path, change, "merge")
             return True
@@ -78,7 +78,7 @@ class NamespaceClient:
         )
 
     def _write_shared(self, task: str, data: Mapping[str, str], version: str) -> str:
-        """Replace `version` and return the new version, or an empty string on a write conflict."""
+        """Write the state if it is at `version`. Return the new version, or "" on a conflict."""
         name, path = TASK_CONFIG_MAP_NAME.format(task=task), self._path("/api/v1", "configmaps")
         labels = {"app.kubernetes.io/name": "knative-lambda", "app.kubernetes.io/component": task}
         metadata = {"name": name, "namespace": self._namespace, "labels": labels}

@@ -18,7 +18,7 @@ from kn_common.kubernetes_client.rest import AlreadyExists, NotFound
 from monitor.caller import RESPONSE_LOG_MESSAGE
 from monitor.trial.caller import REPORT_LOG_MESSAGE
 
-SETTLED: Final = "build.notifi.network/settled"
+RESULT_RECORDED_LABEL: Final = "build.notifi.network/settled"
 """Label of Jobs whose result is recorded."""
 
 
@@ -35,10 +35,11 @@ class KubernetesJobRuns(NamespaceClient):
 
     def jobs(self) -> Sequence[Json]:
         labels = (
-            f"app.kubernetes.io/component={job_run.COMPONENT},{job_run.RUN},!{SETTLED},{HAS_FUNCTION_LABELS}"
+            f"app.kubernetes.io/component={job_run.COMPONENT},{job_run.RUN},!{RESULT_RECORDED_LABEL},"
+            f"{HAS_FUNCTION_LABELS}"
         )
         jobs = self._list(self._jobs, labels, limit=PAGE_SIZE)
-        return [job for job in jobs if job_run.ASKED_AT in (job["metadata"].get("annotations") or {})]
+        return [job for job in jobs if job_run.REQUESTED_AT in (job["metadata"].get("annotations") or {})]
 
     def pod(self, job: str) -> Json | None:
         return next(iter(self._list_job_pods(job)), None)
@@ -48,7 +49,9 @@ class KubernetesJobRuns(NamespaceClient):
 
     def mark_recorded(self, job: str) -> None:
         lifetime = {"ttlSecondsAfterFinished": job_run.RECORDED_TTL_SECONDS}
-        self._patch(f"{self._jobs}/{job}", {"metadata": {"labels": {SETTLED: "true"}}, "spec": lifetime})
+        self._patch(
+            f"{self._jobs}/{job}", {"metadata": {"labels": {RESULT_RECORDED_LABEL: "true"}}, "spec": lifetime}
+        )
 
     def delete(self, job: str) -> None:
         with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound):

@@ -29,7 +29,10 @@ class KubernetesTaskCursor(NamespaceClient):
 
 
 def _parse_time(text: str) -> datetime.datetime | None:
-    """Parse a time. None if it is invalid, as after a manual edit, so that checks resume at once."""
+    """Parse a timestamp. Return None if it is invalid, for example after a manual edit.
+
+    Checks then resume immediately.
+    """
     with contextlib.suppress(ValueError):
         timestamp = datetime.datetime.fromisoformat(text)
         return timestamp if timestamp.tzinfo else None

@@ -20,8 +20,11 @@ SECRET_PREFIX: Final = "function-"  # noqa: S105 - of a name
 MAX_VARIABLES: Final = 100
 
 MAX_ENV_BYTES: Final = 64 * 1024
-"""The state stores variables with every revision that it keeps. Linux starts no process that has a variable
-of over 128 KiB."""
+"""Maximum total size of the values.
+
+The state stores the variables of every retained revision. Linux cannot start a process with a variable of
+over 128 KiB.
+"""
 
 VARIABLE_NAME: Final = matching(
     r"[A-Za-z_][A-Za-z0-9_]{0,252}", "a name of letters, digits and '_' that does not start with a digit"
@@ -36,7 +39,10 @@ _SECRET_KEY: Final = matching(r"[A-Za-z0-9._-]{1,253}", "1 to 253 letters, digit
 
 
 def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVariable, ...]]:
-    """Return plain variables, and those from Secrets; `env` is an object, or a list as in a container."""
+    """Return the literal variables and the variables from Secrets.
+
+    `env` is an object, or a list as in a Kubernetes container.
+    """
     value = spec.value("env")
     entries = (
         [{"name": name, "value": text} for name, text in value.items()] if isinstance(value, dict) else value
@@ -54,7 +60,7 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
         if name in plain or name in secrets:
             fields.add_problem("spec.env", f"duplicate variable {name}; send it only once")
         if fields.has("value_from"):
-            secrets[name] = _secret(fields, name)
+            secrets[name] = _parse_secret_variable(fields, name)
         else:
             plain[name] = _variable_value(fields, name)
     count, size = len(plain) + len(secrets), sum(len(text.encode()) for text in plain.values())
@@ -82,7 +88,7 @@ def _variable_value(fields: Fields, name: str) -> str:
     return value.encode("utf-8", "replace").decode()
 
 
-def _secret(fields: Fields, name: str) -> SecretVariable:
+def _parse_secret_variable(fields: Fields, name: str) -> SecretVariable:
     """Read `valueFrom.secretKeyRef`, the only supported kind of reference."""
     reference = section(fields, "value_from")
     reject_unknown_fields(reference, f"spec.env.{name}.valueFrom", "secret_key_ref")

@@ -25,11 +25,11 @@ _LABEL: Final = matching(
 
 
 def job_limits(spec: Fields) -> JobLimits | None:
-    """Return the limits in a specification; None if it allows no Jobs."""
+    """Return the Job limits in a spec, or None if it does not enable Jobs."""
     if not spec.has("jobs"):
         return None
     block = section(spec, "jobs", *_JOB_FIELDS, "schedules")
-    return JobLimits(**without_none(**vars(_job_overrides(block))), schedules=_schedules(block))
+    return JobLimits(**without_none(**vars(_job_overrides(block))), schedules=_parse_schedules(block))
 
 
 def job_start(context: ParseContext) -> JobStart | Notice:
@@ -49,7 +49,7 @@ def job_start(context: ParseContext) -> JobStart | Notice:
     )
 
 
-def _schedules(block: Fields) -> tuple[str, ...]:
+def _parse_schedules(block: Fields) -> tuple[str, ...]:
     names = block.value("schedules")
     if names is None:
         return ()
@@ -67,13 +67,13 @@ def _job_overrides(block: Fields) -> JobChanges:
         timeout_seconds=block.integer("timeout_seconds", minimum=1, maximum=MAX_JOB_SECONDS),
         cpu=quantity(resources, "cpu", CPU, format_cpu) or None,
         memory=quantity(resources, "memory", MEMORY, format_memory) or None,
-        devices=_devices(block),
-        node_selector=_labels(block),
+        devices=_parse_devices(block),
+        node_selector=_parse_node_selector(block),
         tries=block.integer("tries", minimum=1, maximum=MAX_JOB_ATTEMPTS),
     )
 
 
-def _devices(block: Fields) -> tuple[tuple[str, int], ...] | None:
+def _parse_devices(block: Fields) -> tuple[tuple[str, int], ...] | None:
     if not block.has("gpu", "devices"):
         return None
     devices = dict[str, int]()
@@ -88,7 +88,7 @@ def _devices(block: Fields) -> tuple[tuple[str, int], ...] | None:
     return tuple(sorted(devices.items()))
 
 
-def _labels(block: Fields) -> tuple[tuple[str, str], ...] | None:
+def _parse_node_selector(block: Fields) -> tuple[tuple[str, str], ...] | None:
     if not block.has("node_selector"):
         return None
     labels = section(block, "node_selector").data

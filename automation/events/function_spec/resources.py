@@ -26,7 +26,7 @@ MEMORY: Final = matching(
 _SMALLER_UNITS: Final = {"Gi": (1024, "Mi"), "Mi": (1024, "Ki"), "G": (1000, "M"), "M": (1000, "k")}
 
 _MIN_MEMORY_BYTES: Final = 2**20
-"""A smaller limit means that the unit was forgotten."""
+"""A smaller limit indicates a missing unit."""
 
 
 def requests_and_limits(resources: Fields) -> dict[str, Any]:
@@ -58,7 +58,7 @@ def quantity(block: Fields, name: str, syntax: Syntax, format_number: Callable[[
 
 
 def _without_fraction(quantity: str) -> str:
-    """Return a quantity such as 1.5Gi in the next smaller unit, as 1536Mi; others as they are."""
+    """Convert a fractional quantity to the next smaller unit, such as 1.5Gi to 1536Mi."""
     number, unit = quantity.rstrip("GMi"), quantity.lstrip("0123456789.")
     if "." not in number or unit not in _SMALLER_UNITS:
         return quantity
@@ -67,11 +67,11 @@ def _without_fraction(quantity: str) -> str:
 
 
 def format_cpu(number: float) -> str | None:
-    """Return a number of cores as a quantity; None if it is out of range."""
+    """Format a number of cores as a quantity. Return None if it is out of range."""
     return f"{number:.3f}".rstrip("0").removesuffix(".") if 0.001 <= number <= 999 else None
 
 
 def format_memory(number: float) -> str | None:
-    """Return a number of bytes as a quantity; None if it is out of range."""
+    """Format a number of bytes as a quantity. Return None if it is out of range."""
     size = as_integer(number)
     return str(size) if size is not None and 1 <= size < 10**13 else None

@@ -27,7 +27,7 @@ def failure_limit(rollout: Fields) -> FailureLimit:
 
 
 def rollout_policy(rollout: Fields) -> RolloutPolicy | None:
-    """Read how revisions get their traffic; None if `rollout` has only `failures`."""
+    """Parse the rollout policy. Return None if `rollout` has only `failures`."""
     names = ("steps", "percent", "pause_seconds", "ready_within_seconds")
     reject_unknown_fields(rollout, "spec.rollout", *names, "failures")
     if rollout.has("failures") and not rollout.has(*names):

@@ -16,11 +16,11 @@ from automation.events.triggers import returned_event_types, schedules, subscrip
 from components.manifests.function import MAX_TIMEOUT_SECONDS, FunctionArgs
 from components.manifests.invocation_history import MASKS_ALLOWED, HistorySettings, parse_masks
 
-_CONNECTION: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?").fullmatch
+_is_connection_name: Final = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?").fullmatch
 
 
 def parse_configuration(spec: Fields) -> Configuration:
-    """Return the configuration in a specification; omitted sections get the environment's defaults."""
+    """Parse the configuration in a spec. Omitted sections get the environment's defaults."""
     env, secrets = variables(spec)
     timeout = spec.integer("timeout_seconds", minimum=1, maximum=MAX_TIMEOUT_SECONDS)
     rollout = section(spec, "rollout")
@@ -115,7 +115,7 @@ def _connections(spec: Fields) -> tuple[str, ...]:
     if names is None:
         return ()
     items = names if isinstance(names, list) else [names]
-    invalid = [item for item in items if not isinstance(item, str) or not _CONNECTION(item)]
+    invalid = [item for item in items if not isinstance(item, str) or not _is_connection_name(item)]
     if invalid or items is not names:
         spec.reject("spec.connections", (invalid or items)[0], "a list of names, such as [orders-db]")
         return ()

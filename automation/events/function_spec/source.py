@@ -25,9 +25,10 @@ _TAG: Final = matching(
 
 
 def parse_runtime(runtime: Fields, *, required: bool) -> tuple[str | None, str | None]:
-    """Return language and runtime; the runtime is None without a version: the environment's default.
+    """Return the language and the runtime.
 
-    Versions are those of `languages`, as `3.11` or `python3.11`.
+    Without a version, the runtime is None, which means the environment's default. `languages` lists the
+    versions. They can be written as `3.11` or `python3.11`.
     """
     reject_unknown_fields(runtime, "spec.runtime", "language", "version", "handler")
     language = runtime.choice("language", allowed=tuple(LANGUAGES))
@@ -67,7 +68,7 @@ def parse_source(source: Fields, present: bool, language: str | None) -> dict[st
     if kind == "image":
         return {"image": _image(block)}
     if kind == "inline":
-        return {"code": _inline(block, language)}
+        return {"code": _parse_inline_source(block, language)}
     reject_unknown_fields(block, f"spec.source.{kind}", "bucket", "key", "prefix", "region", "endpoint")
     return {
         "source_bucket": block.text("bucket", syntax=field_readers.BUCKET),
@@ -87,8 +88,8 @@ def _image(block: Fields) -> str:
     return reference
 
 
-def _inline(block: Fields, language: str | None) -> Mapping[str, bytes]:
-    """Return the files: the code as the language's entry file, the dependencies as its manifest."""
+def _parse_inline_source(block: Fields, language: str | None) -> Mapping[str, bytes]:
+    """Return inline code as the language's entry file, and its dependencies as the manifest file."""
     reject_unknown_fields(block, "spec.source.inline", "code", "dependencies")
     language_info = LANGUAGES.get(language or "")
     code, dependencies = block.value("code"), block.value("dependencies")

@@ -17,7 +17,7 @@ WARNING: Final = "warning"
 NAME: Final = "{{ or $labels.name $labels.function }}"
 """The function that an alert is about."""
 GET: Final = "kn-lambda {{ if $labels.name }}describe {{ $labels.name }}{{ else }}ls{{ end }}"
-"""The command that shows what is wrong with that function."""
+"""The command that diagnoses that function."""
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
 
@@ -43,7 +43,7 @@ class Alert:
     """Minimum duration before the alert fires, as a Prometheus duration."""
     severity: str = WARNING
     summary: str
-    """What is wrong, with Prometheus' templates."""
+    """Description of the problem. It may use Prometheus templates."""
     command: str = ""
     """The first command to run. It is read-only and works when pasted unchanged."""
 

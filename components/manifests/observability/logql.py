@@ -1,4 +1,4 @@
-"""Queries of Loki in LogQL. Pure."""
+"""Builds LogQL queries for Loki."""
 
 
 def lines(namespace: str, pods: str, *labels: str) -> str:

@@ -44,7 +44,8 @@ def monitors(
 ) -> dict[str, Manifest]:
     """Return the monitors by target. `labels` match the selector of the cluster's Prometheus.
 
-    `ca_secret` is a Secret in this namespace with the `ca.crt` of a RabbitMQ with TLS; empty: without.
+    `ca_secret` names a Secret in this namespace with RabbitMQ's `ca.crt`. It is empty if RabbitMQ does not
+    use TLS.
     """
     return {
         "service": _service(SERVICE_JOB, namespace, "service", labels),
@@ -71,7 +72,7 @@ def _functions(namespace: Any, labels: dict[str, str]) -> Manifest:
     only the wrapper's metrics are accepted, up to their expected number. Their labels come from Knative's
     labels on the pod, not from the scraped data.
     """
-    named = {
+    function_relabeling = {
         "sourceLabels": ["__meta_kubernetes_pod_label_serving_knative_dev_service"],
         "targetLabel": "function",
     }
@@ -80,7 +81,7 @@ def _functions(namespace: Any, labels: dict[str, str]) -> Manifest:
         "path": "/metrics",
         "interval": FUNCTION_INTERVAL,
         "relabelings": [
-            named,
+            function_relabeling,
             _NAME,
             _REVISION,
             _PATH,
@@ -118,15 +119,15 @@ _PATH: Final = {
     "regex": "(.+)",
     "targetLabel": "__metrics_path__",
 }
-"""In a web function /metrics is the application's."""
+"""Overrides the metrics path of web functions, where /metrics belongs to the application."""
 
 
 def _rabbitmq(scope: Scope, namespace: Any, labels: dict[str, str], ca_secret: str) -> Manifest:
     """Return a monitor for the cluster's nodes, and for the depth and consumers of each queue.
 
-    /metrics aggregates all queues of a node, /metrics/detailed has one series per queue (RabbitMQ,
-    deps/rabbitmq_prometheus). RabbitMQ's Service has port 15692, or with TLS 15691 in
-    its place, also where other ports without TLS stay open (cluster-operator, internal/resource/service.go).
+    /metrics aggregates all queues of a node, and /metrics/detailed has one series per queue (RabbitMQ,
+    deps/rabbitmq_prometheus). RabbitMQ's Service exposes port 15692. With TLS it exposes 15691 instead, even
+    if other non-TLS ports stay open (cluster-operator, internal/resource/service.go).
     """
     names = {"app.kubernetes.io/name": scope.rabbitmq_cluster, "app.kubernetes.io/component": "rabbitmq"}
     queues = {"path": "/metrics/detailed", "params": {"family": _QUEUE_FAMILIES}}

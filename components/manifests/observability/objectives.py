@@ -40,7 +40,7 @@ BUDGET: Final = "knative_lambda:slo_errors:budget"
 """Name of the recorded error budget."""
 
 _MIN_REQUESTS: Final = 10
-"""Minimum number of requests in the guard window. With less, one failure of two would fire an alert."""
+"""Minimum number of requests in the guard window. It prevents alerts at very low traffic."""
 
 
 @dataclass(frozen=True)
@@ -81,15 +81,18 @@ class Objective:
     failed: dict[str, str]
     """PromQL for the number of failures by window, with the label `namespace` only."""
     all: dict[str, str]
-    """PromQL for the number of all requests, likewise."""
+    """PromQL for the total number of requests by window, with the label `namespace` only."""
     command: str = ""
-    """What to run first when its alerts fire."""
+    """The first command to run when its alerts fire."""
     is_widespread: Callable[[str], str] | None = None
-    """Returns a condition for a window. Failures of a single function have their own alerts."""
+    """Builds a condition that several functions fail in a window.
+
+    Separate alerts cover the failures of a single function.
+    """
 
     @property
     def budget(self) -> float:
-        """The share that may fail."""
+        """The fraction of requests that may fail."""
         return round(1 - self.percent / 100, 6)
 
 
@@ -120,14 +123,14 @@ def objectives(scope: Scope) -> Iterator[Objective]:
     )
     user_reasons = "|".join(USER_ERROR_REASONS)
     user_failures = _increase_by_window(scope.service("build_failures_total", f'reason=~"{user_reasons}"'))
-    ended = _increase_by_window(scope.service("builds_total"))
+    finished = _increase_by_window(scope.service("builds_total"))
     yield Objective(
         name="builds",
         alert="BuildsBudgetBurn",
         title="Builds succeed (excluding errors in function code)",
         percent=95,
         failed=_increase_by_window(scope.service("build_failures_total", f'reason!~"{user_reasons}"')),
-        all={window: f"{ended[window]} - {user_failures[window]}" for window in WINDOWS},
+        all={window: f"{finished[window]} - {user_failures[window]}" for window in WINDOWS},
         command="kn-lambda build ls",
     )
     yield Objective(
@@ -148,8 +151,8 @@ def _increase_by_window(series: str) -> dict[str, str]:
 
 def _sum_by_window(recorded: str) -> dict[str, str]:
     """Return the sum of a series that is recorded every five minutes."""
-    over = {window: f"sum_over_time({recorded}[{window}:5m])" for window in WINDOWS} | {"5m": recorded}
-    return {window: f"sum by (namespace) ({series})" for window, series in over.items()}
+    sums = {window: f"sum_over_time({recorded}[{window}:5m])" for window in WINDOWS} | {"5m": recorded}
+    return {window: f"sum by (namespace) ({series})" for window, series in sums.items()}
 
 
 def ratio(window: str) -> str:

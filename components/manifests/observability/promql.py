@@ -30,7 +30,7 @@ FUNCTIONS_JOB: Final = "knative-lambda-functions"
 """The functions' PodMonitor. Prometheus' `job` is `{namespace}/{monitor}`."""
 
 FUNCTION_PODS: Final = "lambda-(.+-deployment-.+|.{40,45}-deplo.+)"
-"""Long names are cut, see `naming.revision_pods`."""
+"""Pattern of function pod names, including truncated ones. See `naming.revision_pods`."""
 BUILD_PODS: Final = "kaniko-build-.+"
 SERVICE_PODS: Final = "knative-lambda-builder-.+"
 DISPATCHER_PODS: Final = ".+-dispatcher-.+"
@@ -49,7 +49,7 @@ OWN_TIME: Final = 'event_type!="io.knative.lambda.invoke.sync"'
 """Selects events whose latency is the platform's. A synchronous invocation takes as long as its function."""
 
 CONTAINERS: Final = 'container!=""'
-"""Selects the usage of containers, without the pod's own sum (cAdvisor)."""
+"""Selects per-container usage and excludes cAdvisor's pod-level total."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -84,7 +84,7 @@ class Scope:
     def service(self, metric: str, *matchers: str) -> str:
         """Return a selector of the automation service's metrics.
 
-        Some have common names, so it contains the job.
+        The selector includes the job, because some of the metric names are generic.
         """
         return self.ours(metric, f'job="{SERVICE_JOB}"', *matchers)
 
@@ -94,7 +94,7 @@ class Scope:
 
     def broker(self, metric: str, queues: str) -> str:
         """Return a selector of RabbitMQ's queue metrics. `queues` is a regular expression of their names."""
-        return selector(metric, f'namespace="{self.rabbitmq_namespace}"', f'queue=~"{_quoted(queues)}"')
+        return selector(metric, f'namespace="{self.rabbitmq_namespace}"', f'queue=~"{_escape_regex(queues)}"')
 
     def kubectl(self, arguments: str) -> str:
         """Return a command for the environment's namespace."""
@@ -121,7 +121,10 @@ class Scope:
     @property
     def consumed_queues(self) -> str:
         """Regular expression of the queues that need a consumer: of Triggers, publishers and the Broker."""
-        return rf"{re.escape(self.namespace)}\..+|lambda-events-{self.environment}|{self._undelivered}"
+        return (
+            rf"{re.escape(self.namespace)}\..+|lambda-events-{self.environment}|"
+            rf"{self._broker_dead_letter_queue}"
+        )
 
     @property
     def trigger_queues(self) -> str:
@@ -136,10 +139,10 @@ class Scope:
     @property
     def dead_letter_queues(self) -> str:
         """Regular expression of the queues with undeliverable events."""
-        return rf"lambda-dlq-queue-{self.environment}|{self._undelivered}"
+        return rf"lambda-dlq-queue-{self.environment}|{self._broker_dead_letter_queue}"
 
     @property
-    def _undelivered(self) -> str:
+    def _broker_dead_letter_queue(self) -> str:
         """The Broker's dead-letter queue, which drops events that no handler accepts within a minute."""
         return re.escape(f"b.{self.namespace}."[:31]) + ".+"
 
@@ -149,7 +152,7 @@ def selector(metric: str, *matchers: str) -> str:
     return f"{metric}{{{','.join(matchers)}}}"
 
 
-def _quoted(pattern: str) -> str:
+def _escape_regex(pattern: str) -> str:
     """Return a regular expression for a PromQL string, where a hyphen needs no escape."""
     return pattern.replace(r"\-", "-").replace("\\", "\\\\")
 
@@ -169,21 +172,21 @@ def increase(series: str, window: str, *by: str) -> str:
     return total(f"increase({series}[{window}])", *by)
 
 
-def share(part: str, whole: str) -> str:
-    """Return the ratio of part to whole, 0 to 1. It has no result if the whole is 0."""
-    return f"{part} / ({whole} > 0)"
+def share(numerator: str, whole: str) -> str:
+    """Return a ratio from 0 to 1. It has no result if the denominator is 0."""
+    return f"{numerator} / ({whole} > 0)"
 
 
 def failure_rate_above(
     failed: str, requests: str, window: str, *by: str, above: float, min_failures: int
 ) -> str:
     """Return a condition: the failure rate exceeds `above`, with at least `min_failures` failures."""
-    part = share(rate(failed, window, *by), rate(requests, window, *by))
-    return f"{part} > {above:g} and {increase(failed, window, *by)} >= {min_failures}"
+    failure_rate = share(rate(failed, window, *by), rate(requests, window, *by))
+    return f"{failure_rate} > {above:g} and {increase(failed, window, *by)} >= {min_failures}"
 
 
 def affects_several_functions(series: str) -> str:
-    """Return a condition: there are such series of more than one function."""
+    """Return a condition that the series exist for more than one function."""
     return f"count(count by (function) ({series})) > 1"
 
 
@@ -200,7 +203,7 @@ def p95_above(scope: Scope, types: str, window: str, *, seconds: int, min_events
 
 
 def missing(label: str, expressions: Mapping[str, str]) -> str:
-    """Return a result for each expression that has none, with its name as a label."""
+    """Return PromQL with one series for each absent expression, labelled with its name."""
     return " or ".join(
         f'label_replace(absent(count({expression})), "{label}", "{name}", "", "")'
         for name, expression in expressions.items()
@@ -209,7 +212,7 @@ def missing(label: str, expressions: Mapping[str, str]) -> str:
 
 def with_label_from_queue(expression: str, label: str, pattern: str) -> str:
     """Add a label to queue series, from a regular expression group of the queue's name."""
-    return f'label_replace({expression}, "{label}", "$1", "queue", "{_quoted(pattern)}")'
+    return f'label_replace({expression}, "{label}", "$1", "queue", "{_escape_regex(pattern)}")'
 
 
 def quantile(level: float, buckets: str, window: str, *by: str) -> str:
@@ -218,10 +221,10 @@ def quantile(level: float, buckets: str, window: str, *by: str) -> str:
 
 
 def increase_from_zero(series: str, window: str, *by: str) -> str:
-    """Return the increase of counters whose instance may live for only seconds.
+    """Return the increase of counters whose instance may exist for only a few seconds.
 
-    `increase` starts at the first scraped value. It would miss a function that starts, is called and
-    ends between two scrapes. Restarts within a pod may hide some growth.
+    `increase` starts at the first scraped value. It would miss a function that starts, is invoked and exits
+    between two scrapes. Restarts within a pod may hide part of the increase.
     """
     peak, before = f"max_over_time({series}[{window}])", f"{series} offset {window}"
     return total(f"clamp_min({peak} - ({before} or {peak} * 0), 0)", *by)

@@ -21,10 +21,11 @@ _ATTRIBUTES: Final = "OTEL_RESOURCE_ATTRIBUTES"
 def environment(
     *, service: str, environment: str, namespace: str, endpoint: str, trace_ratio: float
 ) -> list[Manifest]:
-    """Return a container's variables; none without an endpoint.
+    """Return a container's variables, or an empty list if there is no endpoint.
 
-    `endpoint` is the URL of an OTLP collector. Its port selects the protocol: 4317 gRPC, 4318 HTTP.
-    `trace_ratio` is the sampled share of traces, 0 to 1, when the caller has not decided.
+    `endpoint` is the URL of an OTLP collector. Its port selects the protocol: 4317 for gRPC, 4318 for HTTP.
+    `trace_ratio` is the fraction of traces, from 0 to 1, that is sampled if the caller made no sampling
+    decision.
     """
     values = of_function(
         service=service,
@@ -69,7 +70,7 @@ def of_function(
     }
 
 
-def of_functions(endpoint: str, trace_ratio: float) -> Mapping[str, str]:
+def control_plane_tracing_variables(endpoint: str, trace_ratio: float) -> Mapping[str, str]:
     """Return the automation service's variables for its functions' traces."""
     if not endpoint:
         return {}

@@ -1,4 +1,4 @@
-"""Differences as text: one line for a resource, several lines for a property."""
+"""Formats differences as text: one line per resource, or several lines per property."""
 
 import difflib
 import json
@@ -39,12 +39,12 @@ def format_value(value: Any) -> str:
 
 
 def lines(change: Change) -> list[str]:
-    """Return the lines for a change, `path: old => new`. Long texts are shown as a line diff."""
+    """Return the lines for a change, `path: old => new`. Multiline strings get a line diff."""
     if change.old is ABSENT:
         return [f"{change.path}: {format_value(change.new)}"]
     if change.new is ABSENT:
         return [f"{change.path}: {format_value(change.old)}"]
-    if _is_text(change.old) and _is_text(change.new):
+    if _is_multiline(change.old) and _is_multiline(change.new):
         return [f"{change.path}:", *(f"    {line}" for line in _text_diff(change.old, change.new))]
     return [f"{change.path}: {format_value(change.old)} => {format_value(change.new)}"]
 
@@ -59,7 +59,7 @@ def _format_special_value(value: Mapping[str, Any]) -> str:
     return str(value.get("urn") or value.get("value") or "[special]")
 
 
-def _is_text(value: Any) -> bool:
+def _is_multiline(value: Any) -> bool:
     return isinstance(value, str) and "\n" in value
 
 

@@ -94,10 +94,10 @@ class Board:
         """Metadata of the steps, in order. Updated when a step ends."""
         self.summary: Summary | None = None
         self.notice = ""
-        """An urgent message, such as the reaction to an interrupt."""
+        """An urgent message, such as the response to an interrupt."""
         self._planned = planned
         self._lock = threading.RLock()
-        self._row(self.stack_urn, {})
+        self._get_or_add_row(self.stack_urn, {})
 
     def __iter__(self) -> Iterator[Row]:
         with self._lock:
@@ -105,7 +105,7 @@ class Board:
 
     @property
     def done(self) -> bool:
-        """Whether the operation has ended."""
+        """Whether the operation has finished."""
         return self.summary is not None
 
     @property
@@ -115,7 +115,7 @@ class Board:
 
     @property
     def outputs(self) -> dict[str, Any] | None:
-        """The stack's outputs as in events; None if the operation did not register them."""
+        """The stack's outputs in event format, or None if the operation did not register them."""
         metadata = self.rows[self.stack_urn].metadata or {}
         new = metadata.get("new")
         return dict(new.get("outputs") or {}) if new else None
@@ -137,7 +137,7 @@ class Board:
         return frozenset((step["urn"], step["op"]) for step in self.steps)
 
     def apply(self, event: Event, now: float) -> Row | None:
-        """Process one event. Returns the row that it changed; None if it changed no visible one."""
+        """Process one event. Return the row that changed, or None if no visible row changed."""
         with self._lock:
             if "diagnosticEvent" in event:
                 return self._on_diagnostic(event["diagnosticEvent"])
@@ -156,7 +156,7 @@ class Board:
             return None
 
     def _on_step_started(self, metadata: Metadata, now: float) -> Row:
-        row = self._row(metadata["urn"], metadata)
+        row = self._get_or_add_row(metadata["urn"], metadata)
         if not (metadata["op"] in REPLACEMENT_PARTS and row.op in REPLACEMENT_PARTS | {Op.REPLACE}):
             row.began = now
         row.ended = None
@@ -171,7 +171,7 @@ class Board:
         return row
 
     def _on_step_finished(self, metadata: Metadata, now: float) -> Row:
-        row = self._row(metadata["urn"], metadata)
+        row = self._get_or_add_row(metadata["urn"], metadata)
         self._record_step(row, metadata)
         row.ended = now
         for index in range(len(self.steps) - 1, -1, -1):
@@ -183,7 +183,7 @@ class Board:
         return row
 
     def _on_step_failed(self, metadata: Metadata, now: float) -> Row:
-        row = self._row(metadata["urn"], metadata)
+        row = self._get_or_add_row(metadata["urn"], metadata)
         self._record_step(row, metadata)
         row.ended, row.failed = now, True
         return row
@@ -196,13 +196,13 @@ class Board:
             row.why = metadata
 
     def _on_diagnostic(self, body: Mapping[str, Any]) -> Row | None:
-        row = self._row(body.get("urn") or self.stack_urn, {})
+        row = self._get_or_add_row(body.get("urn") or self.stack_urn, {})
         ephemeral = bool(body.get("ephemeral"))
         text = _CONTROL.sub("", body["message"]).rstrip()
         row.messages.append(Message(text, body["severity"], ephemeral))
         return row
 
-    def _row(self, urn: str, metadata: Metadata) -> Row:
+    def _get_or_add_row(self, urn: str, metadata: Metadata) -> Row:
         state = metadata.get("new") or metadata.get("old") or {}
         if urn not in self.rows:
             parsed = urns.parse(urn)

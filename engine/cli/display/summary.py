@@ -84,7 +84,7 @@ def differences(board: Board, choices: DisplayOptions) -> list[Text]:
     """Return every step with its properties, old and new, and the reason for a replacement."""
     lines: list[Text] = []
     for step in board.steps:
-        if _in_diff(step, choices):
+        if _is_shown_in_diff(step, choices):
             lines += _step_lines(step, _depth(board, step))
     return lines
 
@@ -121,12 +121,12 @@ def _output(name: str, old: Any, new: Any, board: Board) -> Text:
     )
 
 
-def _in_diff(step: Metadata, choices: DisplayOptions) -> bool:
+def _is_shown_in_diff(step: Metadata, options: DisplayOptions) -> bool:
     if step["op"] in (Op.SAME, Op.REFRESH):
-        return choices.show_sames and step["op"] == Op.SAME and step["type"] != STACK_TYPE
+        return options.show_sames and step["op"] == Op.SAME and step["type"] != STACK_TYPE
     if step["op"] in (Op.READ, Op.READ_REPLACEMENT):
-        return choices.show_reads
-    return step["op"] not in REPLACEMENT_PARTS or choices.show_replacement_steps
+        return options.show_reads
+    return step["op"] not in REPLACEMENT_PARTS or options.show_replacement_steps
 
 
 def _step_lines(step: Metadata, depth: int) -> list[Text]:

@@ -87,7 +87,10 @@ def status(row: Row, board: Board, now: float, choices: DisplayOptions) -> Text:
 
 
 def info(row: Row, board: Board, choices: DisplayOptions) -> Text:
-    """Return the changes and reasons, then the last message, or after the operation the message counts."""
+    """Return the Info column: the diff, the replacement reason and the last message.
+
+    After the operation, message counts replace the last message.
+    """
     parts = []
     if row.why is not None and row.op != Op.SAME:
         short = diff.short(row.why)
@@ -113,11 +116,11 @@ def _fit_to_height(board: Board, rows: list[Row], height: int | None) -> list[Ro
     if len(rows) <= max_rows:
         return rows
     by_priority = sorted(rows, key=lambda row: (row.urn != board.stack_urn, not row.running, not row.failed))
-    chosen = {row.urn for row in by_priority[:max_rows]}
-    return [row for row in rows if row.urn in chosen]
+    selected_urns = {row.urn for row in by_priority[:max_rows]}
+    return [row for row in rows if row.urn in selected_urns]
 
 
-def _cells(board: Board, rows: list[Row], now: float, choices: DisplayOptions) -> list[list[Text]]:
+def _cells(board: Board, rows: list[Row], now: float, options: DisplayOptions) -> list[list[Text]]:
     children: dict[str, list[Row]] = {}
     row_urns = {row.urn for row in rows}
     for row in rows:
@@ -126,7 +129,7 @@ def _cells(board: Board, rows: list[Row], now: float, choices: DisplayOptions) -
     cells: list[list[Text]] = []
 
     def add(row: Row, prefix: str, child_prefix: str) -> None:
-        cells.append(_row_cells(row, board, now, choices, prefix))
+        cells.append(_row_cells(row, board, now, options, prefix))
         child_rows = children.get(row.urn, [])
         for child in child_rows:
             last = child is child_rows[-1]
@@ -140,18 +143,18 @@ def _cells(board: Board, rows: list[Row], now: float, choices: DisplayOptions) -
     return cells
 
 
-def _row_cells(row: Row, board: Board, now: float, choices: DisplayOptions, branch: str) -> list[Text]:
-    names = [Text(branch + row.urn)] if choices.urns else [Text(branch + row.type), Text(row.name)]
+def _row_cells(row: Row, board: Board, now: float, options: DisplayOptions, branch: str) -> list[Text]:
+    names = [Text(branch + row.urn)] if options.urns else [Text(branch + row.type), Text(row.name)]
     return [
-        _sign(row, board, choices),
+        _sign(row, board, options),
         *names,
-        status(row, board, now, choices),
-        info(row, board, choices),
+        status(row, board, now, options),
+        info(row, board, options),
     ]
 
 
-def _header(board: Board, choices: DisplayOptions) -> list[Text]:
-    names = ["URN"] if choices.urns else ["Type", "Name"]
+def _header(board: Board, options: DisplayOptions) -> list[Text]:
+    names = ["URN"] if options.urns else ["Type", "Name"]
     titles = ["", *names, "Plan" if board.preview else "Status", "Info"]
     return [Text(title, style="bold blue") for title in titles]
 
@@ -164,20 +167,20 @@ def _line(cells: list[Text], widths: list[int]) -> Text:
     return text
 
 
-def _sign(row: Row, board: Board, choices: DisplayOptions) -> Text:
-    labels = labels_for(_shown_op(row, board, choices))
+def _sign(row: Row, board: Board, options: DisplayOptions) -> Text:
+    labels = labels_for(_shown_op(row, board, options))
     return Text(labels.sign, style=labels.style)
 
 
-def _shown_op(row: Row, board: Board, choices: DisplayOptions) -> str:
-    merged = (board.preview or board.done) and not choices.show_replacement_steps and not row.failed
+def _shown_op(row: Row, board: Board, options: DisplayOptions) -> str:
+    merged = (board.preview or board.done) and not options.show_replacement_steps and not row.failed
     return Op.REPLACE.value if merged and row.op in REPLACEMENT_PARTS else row.op
 
 
 def _running_status(row: Row, board: Board, now: float, text: str, style: str) -> Text:
     if not board.done:
-        began = now if row.began is None else row.began
-        return Text(f"{text} ({int(now - began)}s)" if text else "", style=style)
+        started_at = now if row.began is None else row.began
+        return Text(f"{text} ({int(now - started_at)}s)" if text else "", style=style)
     custom = ((row.metadata or {}).get("new") or (row.metadata or {}).get("old") or {}).get("custom")
     return Text(f"{text} (interrupted)" if custom and text else "", style="yellow")
 
@@ -190,23 +193,23 @@ def _counts(row: Row) -> list[Text]:
     return counts
 
 
-def _last_message(row: Row, choices: DisplayOptions) -> list[Text]:
+def _last_message(row: Row, options: DisplayOptions) -> list[Text]:
     # Progress messages are dropped when the step ends.
     messages = [
         m
         for m in (row.messages if row.ended is None else row.persistent_messages)
-        if _is_shown(m.severity, choices)
+        if _is_shown(m.severity, options)
     ]
     errors = [m for m in messages if m.severity == "error"]
     for message in (errors or messages)[-1:]:
-        first = message.text.strip().split("\n")[0]
+        first_line = message.text.strip().split("\n")[0]
         prefix = "" if message.severity.startswith("info") else f"{message.severity}: "
-        return [Text(prefix + first, style="red" if errors else "default")]
+        return [Text(prefix + first_line, style="red" if errors else "default")]
     return []
 
 
-def _is_shown(severity: str, choices: DisplayOptions) -> bool:
-    return severity != "debug" or choices.debug
+def _is_shown(severity: str, options: DisplayOptions) -> bool:
+    return severity != "debug" or options.debug
 
 
 def _protection_changed(metadata: Mapping[str, object]) -> bool:

@@ -1,4 +1,4 @@
-"""Outputs for a board: a live tree on a terminal, lines in a log, or events as JSON."""
+"""Views of a running operation: a live tree for terminals, lines for logs, or JSON events."""
 
 import contextlib
 import io
@@ -42,11 +42,11 @@ class _ReportView:
     """Base class for human-readable views: prints a title at the start and the report at the end."""
 
     def __init__(
-        self, board: Board, terminal: Terminal, choices: DisplayOptions, title: str, *, outputs: bool
+        self, board: Board, terminal: Terminal, display_options: DisplayOptions, title: str, *, outputs: bool
     ) -> None:
         self._board = board
         self._terminal = terminal
-        self._choices = choices
+        self._display_options = display_options
         self._title = title
         self._outputs = outputs
 
@@ -54,7 +54,7 @@ class _ReportView:
         self._terminal.echo(Text(f"{self._title}:", style="bold magenta"))
 
     def _print_report(self) -> None:
-        for line in summary.final_report(self._board, self._choices, outputs=self._outputs):
+        for line in summary.final_report(self._board, self._display_options, outputs=self._outputs):
             self._terminal.echo(line)
 
 
@@ -77,7 +77,7 @@ class LineView(_ReportView):
         # Refreshing a resource is not shown, only the changes that it finds.
         if row is None or (row.op == Op.REFRESH and not row.failed):
             return
-        if tree.visible(row, self._board, self._choices):
+        if tree.visible(row, self._board, self._display_options):
             self._print_row(row)
 
     def __exit__(
@@ -86,14 +86,14 @@ class LineView(_ReportView):
         self._print_report()
 
     def _print_row(self, row: Row) -> None:
-        line = tree.line(row, self._board, time.monotonic(), self._choices)
+        line = tree.line(row, self._board, time.monotonic(), self._display_options)
         if self._last_lines.get(row.urn) != line.plain:
             self._last_lines[row.urn] = line.plain
             self._terminal.echo(line)
 
 
 class LiveView(_ReportView):
-    """Output for a terminal: a tree that is redrawn 10 times per second, and complete at the end."""
+    """A terminal view: a tree that is redrawn 10 times per second and printed in full at the end."""
 
     def __init__(
         self, board: Board, terminal: Terminal, choices: DisplayOptions, title: str, *, outputs: bool
@@ -121,14 +121,14 @@ class LiveView(_ReportView):
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._live.stop()
-        for line in tree.lines(self._board, time.monotonic(), self._choices):
+        for line in tree.lines(self._board, time.monotonic(), self._display_options):
             self._terminal.echo(line)
         self._terminal.echo()
         self._print_report()
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> RenderResult:
         height = max(console.size.height - 3, 4)
-        for line in tree.lines(self._board, time.monotonic(), self._choices, height=height):
+        for line in tree.lines(self._board, time.monotonic(), self._display_options, height=height):
             line.truncate(options.max_width, overflow="ellipsis")
             yield line
         if self._board.notice:
@@ -136,16 +136,16 @@ class LiveView(_ReportView):
 
 
 class JsonView:
-    """Output for programs: one event per line.
+    """A machine-readable view: one JSON event per line.
 
-    The events are numbered again, because the program's output is added to them.
+    The events are renumbered, because the program's output is inserted between them.
     """
 
     def __init__(self, board: Board, terminal: Terminal) -> None:
         self._board = board
         self._terminal = terminal
         self._sequence = 0
-        self._last: dict[str, Any] | None = None
+        self._deferred_cancel_event: dict[str, Any] | None = None
         self._lock = threading.Lock()
 
     def __enter__(self) -> "JsonView":
@@ -156,15 +156,15 @@ class JsonView:
         with self._lock:
             self._board.apply(event, time.monotonic())
             if "cancelEvent" in event:
-                self._last = event  # must be the last event, but the program may still print
+                self._deferred_cancel_event = event  # must be the last event, but the program may still print
             else:
                 self._write(event)
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        if self._last is not None:
-            self._write(self._last)
+        if self._deferred_cancel_event is not None:
+            self._write(self._deferred_cancel_event)
 
     def _write(self, event: dict[str, Any]) -> None:
         body = {**event, "sequence": self._sequence}
@@ -176,9 +176,9 @@ class JsonView:
 
 @contextlib.contextmanager
 def capture_output(sink: EventSink, hidden: Collection[str] = ()) -> Iterator[None]:
-    """Convert the program's output to messages of the stack, as Pulumi's language host does.
+    """Convert the program's output to stack diagnostics, as Pulumi's language host does.
 
-    Texts in `hidden` are masked.
+    Strings in `hidden` are masked.
     """
     streams = (_DiagnosticStream(sink, "info", hidden), _DiagnosticStream(sink, "info#err", hidden))
     with contextlib.redirect_stdout(streams[0]), contextlib.redirect_stderr(streams[1]):

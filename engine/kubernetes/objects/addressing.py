@@ -16,7 +16,7 @@ from kn_common.kubernetes_client.rest import ApiError, Unreachable
 Json = dict[str, Any]
 
 KIND_RETRY_DELAYS = (0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0)
-"""Seconds between look-ups of a kind that the server does not have yet."""
+"""Delays between lookups of a kind that the server does not serve yet, in seconds."""
 
 _PATCH = "Patch"
 
@@ -62,7 +62,7 @@ class Addressing:
         self._declared: dict[tuple[str, str], Kind] = {}
         """Kinds of CustomResourceDefinitions from this run, which the server may not have yet."""
         self._terminating: dict[str, bool] = {}
-        """Whether namespaces are being deleted."""
+        """Caches whether each namespace is being deleted."""
 
     def cluster(self) -> Cluster:
         """Return the cluster. Raises ProviderError if none is configured."""
@@ -86,7 +86,7 @@ class Addressing:
             try:
                 live = self.cluster().client.get(f"/api/v1/namespaces/{namespace}")
                 self._terminating[namespace] = "deletionTimestamp" in live["metadata"]
-            # deleted, forbidden for this account, or the server is unreachable
+            # The namespace is deleted, access is forbidden, or the server is unreachable.
             except (ApiError, Unreachable):
                 self._terminating[namespace] = False
         return self._terminating[namespace]
@@ -113,7 +113,7 @@ class Addressing:
         self._declared |= {(kind.api_version, kind.kind): kind for kind in kinds}
 
     def find_kind(self, api_version: str, kind: str) -> Kind | None:
-        """Return a kind from the built-in table, this run's CRDs or the cluster; None if it is unknown."""
+        """Find a kind in the built-in table, this run's CRDs or the cluster. Return None if it is unknown."""
         resolved = builtin_kind(api_version, kind) or self._declared.get((api_version, kind))
         if resolved is None and self._cluster:
             try:
@@ -136,28 +136,28 @@ class Addressing:
 
         `deadline` is in seconds of time.monotonic. Raises ProviderError if the kind is still missing then.
         """
-        kind = self._kind(identity)
+        kind = self._look_up_kind(identity)
         for delay in KIND_RETRY_DELAYS:
             if kind or time.monotonic() + delay > deadline or is_builtin(identity.api_version):
                 break
             if self.canceled.wait(delay):
                 break
-            kind = self._kind(identity)
+            kind = self._look_up_kind(identity)
         if kind is None:
-            raise ProviderError(_unknown_kind(identity))
+            raise ProviderError(_unknown_kind_message(identity))
         metadata = document["metadata"]
         namespace = metadata.get("namespace") if kind.namespaced else None
         return Target(self.cluster(), kind, namespace, metadata["name"], self.canceled)
 
     def existing(self, identity: Identity, id: str) -> Target | None:
-        """Return the target of a recorded or imported id; None if the cluster does not have the kind."""
-        kind = self._kind(identity)
+        """Return the target of a recorded or imported ID, or None if the cluster lacks the kind."""
+        kind = self._look_up_kind(identity)
         namespace, name = split_id(id)
         if kind and kind.namespaced and namespace is None:
             namespace = self.default_namespace()
         return Target(self.cluster(), kind, namespace, name, self.canceled) if kind else None
 
-    def _kind(self, identity: Identity) -> Kind | None:
+    def _look_up_kind(self, identity: Identity) -> Kind | None:
         try:
             return self.cluster().kind(identity.api_version, identity.kind)
         except (ApiError, Unreachable) as error:
@@ -165,7 +165,7 @@ class Addressing:
             raise provider_error(error, "look up", description) from error
 
 
-def _unknown_kind(identity: Identity) -> str:
+def _unknown_kind_message(identity: Identity) -> str:
     problem = f"the cluster does not serve the kind {identity.kind} of {identity.api_version}"
     if is_builtin(identity.api_version):
         return f"{problem}; it may have been removed from this version of Kubernetes: use a newer apiVersion"

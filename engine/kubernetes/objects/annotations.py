@@ -1,4 +1,4 @@
-"""The `pulumi.com/...` annotations, by which programs configure single resources."""
+"""The `pulumi.com/...` annotations, which programs use to configure individual resources."""
 
 from typing import Any, Final
 
@@ -42,7 +42,7 @@ _PROPAGATION = {"orphan": "Orphan", "background": BACKGROUND, "foreground": FORE
 
 
 def annotation(document: Json, name: str) -> str | None:
-    """Return the value of `pulumi.com/<name>` in an object or inputs; None if it is not set."""
+    """Return the value of `pulumi.com/<name>` in an object or inputs, or None if it is not set."""
     value = unwrap(_member(_member(document.get("metadata"), "annotations"), PREFIX + name))
     return value if isinstance(value, str) else None
 

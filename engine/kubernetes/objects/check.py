@@ -71,16 +71,16 @@ def with_secret_data(inputs: Json) -> Json:
     return {key: Secret(value) if key in ("data", "stringData") else value for key, value in result.items()}
 
 
-def mark_secrets_like(value: Any, like: Any) -> Any:
-    """Return `value` with Secret wrappers where `like` has them.
+def mark_secrets_like(value: Any, template: Any) -> Any:
+    """Return `value` with Secret wrappers in the same places as `template`.
 
     A list that contains a secret becomes secret as a whole.
     """
-    if isinstance(like, Secret):
+    if isinstance(template, Secret):
         return value if isinstance(value, Secret) else Secret(value)
-    if isinstance(value, dict) and isinstance(like, dict):
-        return {key: mark_secrets_like(item, like.get(key)) for key, item in value.items()}
-    if isinstance(value, list) and isinstance(like, list) and contains_secret(like):
+    if isinstance(value, dict) and isinstance(template, dict):
+        return {key: mark_secrets_like(item, template.get(key)) for key, item in value.items()}
+    if isinstance(value, list) and isinstance(template, list) and contains_secret(template):
         return Secret(value)
     return value
 

@@ -1,6 +1,6 @@
 """An API server with its known kinds, and the address of one object on it.
 
-All provider instances with one kubeconfig, context and cluster share it, in all threads.
+Provider instances with the same kubeconfig, context and cluster share one Cluster across threads.
 """
 
 import threading
@@ -19,7 +19,7 @@ class ClusterClient(Client):
     """A client that raises ProviderError if its configuration is unusable."""
 
     def request(self, *args: Any, **kwargs: Any) -> Response:
-        """See Client. Raises ProviderError as well."""
+        """Send a request as Client does, but raise ProviderError for configuration errors."""
         try:
             return super().request(*args, **kwargs)
         except ConfigError as error:
@@ -43,8 +43,8 @@ class Cluster:
         Requests only one group/version (some KB, 1 ms) instead of the aggregated discovery document, because
         a stack uses few.
         """
-        known = self._kinds.get((api_version, kind)) or builtin_kind(api_version, kind)
-        return known or self._discover(api_version).get(kind)
+        cached = self._kinds.get((api_version, kind)) or builtin_kind(api_version, kind)
+        return cached or self._discover(api_version).get(kind)
 
     def namespace(self) -> str:
         """Return the namespace of the kubeconfig's context, or `default`."""
@@ -59,7 +59,7 @@ class Cluster:
         kinds = {
             item["kind"]: Kind(api_version, item["kind"], item["name"], item["namespaced"])
             for item in resources
-            if "/" not in item["name"]  # those are subresources
+            if "/" not in item["name"]  # skip subresources
         }
         with self._lock:
             self._kinds.update({(api_version, name): kind for name, kind in kinds.items()})
@@ -79,7 +79,7 @@ class Target:
     namespace: str | None
     name: str
     canceled: threading.Event = field(default_factory=threading.Event, compare=False)
-    """Set when all waits must end."""
+    """Set when all waits must stop."""
 
     @property
     def path(self) -> str:

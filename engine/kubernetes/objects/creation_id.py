@@ -28,15 +28,18 @@ def remove(live: Json) -> Json:
     if ANNOTATION not in annotations:
         return live
     metadata = {key: value for key, value in live["metadata"].items() if key != "annotations"}
-    others = {key: value for key, value in annotations.items() if key != ANNOTATION}
-    return {**live, "metadata": {**metadata, "annotations": others} if others else metadata}
+    other_annotations = {key: value for key, value in annotations.items() if key != ANNOTATION}
+    return {
+        **live,
+        "metadata": {**metadata, "annotations": other_annotations} if other_annotations else metadata,
+    }
 
 
 def read(document: Json) -> str | None:
-    """Return the id of a document or an object; None if it has none."""
+    """Return the creation ID of a document or an object, or None if it has none."""
     return annotations_of(document).get(ANNOTATION)
 
 
 def has_generated_name(document: Json) -> bool:
-    """Return whether the name has a random suffix, which identifies the create as well as an id does."""
+    """Return whether the name has a random suffix, which identifies the create call like an ID."""
     return annotations_of(document).get(AUTONAMED) == "true"

@@ -74,7 +74,7 @@ def changes(base: Any, new: Any, old: Any = _MISSING, path: Path = ()) -> Iterat
         for key in sorted(base.keys() | new.keys()):
             before, after = base.get(key, _MISSING), new.get(key, _MISSING)
             if type(before) is str and before == after:
-                continue  # true for most values; a call for each would take half of the time
+                continue  # fast path: recursing for each unchanged string would double the run time
             yield from changes(before, after, _item(old, key), (*path, key))
     elif isinstance(base, list) and isinstance(new, list):
         for index in range(max(len(base), len(new))):
@@ -128,10 +128,10 @@ def compare(
     name.
     """
     if not force_replace and old_inputs == news and _covers(live, news):
-        return DiffResult(changes=False)  # true for most objects, and several times faster
+        return DiffResult(changes=False)  # fast path for most objects
     old = normalize(_without_server_metadata(old_inputs))
-    new = _canonical(normalize(_without_server_metadata(news)), namespaced)
-    base = _canonical(normalize(prune(live, old)), namespaced)
+    new = _normalize_namespace(normalize(_without_server_metadata(news)), namespaced)
+    base = _normalize_namespace(normalize(prune(live, old)), namespaced)
     if name := (live.get("metadata") or {}).get("name"):
         base.setdefault("metadata", {})["name"] = name
     ignored_paths = tuple(map(paths.parse, ignored))
@@ -141,7 +141,7 @@ def compare(
     kind = str(news.get("kind", ""))
     fields = replacing_fields(str(news.get("apiVersion", "")), kind, mutable_data=mutable_data, patch=patch)
     rules = _ReplacementRules(fields, "" if patch else kind, force_replace)
-    return _diff_result(differences, rules, deletes_first=_same_identity(live, news, namespaced))
+    return _diff_result(differences, rules, deletes_first=_is_same_identity(live, news, namespaced))
 
 
 def _covers(live: Any, news: Any) -> bool:
@@ -190,7 +190,7 @@ def _diff_result(differences: list[Change], rules: _ReplacementRules, *, deletes
     )
 
 
-def _same_identity(live: Json, news: Json, namespaced: bool) -> bool:
+def _is_same_identity(live: Json, news: Json, namespaced: bool) -> bool:
     """Return whether a replacement would have the old object's name.
 
     The old one must then be deleted first.
@@ -206,7 +206,7 @@ def _same_identity(live: Json, news: Json, namespaced: bool) -> bool:
     return bool(old.get("name") == new["name"] and same_namespace)
 
 
-def _canonical(document: Json, namespaced: bool) -> Json:
+def _normalize_namespace(document: Json, namespaced: bool) -> Json:
     """Add the default namespace, or remove the namespace of cluster-scoped kinds."""
     metadata = document.get("metadata")
     if not isinstance(metadata, dict):

@@ -17,7 +17,7 @@ from kn_common.kubernetes_client.rest import (
 Json = dict[str, Any]
 
 UID_MISMATCH = "uid mismatch"
-"""Part of the message of a 409 response to an apply for an object that does not exist any more."""
+"""Part of the 409 error message for an apply to an object that no longer exists."""
 
 _RBAC_DENIAL = re.compile(r'\buser "[^"]*".* (cannot|is attempting to grant) ', re.IGNORECASE)
 """Matches a 403 response about missing permissions. Webhooks, quotas and policies also respond 403."""
@@ -38,7 +38,7 @@ def error_message(error: ApiError | Unreachable, action: str, target: Target | s
             f"option import_={import_id!r}; otherwise choose another name or delete the object"
         )
     if isinstance(error, Conflict) and error.causes:
-        return f"{head}: {_conflicts(error)}"
+        return f"{head}: {_conflict_message(error)}"
     if action == "update" and is_missing(error):
         return (
             f"{head}: it no longer exists, or was replaced by another object. Refresh the stack; the next "
@@ -58,7 +58,7 @@ def is_missing(error: Exception) -> bool:
     return isinstance(error, ApiError) and any(cause.get("field") == "metadata.uid" for cause in error.causes)
 
 
-def _conflicts(error: Conflict) -> str:
+def _conflict_message(error: Conflict) -> str:
     """Return the conflicting fields with their owners, and the two remedies."""
     owned = [f"{cause.get('field', '?')} ({cause.get('message', 'conflict')})" for cause in error.causes]
     fields = [str(cause.get("field", "")).lstrip(".") for cause in error.causes]

@@ -87,7 +87,7 @@ class Kind:
 
     @property
     def builtin(self) -> bool:
-        """Whether the kind is built into Kubernetes, so that its objects pass through Go structs."""
+        """Whether the kind is built into Kubernetes. The server round-trips these through Go structs."""
         return is_builtin(self.api_version)
 
     def path(self, namespace: str | None, name: str = "") -> str:
@@ -111,7 +111,7 @@ def is_builtin(api_version: str) -> bool:
 
 
 def builtin_kind(api_version: str, kind: str) -> Kind | None:
-    """Return a built-in kind; None if it is not in the table."""
+    """Return a built-in kind, or None if it is not in the table."""
     entry = _KINDS.get((group_of(api_version), kind))
     return Kind(api_version, kind, *entry) if entry else None
 

@@ -37,7 +37,7 @@ class Settings:
 
     source: Source
     namespace: str = ""
-    """Default namespace. Empty uses that of the kubeconfig's context."""
+    """Default namespace. If empty, the namespace of the kubeconfig context is used."""
     patch_force: bool = False
     config_map_mutable: bool = False
     secret_mutable: bool = False
@@ -47,7 +47,7 @@ class Settings:
     skip_update_unreachable: bool = False
     """Keep resources as recorded if the cluster does not respond."""
     render_folder: str = ""
-    """Folder for YAML files, which are written instead of objects. Empty for none."""
+    """Directory to render YAML files into instead of creating objects. Empty disables rendering."""
     always_render: bool = False
     reject_unknown: bool = False
     """Reject kinds that the cluster does not have yet."""
@@ -74,7 +74,7 @@ def settings_of(inputs: Properties) -> Settings:
 
 
 def check_settings(urn: str, news: Properties) -> tuple[CheckFailure, ...]:
-    """Return the invalid and unsupported provider inputs. `urn` is that of the provider resource."""
+    """Return the invalid and unsupported provider inputs. `urn` is the provider resource's URN."""
     plain = unwrap(news)
     malformed = [
         CheckFailure(key, f"it must be a string, not {type(plain[key]).__name__}")
@@ -123,10 +123,11 @@ def _render_failures(plain: dict[str, Any]) -> list[CheckFailure]:
 
 
 def diff_settings(olds: Properties, news: Properties) -> DiffResult:
-    """Return the changes of a provider's configuration, and whether they replace its resources.
+    """Return the changes to a provider's configuration, and whether they replace its resources.
 
-    They do if the cluster changed (server, certificate authority, ...) or the folder for YAML files, but not
-    for another user or token. An unchanged `clusterIdentifier` means that the cluster is unchanged.
+    Resources are replaced if the cluster (server, certificate authority, ...) or the render directory
+    changed. A different user or token does not replace them. An unchanged `clusterIdentifier` means that the
+    cluster is unchanged.
     """
     old, new = unwrap(olds), unwrap(news)
     keys = sorted(
@@ -137,7 +138,7 @@ def diff_settings(olds: Properties, news: Properties) -> DiffResult:
     if not keys:
         return DiffResult(changes=False)
     replaces = _replacing_keys(old, new, keys)
-    kinds = {key: _kind(key, old, new, replace=key in replaces) for key in keys}
+    kinds = {key: _property_diff(key, old, new, replace=key in replaces) for key in keys}
     return DiffResult(changes=bool(keys), replaces=replaces, diffs=tuple(keys), detailed=kinds)
 
 
@@ -165,9 +166,9 @@ def _source(inputs: dict[str, Any]) -> Source:
 
 
 def _cluster(inputs: dict[str, Any]) -> dict[str, Any] | None:
-    """Return the active cluster entry; None if there is no kubeconfig or it is no longer readable.
+    """Return the active cluster entry, or None if the kubeconfig is missing or unreadable.
 
-    The current $KUBECONFIG is not used, because it may have been different before.
+    The current $KUBECONFIG is not used, because its value may have changed.
     """
     if not inputs.get("kubeconfig"):
         return None
@@ -177,7 +178,7 @@ def _cluster(inputs: dict[str, Any]) -> dict[str, Any] | None:
         return None
 
 
-def _kind(key: str, old: dict[str, Any], new: dict[str, Any], *, replace: bool) -> PropertyDiff:
+def _property_diff(key: str, old: dict[str, Any], new: dict[str, Any], *, replace: bool) -> PropertyDiff:
     kind = DiffKind.between(old, new, key)
     return PropertyDiff(kind.replacing if replace else kind, input_diff=True)
 

@@ -20,7 +20,7 @@ Json = dict[str, Any]
 INPUTS, INITIAL_API_VERSION, FIELD_MANAGER = "__inputs", "__initialApiVersion", "__fieldManager"
 
 _SECRET_KEYS = ("data", "stringData")
-_IMPORT_DROPS = frozenset(
+_ANNOTATIONS_DROPPED_ON_IMPORT = frozenset(
     ("kubectl.kubernetes.io/last-applied-configuration", "deployment.kubernetes.io/revision")
 )
 
@@ -97,7 +97,9 @@ def imported_inputs(live: Json, *, builtin: bool) -> Properties:
     input_metadata = {key: value for key, value in metadata.items() if key not in dropped}
     if "annotations" in input_metadata:
         input_metadata["annotations"] = {
-            key: v for key, v in input_metadata["annotations"].items() if key not in _IMPORT_DROPS
+            key: v
+            for key, v in input_metadata["annotations"].items()
+            if key not in _ANNOTATIONS_DROPPED_ON_IMPORT
         }
         if not input_metadata["annotations"]:
             del input_metadata["annotations"]

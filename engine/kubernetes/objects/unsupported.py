@@ -30,13 +30,13 @@ def unsupported(feature: str, remedy: str = "") -> str:
 
 
 def unsupported_token_reason(token: str) -> str | None:
-    """Return the reason why a type or function is unsupported; None if it is supported."""
+    """Return the reason why a type or function is unsupported, or None if it is supported."""
     remedy = _UNSUPPORTED_TOKENS.get(token)
     return unsupported(token, remedy) if remedy else None
 
 
 def unsupported_type_reason(token: str, inputs: Json) -> str | None:
-    """Return the reason why a resource type is unsupported; None if it is supported."""
+    """Return the reason why a resource type is unsupported, or None if it is supported."""
     if reason := unsupported_token_reason(token):
         return reason
     api_version, name = parse_token(token)

@@ -38,11 +38,11 @@ def update(
     force: bool = False,
     ignored: tuple[str, ...] = (),
 ) -> Json:
-    """Apply the document with the manager and return the object.
+    """Apply the document with the field manager, and return the object.
 
-    `live` is the recorded object, `previous` the last manager if it was another one, and `ignored` has the
-    paths of ignoreChanges. Raises Conflict if others own a changed field, and ApiErrors for which
-    `error_messages.is_missing` is true if the object does not exist.
+    `live` is the recorded object. `previous` is the previous field manager, if it was different. `ignored`
+    lists the ignoreChanges paths. Raises Conflict if another manager owns a changed field. If the object does
+    not exist, raises an ApiError for which `error_messages.is_missing` is true.
     """
     metadata = live["metadata"]
     if target.kind.kind == "CustomResourceDefinition":
@@ -67,7 +67,7 @@ def update(
 
 
 def forced(document: Json) -> bool:
-    """Return whether the program asks to take fields from their owners."""
+    """Return whether `pulumi.com/patchForce` requests ownership of conflicting fields."""
     return is_true(document, "patchForce")
 
 
@@ -103,7 +103,7 @@ class _OwnershipTransfer:
 
     def transfer_from_live(self) -> bool:
         """Transfer ownership by the current managedFields. Returns whether anything was transferred."""
-        for _ in range(3):  # controllers may write in between
+        for _ in range(3):  # controllers may write concurrently
             metadata = _get_with_uid(self.target, self.uid)["metadata"]
             patch = transfer_all(metadata, self.manager, self.previous)
             if patch is None:
@@ -155,13 +155,13 @@ def _replace(target: Target, document: Json, uid: str) -> Json:
 
 
 def without_ignored(document: Json, live: Json, ignored: tuple[str, ...], manager: str) -> Json:
-    """Remove ignored fields that others own from the document, and use the live values of the rest."""
+    """Remove ignored fields that other managers own, and use the live values for the rest."""
     metadata = {name: value for name, value in live["metadata"].items() if name not in SERVER_METADATA}
     writable = {**live, "metadata": metadata}
     for text in ignored:
         path = paths.parse(text)
-        ours, others = owned_by(live["metadata"], path, manager)
-        if others and not ours:
+        owned_by_manager, owned_by_others = owned_by(live["metadata"], path, manager)
+        if owned_by_others and not owned_by_manager:
             document = _with_value(document, path, None)
         elif (value := _value(writable, path)) is not None:
             document = _with_value(document, path, value)
@@ -183,8 +183,8 @@ def _with_value(document: Any, path: paths.Path, value: Any) -> Any:
         return document
     if rest:
         return {**document, key: _with_value(document[key], tuple(rest), value)}
-    others = {name: item for name, item in document.items() if name != key}
-    return others if value is None else {**others, key: value}
+    other_fields = {name: item for name, item in document.items() if name != key}
+    return other_fields if value is None else {**other_fields, key: value}
 
 
 def _value(document: Any, path: paths.Path) -> Any:

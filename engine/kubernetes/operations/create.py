@@ -60,9 +60,9 @@ def create(
 
 
 def find_created(target: Target, document: Json) -> Json | None:
-    """Return the object that the create of this document produced; None if there is none.
+    """Return the object that was created from this document, or None if there is none.
 
-    Earlier releases and Pulumi's CLI record no creation ID. For their creates, this raises OwnerUnknown if
+    Earlier releases and the Pulumi CLI record no creation ID. For their creates, this raises OwnerUnknown if
     the object exists, unless its name was generated.
     """
     live = _get(target)

@@ -20,7 +20,7 @@ SKIP_AWAIT_KINDS = frozenset(
 """Kinds for which `pulumi.com/skipAwait` skips the wait for deletion."""
 
 WATCH_SECONDS = 10.0
-"""Seconds that one watch lasts before the object is read again.
+"""Duration of one watch, after which the object is read again.
 
 The connection may have been dropped silently, or the wait may have been canceled.
 """
@@ -39,9 +39,9 @@ _COLLECTOR_FINALIZERS = frozenset(("foregroundDeletion", "orphan"))
 
 
 def delete(target: Target, *, uid: str | None, policy: str, wait: bool, timeout: float) -> None:
-    """Delete the object with this uid. With `wait` return when it is gone.
+    """Delete the object with this UID. With `wait`, block until it is gone.
 
-    A missing object, or one with another uid, counts as deleted. Raises ProviderError with the remaining
+    A missing object, or one with a different UID, counts as deleted. Raises ProviderError with the remaining
     finalizers after `timeout` seconds.
     """
     deadline = time.monotonic() + timeout
@@ -109,7 +109,7 @@ def _poll_garbage_collection(target: Target, terminating: Json, deadline: float)
 
 
 def _get_if_same_uid(target: Target, uid: str) -> Json | None:
-    """Read the object; None if it does not exist or has another uid."""
+    """Read the object. Return None if it does not exist or has a different UID."""
     try:
         live = target.get()
     except NotFound:
@@ -131,7 +131,7 @@ def _watch_for_deletion(target: Target, terminating: Json, seconds: float) -> bo
     except Gone:
         return False
     except (ApiError, Unreachable):
-        time.sleep(min(seconds, _POLL_SECONDS))  # no permission to watch, or the server restarts
+        time.sleep(min(seconds, _POLL_SECONDS))  # no permission to watch, or the server is restarting
         return False
     finally:
         events.close()

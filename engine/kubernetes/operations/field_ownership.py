@@ -32,7 +32,7 @@ def transfer_by_index(metadata: Json, manager: str, previous: str | None = None)
     to_transfer = [index for index, entry in enumerate(entries) if _should_transfer(entry, manager, previous)]
     if not to_transfer:
         return None
-    if len(to_transfer) > 1 or any(_is_ours(entry, manager) for entry in entries):
+    if len(to_transfer) > 1 or any(_is_manager_entry(entry, manager) for entry in entries):
         return []
     index, entry = to_transfer[0], entries[to_transfer[0]]
     entry_path = f"/metadata/managedFields/{index}"
@@ -53,7 +53,7 @@ def transfer_by_index(metadata: Json, manager: str, previous: str | None = None)
 
 
 def transfer_all(metadata: Json, manager: str, previous: str | None = None) -> list[Json] | None:
-    """Return the JSON patch that merges all entries to transfer into one; None if there are none.
+    """Return the JSON patch that merges all transferable entries, or None if there are none.
 
     `metadata` must be current: the server rejects the patch with 422 if the resourceVersion has changed.
     """
@@ -61,12 +61,17 @@ def transfer_all(metadata: Json, manager: str, previous: str | None = None) -> l
     to_transfer = [entry for entry in entries if _should_transfer(entry, manager, previous)]
     if not to_transfer:
         return None
-    ours = [entry for entry in entries if _is_ours(entry, manager)]
+    manager_entries = [entry for entry in entries if _is_manager_entry(entry, manager)]
     fields: Json = {}
-    for entry in ours + to_transfer:
+    for entry in manager_entries + to_transfer:
         fields = _union(fields, _release_creation_id(entry.get("fieldsV1") or {}))
-    merged = {**(ours or to_transfer)[0], "manager": manager, "operation": "Apply", "fieldsV1": fields}
-    rest = [entry for entry in entries if entry not in to_transfer and entry not in ours]
+    merged = {
+        **(manager_entries or to_transfer)[0],
+        "manager": manager,
+        "operation": "Apply",
+        "fieldsV1": fields,
+    }
+    rest = [entry for entry in entries if entry not in to_transfer and entry not in manager_entries]
     return [
         {"op": "test", "path": "/metadata/resourceVersion", "value": metadata.get("resourceVersion")},
         {"op": "replace", "path": "/metadata/managedFields", "value": [merged, *rest]},
@@ -81,7 +86,7 @@ def without_defaults(metadata: Json, manager: str, document: Json) -> list[Json]
     entries = metadata.get("managedFields") or []
     new_entries = [
         {**entry, "fieldsV1": _without_empty_objects(entry.get("fieldsV1") or {}, document)}
-        if _is_ours(entry, manager)
+        if _is_manager_entry(entry, manager)
         else entry
         for entry in entries
     ]
@@ -99,12 +104,15 @@ def owned_by(metadata: Json, path: Path, manager: str) -> tuple[bool, bool]:
     Inside a list the owners of the whole list count, because managedFields identifies items by key, not by
     index.
     """
-    ours = others = False
+    owned_by_manager = owned_by_others = False
     keys = tuple(str(key) for key in itertools.takewhile(lambda key: isinstance(key, str), path))
     for entry in metadata.get("managedFields") or []:
         if _contains_path(entry.get("fieldsV1") or {}, keys):
-            ours, others = ours or _is_ours(entry, manager), others or not _is_ours(entry, manager)
-    return ours, others
+            owned_by_manager, owned_by_others = (
+                owned_by_manager or _is_manager_entry(entry, manager),
+                owned_by_others or not _is_manager_entry(entry, manager),
+            )
+    return owned_by_manager, owned_by_others
 
 
 def _release_creation_id(fields: Json) -> Json:
@@ -139,7 +147,7 @@ def _without_empty_objects(fields: Json, document: Json) -> Json:
 
 
 def _should_transfer(entry: Json, manager: str, previous: str | None) -> bool:
-    if entry.get("subresource") or _is_ours(entry, manager):
+    if entry.get("subresource") or _is_manager_entry(entry, manager):
         return False
     name, operation = str(entry.get("manager")), entry.get("operation")
     if operation == "Update":
@@ -147,9 +155,9 @@ def _should_transfer(entry: Json, manager: str, previous: str | None) -> bool:
     return name.startswith(_APPLY_MANAGERS) or name == previous
 
 
-def _is_ours(entry: Json, manager: str) -> bool:
-    same = entry.get("manager") == manager and entry.get("operation") == "Apply"
-    return same and not entry.get("subresource")
+def _is_manager_entry(entry: Json, manager: str) -> bool:
+    matches = entry.get("manager") == manager and entry.get("operation") == "Apply"
+    return matches and not entry.get("subresource")
 
 
 def _contains_path(fields: Json, keys: tuple[str, ...]) -> bool:

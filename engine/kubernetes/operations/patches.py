@@ -39,9 +39,9 @@ def apply(target: Target, document: Json, *, manager: str, previous: str | None,
 
 
 def release(target: Target, uid: str | None, manager: str) -> Json | None:
-    """Release all fields of a manager and return the object; None if it does not exist.
+    """Release all fields of a manager. Return the object, or None if it does not exist.
 
-    Fields without another owner are removed. The uid prevents the empty apply from creating the object.
+    Fields without another owner are removed. The UID prevents the empty apply from creating the object.
     Raises ProviderError if a field is required.
     """
     guard = {"uid": uid} if uid else {}
@@ -55,7 +55,7 @@ def release(target: Target, uid: str | None, manager: str) -> Json | None:
     except (NotFound, Conflict, Invalid) as error:
         if is_missing(error):
             return None
-        if required := _required(error.causes):
+        if required := _required_fields(error.causes):
             raise ProviderError(
                 f"cannot remove the patch of {target}: it sets required fields ({', '.join(required)}); "
                 "set the option retain_on_delete, or set the fields with another field manager first"
@@ -63,5 +63,5 @@ def release(target: Target, uid: str | None, manager: str) -> Json | None:
         raise
 
 
-def _required(causes: tuple[Json, ...]) -> list[str]:
+def _required_fields(causes: tuple[Json, ...]) -> list[str]:
     return [str(cause.get("field", "?")) for cause in causes if cause.get("reason") == "FieldValueRequired"]

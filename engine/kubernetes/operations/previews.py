@@ -1,6 +1,6 @@
-"""Previews by dry runs: the API server returns the result of a create or update without storing it.
+"""Server-side dry runs for previews: the API server returns a result without storing it.
 
-This is optional, because it needs write permissions and a request per resource. Otherwise previews are
+This is optional, because it needs write permissions and one request per resource. Otherwise previews are
 computed from the state (`recorded_state.preview_outputs`).
 """
 
@@ -50,10 +50,10 @@ def create(target: Target, document: Json, inputs: Properties) -> Properties:
 def update(
     target: Target, document: Json, news: Properties, recorded: Properties, *, force: bool
 ) -> Properties:
-    """Return the result of an update. Without write permission it is computed from the state.
+    """Return the result of an update. Without write permission, it is computed from the state.
 
-    Fields of the create count as owned, because an update would transfer them first. Raises ProviderError if
-    the server rejects the change.
+    Fields that the create manager owns do not conflict, because an update would transfer them first. Raises
+    ProviderError if the server rejects the change.
     """
     live = recorded_state.recorded_live(recorded)
     local = recorded_state.preview_outputs(live, recorded_state.recorded_inputs(recorded), news)

@@ -1,4 +1,4 @@
-"""Reads objects for refreshes: many of one kind and namespace by a few LISTs instead of one GET each."""
+"""Reads objects for refreshes, and batches reads of one kind and namespace into LIST requests."""
 
 import threading
 import time
@@ -14,9 +14,9 @@ SINGLE_READS = 4
 """Number of objects of a collection that are read one by one before the collection is listed."""
 PAGE_SIZE = 500
 READS_PER_PAGE = 50
-"""Reads that justify one more page. A page costs about as much as 50 single reads."""
+"""Number of reads that justify fetching one more page. A page costs about as much as 50 reads."""
 CACHE_SECONDS = 10.0
-"""Seconds for which listed objects are used."""
+"""Seconds for which listed objects are cached."""
 
 
 @dataclass
@@ -32,7 +32,7 @@ class _Collection:
 
 
 class Reader:
-    """Reads objects. Used by one provider instance, that is for one run. Thread-safe.
+    """Reads objects for one provider instance, which lasts for one run. Thread-safe.
 
     A listed object is returned only once, at most 10 seconds after the listing, and not after a write to its
     collection. Other reads go to the server.
@@ -78,7 +78,6 @@ class Reader:
         return collection.pages * READS_PER_PAGE < collection.asked
 
     def _read_page(self, collection: _Collection, target: Target) -> None:
-        """Read the next page."""
         if not collection.pages:
             collection.listed_at = time.monotonic()
         page = {"limit": str(PAGE_SIZE)} | ({"continue": collection.token} if collection.token else {})

@@ -57,7 +57,7 @@ class Rule:
 
 
 def rule_for(api_version: str, kind: str) -> Rule | None:
-    """Return the rule of a kind; None for kinds that are ready as soon as they exist."""
+    """Return the rule for a kind, or None if its objects are ready as soon as they exist."""
     return _RULES.get((group_of(api_version), kind))
 
 
@@ -77,16 +77,21 @@ def is_observed(document: Json) -> bool:
 
 
 def generic(document: Json, _: Lookup) -> Readiness:
-    """Check an object without a rule of its own by its Ready, Reconciling and Stalled conditions."""
+    """Check an object without a specific rule, using its Ready, Reconciling and Stalled conditions."""
     if not is_observed(document):
         return unready("its controller has not processed the newest generation")
-    for name, bad in (("Reconciling", "True"), ("Stalled", "True"), ("Ready", "False"), ("Ready", "Unknown")):
-        if condition(document, name).get("status") == bad:
+    for name, unready_status in (
+        ("Reconciling", "True"),
+        ("Stalled", "True"),
+        ("Ready", "False"),
+        ("Ready", "Unknown"),
+    ):
+        if condition(document, name).get("status") == unready_status:
             return unready(_describe_condition(condition(document, name)))
     return READY
 
 
-def _deployment(document: Json, lookup: Lookup) -> Readiness:
+def _check_deployment(document: Json, lookup: Lookup) -> Readiness:
     if (_status(document).get("observedGeneration") or 0) < document["metadata"].get("generation", 0):
         return unready("the deployment's controller has not processed the newest generation")
     available, progressing = condition(document, "Available"), condition(document, "Progressing")
@@ -101,7 +106,7 @@ def _deployment(document: Json, lookup: Lookup) -> Readiness:
     desired, ready = _replicas(replica_set), _status(replica_set).get("readyReplicas") or 0
     if ready < desired:
         return unready(f"{ready} of {desired} Pods of the newest ReplicaSet are ready")
-    return _claims(document, lookup)
+    return _check_volume_claims(document, lookup)
 
 
 def _newest_replica_set(document: Json, lookup: Lookup, revision: str) -> Json | None:
@@ -115,7 +120,7 @@ def _newest_replica_set(document: Json, lookup: Lookup, revision: str) -> Json |
     return None
 
 
-def _claims(document: Json, lookup: Lookup) -> Readiness:
+def _check_volume_claims(document: Json, lookup: Lookup) -> Readiness:
     volumes = document["spec"]["template"].get("spec", {}).get("volumes") or []
     names = [
         volume["persistentVolumeClaim"]["claimName"]
@@ -126,7 +131,7 @@ def _claims(document: Json, lookup: Lookup) -> Readiness:
     return unready(f"PersistentVolumeClaims are not bound: {', '.join(unbound)}") if unbound else READY
 
 
-def _stateful_set(document: Json, _: Lookup) -> Readiness:
+def _check_stateful_set(document: Json, _: Lookup) -> Readiness:
     status, desired = _status(document), _replicas(document)
     if not is_observed(document) or status.get("observedGeneration") is None:
         return unready("the controller has not processed the newest generation")
@@ -144,7 +149,7 @@ def _stateful_set(document: Json, _: Lookup) -> Readiness:
     return unready(*mismatches) if mismatches else READY
 
 
-def _daemon_set(document: Json, _: Lookup) -> Readiness:
+def _check_daemon_set(document: Json, _: Lookup) -> Readiness:
     status = _status(document)
     if (status.get("observedGeneration") or 0) < document["metadata"].get("generation", 0):
         return unready("the controller has not processed the newest generation")
@@ -158,7 +163,7 @@ def _daemon_set(document: Json, _: Lookup) -> Readiness:
     return unready(*shortfalls) if shortfalls else READY
 
 
-def _job(document: Json, _: Lookup) -> Readiness:
+def _check_job(document: Json, _: Lookup) -> Readiness:
     failed = condition(document, "Failed")
     if failed.get("status") == "True":
         return Readiness(False, (_describe_condition(failed),), failed=True)
@@ -178,7 +183,7 @@ def _pod(document: Json, _: Lookup) -> Readiness:
     return unready(*map(_describe_condition, missing), *pod_problems([document])) if missing else READY
 
 
-def _service(document: Json, lookup: Lookup) -> Readiness:
+def _check_service(document: Json, lookup: Lookup) -> Readiness:
     spec = document["spec"]
     if spec.get("type") == "LoadBalancer" and not (_status(document).get("loadBalancer") or {}).get(
         "ingress"
@@ -198,7 +203,7 @@ def _service(document: Json, lookup: Lookup) -> Readiness:
     )
 
 
-def _ingress(document: Json, lookup: Lookup) -> Readiness:
+def _check_ingress(document: Json, lookup: Lookup) -> Readiness:
     if not (_status(document).get("loadBalancer") or {}).get("ingress"):
         return unready("no address was assigned to the Ingress")
     rules = document["spec"].get("rules") or []
@@ -216,13 +221,13 @@ def _ingress(document: Json, lookup: Lookup) -> Readiness:
     )
 
 
-def _volume(document: Json, _: Lookup) -> Readiness:
+def _check_volume(document: Json, _: Lookup) -> Readiness:
     return (
         READY if _phase(document) in ("Available", "Bound") else unready(f"its phase is {_phase(document)}")
     )
 
 
-def _claim(document: Json, lookup: Lookup) -> Readiness:
+def _check_claim(document: Json, lookup: Lookup) -> Readiness:
     if _phase(document) == "Bound":
         return READY
     class_name = document["spec"].get("storageClassName")
@@ -232,12 +237,12 @@ def _claim(document: Json, lookup: Lookup) -> Readiness:
     return unready(f"its phase is {_phase(document) or 'not reported'}")
 
 
-def _replication_controller(document: Json, _: Lookup) -> Readiness:
+def _check_replication_controller(document: Json, _: Lookup) -> Readiness:
     available, desired = _status(document).get("availableReplicas") or 0, _replicas(document)
     return READY if available == desired else unready(f"{available} of {desired} replicas are available")
 
 
-def _quota(document: Json, _: Lookup) -> Readiness:
+def _check_quota(document: Json, _: Lookup) -> Readiness:
     hard = document.get("spec", {}).get("hard") or {}
     stored = _status(document).get("hard") or {}
     same = {key: quantity(value) for key, value in hard.items()} == {
@@ -246,12 +251,12 @@ def _quota(document: Json, _: Lookup) -> Readiness:
     return READY if same else unready("status.hard does not equal spec.hard yet")
 
 
-def _secret(document: Json, _: Lookup) -> Readiness:
+def _check_secret(document: Json, _: Lookup) -> Readiness:
     waiting = document.get("type") == "kubernetes.io/service-account-token" and not document.get("data")
     return unready("the token has not been populated") if waiting else READY
 
 
-def _definition(document: Json, _: Lookup) -> Readiness:
+def _check_crd(document: Json, _: Lookup) -> Readiness:
     established = condition(document, "Established")
     return (
         READY
@@ -278,13 +283,13 @@ def pod_problems(pods: list[Json]) -> tuple[str, ...]:
 def _container_problem(state: Json) -> str:
     current = state.get("state") or {}
     waiting = current.get("waiting") or {}
-    ended = current.get("terminated") or (state.get("lastState") or {}).get("terminated") or {}
+    terminated = current.get("terminated") or (state.get("lastState") or {}).get("terminated") or {}
     parts = []
     if waiting.get("reason") not in (None, "ContainerCreating", "PodInitializing"):
         parts.append(f"[{waiting['reason']}] {waiting.get('message', '')}".strip())
-    if ended.get("exitCode"):
-        reason, message = ended.get("reason", "Error"), ended.get("message", "")
-        text = f"terminated with exit code {ended['exitCode']} ({reason}) {message}"
+    if terminated.get("exitCode"):
+        reason, message = terminated.get("reason", "Error"), terminated.get("message", "")
+        text = f"terminated with exit code {terminated['exitCode']} ({reason}) {message}"
         parts.append(text.strip())
     return f"container {state.get('name')}: {'; '.join(parts)}" if parts else ""
 
@@ -314,18 +319,18 @@ def _revision(document: Json) -> str:
 
 
 _RULES: dict[tuple[str, str], Rule] = {
-    ("apps", "Deployment"): Rule(_deployment, related=True),
-    ("apps", "StatefulSet"): Rule(_stateful_set),
-    ("apps", "DaemonSet"): Rule(_daemon_set),
-    ("batch", "Job"): Rule(_job, patient=True),
+    ("apps", "Deployment"): Rule(_check_deployment, related=True),
+    ("apps", "StatefulSet"): Rule(_check_stateful_set),
+    ("apps", "DaemonSet"): Rule(_check_daemon_set),
+    ("batch", "Job"): Rule(_check_job, patient=True),
     ("", "Pod"): Rule(_pod, patient=True),
-    ("", "Service"): Rule(_service, related=True),
-    ("networking.k8s.io", "Ingress"): Rule(_ingress, related=True),
-    ("extensions", "Ingress"): Rule(_ingress, related=True),
-    ("", "PersistentVolume"): Rule(_volume, limit_seconds=300),
-    ("", "PersistentVolumeClaim"): Rule(_claim, limit_seconds=300, related=True),
-    ("", "ReplicationController"): Rule(_replication_controller, limit_seconds=600),
-    ("", "ResourceQuota"): Rule(_quota, limit_seconds=60),
-    ("", "Secret"): Rule(_secret, limit_seconds=5),
-    ("apiextensions.k8s.io", "CustomResourceDefinition"): Rule(_definition, limit_seconds=60),
+    ("", "Service"): Rule(_check_service, related=True),
+    ("networking.k8s.io", "Ingress"): Rule(_check_ingress, related=True),
+    ("extensions", "Ingress"): Rule(_check_ingress, related=True),
+    ("", "PersistentVolume"): Rule(_check_volume, limit_seconds=300),
+    ("", "PersistentVolumeClaim"): Rule(_check_claim, limit_seconds=300, related=True),
+    ("", "ReplicationController"): Rule(_check_replication_controller, limit_seconds=600),
+    ("", "ResourceQuota"): Rule(_check_quota, limit_seconds=60),
+    ("", "Secret"): Rule(_check_secret, limit_seconds=5),
+    ("apiextensions.k8s.io", "CustomResourceDefinition"): Rule(_check_crd, limit_seconds=60),
 }

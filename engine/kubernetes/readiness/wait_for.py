@@ -25,12 +25,12 @@ _STEP = re.compile(
 
 
 def conditions(text: str) -> list[tuple[str, Condition]]:
-    """Return the conditions of the annotation with their texts. Raises ProviderError if one is malformed."""
-    parts = _array(text) if text.lstrip().startswith("[") else [text]
-    return [(part, _condition(part)) for part in parts]
+    """Parse the annotation into (expression, condition) pairs. Raises ProviderError if it is invalid."""
+    parts = _parse_array(text) if text.lstrip().startswith("[") else [text]
+    return [(part, _parse_condition(part)) for part in parts]
 
 
-def _array(text: str) -> list[str]:
+def _parse_array(text: str) -> list[str]:
     try:
         parts = json.loads(text)
     except ValueError:
@@ -42,7 +42,7 @@ def _array(text: str) -> list[str]:
     return parts
 
 
-def _condition(text: str) -> Condition:
+def _parse_condition(text: str) -> Condition:
     kind, _, rest = text.partition("=")
     if kind == "condition" and rest:
         name, _, status = rest.partition("=")
@@ -53,7 +53,7 @@ def _condition(text: str) -> Condition:
             f"the annotation pulumi.com/waitFor is {text!r}; it must be jsonpath={{.path}}, "
             "jsonpath={.path}=value, condition=Type or condition=Type=Status"
         )
-    steps, expected = _steps(match[1]), match[2]
+    steps, expected = _parse_steps(match[1]), match[2]
     return lambda document: _matches(document, steps, expected)
 
 
@@ -66,7 +66,7 @@ def _has_condition(document: Json, name: str, status: str) -> bool:
     )
 
 
-def _steps(path: str) -> list[re.Match[str]]:
+def _parse_steps(path: str) -> list[re.Match[str]]:
     steps, position = [], 0
     while position < len(path):
         step = _STEP.match(path, position)

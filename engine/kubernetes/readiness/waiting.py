@@ -30,7 +30,7 @@ from kn_common.kubernetes_client.selectors import selector_text
 Json = dict[str, Any]
 
 WATCH_SECONDS = 10.0
-"""Seconds that one watch lasts. A canceled wait can continue for this long."""
+"""Duration of one watch. A canceled wait can continue for this long."""
 RELATED_SECONDS = 2.0
 """Seconds between checks of an object whose readiness depends on others."""
 
@@ -70,24 +70,26 @@ def wait_until_ready(target: Target, live: Json, timeout: float) -> Json:
         if readiness.ready:
             return live
         if readiness.failed:
-            raise NotReady(live, _reasons(target, live, lookup, f"{target} failed", readiness))
+            raise NotReady(live, _collect_reasons(target, live, lookup, f"{target} failed", readiness))
         if target.canceled.is_set():
             raise NotReady(live, (f"waiting for {target} was canceled", *readiness.reasons))
         progress.report("; ".join(readiness.reasons))
         remaining = deadline - time.monotonic()
         if remaining <= 0:
             summary = f"{target} was not ready after {limit:.0f} s"
-            raise NotReady(live, _reasons(target, live, lookup, summary, readiness))
-        latest = _next_state(target, live, min(remaining, RELATED_SECONDS if rule.related else WATCH_SECONDS))
+            raise NotReady(live, _collect_reasons(target, live, lookup, summary, readiness))
+        latest = _wait_for_change(
+            target, live, min(remaining, RELATED_SECONDS if rule.related else WATCH_SECONDS)
+        )
         if rule.patient and latest["metadata"]["resourceVersion"] != live["metadata"]["resourceVersion"]:
             deadline = time.monotonic() + limit
         live = latest
 
 
 def problems(target: Target, live: Json) -> tuple[str, ...]:
-    """Return the reasons why an object is not ready, the main one first. For refreshes.
+    """Return the reasons why an object is not ready during a refresh, the main reason first.
 
-    Checks only the kinds that Pulumi's provider checks in a refresh.
+    Only the kinds that Pulumi's provider checks in a refresh are checked.
     """
     rule = _rule(target, live) if target.kind.kind in _REFRESH_CHECKED_KINDS else None
     if rule is None:
@@ -96,7 +98,7 @@ def problems(target: Target, live: Json) -> tuple[str, ...]:
     readiness = rule.judge(live, lookup)
     if readiness.ready:
         return ()
-    return _reasons(target, live, lookup, f"{target} is not ready", readiness)
+    return _collect_reasons(target, live, lookup, f"{target} is not ready", readiness)
 
 
 def is_complete(job: Json) -> bool:
@@ -109,14 +111,14 @@ def _rule(target: Target, live: Json) -> Rule | None:
     if is_true(live, "skipAwait"):
         return None
     if text := annotation(live, "waitFor"):
-        return Rule(_custom(text))
+        return Rule(_wait_for_check(text))
     rule = rule_for(target.kind.api_version, target.kind.kind)
     if rule is None and os.environ.get("PULUMI_K8S_AWAIT_ALL", "").lower() == "true":
         return Rule(generic)
     return rule
 
 
-def _custom(text: str) -> ReadinessCheck:
+def _wait_for_check(text: str) -> ReadinessCheck:
     wait_conditions = conditions(text)
 
     def check(live: Json, lookup: Lookup) -> Readiness:
@@ -130,7 +132,7 @@ def _custom(text: str) -> ReadinessCheck:
     return check
 
 
-def _next_state(target: Target, live: Json, seconds: float) -> Json:
+def _wait_for_change(target: Target, live: Json, seconds: float) -> Json:
     """Return the object after its next change, or unchanged after `seconds`.
 
     Raises NotReady if it is deleted.
@@ -150,7 +152,7 @@ def _next_state(target: Target, live: Json, seconds: float) -> Json:
     except Gone:
         return _reread(target, live, pause=0.0)
     except (ApiError, Unreachable):
-        # No permission to watch, or the server restarts. Pause, to avoid a busy loop.
+        # No permission to watch, or the server is restarting. Sleep to avoid a busy loop.
         return _reread(target, live, pause=min(seconds, _POLL_SECONDS))
     finally:
         events.close()
@@ -166,7 +168,7 @@ def _reread(target: Target, live: Json, *, pause: float) -> Json:
         return live
 
 
-def _reasons(
+def _collect_reasons(
     target: Target, live: Json, lookup: Lookup, summary: str, readiness: Readiness
 ) -> tuple[str, ...]:
     pods: list[Json] = []

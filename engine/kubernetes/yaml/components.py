@@ -102,8 +102,8 @@ def _register_in_order(
     """Register all objects. Each one waits for its dependencies."""
     by_key = {Key.of(document): document for document in documents}
     pending: dict[Key, Future[Registered]] = {}
-    for key, needed in dependencies(documents).items():
-        urns = tuple(sorted(pending[other].result().urn for other in needed))
+    for key, dependency_keys in dependencies(documents).items():
+        urns = tuple(sorted(pending[other].result().urn for other in dependency_keys))
         pending[key] = register(goal_of(by_key[key], urns))
     return [future.result() for future in pending.values()]
 
@@ -113,25 +113,25 @@ def _reference(item: Registered) -> ResourceReference:
 
 
 def _file(inputs: Json) -> list[Json]:
-    return _decode_all(manifests.read([_required(inputs, "file")], patterns=False))
+    return _decode_all(manifests.read([_require_string(inputs, "file")], patterns=False))
 
 
-def _group(inputs: Json) -> list[Json]:
+def _load_group(inputs: Json) -> list[Json]:
     """Return the objects of all files, of the text, and of `objs`, in this order."""
     files = inputs.get("files") or []
     texts = [*manifests.read([files] if isinstance(files, str) else files, patterns=True)]
     return [*_decode_all([*texts, inputs.get("yaml") or ""]), *(inputs.get("objs") or [])]
 
 
-def _directory(inputs: Json) -> list[Json]:
-    return _decode_all([kustomize.build(_required(inputs, "directory"), free=True)])
+def _load_directory(inputs: Json) -> list[Json]:
+    return _decode_all([kustomize.build(_require_string(inputs, "directory"), free=True)])
 
 
 def _decode_all(texts: Any) -> list[Json]:
     return [document for text in texts for document in manifests.decode(text)]
 
 
-def _required(inputs: Json, name: str) -> str:
+def _require_string(inputs: Json, name: str) -> str:
     if not isinstance(inputs.get(name), str):
         raise ProviderError(f"the input {name!r} must be a string; it is {inputs.get(name)!r}")
     return str(inputs[name])
@@ -139,7 +139,7 @@ def _required(inputs: Json, name: str) -> str:
 
 _SOURCES: dict[str, Callable[[Json], list[Json]]] = {
     "kubernetes:yaml/v2:ConfigFile": _file,
-    "kubernetes:yaml/v2:ConfigGroup": _group,
-    "kubernetes:kustomize/v2:Directory": _directory,
+    "kubernetes:yaml/v2:ConfigGroup": _load_group,
+    "kubernetes:kustomize/v2:Directory": _load_directory,
 }
 """Functions that return the objects of each component."""

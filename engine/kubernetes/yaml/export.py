@@ -20,7 +20,7 @@ from engine.kubernetes.yaml.ordering import Key
 from engine.kubernetes.yaml.secret_store import SecretStore, external_secret
 from engine.kubernetes.yaml.writer import dump
 from engine.state import urns
-from engine.state.encryption import change_secrets
+from engine.state.encryption import map_secrets
 from engine.values.signatures import SECRET, SIGNATURE, UNKNOWN_TEXTS
 
 Json = dict[str, Any]
@@ -36,7 +36,7 @@ _PRESERVED_ANNOTATION: Final = "pulumi.com/deletionPropagationPolicy"
 Without it, a stack that takes over the object later would have to update it.
 """
 _MAX_FILE_NAME: Final = 200
-"""In characters. Most file systems allow 255 bytes."""
+"""Maximum file name length in characters. Most file systems allow 255 bytes."""
 
 _CRD_KINDS: Final = ("CustomResourceDefinition",)
 _NAMESPACE_KINDS: Final = ("Namespace",)
@@ -60,7 +60,7 @@ class Export:
     """An exported deployment."""
 
     files: Mapping[str, str]
-    """Texts by file name, in the order of application, with the kustomization last. Empty without objects."""
+    """File contents by name, in apply order, with the kustomization last. Empty if there are no objects."""
     left_out: tuple[str, ...]
     """Descriptions of the omitted resources, with reasons."""
 
@@ -127,9 +127,9 @@ def kustomization(entries: Sequence[str], stack: str, left_out: Sequence[str] = 
 
 
 def exported_entries(text: str) -> list[str] | None:
-    """Return the entries of an exported kustomization; None if the file has another origin.
+    """Return the entries of an exported kustomization, or None if the file is not an export.
 
-    Entries never point outside of the folder, even if the file was edited.
+    Entries never point outside the folder, even if the file was edited.
     """
     if not text.startswith(HEADER.partition("{")[0]):
         return None
@@ -162,7 +162,7 @@ def _objects(deployment: Json, left_out: list[str]) -> Iterator[Json]:
 
 def _document(inputs: Json, plain: bool) -> Json:
     """Return recorded inputs as a manifest, without metadata of the engine and the server."""
-    document: Json = floats_to_ints(change_secrets(inputs, _plaintext_value) if plain else inputs)
+    document: Json = floats_to_ints(map_secrets(inputs, _plaintext_value) if plain else inputs)
     if document.get("kind") == "CustomResourceDefinition":
         document = dict(with_dashed_schema_keys(document))
     metadata = document.get("metadata")
@@ -192,7 +192,7 @@ def _plaintext_value(secret: Json) -> Any:
 
 
 def _export_problem(document: Json, plain: bool) -> str:
-    """Return the reason why an object cannot be exported. Empty if it can."""
+    """Return the reason why an object cannot be exported, or an empty string."""
     if not plain and _is_secret_with_data(document):
         return "its data is secret"
     markers = list(_special_markers(document))

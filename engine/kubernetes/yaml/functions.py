@@ -18,13 +18,15 @@ def call(token: str, args: Properties, addressing: Addressing) -> Properties:
     plain = unwrap(args)
     if token == "kubernetes:yaml:decode":  # noqa: S105 (a name)
         namespace = str(plain.get("defaultNamespace") or "")
-        return {"result": _objects(_text(plain, "text", token), namespace, addressing)}
+        return {"result": _objects(_require_string(plain, "text", token), namespace, addressing)}
     if token == "kubernetes:kustomize:directory":  # noqa: S105
-        return {"result": _objects(kustomize.build(_text(plain, "directory", token)), "", addressing)}
+        return {
+            "result": _objects(kustomize.build(_require_string(plain, "directory", token)), "", addressing)
+        }
     raise ProviderError(f"the Kubernetes provider has no function {token}")
 
 
-def _text(args: Json, name: str, token: str) -> str:
+def _require_string(args: Json, name: str, token: str) -> str:
     value = args.get(name)
     if not isinstance(value, str):
         raise ProviderError(f"{token} requires the string argument {name!r}, but got {value!r}")

@@ -12,8 +12,8 @@ _UNRESTRICTED_FLAGS = ("--load-restrictor", "LoadRestrictionsNone", "--enable-he
 def build(folder: str, *, free: bool = False) -> str:
     """Return the YAML of a kustomization. Raises ProviderError.
 
-    `folder` is a local path or an address that kustomize can fetch (`https://host/repo//path?ref=v1`).
-    `unrestricted` allows files outside the folder, and Helm charts if `helm` is on the PATH.
+    `folder` is a local path or a URL that kustomize can fetch (`https://host/repo//path?ref=v1`). `free`
+    allows files outside the folder, and Helm charts if `helm` is on the PATH.
     """
     if folder.startswith("-"):
         raise ProviderError(f"{folder!r} is not a folder: kustomize would read it as an option")

@@ -1,4 +1,4 @@
-"""Reads objects from YAML manifests in texts, files and URLs, as Kubernetes' tools do."""
+"""Reads objects from YAML manifests in strings, files and URLs, as Kubernetes tools do."""
 
 import glob
 import json
@@ -20,7 +20,7 @@ _PATTERN = re.compile(r"(?:^|[^\\])[*?\[]")
 
 
 def decode(text: str) -> list[Json]:
-    """Return the objects of a YAML stream or JSON text, without empty documents.
+    """Return the objects of a YAML stream or JSON string, without empty documents.
 
     Dates and base 60 numbers stay strings, as in Kubernetes. Raises ProviderError.
     """
@@ -33,7 +33,7 @@ def decode(text: str) -> list[Json]:
             parsed = list(yaml.load_all(text, Loader=loader()))
         except yaml.YAMLError as error:
             raise ProviderError(f"the manifest is not valid YAML: {error}") from error
-    documents = [_with_text_keys(document) for document in parsed if document]
+    documents = [_with_string_keys(document) for document in parsed if document]
     for document in documents:
         if not isinstance(document, dict):
             raise ProviderError(f"the manifest has {_abbreviate(document)}, which is not an object")
@@ -41,7 +41,7 @@ def decode(text: str) -> list[Json]:
 
 
 def read(files: Sequence[str], *, patterns: bool) -> Iterator[str]:
-    """Yield the texts of files and http(s) URLs. `patterns` allows wildcards in paths.
+    """Yield the contents of files and HTTP(S) URLs. `patterns` allows wildcards in paths.
 
     Raises ProviderError if one cannot be read.
     """
@@ -49,9 +49,9 @@ def read(files: Sequence[str], *, patterns: bool) -> Iterator[str]:
         if _URL.match(name):
             yield _fetch(name)
         elif patterns and _PATTERN.search(name):
-            yield from map(_content, sorted(glob.glob(name)))
+            yield from map(_read_file, sorted(glob.glob(name)))
         else:
-            yield _content(name)
+            yield _read_file(name)
 
 
 def expand_lists(documents: Sequence[Json]) -> list[Json]:
@@ -78,7 +78,7 @@ def expand_lists(documents: Sequence[Json]) -> list[Json]:
 def with_default_namespace(
     documents: Sequence[Json], namespace: str, is_namespaced: Callable[[str, str], bool]
 ) -> list[Json]:
-    """Return the objects with the namespace added to namespaced ones without one."""
+    """Return the objects, with `namespace` set on namespaced objects that have none."""
     return [
         document
         if not namespace or document["metadata"].get("namespace") or not is_namespaced(*_identity(document))
@@ -91,7 +91,7 @@ def _identity(document: Json) -> tuple[str, str]:
     return str(document["apiVersion"]), str(document["kind"])
 
 
-def _content(name: str) -> str:
+def _read_file(name: str) -> str:
     try:
         return textfiles.read(Path(name))
     except (OSError, textfiles.UnreadableText) as error:
@@ -113,11 +113,11 @@ def _fetch(url: str) -> str:
         raise ProviderError(f"the manifest {url} is not text: {error}") from error
 
 
-def _with_text_keys(value: Any) -> Any:
+def _with_string_keys(value: Any) -> Any:
     """Return the value with all keys as strings (`80:`, `true:`), as in JSON."""
     if isinstance(value, dict):
-        return {_key(key): _with_text_keys(item) for key, item in value.items()}
-    return [_with_text_keys(item) for item in value] if isinstance(value, list) else value
+        return {_key(key): _with_string_keys(item) for key, item in value.items()}
+    return [_with_string_keys(item) for item in value] if isinstance(value, list) else value
 
 
 def _key(key: Any) -> str:

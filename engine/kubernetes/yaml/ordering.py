@@ -1,7 +1,7 @@
 """Dependencies between the objects of a manifest.
 
-The rules are those of Kubernetes' cli-utils: the annotation `config.kubernetes.io/depends-on`, objects after
-their Namespace, and custom resources after their CustomResourceDefinition.
+The rules match Kubernetes cli-utils. The annotation `config.kubernetes.io/depends-on` declares dependencies.
+Objects also depend on their Namespace, and custom resources on their CustomResourceDefinition.
 """
 
 import graphlib
@@ -59,13 +59,13 @@ def dependencies(documents: Sequence[Json]) -> dict[Key, frozenset[Key]]:
         if keyed.setdefault(key := Key.of(document), document) is not document:
             raise ProviderError(f"the manifest declares {key} twice")
     definitions = _definitions(keyed)
-    waits = {key: _dependencies_of(key, document, keyed, definitions) for key, document in keyed.items()}
+    graph = {key: _dependencies_of(key, document, keyed, definitions) for key, document in keyed.items()}
     try:
-        order = list(graphlib.TopologicalSorter(waits).static_order())
+        order = list(graphlib.TopologicalSorter(graph).static_order())
     except graphlib.CycleError as error:
         cycle = " -> ".join(map(str, error.args[1]))
         raise ProviderError(f"the objects in the manifest have a dependency cycle: {cycle}") from error
-    return {key: waits[key] for key in order}
+    return {key: graph[key] for key in order}
 
 
 def _definitions(keyed: dict[Key, Json]) -> dict[tuple[str, str], Key]:

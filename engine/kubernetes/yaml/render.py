@@ -22,7 +22,7 @@ class Renderer:
         try:
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             path.touch(mode=0o600)
-            # libyaml's writer takes a fifth of the time. PyYAML may be built without it.
+            # The libyaml dumper is five times faster, but PyYAML may be built without it.
             dumper = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
             path.write_text(yaml.dump(document, Dumper=dumper))
         except OSError as error:

@@ -16,7 +16,7 @@ class SecretStore:
 
     @classmethod
     def parse(cls, text: str) -> "SecretStore":
-        """Parse `name` (a ClusterSecretStore) or `SecretStore/name`. Raises ValueError for other texts."""
+        """Parse `name` (a ClusterSecretStore) or `SecretStore/name`. Raises ValueError if it is invalid."""
         kind, _, name = text.rpartition("/")
         kind = kind or "ClusterSecretStore"
         if kind not in ("SecretStore", "ClusterSecretStore") or not name:

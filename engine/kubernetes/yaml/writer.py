@@ -7,14 +7,13 @@ from kn_common.textfiles.yaml import NUMBER_FIRST_CHARACTERS, NUMBER_PATTERNS
 Json = dict[str, Any]
 
 _NO_LIMIT: Final = 10_000
-"""In columns. Wrapped texts would cause differences in unchanged lines."""
+"""Line width that effectively disables wrapping. Wrapping would cause diffs in unchanged lines."""
 
 
 def dump(document: Json) -> str:
-    """Return one object as YAML. Texts that a tool could read as numbers or dates are quoted.
+    """Return one object as YAML. Strings that a tool could read as numbers or dates are quoted.
 
-    apiVersion, kind and metadata come first, other members are sorted by name. Texts with several lines are
-    blocks.
+    apiVersion, kind and metadata come first, and other keys are sorted. Multiline strings use block style.
     """
     import yaml  # takes 20 ms, and is only needed to write YAML
 
@@ -32,7 +31,7 @@ def _sort_keys(value: Any) -> Any:
 
 
 def _dumper() -> Any:
-    """Return a safe YAML dumper that quotes every text that a tool may read as another type."""
+    """Return a safe YAML dumper that quotes every string that a tool may read as another type."""
     import yaml
 
     class Dumper(yaml.SafeDumper):

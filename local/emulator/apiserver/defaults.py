@@ -1,7 +1,7 @@
-"""What the server adds to objects: default values, and the fields that it alone writes.
+"""Sets default values and server-managed fields on objects.
 
-Only defaults that clients and controllers rely on are set: the API server's own for built-in kinds, those of
-the webhooks for Knative's kinds.
+Only the defaults that clients and controllers rely on are set. They come from the API server for built-in
+kinds, and from the webhooks for Knative kinds.
 """
 
 import copy
@@ -133,7 +133,7 @@ def set_defaults(kind: Kind, obj: Json) -> None:
 
 
 def with_server_fields(kind: Kind, obj: Json) -> Json:
-    """Return a new object with its identity, generation 1 and first status. It shares parts with `obj`."""
+    """Return a new object with its UID, generation 1 and initial status. It shares parts with `obj`."""
     uid, generation = str(uuid.uuid4()), 1 if "spec" in obj else None
     server_fields = {"uid": uid, "creationTimestamp": timestamp(), "generation": generation}
     obj = with_metadata(obj, **dict.fromkeys(_SERVER_METADATA) | server_fields)
@@ -150,7 +150,10 @@ def with_server_fields(kind: Kind, obj: Json) -> Json:
 
 
 def merge_update(kind: Kind, live: Json, obj: Json, subresource: str) -> Json:
-    """Return the object to store for an update: what the caller may write of `obj`, the rest of `live`."""
+    """Return the object to store for an update.
+
+    Fields that the caller may write come from `obj`, and the rest from `live`.
+    """
     rest, with_status = (live, obj) if subresource else (obj, live)
     if kind.status:
         rest = {name: value for name, value in rest.items() if name != "status"}

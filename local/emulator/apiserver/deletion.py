@@ -1,8 +1,8 @@
-"""Deletion: finalizers, dependents by ownerReferences, and the content of namespaces.
+"""Deletion: finalizers, dependents by ownerReferences, and the contents of namespaces.
 
-In a real cluster the garbage collector and the namespace controller do this asynchronously. Here it
-happens at once in the same order: an object is marked, then its dependents are deleted, then the object
-itself.
+In a real cluster, the garbage collector and the namespace controller do this asynchronously. Here it happens
+synchronously, in the same order: an object is marked, its dependents are deleted, and then the object itself
+is deleted.
 """
 
 from collections.abc import Callable, Iterator
@@ -18,8 +18,8 @@ def delete(storage: Storage, kind: Kind, live: Json, propagation: str = "Backgro
     """Delete an object, or mark it if it has to wait. Return its last state."""
     uid, finalizers = live["metadata"]["uid"], live["metadata"].get("finalizers", [])
     if propagation == "Orphan":
-        for other, dependent in _dependents(storage, uid):
-            storage.put(other, _without_owner(dependent, uid))
+        for child_kind, dependent in _dependents(storage, uid):
+            storage.put(child_kind, _without_owner(dependent, uid))
     if propagation == "Foreground" and FOREGROUND not in finalizers:
         finalizers = [*finalizers, FOREGROUND]
     if not finalizers and kind is not NAMESPACE:
@@ -28,9 +28,9 @@ def delete(storage: Storage, kind: Kind, live: Json, propagation: str = "Backgro
         live = storage.put(kind, marked)
     if FOREGROUND in finalizers:
         _delete_dependents(storage, uid, "Foreground")
-    for other, member in _content(storage, kind, live):
+    for child_kind, member in _namespace_contents(storage, kind, live):
         if not is_terminating(member):
-            delete(storage, other, member)
+            delete(storage, child_kind, member)
     _continue_deletion(storage, kind, storage.find(kind, *key(live)))
     return live
 
@@ -46,14 +46,14 @@ def commit(storage: Storage, kind: Kind, new: Json) -> Json:
 
 
 def resume(storage: Storage) -> None:
-    """Finish the deletions that were interrupted when an earlier process ended."""
+    """Finish the deletions that were interrupted when an earlier process exited."""
     for kind, obj in _select_all(storage, lambda obj: is_terminating(obj) or _is_orphan(storage, obj)):
         delete(storage, kind, obj)
 
 
 def _mark_deleted(kind: Kind, live: Json, finalizers: list[str]) -> Json:
     since = live["metadata"].get("deletionTimestamp") or timestamp()
-    # `kubectl describe` crashes on a pod that has the time without the grace period.
+    # `kubectl describe` crashes on a pod that has a deletion timestamp but no grace period.
     marked = with_metadata(
         live, finalizers=finalizers or None, deletionTimestamp=since, deletionGracePeriodSeconds=0
     )
@@ -90,14 +90,14 @@ def _is_ready_to_remove(storage: Storage, kind: Kind, obj: Json) -> bool:
     return (
         is_terminating(obj)
         and not obj["metadata"].get("finalizers")
-        and not any(_content(storage, kind, obj))
+        and not any(_namespace_contents(storage, kind, obj))
     )
 
 
 def _delete_dependents(storage: Storage, uid: str, propagation: str) -> None:
-    """Delete dependents without other owners; remove the reference from the others.
+    """Delete the dependents that have no other owner, and remove the owner reference from the rest.
 
-    In the foreground a dependent waits for its own dependents, if it has any.
+    With foreground propagation, a dependent waits for its own dependents.
     """
     for kind, obj in _dependents(storage, uid):
         disowned = _without_owner(obj, uid)
@@ -109,8 +109,8 @@ def _delete_dependents(storage: Storage, uid: str, propagation: str) -> None:
 
 
 def _without_owner(obj: Json, uid: str) -> Json:
-    others = [reference for reference in obj["metadata"]["ownerReferences"] if reference["uid"] != uid]
-    return with_metadata(obj, ownerReferences=others or None)
+    other_owners = [reference for reference in obj["metadata"]["ownerReferences"] if reference["uid"] != uid]
+    return with_metadata(obj, ownerReferences=other_owners or None)
 
 
 def _is_orphan(storage: Storage, obj: Json) -> bool:
@@ -134,11 +134,11 @@ def _dependents(storage: Storage, uid: str) -> Iterator[tuple[Kind, Json]]:
     )
 
 
-def _content(storage: Storage, kind: Kind, obj: Json) -> Iterator[tuple[Kind, Json]]:
-    """Yield all that is in a namespace; nothing for other kinds."""
+def _namespace_contents(storage: Storage, kind: Kind, obj: Json) -> Iterator[tuple[Kind, Json]]:
+    """Yield all objects in a namespace. Yield nothing if `obj` is not a Namespace."""
     if kind is NAMESPACE:
         yield from _select_all(
-            storage, lambda inside: inside["metadata"].get("namespace") == obj["metadata"]["name"]
+            storage, lambda member: member["metadata"].get("namespace") == obj["metadata"]["name"]
         )
 
 

@@ -69,7 +69,10 @@ def _resources(kind: Kind) -> list[Json]:
 
 
 def _openapi(kinds: list[Kind]) -> Json:
-    """Return the document of a group's version. kubectl finds the server's features in a path's `patch`."""
+    """Return the OpenAPI document of a group version.
+
+    kubectl detects the server's features from the `patch` operation of each path.
+    """
     paths, structs = {}, dict(schemas.structs())
     parameters = [
         {"name": name, "in": "query", "schema": {"type": "string"}}
@@ -77,7 +80,7 @@ def _openapi(kinds: list[Kind]) -> Json:
     ]
     for kind in kinds:
         identity = {"group": kind.group, "version": kind.version, "kind": kind.kind}
-        # Custom resources may share a struct, but kubectl finds a kind by the one that names it.
+        # Custom resources may share a schema, but kubectl finds a kind through the schema that names it.
         structs[kind.kind] = schemas.root(kind) | {"x-kubernetes-group-version-kind": [identity]}
         media = [
             name

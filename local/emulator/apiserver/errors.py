@@ -8,7 +8,7 @@ from local.emulator.objects import Json
 
 
 class Cause(NamedTuple):
-    """An entry of `details.causes`; a reason is such as `FieldValueRequired`."""
+    """An entry of `details.causes`, with a reason such as `FieldValueRequired`."""
 
     reason: str
     message: str
@@ -43,23 +43,23 @@ def object_details(kind: Kind, name: str) -> Json:
 
 
 def not_found(kind: Kind, name: str) -> ApiError:
-    """Return the 404 of an object that does not exist."""
+    """Return the 404 error for an object that does not exist."""
     return ApiError(404, "NotFound", f'{kind.resource} "{name}" not found', **object_details(kind, name))
 
 
 def path_not_found() -> ApiError:
-    """Return the 404 of a path or a kind that the server does not serve."""
+    """Return the 404 error for a path or a kind that the server does not serve."""
     return ApiError(404, "NotFound", "the server could not find the requested resource")
 
 
 def conflict(kind: Kind, name: str, cause: str) -> ApiError:
-    """Return the 409 of a write that conflicts with another one, or whose precondition is not met."""
+    """Return the 409 error for a conflicting write or a failed precondition."""
     text = f'Operation cannot be fulfilled on {kind.resource} "{name}": {cause}'
     return ApiError(409, "Conflict", text, **object_details(kind, name))
 
 
 def invalid(kind: Kind, name: str, causes: Sequence[Cause]) -> ApiError:
-    """Return the 422 of an invalid object, with all causes."""
+    """Return the 422 error for an invalid object, with all causes."""
     texts = ", ".join(f"{cause.field}: {cause.message}" for cause in causes)
     summary = f"[{texts}]" if len(causes) > 1 else texts
     text = f'{kind.kind}{kind.resource.removeprefix(kind.plural)} "{name}" is invalid: {summary}'
@@ -71,12 +71,12 @@ def invalid(kind: Kind, name: str, causes: Sequence[Cause]) -> ApiError:
 
 
 def bad_request(message: str) -> ApiError:
-    """Return the 400 of an invalid request."""
+    """Return the 400 error for an invalid request."""
     return ApiError(400, "BadRequest", message)
 
 
 def forbidden(kind: Kind, name: str, cause: str, **details: Any) -> ApiError:
-    """Return the 403 of a request that the caller's permissions or the object's state forbid."""
+    """Return the 403 error for a request that permissions or the object's state forbid."""
     text = (
         f'{kind.resource} "{name}" is forbidden: {cause}'
         if name
@@ -86,5 +86,8 @@ def forbidden(kind: Kind, name: str, cause: str, **details: Any) -> ApiError:
 
 
 def not_applicable(problem: str) -> ApiError:
-    """Return the error of a server-side apply whose configuration does not fit the kind: a 500, oddly."""
+    """Return the error for a server-side apply that does not match the kind's schema.
+
+    The real API server also responds with status 500.
+    """
     return ApiError(500, "", f"failed to create typed patch object: {problem}")

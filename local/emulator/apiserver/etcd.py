@@ -1,9 +1,9 @@
-"""Stores the objects: a table for each kind, one revision counter, the latest changes, and watches.
+"""Stores the objects: a table for each kind, one revision counter, recent changes, and watches.
 
-Knows no rules of the API: `store.py` decides which writes are valid. Stored objects are never changed in
-place. A write stores a new object, which may share unchanged parts with the old one.
+This module enforces no API rules: `store.py` decides which writes are valid. Stored objects are never changed
+in place. A write stores a new object, which may share unchanged parts with the old one.
 
-With a path the objects outlive the process, as in etcd. The file's lines are those of a watch of all kinds.
+If a path is given, the objects are persisted, as in etcd. The file has one watch event per line.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ from local.emulator.objects import Json, Key, key, with_metadata
 EPHEMERAL_KINDS: Final = (EVENT, POD)
 """Kinds that are not persisted.
 
-A pod's containers end with the process, and a cluster keeps events for only an hour.
+A pod's containers exit with this process, and a cluster keeps events for only an hour.
 """
 
 MAX_HISTORY = 512
@@ -29,7 +29,7 @@ MAX_HISTORY = 512
 
 
 class Event(NamedTuple):
-    """What a watch sees of a change. `type` is ADDED, MODIFIED or DELETED; `object` is read-only."""
+    """A watch event. `type` is ADDED, MODIFIED or DELETED. `object` is read-only."""
 
     type: str
     object: Json
@@ -60,7 +60,7 @@ class Watch:
             self._pending.put_nowait(Event("DELETED", last))
 
     def close(self) -> None:
-        """End the iteration after the pending events. May be called twice."""
+        """Stop the iteration after the pending events. Idempotent."""
         if self in self._registry:
             self._registry.remove(self)
             self._pending.put_nowait(None)
@@ -77,7 +77,7 @@ class Watch:
 class Storage:
     """All objects. `revision` is the resourceVersion of the newest change.
 
-    `path` is the file with the objects, which are read from it; None: they end with the process.
+    `path` is the file in which the objects are persisted. If it is None, they are kept in memory only.
     """
 
     def __init__(self, path: Path | None = None) -> None:
@@ -93,7 +93,7 @@ class Storage:
         self._loaded = self.revision
 
     def find(self, kind: Kind, namespace: str | None, name: str) -> Json | None:
-        """Return one object, or None. The namespace counts only for kinds that have one."""
+        """Return one object, or None. The namespace is ignored for cluster-scoped kinds."""
         return self.tables[kind].get(((namespace or "") if kind.namespaced else "", name))
 
     def select(self, kind: Kind, matches: Match) -> list[Json]:
@@ -105,13 +105,14 @@ class Storage:
         return self._commit("MODIFIED", kind, obj)
 
     def remove(self, kind: Kind, obj: Json) -> Json:
-        """Remove an object and publish that. Return its last state with the new resourceVersion."""
+        """Remove an object and notify watches. Return its last state with the new resourceVersion."""
         return self._commit("DELETED", kind, obj)
 
     def watch(self, kind: Kind, matches: Match, since: str | None) -> Watch:
-        """Start a watch after the revision `since`. Without it, the watch begins with ADDED of all objects.
+        """Start a watch after the revision `since`.
 
-        Raises ApiError 410 for a revision that never existed, or whose following changes are no longer kept.
+        Without `since`, the watch begins with an ADDED event for each object. Raises ApiError 410 for a
+        revision that never existed or has been compacted.
         """
         if not since or since == "0":
             missed = [_Change(0, None, obj) for obj in self.select(kind, matches)]
@@ -154,7 +155,10 @@ class Storage:
             self.tables[kind][key(obj)] = obj
 
     def _lines(self) -> Iterator[Json]:
-        """Yield a line for each object. A bookmark keeps the revision, which may be that of a deletion."""
+        """Yield a line for each object.
+
+        A bookmark preserves the current revision, because the last change may have been a deletion.
+        """
         yield {"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": str(self.revision)}}}
         for kind, table in self.tables.items():
             if kind not in EPHEMERAL_KINDS:

@@ -1,4 +1,4 @@
-"""The verbs on objects and collections: converts requests to calls of the store, and replies."""
+"""Handles the HTTP verbs on objects and collections by calling the store."""
 
 import asyncio
 import contextlib
@@ -32,7 +32,7 @@ def reply(value: Any, code: int = 200) -> web.Response:
 
 
 def verb_of(request: web.BaseRequest, target: Target) -> str:
-    """Return a request's verb, as roles name it. Raises ApiError 405."""
+    """Return a request's RBAC verb. Raises ApiError 405."""
     verbs = {"GET": "get", "POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
     if target.kind is ACCESS_REVIEW:
         verbs = {"POST": "create"}
@@ -50,7 +50,7 @@ def verb_of(request: web.BaseRequest, target: Target) -> str:
 
 
 class Verbs:
-    """A method for each verb. `watches` are the open ones."""
+    """A handler for each verb. `watches` contains the open watches."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -78,7 +78,7 @@ class Verbs:
         except ApiError as error:
             if error.code != 410:
                 raise
-            # Clients look for it among the events.
+            # Clients expect this error as a watch event.
             return web.Response(body=_line("ERROR", error.status()), content_type="application/json")
         self.watches.add(watch)
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
@@ -132,11 +132,11 @@ class Verbs:
 
     async def deletecollection(self, request: web.BaseRequest, target: Target) -> web.Response:
         """Delete the selected objects."""
-        options, listed = await _delete_options(request), await self.list(request, target)
+        options, list_response = await _delete_options(request), await self.list(request, target)
         for obj in self._store.list(target.kind, target.namespace, **_selectors(request)):
-            if self._store.find(target.kind, *key(obj)):  # it may have gone with its owner
+            if self._store.find(target.kind, *key(obj)):  # it may have been deleted with its owner
                 self._store.delete(target.kind, *key(obj), **options)
-        return listed
+        return list_response
 
 
 def _line(type_: str, obj: Json) -> bytes:

@@ -18,9 +18,12 @@ class Kind:
     _: KW_ONLY
     namespaced: bool = True
     status: bool = True
-    """Whether status is a subresource, so that plain writes cannot touch it."""
+    """Whether status is a subresource, which ordinary writes cannot change."""
     custom: bool = False
-    """Whether it is a custom resource on a real cluster: values stay as written, no strategic patches."""
+    """Whether this is a custom resource on a real cluster.
+
+    Custom resources keep their values as written and do not support strategic merge patches.
+    """
 
     @property
     def group(self) -> str:
@@ -39,7 +42,7 @@ class Kind:
 
     @property
     def resource(self) -> str:
-        """The name in error texts: `jobs.batch`, `pods`."""
+        """The resource name in error messages, such as `jobs.batch` or `pods`."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
@@ -132,5 +135,5 @@ ACCESS_REVIEW: Final = Kind(
 
 
 def kind_of(obj: dict[str, str]) -> Kind | None:
-    """Return the kind that an object or a reference names; None if it is not served."""
+    """Return the kind of an object or a reference, or None if it is not served."""
     return KINDS.get((obj.get("apiVersion", ""), obj.get("kind", "")))

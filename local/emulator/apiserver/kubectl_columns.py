@@ -1,6 +1,6 @@
 """The output of `kubectl get`: columns per kind, as a meta.k8s.io/v1 Table.
 
-Kinds that are only stored here, such as Deployments, have their name and their age.
+Kinds without a local controller, such as Deployments, show only their name and age.
 """
 
 import datetime
@@ -79,8 +79,8 @@ def _pod_status(pod: Json) -> str:
 
 
 def _job_status(job: Json) -> str:
-    ends = (name for name in ("Complete", "Failed", "Suspended") if is_true(job, name))
-    return "Terminating" if is_terminating(job) else next(ends, "Running")
+    true_conditions = (name for name in ("Complete", "Failed", "Suspended") if is_true(job, name))
+    return "Terminating" if is_terminating(job) else next(true_conditions, "Running")
 
 
 _AGE: Columns = {"Age": lambda obj: _format_age(obj["metadata"]["creationTimestamp"])}

@@ -53,7 +53,7 @@ Managers = dict[Manager, Owned]
 
 
 def load(entries: list[Json] | None) -> Managers:
-    """Parse managedFields, without entries of an unknown form."""
+    """Parse managedFields. Entries in an unknown format are skipped."""
     return {
         Manager(
             *(entry.get(name, "") for name in ("operation", "manager", "apiVersion", "subresource"))
@@ -81,7 +81,7 @@ def dump(managers: Managers) -> list[Json] | None:
 
 
 def _members(tree: Json, path: Path = ()) -> Iterator[Path]:
-    """Yield the paths of a tree of fieldsV1: those of nodes that are empty or have the key `.`."""
+    """Yield the paths in a fieldsV1 tree whose nodes are empty or have the key `.`."""
     if path and (not tree or "." in tree):
         yield path
     for name, subtree in tree.items():
@@ -101,7 +101,10 @@ def _tree(paths: Iterable[Path]) -> Json:
 
 
 def after_update(schema: Schema, managers: Managers, writer: Manager, old: Json, new: Json) -> Managers:
-    """Return the managers after a plain write: the writer owns its changes, deleted fields have no owner."""
+    """Return the managers after an update.
+
+    The writer owns the fields that it changed, and deleted fields have no owner.
+    """
     try:
         changed, removed = _changed_fields(schema, old, new), _changed_fields(schema, new, old)
     except KeyError:
@@ -124,27 +127,27 @@ def apply(
     except KeyError as error:
         raise not_applicable(f"associative list without key: missing field {error}") from None
     last = managers.get(applier, Owned(set(), ""))
-    others = {manager: owned for manager, owned in managers.items() if manager != applier}
+    other_managers = {manager: owned for manager, owned in managers.items() if manager != applier}
     if released := last.fields - claimed:
-        retained = claimed.union(_UNOWNED, *(owned.fields for owned in others.values()))
+        retained = claimed.union(_UNOWNED, *(owned.fields for owned in other_managers.values()))
         merged = _prune(schema, merged, _tree(released), _tree(retained))
     changed, removed = _changed_fields(schema, live, merged), _changed_fields(schema, merged, live)
     causes = [
         Cause("FieldManagerConflict", f"conflict with {manager}", _format_path(path))
-        for manager, owned in sorted(others.items())
+        for manager, owned in sorted(other_managers.items())
         for path in sorted(changed & owned.fields)
     ]
     if causes and not force:
-        raise _conflicts(causes)
+        raise _conflict_error(causes)
     ownership = last if last.fields == claimed else Owned(claimed, timestamp())
-    return merged, _without(others, changed | removed) | {applier: ownership}
+    return merged, _without(other_managers, changed | removed) | {applier: ownership}
 
 
 def _without(managers: Managers, fields: Set[Path]) -> Managers:
     return {manager: Owned(owned.fields - fields, owned.time) for manager, owned in managers.items()}
 
 
-def _conflicts(causes: list[Cause]) -> ApiError:
+def _conflict_error(causes: list[Cause]) -> ApiError:
     text = f"1 conflict: {causes[0].message}: {causes[0].field}"
     if len(causes) > 1:
         lines = []
@@ -158,20 +161,20 @@ def _conflicts(causes: list[Cause]) -> ApiError:
 
 
 def _format_path(path: Path) -> str:
-    """Return a path as error texts write it: `.spec.containers[name="x"].image`."""
+    """Format a path for error messages: `.spec.containers[name="x"].image`."""
 
-    def step(sort: str, text: str) -> str:
-        if sort == "k":
+    def step(prefix: str, text: str) -> str:
+        if prefix == "k":
             return f"[{','.join(f'{name}={json.dumps(value)}' for name, value in json.loads(text).items())}]"
-        return f".{text}" if sort == "f" else f"[={text}]"
+        return f".{text}" if prefix == "f" else f"[={text}]"
 
     return "".join(step(name[0], name[2:]) for name in path)
 
 
 def _parts(schema: Schema, value: Any) -> Json | None:
-    """Return the parts of a value by their keys; None if it is owned as a whole.
+    """Return the children of a value by key, or None if the value is atomic.
 
-    Raises KeyError for an item without its keys.
+    Raises KeyError for a list item that lacks its keys.
     """
     if isinstance(value, dict) and schema.get(schemas.MAP_TYPE) != "atomic":
         return {f"f:{name}": inner for name, inner in value.items()}
@@ -204,7 +207,7 @@ def _from_parts(original: Any, parts: Json) -> Any:
 
 
 def _changed_fields(schema: Schema, old: Any, new: Any, path: Path = ()) -> set[Path]:
-    """Return the fields of `new` that `old` lacks, or has with another value."""
+    """Return the fields of `new` that are missing from `old` or have a different value there."""
     if old == new or (len(path) > 1 and path in _UNOWNED):
         return set()
     parts, before = _parts(schema, new), _parts(schema, old) or {}
@@ -217,13 +220,13 @@ def _changed_fields(schema: Schema, old: Any, new: Any, path: Path = ()) -> set[
 
 def _merge(schema: Schema, live: Any, config: Any) -> Any:
     """Return the live value with the configuration merged into it."""
-    desired, present = _parts(schema, config), _parts(schema, live)
+    desired, current = _parts(schema, config), _parts(schema, live)
     if desired is not None and len(desired) != len(config):
         raise bad_request("failed to create typed patch object: duplicate entries for a list key")
-    if desired is None or present is None or type(live) is not type(config):
+    if desired is None or current is None or type(live) is not type(config):
         return config
-    parts = present | {
-        key: _merge(_child_schema(schema, key), present.get(key), part) for key, part in desired.items()
+    parts = current | {
+        key: _merge(_child_schema(schema, key), current.get(key), part) for key, part in desired.items()
     }
     # The configuration's items follow its order. All others keep their positions.
     desired_keys = iter(desired)

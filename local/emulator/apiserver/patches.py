@@ -16,7 +16,10 @@ PatchType = Literal["merge", "json", "strategic"]
 
 
 def apply_patch(kind: Kind, live: Json, patch: Any, patch_type: PatchType) -> Any:
-    """Return the live object with the patch applied. Raises ApiError 400, 415, 422 where it does not fit."""
+    """Return the live object with the patch applied.
+
+    Raises ApiError 400, 415 or 422 if the patch cannot be applied.
+    """
     if not isinstance(patch, list if patch_type == "json" else dict):
         raise bad_request(f"a {patch_type} patch cannot be a {type(patch).__name__}")
     if patch_type == "strategic" and kind.custom:
@@ -26,13 +29,17 @@ def apply_patch(kind: Kind, live: Json, patch: Any, patch_type: PatchType) -> An
     try:
         if patch_type == "json":
             return _json_patch(live, patch)
-        return _merge(live, patch) if patch_type == "merge" else _strategic(schemas.root(kind), live, patch)
+        return (
+            _merge(live, patch)
+            if patch_type == "merge"
+            else _strategic_merge(schemas.root(kind), live, patch)
+        )
     except (LookupError, ValueError, TypeError, AttributeError) as error:
         raise ApiError(422, "Invalid", f"cannot apply the patch: {error!r}") from None
 
 
 def _merge(target: Any, patch: Any) -> Any:
-    """Objects merge, null removes, anything else replaces."""
+    """Apply a JSON merge patch: objects are merged, null deletes, and other values replace."""
     if not isinstance(patch, dict):
         return patch
     target = target if isinstance(target, dict) else {}
@@ -70,8 +77,8 @@ def _resolve_pointer(parent: Any, pointer: str) -> tuple[Any, Any]:
     return parent, key
 
 
-def _strategic(schema: Schema, target: Any, patch: Any) -> Any:
-    """Apply a merge patch that merges lists by key, where the schema has one, and that has directives."""
+def _strategic_merge(schema: Schema, target: Any, patch: Any) -> Any:
+    """Apply a strategic merge patch, which merges lists by their merge key and supports directives."""
     if isinstance(patch, list) and schemas.PATCH_STRATEGY in schema:
         return _merge_list(schema, target or [], patch)
     if not isinstance(patch, dict):
@@ -82,7 +89,7 @@ def _strategic(schema: Schema, target: Any, patch: Any) -> Any:
     }
     for key, value in patch.items():
         if not key.startswith("$"):
-            result[key] = _strategic(schemas.field(schema, key), result.get(key), value)
+            result[key] = _strategic_merge(schemas.field(schema, key), result.get(key), value)
     for key, value in patch.items():
         directive, _, name = key.partition("/")
         if directive == "$deleteFromPrimitiveList":
@@ -102,7 +109,7 @@ def _merge_list(schema: Schema, target: list[Any], patch: list[Any]) -> list[Any
         position = next(
             (index for index, existing in enumerate(result) if existing.get(key) == item[key]), len(result)
         )
-        merged = _strategic(schemas.item(schema), next(iter(result[position:]), None), item)
+        merged = _strategic_merge(schemas.item(schema), next(iter(result[position:]), None), item)
         result[position : position + 1] = [] if item.get("$patch") == "delete" else [merged]
     return result
 

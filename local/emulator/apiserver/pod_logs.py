@@ -23,7 +23,7 @@ LogSource = Callable[[str, str, str, bool, bool], AsyncIterator[bytes]]
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 _MAX_LOGS = 1000
 RECORD_BYTES = 16 * 1024
-"""containerd stores a longer line as several records, each with its own time."""
+"""containerd splits a longer line into several records, each with its own timestamp."""
 
 
 class _Record(NamedTuple):
@@ -34,8 +34,8 @@ class _Record(NamedTuple):
     starts_line: bool
 
 
-class _Times:
-    """The times of a log's records in nanoseconds. They are unique, and stay the same on every read."""
+class _Timestamps:
+    """The timestamps of a log's records in nanoseconds. They are unique and stable across reads."""
 
     def __init__(self) -> None:
         self._lines = array("q", [0])
@@ -59,22 +59,23 @@ class _Times:
 
 
 class PodLogs:
-    """Sends logs. Their files contain no times, so a record carries the time at which it was first read.
+    """Serves pod logs.
 
-    As in the kubelet, `sinceTime` and `tailLines` select records, not lines. A response may therefore start
-    with the rest of a long line.
+    Log files contain no timestamps, so each record gets the time at which it was first read. As in the
+    kubelet, `sinceTime` and `tailLines` select records, not lines. A response may therefore start in the
+    middle of a long line.
     """
 
     def __init__(self) -> None:
-        self._times: Callable[[str], _Times] = functools.lru_cache(_MAX_LOGS)(lambda log: _Times())
+        self._times: Callable[[str], _Timestamps] = functools.lru_cache(_MAX_LOGS)(lambda log: _Timestamps())
 
     async def send(self, request: web.BaseRequest, pod: Json, source: LogSource) -> web.StreamResponse:
         """Send a container's log as plain text. With `follow`, `tailLines` is ignored."""
         query, follow, previous = request.query, is_set(request, "follow"), is_set(request, "previous")
-        container = _container(pod, query.get("container", ""))
+        container = _select_container(pod, query.get("container", ""))
         log = f"{pod['metadata']['uid']} {container} {_restarts(pod, container) - previous}"
         chunks = source(*key(pod), container, follow, previous)
-        since, tail, limit = _since(query), query.get("tailLines", ""), query.get("limitBytes", "")
+        since, tail, limit = _parse_since(query), query.get("tailLines", ""), query.get("limitBytes", "")
         if since or is_set(request, "timestamps") or (tail.isdecimal() and not follow):
             chunks = _select_records(
                 _timed_records(chunks, self._times(log)),
@@ -93,7 +94,7 @@ class PodLogs:
         return response
 
 
-def _container(pod: Json, requested: str) -> str:
+def _select_container(pod: Json, requested: str) -> str:
     """Return the container to read. Raises ApiError 400 if it does not exist, or must be named."""
     name, main = key(pod)[1], [container["name"] for container in pod["spec"]["containers"]]
     requested = requested or at(pod, "metadata.annotations", {}).get(_DEFAULT_CONTAINER, "")
@@ -110,7 +111,10 @@ def _container(pod: Json, requested: str) -> str:
 
 
 def _restarts(pod: Json, container: str) -> int:
-    """Return the restart count, since each start has its own log. Raises ApiError 400 before the first."""
+    """Return the restart count, because each start has its own log.
+
+    Raises ApiError 400 if the container has not started yet.
+    """
     statuses = (entry for _, entry in iter_matches(pod, "status.initContainerStatuses|containerStatuses.*"))
     unknown: Json = {"state": {"waiting": {}}} if at(pod, "status.phase") == "Pending" else {}
     status = next((entry for entry in statuses if entry.get("name") == container), unknown)
@@ -120,18 +124,18 @@ def _restarts(pod: Json, container: str) -> int:
     return int(at(status, "restartCount", 0))
 
 
-def _since(query: Mapping[str, str]) -> int:
-    """Return the earliest requested time in nanoseconds; 0: all lines. Raises ApiError 400."""
+def _parse_since(query: Mapping[str, str]) -> int:
+    """Return the earliest requested time in nanoseconds, or 0 for all lines. Raises ApiError 400."""
     try:
         if seconds := query.get("sinceSeconds"):
             return time.time_ns() - int(seconds) * 10**9
-        moment = query.get("sinceTime")
-        return int(datetime.datetime.fromisoformat(moment).timestamp()) * 10**9 if moment else 0
+        since_time = query.get("sinceTime")
+        return int(datetime.datetime.fromisoformat(since_time).timestamp()) * 10**9 if since_time else 0
     except ValueError as error:
         raise bad_request(f"sinceSeconds or sinceTime: {error}") from None
 
 
-async def _timed_records(chunks: AsyncIterator[bytes], times: _Times) -> AsyncIterator[list[_Record]]:
+async def _timed_records(chunks: AsyncIterator[bytes], times: _Timestamps) -> AsyncIterator[list[_Record]]:
     """Yield the records of each chunk."""
     number = 0
     async for lines in _lines(chunks):
@@ -157,11 +161,11 @@ async def _lines(chunks: AsyncIterator[bytes]) -> AsyncIterator[list[bytes]]:
 async def _select_records(
     batches: AsyncIterator[list[_Record]], since: int, tail: int | None, *, stamped: bool
 ) -> AsyncIterator[bytes]:
-    """Yield the selected records. A record gets a timestamp if it starts a line, or the tail."""
+    """Yield the selected records. A record gets a timestamp if it starts a line or the tail."""
 
     def join(records: Iterable[_Record]) -> bytes:
         return b"".join(
-            _stamp(record.time) + record.text if stamped and record.starts_line else record.text
+            _format_timestamp(record.time) + record.text if stamped and record.starts_line else record.text
             for record in records
             if record.time >= since
         )
@@ -172,15 +176,15 @@ async def _select_records(
             yield join(records)
         else:
             last += records
-    if last:  # the kubelet seeks to the tail, and does not know what came before
+    if last:  # the kubelet seeks to the tail, so it treats the first record as the start of a line
         last[0] = last[0]._replace(starts_line=True)
     yield join(last)
 
 
-def _stamp(moment: int) -> bytes:
-    return b"%s.%09dZ " % (_second(moment // 10**9), moment % 10**9)
+def _format_timestamp(nanoseconds: int) -> bytes:
+    return b"%s.%09dZ " % (_format_seconds(nanoseconds // 10**9), nanoseconds % 10**9)
 
 
 @functools.lru_cache
-def _second(moment: int) -> bytes:
-    return f"{datetime.datetime.fromtimestamp(moment, datetime.UTC):%Y-%m-%dT%H:%M:%S}".encode()
+def _format_seconds(seconds: int) -> bytes:
+    return f"{datetime.datetime.fromtimestamp(seconds, datetime.UTC):%Y-%m-%dT%H:%M:%S}".encode()

@@ -1,7 +1,7 @@
-"""Reads the request bodies that kubectl sends as protobuf, as for `create secret` and `auth can-i`.
+"""Decodes the protobuf request bodies that kubectl sends, as for `create secret` and `auth can-i`.
 
-Only small kinds are known, by the numbers of their fields in k8s.io/api. `kubectl apply` sends JSON, and so
-are all responses.
+Only a few small kinds are supported, using their field numbers in k8s.io/api. `kubectl apply` sends JSON. All
+responses are JSON.
 """
 
 import base64
@@ -107,7 +107,7 @@ def _string_struct(*names: str) -> Reader:
 _NAMES: Message = {1: ("name", _text), 2: ("generateName", _text), 3: ("namespace", _text)}
 _METADATA = ("metadata", _struct({**_NAMES, 11: ("labels{}", _text), 12: ("annotations{}", _text)}))
 _STATUS = ("", _text)
-"""Has no name, and is left out: the server sets it."""
+"""An unnamed field, which is skipped because the server sets the status."""
 _RULE = _string_struct("verbs[]", "apiGroups[]", "resources[]", "resourceNames[]", "nonResourceURLs[]")
 _ROLE: Message = {1: _METADATA, 2: ("rules[]", _RULE)}
 _BINDING: Message = {

@@ -13,7 +13,7 @@ from local.emulator.objects import Json, at
 
 
 class Attributes(NamedTuple):
-    """A verb on a resource, with the names that an access review has for its parts."""
+    """A verb on a resource. The field names match the resource attributes of an access review."""
 
     verb: str
     group: str
@@ -24,7 +24,7 @@ class Attributes(NamedTuple):
 
 
 def denial_reason(store: Store, user: User, attributes: Attributes) -> str:
-    """Return why the user may not do something, in the real server's words; empty if it is allowed."""
+    """Return the real API server's denial message, or an empty string if the action is allowed."""
     resource = f"{attributes.resource}/{attributes.subresource}".removesuffix("/")
     required = {"verbs": attributes.verb, "apiGroups": attributes.group, "resources": resource}
     if user is ADMIN or any(

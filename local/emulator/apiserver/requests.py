@@ -22,7 +22,7 @@ PATCH_TYPES: dict[str, PatchType | Literal["apply"]] = {
     "application/apply-patch+yaml": "apply",
 }
 MAX_BODY_BYTES = 3 << 20
-"""As in the real server."""
+"""The same limit as in the real API server."""
 
 _PATH = re.compile(
     r"(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+)(?!/status))?/([^/]+)(?:/([^/]+)(?:/([^/]+))?)?/?"
@@ -31,7 +31,10 @@ _SERVED = {(kind.root, kind.plural): kind for kind in (*KINDS.values(), ACCESS_R
 
 
 class Target(NamedTuple):
-    """The target of a path. Without a name it is a collection, in all namespaces if it has none."""
+    """The resource that a path refers to.
+
+    Without a name, it is a collection. A collection without a namespace spans all namespaces.
+    """
 
     kind: Kind
     namespace: str
@@ -40,7 +43,7 @@ class Target(NamedTuple):
 
     @classmethod
     def of(cls, path: str) -> "Target | None":
-        """Parse the path of a resource; None for other paths and for unknown kinds."""
+        """Parse a resource path. Return None for other paths and for unknown kinds."""
         match = _PATH.fullmatch(path)
         root, namespace, plural, name, subresource = match.groups("") if match else [""] * 5
         kind = _SERVED.get((root, plural))
@@ -59,7 +62,7 @@ def is_set(request: web.BaseRequest, name: str) -> bool:
 
 
 def choice(name: str, value: Any, *allowed: str) -> str:
-    """Return the value of an option, the first allowed one by default. Raises ApiError 422."""
+    """Return an option's value, which defaults to the first allowed one. Raises ApiError 422."""
     if value and value not in allowed:
         raise ApiError(422, "Invalid", f"{name}: Unsupported value: {value!r}: supported values: {allowed}")
     return str(value or allowed[0])
@@ -96,7 +99,7 @@ async def read_body(request: web.BaseRequest) -> Any:
 
 
 async def read_object(request: web.BaseRequest) -> Json:
-    """Return a body that has to be an object. Raises ApiError like `read_body`."""
+    """Return a body that must be a JSON object. Raises ApiError like `read_body`."""
     if not isinstance(body := await read_body(request), dict):
         raise bad_request(f"the request's body must be a JSON object, not {type(body).__name__}")
     return body
@@ -107,7 +110,7 @@ def _reject_constant(name: str) -> None:
 
 
 class _Loader(yaml.SafeLoader):
-    """YAML loader with Kubernetes' rules: dates remain text."""
+    """A YAML loader that keeps dates as strings, as Kubernetes does."""
 
 
 _Loader.add_constructor("tag:yaml.org,2002:timestamp", lambda loader, node: node.value)

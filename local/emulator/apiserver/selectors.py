@@ -44,5 +44,5 @@ def _field(term: str) -> Match:
     if not (match := _EQUALITY.fullmatch(term)) or not _FIELDS.fullmatch(match["key"]):
         raise bad_request(f"invalid field selector, or field label not supported: {term!r}")
     path, value, should_match = match["key"], match["values"], match["op"] != "!="
-    path, default = ("status.succeeded", 0) if path == "status.successful" else (path, "")  # of Jobs
+    path, default = ("status.succeeded", 0) if path == "status.successful" else (path, "")  # a field of Jobs
     return lambda obj: (str(at(obj, path, default)) == value) is should_match

@@ -1,12 +1,12 @@
-"""The HTTP side of the API server: authenticates, authorises and routes requests.
+"""The API server's HTTP layer: authenticates, authorises and routes requests.
 
-There are two ports: plain HTTP for the platform's own programs, and HTTPS with a certificate of its own for
-kubectl and other clients that send credentials over TLS only. `healthz`, `livez`, `readyz` and `version` are
-open. All other paths need a bearer token, on loopback too, because a client that may write here can start
-processes.
+There are two ports. The platform's own programs use plain HTTP. kubectl and other clients that send
+credentials only over TLS use HTTPS with a self-signed certificate. `healthz`, `livez`, `readyz` and `version`
+need no authentication. All other paths need a bearer token, even on loopback, because a client with write
+access can start processes.
 
-Departures from a real server: no anonymous user, no impersonation, protobuf only for small kinds, no list
-chunking, no bookmarks, no warnings, and exec, attach and port-forward answer 501.
+Unlike a real server, it has no anonymous user, impersonation, list chunking, bookmarks or warnings. It
+accepts protobuf only for small kinds. exec, attach and port-forward return 501.
 """
 
 import base64
@@ -72,7 +72,7 @@ class ApiServer(HttpServer):
         await self._secure.start()
 
     async def stop(self) -> None:
-        """End all watches and stop listening."""
+        """Close all watches and stop listening."""
         for watch in self.verbs.watches:
             watch.close()
         await self._secure.stop()
@@ -135,7 +135,7 @@ class ApiServer(HttpServer):
         raise errors.path_not_found()
 
     def _review_access(self, user: User, review: Json) -> Json:
-        """Return whether the user may do something. Non-resource paths are open to all users."""
+        """Return whether the user may perform an action. Non-resource paths are open to all users."""
         attributes = at(review, "spec.resourceAttributes")
         reason = attributes and denial_reason(
             self.store, user, Attributes(*(attributes.get(name, "") for name in Attributes._fields))

@@ -47,7 +47,7 @@ class Write(NamedTuple):
     """The options of a write."""
 
     manager: str = ""
-    """The field manager. Empty: none, as for the controllers in this process."""
+    """The field manager. Empty for the controllers in this process, which have none."""
     subresource: str = ""
     dry_run: bool = False
     strict: bool = False
@@ -78,7 +78,7 @@ class Store:
         deletion.resume(self.storage)
 
     def get(self, kind: Kind, namespace: str | None, name: str) -> Json:
-        """Return one object. Raises ApiError 404, where `find` returns None."""
+        """Return one object. Unlike `find`, raises ApiError 404 if it does not exist."""
         if (obj := self.find(kind, namespace, name)) is None:
             raise not_found(kind, name)
         return obj
@@ -92,14 +92,14 @@ class Store:
     def watch(
         self, kind: Kind, namespace: str | None = None, *, since: str = "", labels: str = "", fields: str = ""
     ) -> Watch:
-        """Watch the selected objects. Without `since` it starts with ADDED of all existing ones.
+        """Watch the selected objects. Without `since`, start with an ADDED event for each one.
 
-        Raises ApiError 410 if the changes since then are no longer kept.
+        Raises ApiError 410 if the changes after `since` have been compacted.
         """
         return self.storage.watch(kind, compile_selectors(namespace, labels, fields), since)
 
     def create(self, kind: Kind, obj: Json, write: Write = INTERNAL_WRITE) -> Json:
-        """Create an object, with its own name or one made from generateName."""
+        """Create an object, named by `name` or `generateName`."""
         new = _decode_with_defaults(kind, obj, write)
         metadata = new["metadata"]
         if metadata.get("resourceVersion"):
@@ -107,7 +107,7 @@ class Store:
         if not metadata.get("name") and metadata.get("generateName"):
             metadata["name"] = generated_name(metadata["generateName"])
         # The fields of the kind's empty Go struct have no owner.
-        managers = _update_managers(kind, {}, decode(kind, {}), _settable(kind, new, write), write)
+        managers = _update_managers(kind, {}, decode(kind, {}), _writable_fields(kind, new, write), write)
         return self._insert(kind, new, managers, write)
 
     def update(self, kind: Kind, obj: Json, write: Write = INTERNAL_WRITE) -> Json:
@@ -135,9 +135,10 @@ class Store:
         return self.update(kind, with_identity(kind, new, namespace, name), write)
 
     def apply(self, kind: Kind, namespace: str | None, name: str, obj: Json, write: Write) -> Json:
-        """Apply a configuration: create the object, or set its fields and remove those left out since.
+        """Apply a configuration: create the object, or set its fields and remove omitted ones.
 
-        Raises ApiError 409 with the conflicting fields if other managers own them, unless it is forced.
+        Raises ApiError 409 with the conflicting fields if other managers own them, unless the apply is
+        forced.
         """
         config = decode(kind, with_identity(kind, obj, namespace, name), "apply")
         if config["metadata"].get("managedFields"):
@@ -153,7 +154,7 @@ class Store:
             managed_fields.load(at(live, "metadata.managedFields")),
             write.field_manager("Apply", kind),
             live or {},
-            _settable(kind, config, write),
+            _writable_fields(kind, config, write),
             force=write.force,
         )
         new = _decode_with_defaults(kind, with_metadata(merged, managedFields=None), INTERNAL_WRITE)
@@ -206,7 +207,7 @@ class Store:
             raise ApiError(
                 409, "AlreadyExists", f'{kind.resource} "{name}" already exists', **object_details(kind, name)
             )
-        new = with_metadata(_settable(kind, new, write), managedFields=managed_fields.dump(managers))
+        new = with_metadata(_writable_fields(kind, new, write), managedFields=managed_fields.dump(managers))
         new = defaults.with_server_fields(kind, new)
         validate(kind, new)
         if write.dry_run:
@@ -219,7 +220,7 @@ class Store:
         return new
 
     def _replace(self, kind: Kind, live: Json, new: Json, managers: Managers, write: Write) -> Json:
-        """Check and commit a new state of a live object; an equal state commits nothing."""
+        """Validate and commit a new state of a live object. An unchanged state is not committed."""
         new = with_metadata(new, managedFields=managed_fields.dump(managers))
         if new == live:
             return live
@@ -228,7 +229,10 @@ class Store:
 
 
 def with_identity(kind: Kind, obj: Any, namespace: str | None, name: str | None = None) -> Json:
-    """Return a request's object with its namespace and name. Raises ApiError 400 if it names others."""
+    """Return a request's object with its namespace and name set.
+
+    Raises ApiError 400 if the object does not match the URL.
+    """
     if not isinstance(obj, dict) or not isinstance(metadata := obj.get("metadata") or {}, dict):
         raise bad_request(f"a {kind.kind} must be a JSON object with metadata")
     identity = {"namespace": namespace if kind.namespaced else None, "name": name}
@@ -253,15 +257,18 @@ def _decode_with_defaults(kind: Kind, obj: Json, write: Write) -> Json:
     return new
 
 
-def _settable(kind: Kind, obj: Json, write: Write) -> Json:
-    """Return what a write may set of an object: the status by its subresource, else all but that."""
+def _writable_fields(kind: Kind, obj: Json, write: Write) -> Json:
+    """Return the parts of an object that a write may set.
+
+    A write to the status subresource cannot set the spec. Other writes cannot set the status.
+    """
     if write.subresource:
         return {name: value for name, value in obj.items() if name != "spec"}
     return {name: value for name, value in obj.items() if name != "status" or not kind.status}
 
 
 def _checked_update(kind: Kind, live: Json, new: Json, write: Write) -> Json:
-    """Return the next state of a live object. Raises ApiError 409 if `new` is made from another state."""
+    """Return the next state of a live object. Raises ApiError 409 if `new` is outdated."""
     name, uid, revision = key(live)[1], live["metadata"]["uid"], live["metadata"]["resourceVersion"]
     if (new_uid := new["metadata"].get("uid") or uid) != uid:
         raise conflict(

@@ -1,6 +1,6 @@
 """`python -m local.emulator.builder`, the executor's process.
 
-Exits with 0, or 1 and a reason as the last line.
+Exits with 0 on success. On failure, it prints the reason as the last line and exits with 1.
 """
 
 import os

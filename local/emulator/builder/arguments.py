@@ -1,4 +1,4 @@
-"""The flags of Kaniko's executor that the platform's builds use. Pure."""
+"""Parses the Kaniko executor flags that the platform's builds use."""
 
 import argparse
 from collections.abc import Mapping, Sequence

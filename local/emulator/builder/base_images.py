@@ -1,7 +1,7 @@
-"""Images that must exist before the first build: the executor, and base images of installed languages.
+"""Images that must exist before the first build: the executor, and language base images.
 
-A base image has no files. Python's stands for a virtual environment with only pip, so that neither a build
-nor a function sees the packages of the project. The others stand for programs on the PATH.
+A base image has no files. The Python image points to a virtual environment with only pip, so that neither a
+build nor a function sees the project's packages. The other images point to programs on the PATH.
 """
 
 import fcntl
@@ -47,9 +47,9 @@ def register_builder_images(
 
 
 def ensure_python(root: Path) -> Path:
-    """Return the folder of the clean environment. It is created if it does not exist.
+    """Return the folder of the clean environment, and create it if it does not exist.
 
-    Safe to call from many processes at once.
+    Safe to call from several processes concurrently.
     """
     identity = hashlib.sha256(f"{sys.version}{_base_executable()}".encode()).hexdigest()[:8]
     folder = root / f"{sys.version_info.major}.{sys.version_info.minor}.{sys.version_info.micro}-{identity}"
@@ -65,14 +65,14 @@ def ensure_python(root: Path) -> Path:
 
 
 def python_image(environment: Path) -> ImageConfig:
-    """Return the configuration of a base image that stands for the environment."""
+    """Return the configuration of a base image that uses the virtual environment."""
     version = f"{sys.version_info.major}.{sys.version_info.minor}.{sys.version_info.micro}"
     env = {"PATH": f"{environment / 'bin'}:{_SYSTEM_PATH}", "LANG": "C.UTF-8", "PYTHON_VERSION": version}
     return ImageConfig(cmd=("python3",), env=env)
 
 
 def programs_image(folder: Path, env: Mapping[str, str] = MappingProxyType({})) -> ImageConfig:
-    """Return the configuration of a base image that stands for the programs of a folder."""
+    """Return the configuration of a base image that uses the programs in a folder."""
     return ImageConfig(env={"PATH": f"{folder}:{_SYSTEM_PATH}", "LANG": "C.UTF-8", **env})
 
 
@@ -89,8 +89,8 @@ def _executor(images: ImageStore, repo_root: Path, cache_dir: Path) -> ImageConf
 
 
 def _save_environment(file: Path) -> None:
-    # Not in the image's configuration: an index URL may hold a password, and only the owner can read this
-    # file.
+    # The settings are kept out of the image's configuration, because an index URL may contain a password.
+    # Only the owner can read this file.
     staging = file.with_name(f"{file.name}.{os.getpid()}")
     staging.unlink(missing_ok=True)
     with os.fdopen(os.open(staging, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w") as opened:
@@ -99,7 +99,10 @@ def _save_environment(file: Path) -> None:
 
 
 def _make_environment(folder: Path) -> None:
-    """Create a virtual environment with a copy of this interpreter's pip: ten times as fast as ensurepip."""
+    """Create a virtual environment with a copy of this interpreter's pip.
+
+    This is ten times faster than ensurepip.
+    """
     # Created by the base interpreter's venv, so that it works inside another environment, too.
     import venv
 

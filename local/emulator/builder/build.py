@@ -32,7 +32,7 @@ from local.emulator.images import Image, ImageError, ImageStore, Reference
 
 ENVIRONMENT_FILE = "environment.json"
 """File in the cache folder with the user's package settings, written by `register_builder_images`."""
-_BEGAN = time.monotonic()
+_START_TIME = time.monotonic()
 
 
 class Settings(NamedTuple):
@@ -80,8 +80,8 @@ def build(options: Options, settings: Settings) -> None:
 
 
 def _log(text: str, level: str = "INFO") -> None:
-    """Write a line in the form of Kaniko's: `INFO[0003] Taking snapshot of full filesystem...`."""
-    sys.stderr.write(f"{level}[{int(time.monotonic() - _BEGAN):04d}] {text}\n")
+    """Write a log line in Kaniko's format: `INFO[0003] Taking snapshot of full filesystem...`."""
+    sys.stderr.write(f"{level}[{int(time.monotonic() - _START_TIME):04d}] {text}\n")
     sys.stderr.flush()  # the commands of RUN write directly to the same file
 
 
@@ -92,7 +92,10 @@ def _prepare(options: Options, settings: Settings, store: ImageStore, work: Path
         _log("The local builder does not apply .dockerignore", "WARN")
     references = base_references(parsed, options.build_args)
     build_plan = plan(
-        parsed, [_base_image(store, reference) for reference in references], context, options.build_args
+        parsed,
+        [_resolve_base_image(store, reference) for reference in references],
+        context,
+        options.build_args,
     )
     _log("Built cross stage deps: map[]")
     _log("Executing 0 build triggers")
@@ -116,7 +119,7 @@ def _read_dockerfile(context: Path, path: str) -> str:
         ) from error
 
 
-def _base_image(store: ImageStore, reference: str) -> Image:
+def _resolve_base_image(store: ImageStore, reference: str) -> Image:
     _log(f"Retrieving image manifest {reference}")
     try:
         return store.resolve(reference)
@@ -157,7 +160,7 @@ def _publish(digest: str, options: Options, store: ImageStore) -> None:
 
 
 class _Stage:
-    """One stage of a build, run in a folder of its own."""
+    """One stage of a build, which runs in its own folder."""
 
     def __init__(
         self, stage_plan: Plan, environment: Mapping[str, str], cache: Cache | None, work: Path
@@ -267,7 +270,7 @@ class _Stage:
 
 
 def _set_mode(source: Path, target: Path, mode: int | None) -> None:
-    """Set the mode of files copied from `source`. Files that were at the target before keep theirs."""
+    """Set the mode of files copied from `source`. Other files at the target keep their mode."""
     if mode is None:
         return
     for entry in (source, *(source.rglob("*") if source.is_dir() else ())):

@@ -1,8 +1,8 @@
-"""Turns instructions into steps: variables replaced, paths resolved, and a cache key for each.
+"""Converts instructions to steps with expanded variables, resolved paths and cache keys.
 
-Each key covers the base image, every earlier instruction and the content of every file copied before. So all
-keys are known before a command runs, and equal inputs have an equal last key. Reads the context, writes
-nothing.
+Each key covers the base image, every earlier instruction and the content of every file copied before. All
+keys are therefore known before a command runs, and equal inputs have the same final key. This module reads
+the context and writes nothing.
 """
 
 import hashlib
@@ -29,7 +29,10 @@ class MakeFolder(NamedTuple):
 
 
 class Copy(NamedTuple):
-    """COPY: `sources` are in the context, `target` is absolute in the image; a `/` at its end: a folder."""
+    """COPY: `sources` are in the context, and `target` is an absolute path in the image.
+
+    A trailing `/` marks the target as a folder.
+    """
 
     sources: tuple[Path, ...]
     target: str
@@ -37,7 +40,7 @@ class Copy(NamedTuple):
 
 
 class CopyFrom(NamedTuple):
-    """COPY --from: `sources` are absolute in the image of an earlier stage, by its number from 0."""
+    """COPY --from: `sources` are absolute paths in an earlier stage. `stage` is its zero-based index."""
 
     stage: int
     sources: tuple[str, ...]
@@ -126,11 +129,11 @@ def _plan_stage(
     earlier: Mapping[str, tuple[int, str]],
 ) -> Plan:
     state, steps = _State(base.config, earlier=earlier), []
-    key = _chain(base.digest)
+    key = _hash_parts(base.digest)
     for instruction in stage.steps:
         state, action = _HANDLERS[instruction.name](state, instruction, context, build_args)
         inputs = (*_cache_key_inputs(action, state), *sorted(state.args.items()))
-        key = _chain(key, instruction.name, instruction.text, *inputs)
+        key = _hash_parts(key, instruction.name, instruction.text, *inputs)
         steps.append(Step(instruction, action, key))
     return Plan(base, tuple(steps), state.config, key)
 
@@ -238,7 +241,7 @@ def _command(instruction: Instruction) -> tuple[str, ...]:
 
 
 def _source(context: Path, source: str) -> Path:
-    """Return the source below the context. As in Docker, `..` and a leading `/` do not lead out of it."""
+    """Return the source's path in the context. As in Docker, `..` and a leading `/` cannot escape it."""
     relative = posixpath.normpath("/" + source).lstrip("/")
     path = context / relative
     real = path.resolve()
@@ -270,5 +273,5 @@ def _cache_key_inputs(action: Action | None, state: _State) -> list[object]:
     return []
 
 
-def _chain(*parts: object) -> str:
+def _hash_parts(*parts: object) -> str:
     return hashlib.sha256(json.dumps(parts, default=list).encode()).hexdigest()

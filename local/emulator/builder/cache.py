@@ -49,7 +49,7 @@ class Layer(NamedTuple):
 
 
 class Cache:
-    """The cache folder, and the age in seconds up to which its content is valid."""
+    """A build cache folder whose entries expire after `ttl_seconds`."""
 
     def __init__(self, root: Path, *, ttl_seconds: float) -> None:
         self._layers, self._results, self._locks = root / "layers", root / "results", root / "locks"
@@ -100,17 +100,17 @@ class Cache:
 
     @contextlib.contextmanager
     def exclusive(self, kind: str, key: str) -> Iterator[None]:
-        """Hold the lock of a key, after waiting for it. The lock is released however the process ends."""
+        """Wait for the lock of a key and hold it. The lock is released even if the process is killed."""
         with (self._locks / f"{kind}-{key[:_LOCK_DIGITS]}").open("w") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             yield
 
     def prune(self) -> None:
         """Remove expired entries and leftovers of killed builders."""
-        horizon = time.time() - self._ttl - _PRUNE_GRACE_SECONDS
+        cutoff = time.time() - self._ttl - _PRUNE_GRACE_SECONDS
         for entry in (*self._layers.iterdir(), *self._results.iterdir(), *self.work.iterdir()):
             with contextlib.suppress(FileNotFoundError):
-                if entry.stat().st_mtime < horizon:
+                if entry.stat().st_mtime < cutoff:
                     shutil.rmtree(entry, ignore_errors=True) if entry.is_dir() else entry.unlink()
 
     def _is_valid(self, created: float) -> bool:
@@ -126,7 +126,7 @@ def _make_parents(rootfs: Path, files: Path, path: str) -> None:
 
 
 def _replace(staging: Path, target: Path) -> None:
-    """Move a folder to its place. An expired one there is moved away first."""
+    """Move a staged folder into place. An expired folder at the target is moved aside first."""
     with contextlib.suppress(FileNotFoundError):
         target.rename(staging / "replaced")
     staging.rename(target)

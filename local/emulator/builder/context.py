@@ -13,7 +13,7 @@ from local.emulator.builder.errors import BuildError
 
 if TYPE_CHECKING or sys.version_info >= (3, 11, 4):
     import tarfile
-else:  # the `data` filter came with that version
+else:  # the `data` filter was added in Python 3.11.4
     from backports import tarfile
 
 _MAX_MEMBERS = 100_000
@@ -47,7 +47,7 @@ def _download(location: str, work: Path, environ: Mapping[str, str]) -> Path:
             for chunk in _bucket(bucket, environ).get(key):
                 file.write(chunk)
     except (BaseError, OSError) as error:
-        # obstore adds the request as a structure over many lines.
+        # obstore appends a multiline debug dump of the request.
         cause = " ".join(str(error).partition("\n\nDebug source")[0].split())
         raise _failure(f"failed to get s3://{location}: {cause}") from error
     return archive

@@ -33,9 +33,9 @@ class Instruction(NamedTuple):
     """
 
     line: int
-    """The first line of the instruction, from 1."""
+    """The line number where the instruction starts, counted from 1."""
     name: str
-    """In upper case."""
+    """The instruction name in upper case."""
     text: str
     """The arguments as written, continuation lines joined."""
     words: tuple[str, ...] = ()
@@ -44,7 +44,7 @@ class Instruction(NamedTuple):
     unset: bool = False
     """Whether an ARG has no default."""
     exec: tuple[str, ...] | None = None
-    """The JSON form of RUN, CMD and ENTRYPOINT; None for the shell form."""
+    """The JSON form of RUN, CMD and ENTRYPOINT, or None for the shell form."""
     flags: Mapping[str, str] = {}
 
     def __str__(self) -> str:
@@ -55,7 +55,7 @@ class Stage(NamedTuple):
     """FROM, and the instructions up to the next one."""
 
     base: Instruction
-    """Its words are the image and, if given, the stage's name."""
+    """The FROM instruction. Its words are the image and the optional stage name."""
     steps: tuple[Instruction, ...]
 
 

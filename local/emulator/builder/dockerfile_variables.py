@@ -14,9 +14,9 @@ _BRACED = re.compile(r"([A-Za-z_][A-Za-z0-9_]*)(?::([-+])(.*))?", re.DOTALL)
 
 
 def split_words(text: str) -> list[str]:
-    """Split at white space outside of quotes.
+    """Split at whitespace outside quotes.
 
-    The words keep their quotes. Raises ValueError: unclosed quote.
+    The words keep their quotes. Raises ValueError for an unclosed quote.
     """
     words: list[str] = []
     word, quote, position = "", "", 0

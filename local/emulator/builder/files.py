@@ -1,4 +1,4 @@
-"""Folders: paths that stay inside, content hashes, snapshots and their differences, and fast copies."""
+"""File tree helpers: path confinement, content hashes, snapshots, diffs and fast copies."""
 
 import hashlib
 import os

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from local.emulator.builder.errors import StageError
 
-_PASSED_PREFIXES = ("PIP_", "UV_", "NPM_CONFIG_", "npm_config_")
-_PASSED = frozenset(
+_PASSTHROUGH_PREFIXES = ("PIP_", "UV_", "NPM_CONFIG_", "npm_config_")
+_PASSTHROUGH_NAMES = frozenset(
     (
         "ALL_PROXY",
         "CURL_CA_BUNDLE",
@@ -46,20 +46,20 @@ def passthrough_variables(environ: Mapping[str, str]) -> dict[str, str]:
     return {
         name: value
         for name, value in environ.items()
-        if name == "HOME" or name.upper() in _PASSED or name.startswith(_PASSED_PREFIXES)
+        if name == "HOME" or name.upper() in _PASSTHROUGH_NAMES or name.startswith(_PASSTHROUGH_PREFIXES)
     }
 
 
 def run(command: Sequence[str], *, cwd: Path, env: Mapping[str, str]) -> None:
-    """Run the command to its end, with its output on standard error. Raises StageError.
+    """Run the command to completion, with its output on standard error. Raises StageError.
 
-    All processes of the command's group end with it, in every case.
+    All processes in the command's group are always killed afterwards.
     """
     # Block signals until there is a process to kill, because their handlers raise.
     mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGTERM, signal.SIGINT))
     unblock = functools.partial(signal.pthread_sigmask, signal.SIG_SETMASK, mask)
     try:
-        # A process group of its own, so that the children of a shell end with it.
+        # Use a separate process group, so that a shell's children can be killed with it.
         process = subprocess.Popen(
             command,
             cwd=cwd,
@@ -98,5 +98,5 @@ _LIBC = ctypes.CDLL(None) if sys.platform == "linux" else None
 def _prepare(unblock: Callable[[], object]) -> None:
     """Run in the command's process, before the command."""
     unblock()
-    if _LIBC:  # a builder killed by SIGKILL cannot end its command, so the kernel does it
+    if _LIBC:  # a builder that receives SIGKILL cannot kill its command, so the kernel does it
         _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)

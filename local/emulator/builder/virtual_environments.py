@@ -46,6 +46,6 @@ def _relocate_packages(packages: Path, environment: Path) -> None:
 
 
 def _files(folder: Path, *patterns: str) -> Iterator[Path]:
-    """Yield the files that match: no links, and no folders, such as the `__pycache__` of Python commands."""
+    """Yield the matching regular files. Links and folders such as `__pycache__` are skipped."""
     for pattern in patterns:
         yield from (path for path in folder.glob(pattern) if path.is_file() and not path.is_symlink())

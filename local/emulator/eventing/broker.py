@@ -18,7 +18,7 @@ from local.emulator.objects import Json
 _log = logging.getLogger(__name__)
 _PARALLELISM = "rabbitmq.eventing.knative.dev/parallelism"
 DEFAULT_PARALLELISM, _MAX_PARALLELISM = 100, 1000
-"""As in the RabbitMQ broker."""
+"""The same values as in the RabbitMQ broker."""
 
 
 class TriggerQueue:
@@ -36,12 +36,12 @@ class TriggerQueue:
         self._closed = False
 
     def put(self, number: int, message: Message) -> None:
-        """Queue a message. It is dispatched at once if the limit allows it."""
+        """Queue a message. It is dispatched immediately if the limit allows it."""
         self._waiting.append((number, message))
         self._dispatch()
 
     def configure(self, route: Route | None, parallelism: int) -> None:
-        """Set the route (None: messages wait) and the maximum number of parallel deliveries."""
+        """Set the route and the maximum number of parallel deliveries. Without a route, messages wait."""
         self._route, self._parallelism = route, parallelism
         self._dispatch()
 
@@ -52,10 +52,10 @@ class TriggerQueue:
         """
         self._closed = True
         if self._running:
-            _, late = await asyncio.wait(self._running, timeout=grace_seconds)
-            for task in late:
+            _, unfinished = await asyncio.wait(self._running, timeout=grace_seconds)
+            for task in unfinished:
                 task.cancel()
-            await asyncio.gather(*late, return_exceptions=True)
+            await asyncio.gather(*unfinished, return_exceptions=True)
 
     def discard(self) -> list[int]:
         """Drop all messages, because the Trigger was deleted. Return their numbers."""

@@ -19,8 +19,8 @@ ObjectId = tuple[Kind, str, str]
 class EventingController:
     """Watches Brokers, Triggers, PingSources and the objects that they refer to.
 
-    `url_of` returns the ingress URL of a Broker, `open_queues` creates its data plane, `schedule` sets the
-    events of a PingSource. `brokers` are those that accept events now.
+    `url_of` returns a Broker's ingress URL, and `open_queues` creates its data plane. `schedule` sets the
+    events of a PingSource. `brokers` contains the Brokers that currently accept events.
     """
 
     def __init__(
@@ -77,7 +77,7 @@ class EventingController:
     def _reconcile(self, object_id: ObjectId) -> None:
         kind, namespace, name = object_id
         if (obj := self._store.find(*object_id)) is None or is_terminating(obj):
-            return  # that change has an event of its own
+            return  # a separate watch event reports the deletion
         find = self._lookup(object_id)
         if kind is BROKER:
             if (namespace, name) not in self.brokers:

@@ -1,4 +1,4 @@
-"""Knative Eventing of the local platform: starts and stops all its parts."""
+"""Starts and stops the components of the local platform's Knative Eventing."""
 
 import asyncio
 from pathlib import Path
@@ -17,12 +17,12 @@ _GRACE_SECONDS = 5.0
 
 
 class Eventing(HttpServer):
-    """Brokers, Triggers and PingSources: controllers on the store, an HTTP ingress, queues and deliveries.
+    """Brokers, Triggers and PingSources: controllers, an HTTP ingress, queues and deliveries.
 
-    Accepted events are kept in `data_dir` until they are delivered. After a restart they are delivered once
+    Accepted events are kept in `data_dir` until they are delivered. After a restart, they are delivered once
     their Trigger exists again. `max_body_bytes` limits events and replies. On `stop`, running deliveries have
-    `grace_seconds` to end. The others start again with the next start, so a subscriber may see an event
-    twice.
+    `grace_seconds` to finish. Unfinished deliveries are retried after the next start, so a subscriber may
+    receive an event twice.
     """
 
     def __init__(
@@ -61,7 +61,7 @@ class Eventing(HttpServer):
         await self._schedules.stop()
         await self._controller.stop()
         brokers = self._controller.brokers.values()
-        # Deliveries end before the server, because their replies and dead letters may be sent to it.
+        # Stop deliveries before the server, because their replies and dead letters may be sent to it.
         await asyncio.gather(*(broker.close(grace_seconds=self._grace) for broker in brokers))
         await super().stop()
         await self._sender.close()

@@ -22,7 +22,7 @@ MAX_BODY_BYTES = 8 << 20
 
 
 class Ingress:
-    """Handles requests. `brokers` is read again for each of them."""
+    """Handles ingress requests. `brokers` is read again for each request."""
 
     def __init__(
         self, brokers: Mapping[tuple[str, str], BrokerQueues], dead_letters: DeadLetters, max_body_bytes: int

@@ -32,7 +32,7 @@ _TIME = re.compile(r"(\d{4}-\d\d-\d\dT\d\d:\d\d):(?:[0-5]\d|60)(?:\.\d+)?(Z|[+-]
 
 
 class InvalidEventError(ValueError):
-    """The message is not a valid CloudEvent. The text tells the sender which field is missing or wrong."""
+    """The message is not a valid CloudEvent. The error names the missing or invalid field."""
 
 
 class _VerbatimEvent(CloudEvent):
@@ -44,7 +44,7 @@ class _VerbatimEvent(CloudEvent):
 
 @dataclass(frozen=True)
 class Message:
-    """An event, its remaining hops, and the HTTP headers that are passed on, with names in lower case."""
+    """An event, its remaining hops, and the forwarded HTTP headers with lowercase names."""
 
     attributes: Mapping[str, str]
     """Attributes and extensions, as the strings that filters compare."""
@@ -59,7 +59,7 @@ class Message:
         )
 
     def to_document(self) -> Json:
-        """Return the event in the JSON event format. Data that is no JSON is in base64."""
+        """Return the event in the JSON event format. Non-JSON data is encoded as base64."""
         document = {"specversion": "1.0", **self.attributes}
         if self.data is None:
             return document
@@ -78,7 +78,7 @@ class Message:
         return cls(**entry | {"data": None if entry["data"] is None else base64.b64decode(entry["data"])})
 
     def with_reply(self, reply: "Message") -> "Message":
-        """Return a subscriber's reply with this message's headers, and one hop less."""
+        """Return a subscriber's reply with this message's headers and a decremented hop count."""
         return replace(reply, hops=self.hops - 1, headers=self.headers)
 
 
@@ -162,7 +162,10 @@ def _to_message(raw_attributes: dict[str, str], data: bytes | None, headers: Map
 
 
 def _minute(time: str) -> datetime.datetime:
-    """Return the minute of a time: `datetime` has no leap seconds. Raises ValueError."""
+    """Parse a timestamp without its seconds, because `datetime` has no leap seconds.
+
+    Raises ValueError.
+    """
     if match := _TIME.fullmatch(time.upper()):
         with contextlib.suppress(ValueError):
             return datetime.datetime.fromisoformat(match[1] + match[2])
@@ -170,7 +173,7 @@ def _minute(time: str) -> datetime.datetime:
 
 
 def _attribute_string(name: str, value: Any) -> str:
-    # Undecodable bytes of a header have become surrogates, which cannot be sent on.
+    # Undecodable header bytes become surrogates, which cannot be forwarded.
     if isinstance(value, str) and not any(category(char) in ("Cc", "Cs") for char in value):
         return value
     if isinstance(value, int):

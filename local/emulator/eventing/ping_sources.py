@@ -87,11 +87,11 @@ class Schedules:
         await self._tasks.stop()
 
     def _schedule_next(self, source_key: Key, after: datetime.datetime) -> None:
-        moment = self._pings[source_key].cron.next_after(after)
-        if moment is None:
+        next_time = self._pings[source_key].cron.next_after(after)
+        if next_time is None:
             self._next.pop(source_key, None)
         else:
-            self._next[source_key] = moment
+            self._next[source_key] = next_time
 
     async def _run(self) -> None:
         while True:
@@ -102,19 +102,19 @@ class Schedules:
                 self._tasks.spawn(self._deliver(source_key, self._pings[source_key], self._next[source_key]))
                 self._schedule_next(source_key, now)
 
-    async def _wait(self, moment: datetime.datetime | None) -> None:
-        """Wait until `moment`, or until the schedules change."""
+    async def _wait(self, deadline: datetime.datetime | None) -> None:
+        """Wait until the given time, or until the schedules change."""
         waits: list[asyncio.Future[Any]] = [asyncio.ensure_future(self._changed.wait())]
-        if moment is not None:
-            waits.append(asyncio.ensure_future(self._clock.sleep_until(moment)))
+        if deadline is not None:
+            waits.append(asyncio.ensure_future(self._clock.sleep_until(deadline)))
         try:
             await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
         finally:
             for task in waits:
                 task.cancel()
 
-    async def _deliver(self, source_key: Key, ping: Ping, moment: datetime.datetime) -> None:
-        event = ping.event(source_key, moment)
+    async def _deliver(self, source_key: Key, ping: Ping, scheduled_at: datetime.datetime) -> None:
+        event = ping.event(source_key, scheduled_at)
         for attempt in range(_RETRIES + 1):
             response = await self._sender.send(ping.url, event, _TIMEOUT_SECONDS)
             if response.is_success:

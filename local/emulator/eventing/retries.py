@@ -16,11 +16,11 @@ _DURATION = re.compile(
     r"(?:T(?:([0-9]+(?:[.,][0-9]+)?)H)?(?:([0-9]+(?:[.,][0-9]+)?)M)?(?:([0-9]+(?:[.,][0-9]+)?)S)?)?"
 )
 _SECONDS = (7 * 86400.0, 86400.0, 3600.0, 60.0, 1.0)
-_RETRIED = frozenset((404, 408, 409, 429))
+_RETRYABLE_STATUSES = frozenset((404, 408, 409, 429))
 _DEFAULT = {"retry": 10, "backoffPolicy": "exponential", "backoffDelay": "PT0.2S"}
 """Knative's default for a Broker without a delivery spec (config-br-defaults)."""
 NO_TIMEOUT_SECONDS = 300.0
-"""Default of `timeout`. Knative has no limit, but an endless wait would look like a defect."""
+"""Default for `timeout`. Knative has no limit, but an endless wait would look like a bug."""
 
 
 class PolicyError(ValueError):
@@ -53,7 +53,7 @@ class Response:
 
     status: int
     headers: Mapping[str, str]
-    """Names in lower case."""
+    """Response headers with lowercase names."""
     body: bytes
 
     @property
@@ -64,7 +64,7 @@ class Response:
     @property
     def is_retryable(self) -> bool:
         """Whether the request may succeed if it is repeated."""
-        return self.status == -1 or self.status >= 500 or self.status in _RETRIED
+        return self.status == -1 or self.status >= 500 or self.status in _RETRYABLE_STATUSES
 
     def retry_after(self, now: datetime.datetime) -> float | None:
         """Return the seconds of a 429's or 503's Retry-After, or None."""
@@ -74,10 +74,10 @@ class Response:
         if re.fullmatch("[0-9]{1,9}", text):
             return float(text)
         try:
-            moment = email.utils.parsedate_to_datetime(text)
+            retry_at = email.utils.parsedate_to_datetime(text)
         except ValueError:
             return None
-        return max((moment - now).total_seconds(), 0.0) if moment.tzinfo else None
+        return max((retry_at - now).total_seconds(), 0.0) if retry_at.tzinfo else None
 
 
 def compile_policy(trigger: Mapping[str, Any] | None, broker: Mapping[str, Any] | None) -> Policy:
@@ -93,7 +93,7 @@ def compile_policy(trigger: Mapping[str, Any] | None, broker: Mapping[str, Any] 
     return Policy(
         retry=retry,
         exponential=policy == "exponential",
-        # Without a backoffPolicy, Knative ignores backoffDelay and retries at once.
+        # Without a backoffPolicy, Knative ignores backoffDelay and retries immediately.
         delay=_duration("backoffDelay", spec) if "backoffPolicy" in spec else 0.0,
         timeout=_duration("timeout", spec) or NO_TIMEOUT_SECONDS,
         retry_after_max=None if limit is None else _duration("retryAfterMax", spec),

@@ -1,4 +1,4 @@
-"""Sends events: one HTTP request each, on kept-alive connections."""
+"""Sends each event as one HTTP request over keep-alive connections."""
 
 import asyncio
 import io
@@ -29,7 +29,7 @@ class Sender:
         )
         self._session = aiohttp.ClientSession(
             connector=connector,
-            # Cookies are dropped: one subscriber's must not reach another.
+            # Drop cookies, so that one subscriber's cookies never reach another.
             cookie_jar=aiohttp.DummyCookieJar(),
             auto_decompress=True,
             skip_auto_headers=("Content-Type", "Accept-Encoding"),
@@ -56,7 +56,8 @@ class Sender:
         await self._session.close()
 
     async def _post(self, url: str, headers: Mapping[str, str], body: bytes) -> Response:
-        # aiohttp writes bytes at once, which blocks the loop if there are many. A file is written in chunks.
+        # aiohttp writes bytes in one call, which blocks the loop for a large body. A file object is written
+        # in chunks.
         data = body if len(body) < _CHUNKED_MIN_BYTES else io.BytesIO(body)
         async with self._session.post(url, data=data, headers=headers, allow_redirects=False) as response:
             content = await read_at_most(response.content, self._max_reply_bytes)

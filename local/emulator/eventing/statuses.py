@@ -17,7 +17,7 @@ from local.emulator.objects import Json, at, is_true
 from local.emulator.serving.statuses import Condition, conditions
 
 Lookup = Callable[[Kind, str, str], Json | None]
-"""Returns an object by kind, namespace and name; None if there is none."""
+"""Returns an object by kind, namespace and name, or None if it does not exist."""
 
 
 class TriggerView(NamedTuple):
@@ -30,7 +30,7 @@ class TriggerView(NamedTuple):
 
 
 def view_broker(find: Lookup, broker: Json, url: str) -> Json:
-    """Return a Broker's status. `url` is that of its ingress."""
+    """Return a Broker's status. `url` is the URL of its ingress."""
     namespace = broker["metadata"]["namespace"]
     delivery = broker.get("spec", {}).get("delivery") or {}
     sink, resolved = _dead_letter_sink(find, delivery, namespace)
@@ -73,9 +73,10 @@ def view_trigger(find: Lookup, trigger: Json) -> TriggerView:
 
 
 def compile_filter(spec: Json) -> Filter:
-    """Return the filter of a Trigger's spec; no filter matches everything. Raises InvalidFilter.
+    """Return the filter of a Trigger's spec. Raises InvalidFilter.
 
-    As in Knative, `spec.filters` replaces `spec.filter`, in whose attributes an empty value means any value.
+    A Trigger without a filter matches everything. As in Knative, `spec.filters` overrides `spec.filter`. An
+    empty attribute value in `spec.filter` matches any value.
     """
     if spec.get("filters"):
         return all_of([parse_filter(entry) for entry in spec["filters"]])
@@ -139,7 +140,7 @@ def _dead_letter_sink(find: Lookup, delivery: Json, namespace: str) -> tuple[str
 
 
 class UnresolvedError(Exception):
-    """The destination has no URL now. The message is for the object's status."""
+    """The destination cannot be resolved to a URL. The message is for the object's status."""
 
 
 def resolve(find: Lookup, destination: Mapping[str, Any], namespace: str) -> str:

@@ -1,6 +1,6 @@
-"""The node of the local platform: does the work of the kubelet and the Job controller.
+"""The node of the local platform, which emulates the kubelet and the Job controller.
 
-Containers are plain processes of this machine; `node.py` lists the differences that follow from it.
+Containers are plain host processes. `node.py` lists the resulting differences.
 """
 
 from local.emulator.node.host import NodeOptions

@@ -21,29 +21,31 @@ _PLATFORM_URL_VARIABLES = (
     "OTEL_EXPORTER_OTLP_ENDPOINT",
     "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
 )
-"""Variables with addresses of the platform, which functions reach on a cluster, too."""
-_CONNECTION = "connection.notifi.network/"
-"""Prefix of the labels that stand for `connections`."""
+"""Variables with platform addresses, which functions can also reach on a cluster."""
+_CONNECTION_LABEL_PREFIX = "connection.notifi.network/"
+"""The prefix of the labels that represent `connections`."""
 _ROW = re.compile(r": \w+:(\w{4}) (\w+):(\w{4}) (\w\w) (?:\S+ +){5}(\d+) ")
 """A row of /proc/net/tcp: local port, remote address and port, state and inode."""
-_ESTABLISHED, _LISTENS = "01", "0A"
+_ESTABLISHED, _LISTENING = "01", "0A"
 
 
 def should_check(pod: Json) -> bool:
     """Return whether a pod is a function without `connections`, whose ports are unknown here."""
     labels = pod["metadata"].get("labels", {})
-    connections = {label for label in labels if label.startswith(_CONNECTION)} - {f"{_CONNECTION}functions"}
+    connections = {label for label in labels if label.startswith(_CONNECTION_LABEL_PREFIX)} - {
+        f"{_CONNECTION_LABEL_PREFIX}functions"
+    }
     return "serving.knative.dev/revision" in labels and not connections
 
 
 async def warn(pid: int, env: Mapping[str, str], log: Path) -> None:
     """Log a warning for a process's first connection that a cluster would block."""
     allowed_ports = {_OPEN_PORT, *(urlsplit(env.get(name, "")).port for name in _PLATFORM_URL_VARIABLES)}
-    pause = _INITIAL_POLL_SECONDS
+    delay = _INITIAL_POLL_SECONDS
     while True:
-        await asyncio.sleep(pause)
-        pause = min(2 * pause, _MAX_POLL_SECONDS)
-        for address, port in await asyncio.to_thread(_outgoing, pid):
+        await asyncio.sleep(delay)
+        delay = min(2 * delay, _MAX_POLL_SECONDS)
+        for address, port in await asyncio.to_thread(_read_outgoing_connections, pid):
             if port not in allowed_ports:
                 text = (
                     f"a cluster would block the connection to {address}:{port}: functions can reach only "
@@ -55,14 +57,14 @@ async def warn(pid: int, env: Mapping[str, str], log: Path) -> None:
                 return
 
 
-def _outgoing(pid: int) -> list[tuple[str, int]]:
-    """Return the addresses and ports that a process is connected to by IPv4; none where there is no /proc."""
+def _read_outgoing_connections(pid: int) -> list[tuple[str, int]]:
+    """Return the remote IPv4 addresses and ports of a process, or an empty list without /proc."""
     try:
         rows = _ROW.findall(Path(f"/proc/{pid}/net/tcp").read_text())
         open_files = {str(file.readlink()) for file in Path(f"/proc/{pid}/fd").iterdir()}
-    except OSError:  # the process has ended, or closed a file meanwhile
+    except OSError:  # the process has exited or closed a file
         return []
-    listening = {port for port, _, _, state, _ in rows if state == _LISTENS}
+    listening = {port for port, _, _, state, _ in rows if state == _LISTENING}
     return [
         (socket.inet_ntoa(struct.pack("=I", int(address, 16))), int(remote_port, 16))
         for port, address, remote_port, state, inode in rows

@@ -1,4 +1,4 @@
-"""One container of a pod over all its starts: image, process, probes, end, back-off."""
+"""Runs one container of a pod across restarts: image, process, probes, exit and back-off."""
 
 import asyncio
 import logging
@@ -25,7 +25,7 @@ _HEALTHY_SECONDS = 600.0
 
 
 class Container:
-    """Runs one container. `state` is always current; `changed` is called after each change of it."""
+    """Runs one container. `state` is always current, and `changed` is called after each change."""
 
     def __init__(self, spec: Json, sandbox: Sandbox, *, policy: str, changed: Callable[[], None]) -> None:
         self.spec = spec
@@ -51,7 +51,7 @@ class Container:
         return self._sandbox.log(self.name, self.state.restarts - previous)
 
     async def run(self) -> None:
-        """Start the container, and restart it as the restart policy says. Returns after the last end."""
+        """Run the container and restart it according to its restart policy. Return after the last exit."""
         self._ended.clear()
         initial_delay, max_delay = self._sandbox.host.options.backoff_seconds
         delay = 0.0
@@ -90,7 +90,7 @@ class Container:
     # Starting
 
     async def _prepare(self) -> Blueprint | None:
-        """Return the blueprint once its dependencies exist, or None if the container is to stop."""
+        """Return the blueprint once its dependencies exist, or None if the container is stopping."""
         delay, max_delay = self._sandbox.host.options.backoff_seconds
         while not self._stopping.is_set():
             try:
@@ -120,58 +120,58 @@ class Container:
     async def _run_once(self, blueprint: Blueprint) -> None:
         self._blueprint, self._out_of_memory = blueprint, False
         self.state.image_id = blueprint.image.digest
-        started = timestamp()
+        started_at = timestamp()
         try:
             process = await self._sandbox.host.launcher.launch(blueprint.command, self.log())
         except LaunchError as error:
             self._record_event("Failed", f"Error: failed to start container: {error}", warning=True)
-            self._finish(_START_ERROR, "StartError", str(error), started)
+            self._finish(_START_ERROR, "StartError", str(error), started_at)
             return
         self._process = process
         process.renice(resource_limits.niceness(self._sandbox.pod))
         self.state.container_id = f"process://{process.pid}"
-        self._set_state({"running": {"startedAt": started}})
+        self._set_state({"running": {"startedAt": started_at}})
         self._record_event("Pulled", f'Container image "{self.spec["image"]}" already present on machine')
         self._record_event("Started", f"Started container {self.name}")
         if self._stopping.is_set():
             process.terminate()
         code = await self._watch(process, blueprint)
         self._process = None
-        self._finish(code, self._reason(code), self._message(blueprint, code), started)
+        self._finish(code, self._reason(code), self._read_termination_message(blueprint, code), started_at)
 
     async def _watch(self, process: ContainerProcess, blueprint: Blueprint) -> int:
-        """Wait for the end of the process while it is probed and its memory is watched."""
-        guards = [asyncio.create_task(probes.supervise(self.spec, self._target(), self))]
+        """Wait for the process to exit while probing it and monitoring its memory."""
+        monitors = [asyncio.create_task(probes.supervise(self.spec, self._target(), self))]
         if (limit := resource_limits.memory_limit(self.spec)) is not None:
-            guards.append(
+            monitors.append(
                 asyncio.create_task(resource_limits.watch_memory(process.pid, limit, self._kill_for_memory))
             )
         if closed_connections.should_check(self._sandbox.pod):
             env = blueprint.command.env
-            guards.append(asyncio.create_task(closed_connections.warn(process.pid, env, self.log())))
+            monitors.append(asyncio.create_task(closed_connections.warn(process.pid, env, self.log())))
         try:
             return await process.wait()
         finally:
-            for guard in guards:
-                guard.cancel()
-            for result in await asyncio.gather(*guards, return_exceptions=True):
+            for monitor in monitors:
+                monitor.cancel()
+            for result in await asyncio.gather(*monitors, return_exceptions=True):
                 if isinstance(result, Exception):
                     _log.error("a watchdog of container %s failed", self.name, exc_info=result)
 
-    # Ending
+    # Termination
 
-    def _finish(self, code: int, reason: str, message: str, started: str) -> None:
+    def _finish(self, code: int, reason: str, message: str, started_at: str) -> None:
         self.state.ready = self.state.started = False
-        end = {"exitCode": code, "reason": reason, "message": message or None}
-        times = {"startedAt": started, "finishedAt": timestamp()}
-        self._set_state({"terminated": end | times | {"containerID": self.state.container_id}})
+        termination = {"exitCode": code, "reason": reason, "message": message or None}
+        times = {"startedAt": started_at, "finishedAt": timestamp()}
+        self._set_state({"terminated": termination | times | {"containerID": self.state.container_id}})
 
     def _reason(self, code: int) -> str:
         if self._out_of_memory:
             return "OOMKilled"
         return "Completed" if code == 0 else "Error"
 
-    def _message(self, blueprint: Blueprint, code: int) -> str:
+    def _read_termination_message(self, blueprint: Blueprint, code: int) -> str:
         content = log_files.tail(blueprint.termination_log, _MESSAGE_BYTES)
         if not content and code != 0 and self.spec.get("terminationMessagePolicy") == "FallbackToLogsOnError":
             lines = log_files.tail(self.log(), _FALLBACK_BYTES).splitlines(keepends=True)
@@ -188,7 +188,7 @@ class Container:
         return self._policy == "Always" or (self._policy == "OnFailure" and self.state.exit_code != 0)
 
     async def _back_off(self, delay: float) -> None:
-        """Wait before the next start; the first one follows at once."""
+        """Wait before the next start. The first restart is immediate."""
         self.state.last = self.state.state
         if delay:
             metadata = self._sandbox.pod["metadata"]

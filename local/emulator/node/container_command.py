@@ -1,4 +1,4 @@
-"""Turns one container of a pod spec into a command to start: arguments, environment, folders."""
+"""Converts a container spec to a command with its arguments, environment and folders."""
 
 import shutil
 from collections.abc import Mapping
@@ -30,7 +30,7 @@ class Sandbox:
     folder: Path
 
     def lookup(self, kind: Kind, name: str) -> Json | None:
-        """Return an object of the pod's namespace, None if there is none."""
+        """Return an object in the pod's namespace, or None if it does not exist."""
         return self.host.store.find(kind, self.pod["metadata"]["namespace"], name)
 
     def volume(self, name: str) -> Path:
@@ -82,7 +82,10 @@ def create_blueprint(container: Json, sandbox: Sandbox) -> Blueprint:
 
 
 def _is_isolated(container: Json, pod: Json) -> bool:
-    """Whether a cluster's policies would isolate a container. A replay test's caller needs the others."""
+    """Return whether a cluster's policies would isolate a container.
+
+    A replay test's caller is not isolated, because it must reach the other containers.
+    """
     return bool(label(pod, "app.kubernetes.io/component") == "trial" and container["name"] != "caller")
 
 
@@ -94,7 +97,7 @@ def _mounts(container: Json, sandbox: Sandbox) -> dict[str, Path]:
 
 
 def _arguments(container: Json, image: Image, paths: PathMap) -> list[str]:
-    """Return the command line by the rules of entrypoint and cmd, with real paths."""
+    """Return the command line, following the entrypoint and cmd rules, with host paths."""
     args = [paths.translate(part) for part in container.get("args") or ()]
     if container.get("command"):
         return [*(paths.translate(part) for part in container["command"]), *args]
@@ -105,7 +108,7 @@ def _arguments(container: Json, image: Image, paths: PathMap) -> list[str]:
 def _environment(
     sandbox: Sandbox, image: Image, paths: PathMap, spec: Mapping[str, str], folder: Path
 ) -> dict[str, str]:
-    """Return the whole environment: the sandbox's, then the image's, then the spec's."""
+    """Return the full environment. The spec overrides the image, which overrides the sandbox."""
     host, ip = sandbox.host, sandbox.address.ip
     search_path = f"{host.programs}:/usr/local/bin:/usr/bin:/bin"
     api = urlsplit(host.api_url)
@@ -127,7 +130,7 @@ def _environment(
 
 
 def _listen_variables(env: Mapping[str, str], ip: str, ports: Mapping[int, int]) -> dict[str, str]:
-    """Return HOST, the pod's address unless the spec names another one, and PORT where it is mapped."""
+    """Return HOST, and PORT if it is mapped. HOST is the pod's address unless the spec sets one."""
     result = {"HOST": ip if env.get("HOST", "") in _WILDCARDS else env["HOST"]}
     requested = env.get("PORT") or next((str(port) for port in ports), "")
     if requested.isdigit() and int(requested) in ports:

@@ -1,6 +1,7 @@
-"""The environment of a container: from the image, the pod spec and the objects that it refers to.
+"""Builds a container's environment from the image, the pod spec and the referenced objects.
 
-Nothing of the platform's own environment is in it. Pure but for `Lookup`, which reads ConfigMaps and Secrets.
+Nothing is inherited from the platform's environment. Pure, except for `Lookup`, which reads ConfigMaps and
+Secrets.
 """
 
 import re
@@ -11,7 +12,7 @@ from local.emulator.apiserver.kinds import CONFIGMAP, SECRET, Kind
 from local.emulator.objects import Json, at
 
 Lookup = Callable[[Kind, str], Json | None]
-"""Returns the object of that kind and name in the pod's namespace, None if there is none."""
+"""Returns an object in the pod's namespace by kind and name, or None if it does not exist."""
 
 _REFERENCE = re.compile(r"\$(\$|\(([^)]*)\))")
 _SUBSCRIPT = re.compile(r"metadata\.(labels|annotations)\['([^']+)'\]")
@@ -20,11 +21,11 @@ NODE_NAME = "local"
 
 
 class ConfigError(Exception):
-    """A container cannot be created from its spec now. The message is the kubelet's."""
+    """A container cannot be created from its spec yet. The message matches the kubelet's."""
 
 
 def expand(text: str, variables: Mapping[str, str]) -> str:
-    """Return the text with `$(NAME)` replaced; unknown names stay, `$$` stands for a dollar sign."""
+    """Expand `$(NAME)` references. Unknown names are unchanged, and `$$` is a dollar sign."""
 
     def replacement(match: re.Match[str]) -> str:
         return "$" if match[1] == "$" else variables.get(match[2], match[0])
@@ -33,7 +34,7 @@ def expand(text: str, variables: Mapping[str, str]) -> str:
 
 
 def field(pod: Json, path: str) -> str:
-    """Return the downward API's value of a field path; raises ConfigError on one that it does not have."""
+    """Return the downward API's value of a field path. Raises ConfigError if it is unsupported."""
     metadata = pod["metadata"]
     if match := _SUBSCRIPT.fullmatch(path):
         return str(metadata.get(match[1], {}).get(match[2], ""))
@@ -57,12 +58,15 @@ def field(pod: Json, path: str) -> str:
 
 
 def variables(pod: Json, container: Json, lookup: Lookup) -> dict[str, str]:
-    """Return the variables of the spec, `envFrom` first and later ones winning; raises ConfigError."""
+    """Return the spec's variables. Raises ConfigError.
+
+    `envFrom` is applied first, and later variables override earlier ones.
+    """
     result: dict[str, str] = {}
     for source in container.get("envFrom", ()):
-        result.update(_from_object(source, lookup))
+        result.update(_read_env_from(source, lookup))
     for entry in container.get("env", ()):
-        value = _value(entry, pod, lookup)
+        value = _resolve_value(entry, pod, lookup)
         if value is not None:
             result[entry["name"]] = expand(value, result) if "valueFrom" not in entry else value
     return result
@@ -80,7 +84,7 @@ def content(kind: Kind, name: str, lookup: Lookup, *, optional: bool | None) -> 
     }
 
 
-def _from_object(source: Json, lookup: Lookup) -> Iterable[tuple[str, str]]:
+def _read_env_from(source: Json, lookup: Lookup) -> Iterable[tuple[str, str]]:
     kind = CONFIGMAP if "configMapRef" in source else SECRET
     reference = source.get("configMapRef") or source.get("secretRef") or {}
     entries = content(kind, reference["name"], lookup, optional=reference.get("optional"))
@@ -89,7 +93,7 @@ def _from_object(source: Json, lookup: Lookup) -> Iterable[tuple[str, str]]:
     ]
 
 
-def _value(entry: Json, pod: Json, lookup: Lookup) -> str | None:
+def _resolve_value(entry: Json, pod: Json, lookup: Lookup) -> str | None:
     source = entry.get("valueFrom")
     if source is None:
         return str(entry.get("value") or "")
@@ -99,10 +103,10 @@ def _value(entry: Json, pod: Json, lookup: Lookup) -> str | None:
     reference = source.get("configMapKeyRef") or source.get("secretKeyRef")
     if not reference:
         raise ConfigError(f"env {entry['name']!r}: valueFrom {sorted(source)} is not supported")
-    return _key(kind, reference, lookup, pod["metadata"]["namespace"])
+    return _read_key(kind, reference, lookup, pod["metadata"]["namespace"])
 
 
-def _key(kind: Kind, reference: Json, lookup: Lookup, namespace: str) -> str | None:
+def _read_key(kind: Kind, reference: Json, lookup: Lookup, namespace: str) -> str | None:
     entries = content(kind, reference["name"], lookup, optional=reference.get("optional"))
     if reference["key"] not in entries:
         if reference.get("optional"):

@@ -1,4 +1,4 @@
-"""Settings of the node, and the services that it gives to pods."""
+"""Node settings, and the services that the node provides to pods."""
 
 import asyncio
 import os
@@ -18,7 +18,7 @@ class NodeOptions:
     """Settings of a node. The defaults are the kubelet's where it has the same setting."""
 
     max_concurrent_jobs: int = field(default_factory=lambda: os.cpu_count() or 1)
-    """Pods of Jobs that run at the same time; further ones stay Pending."""
+    """The maximum number of concurrent Job pods. Additional pods stay Pending."""
     backoff_seconds: tuple[float, float] = (1.0, 60.0)
     """The initial and maximum delay before a container restart or an image lookup is retried.
 
@@ -30,11 +30,11 @@ class NodeOptions:
     stop_grace_seconds: float = 5.0
     """Maximum grace period of containers when the platform stops, in seconds."""
     own_addresses: bool | None = None
-    """Whether each pod gets a loopback address of its own; None: where the system has them."""
+    """Whether each pod gets its own loopback address. If None, system support is detected."""
 
 
 class Host:
-    """The services of one node. `folder` is absolute; every pod has its own below it."""
+    """The services of one node. `folder` is absolute, and each pod has a subfolder in it."""
 
     def __init__(
         self,

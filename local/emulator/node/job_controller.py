@@ -1,7 +1,7 @@
-"""The Job controller: creates the pods of Jobs, counts them and ends Jobs, as `job_rules.py` decides.
+"""The Job controller, which creates and counts pods and finishes Jobs using `job_rules.py`.
 
-Unlike Kubernetes it does not support completionMode Indexed, success policies, and the actions Ignore and
-FailIndex of pod failure policies.
+Unlike Kubernetes, it does not support completionMode Indexed, success policies, or the Ignore and FailIndex
+actions of pod failure policies.
 """
 
 import asyncio
@@ -30,7 +30,10 @@ _RETRY_SECONDS = 1.0
 
 
 class _Job:
-    """The controller's state of one Job. `gone` are the pods that ended with an earlier platform."""
+    """The controller's state of one Job.
+
+    `gone` counts deleted pods, including the pods of an earlier platform process.
+    """
 
     def __init__(self, gone: DeletedPods) -> None:
         self.pods: dict[str, Json] = {}
@@ -69,12 +72,12 @@ class JobController:
         self._tasks = Tasks()
 
     async def start(self) -> None:
-        """Begin with the Jobs and pods that are there."""
+        """Start watching Jobs and pods, including existing ones."""
         self._tasks.follow(self._store.watch(POD), self._on_pod)
         self._tasks.follow(self._store.watch(JOB), self._on_job)
 
     async def stop(self) -> None:
-        """End the controller; Jobs and pods stay as they are."""
+        """Stop the controller. Jobs and pods are unchanged."""
         await self._tasks.stop()
         for entry in self._jobs.values():
             entry.cancel_timer()
@@ -140,16 +143,16 @@ class JobController:
             entry = condition(after, "Failed")
             self._recorder.record(after, entry["reason"], entry["message"], warning=True)
 
-    def _schedule_reconcile(self, job: Json, entry: _Job, moment: datetime.datetime | None) -> None:
+    def _schedule_reconcile(self, job: Json, entry: _Job, wake_at: datetime.datetime | None) -> None:
         entry.cancel_timer()
-        if moment is not None:
-            delay = max(0.0, (moment - now()).total_seconds())
+        if wake_at is not None:
+            delay = max(0.0, (wake_at - now()).total_seconds())
             arguments = (*key(job), job["metadata"]["uid"])
             entry.timer = asyncio.get_running_loop().call_later(delay, self._reconcile, *arguments)
 
 
 def pod_of(job: Json) -> Json:
-    """Return a new pod made from the Job's template."""
+    """Return a new pod from the Job's template."""
     (namespace, name), template = key(job), job["spec"]["template"]
     identity = {"generateName": f"{name}-", "namespace": namespace, "ownerReferences": [owner_reference(job)]}
     inherited = {part: template["metadata"].get(part) for part in ("labels", "annotations")}

@@ -1,7 +1,7 @@
 """Decides the next step of a Job from the Job, its pods and the time. Pure.
 
-As in Kubernetes 1.31 and later, a Job ends in two steps: FailureTarget or SuccessCriteriaMet at once, then
-Failed or Complete when none of its pods is running.
+As in Kubernetes 1.31 and later, a Job finishes in two steps. It gets FailureTarget or SuccessCriteriaMet
+immediately, and Failed or Complete when none of its pods is running.
 """
 
 from collections.abc import Sequence
@@ -28,7 +28,7 @@ class DeletedPods:
     failed: int = 0
     last_failure: datetime | None = None
     failures: tuple[Json, ...] = ()
-    """The failed pods, except those of an earlier platform process."""
+    """The failed pods, excluding pods of an earlier platform process."""
 
     @classmethod
     def from_status(cls, job: Json) -> "DeletedPods":
@@ -40,9 +40,11 @@ class DeletedPods:
         """Return the counts with one more pod."""
         if at(pod, "status.phase") == "Succeeded":
             return replace(self, succeeded=self.succeeded + 1)
-        ended = _ended_at(pod)
-        last = max(ended, self.last_failure or ended)
-        return replace(self, failed=self.failed + 1, last_failure=last, failures=(*self.failures, pod))
+        ended_at = _ended_at(pod)
+        last_failure = max(ended_at, self.last_failure or ended_at)
+        return replace(
+            self, failed=self.failed + 1, last_failure=last_failure, failures=(*self.failures, pod)
+        )
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,9 +58,9 @@ class Plan:
     """Pods to delete now."""
     deleted_count_as_failed: bool = False
     wake_at: datetime | None = None
-    """When to plan again even if nothing happens."""
+    """When to plan again if no event occurs."""
     remove: bool = False
-    """Whether the Job itself is to be deleted: its time to live is over."""
+    """Whether to delete the Job because its time to live has expired."""
 
 
 @dataclass(frozen=True)
@@ -69,7 +71,7 @@ class _Outcome:
     message: str
 
 
-_COMPLETIONS = "Reached expected number of succeeded pods"
+_COMPLETIONS_MESSAGE = "Reached expected number of succeeded pods"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -82,7 +84,7 @@ class _Facts:
     failed: int
     last_failure: datetime | None
     fatal: str
-    """The failure that ends the Job according to its podFailurePolicy. Empty: none."""
+    """The failure that fails the Job under its podFailurePolicy, or an empty string."""
     start: datetime
     now: datetime
 
@@ -98,14 +100,14 @@ def plan(
     """Plan one Job. `backoff_seconds` are the initial and maximum delay before a pod is replaced."""
     if is_true(job, "Complete") or is_true(job, "Failed"):
         return _plan_finished(job, now)
-    facts = _facts(job, pods, gone, now)
+    facts = _collect_facts(job, pods, gone, now)
     if job["spec"].get("suspend"):
         return _plan_suspended(facts)
     outcome = _outcome(facts)
     return _plan_ending(facts, outcome) if outcome else _plan_running(facts, backoff_seconds)
 
 
-def _facts(job: Json, pods: Sequence[Json], gone: DeletedPods, now: datetime) -> _Facts:
+def _collect_facts(job: Json, pods: Sequence[Json], gone: DeletedPods, now: datetime) -> _Facts:
     phases = [at(pod, "status.phase") for pod in pods]
     running = [pod for pod, phase in zip(pods, phases, strict=True) if phase not in ("Succeeded", "Failed")]
     active = tuple(pod for pod in running if not is_terminating(pod))
@@ -128,7 +130,7 @@ def _facts(job: Json, pods: Sequence[Json], gone: DeletedPods, now: datetime) ->
 
 
 def _fatal_failure(job: Json, pod: Json) -> str:
-    """Return a pod's failure if the first rule of the Job's podFailurePolicy that fits it ends the Job."""
+    """Return a pod's failure if the first matching podFailurePolicy rule fails the Job."""
     rules = (job["spec"].get("podFailurePolicy") or {}).get("rules") or ()
     if not rules or at(pod, "status.phase") != "Failed":
         return ""
@@ -162,22 +164,22 @@ def _match_exit_code(rule: Json, codes: dict[str, int]) -> str:
 
 
 def _ended_at(pod: Json) -> datetime:
-    ends = [
+    finish_times = [
         datetime.fromisoformat(entry["state"]["terminated"]["finishedAt"])
         for entry in pod.get("status", {}).get("containerStatuses", ())
         if "terminated" in entry["state"]
     ]
-    return max(ends, default=datetime.fromisoformat(pod["metadata"]["creationTimestamp"]))
+    return max(finish_times, default=datetime.fromisoformat(pod["metadata"]["creationTimestamp"]))
 
 
 def _outcome(facts: _Facts) -> _Outcome | None:
-    """Return the Job's result, or None while it is open. A result never changes."""
+    """Return the Job's result, or None if it is not decided yet. A result never changes."""
     spec = facts.job["spec"]
     if is_true(facts.job, "FailureTarget"):
         entry = condition(facts.job, "FailureTarget")
         return _Outcome("FailureTarget", "Failed", entry["reason"], entry["message"])
-    if _completed(facts):
-        return _Outcome("SuccessCriteriaMet", "Complete", "CompletionsReached", _COMPLETIONS)
+    if _is_complete(facts):
+        return _Outcome("SuccessCriteriaMet", "Complete", "CompletionsReached", _COMPLETIONS_MESSAGE)
     if facts.fatal:
         return _Outcome("FailureTarget", "Failed", "PodFailurePolicy", facts.fatal)
     if facts.failed > spec.get("backoffLimit", 6):
@@ -190,7 +192,7 @@ def _outcome(facts: _Facts) -> _Outcome | None:
     return None
 
 
-def _completed(facts: _Facts) -> bool:
+def _is_complete(facts: _Facts) -> bool:
     completions = _completions(facts.job)
     if completions is None:
         return facts.succeeded > 0 and not facts.active
@@ -198,7 +200,10 @@ def _completed(facts: _Facts) -> bool:
 
 
 def _completions(job: Json) -> int | None:
-    """Return the required number of successes. None means a work queue: one success, and no pod left."""
+    """Return the required number of successes.
+
+    None means a work queue, which needs one success and no remaining pods.
+    """
     spec = job["spec"]
     value = spec.get("completions", None if spec.get("parallelism", 1) > 1 else 1)
     return None if value is None else int(value)
@@ -236,15 +241,15 @@ def _plan_ending(facts: _Facts, outcome: _Outcome) -> Plan:
     remaining = len(facts.active) + facts.terminating
     if not remaining:
         entries.append((outcome.final, outcome.reason, outcome.message))
-    moment = timestamp(facts.now)
+    now_timestamp = timestamp(facts.now)
     conditions = [
-        {"type": type, "status": "True", "reason": reason, "message": message, "lastProbeTime": moment}
+        {"type": type, "status": "True", "reason": reason, "message": message, "lastProbeTime": now_timestamp}
         for type, reason, message in entries
     ]
     status = _status(facts, active=0, conditions=conditions)
     status["terminating"] = remaining
     if not remaining and outcome.final == "Complete":
-        status["completionTime"] = moment
+        status["completionTime"] = now_timestamp
     return Plan(
         status=status,
         delete=facts.active,
@@ -262,18 +267,18 @@ def _plan_suspended(facts: _Facts) -> Plan:
 
 def _plan_finished(job: Json, now: datetime) -> Plan:
     conditions = [condition(job, "Complete"), condition(job, "Failed")]
-    ended = max(datetime.fromisoformat(entry["lastTransitionTime"]) for entry in conditions if entry)
-    expiry = _expiry(job, ended)
+    ended_at = max(datetime.fromisoformat(entry["lastTransitionTime"]) for entry in conditions if entry)
+    expiry = _expiry(job, ended_at)
     return Plan(status=job["status"], wake_at=expiry, remove=expiry is not None and now >= expiry)
 
 
-def _expiry(job: Json, ended: datetime) -> datetime | None:
+def _expiry(job: Json, ended_at: datetime) -> datetime | None:
     seconds = job["spec"].get("ttlSecondsAfterFinished")
-    return None if seconds is None else ended.replace(microsecond=0) + timedelta(seconds=seconds)
+    return None if seconds is None else ended_at.replace(microsecond=0) + timedelta(seconds=seconds)
 
 
 def _status(facts: _Facts, *, active: int, conditions: list[Json] | None = None) -> Json:
-    moment = timestamp(facts.now)
+    now_timestamp = timestamp(facts.now)
     entries = list(conditions or ())
     if not facts.job["spec"].get("suspend") and is_true(facts.job, "Suspended"):
         entries.append(
@@ -288,5 +293,5 @@ def _status(facts: _Facts, *, active: int, conditions: list[Json] | None = None)
         **{name: count for name, count in counts.items() if count},
     }
     if entries:
-        status["conditions"] = with_transitions(entries, facts.job, moment)
+        status["conditions"] = with_transitions(entries, facts.job, now_timestamp)
     return status

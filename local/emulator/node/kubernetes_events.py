@@ -9,20 +9,23 @@ from local.emulator.apiserver.store import Store
 from local.emulator.objects import Json, key, timestamp
 
 MAX_EVENTS = 500
-"""Events of one recorder that are kept, some 10 KB each; a cluster forgets them after an hour instead."""
+"""The maximum number of events per recorder, about 10 KB each.
+
+A cluster deletes events after an hour instead.
+"""
 
 
 class Recorder:
-    """Writes events for one component; equal ones are counted on one object."""
+    """Writes events for one component. Identical events increment the count of one object."""
 
     def __init__(self, store: Store, component: str) -> None:
         self._store = store
         self._component = component
         self._written: dict[tuple[str, str, str], Json] = {}
-        """The latest comes last."""
+        """Ordered from oldest to newest."""
 
     def record(self, obj: Json, reason: str, message: str, *, warning: bool = False) -> None:
-        """Record an event. One that fails is ignored: its namespace may be in deletion."""
+        """Record an event. Failures are ignored, because the namespace may be terminating."""
         subject = (obj["metadata"]["uid"], reason, message)
         with contextlib.suppress(ApiError):
             if event := self._written.pop(subject, None):
@@ -35,13 +38,13 @@ class Recorder:
                 self._store.delete(EVENT, *key(self._written.pop(next(iter(self._written)))))
 
     def _event(self, obj: Json) -> Json:
-        (namespace, name), moment = key(obj), timestamp()
+        (namespace, name), now = key(obj), timestamp()
         involved = {"apiVersion": obj["apiVersion"], "kind": obj["kind"], "uid": obj["metadata"]["uid"]}
         return {
             "metadata": {"name": f"{name[:230]}.{uuid.uuid4().hex[:16]}", "namespace": namespace},
             "involvedObject": involved | {"namespace": namespace, "name": name},
             "count": 1,
-            "firstTimestamp": moment,
-            "lastTimestamp": moment,
+            "firstTimestamp": now,
+            "lastTimestamp": now,
             "source": {"component": self._component},
         }

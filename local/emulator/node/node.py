@@ -54,12 +54,12 @@ class Node:
     ) -> None:
         self._host = Host(store, tokens, images, api_url, data_dir.resolve(), options)
         self._pods: dict[str, PodWorker] = {}
-        self._ending: set[str] = set()
+        self._terminating: set[str] = set()
         self._tasks = Tasks()
 
     async def start(self) -> None:
         """Start the watchdog, then all existing pods and each new one."""
-        # Remove the folders of a killed platform. Its pods are gone with its store.
+        # Remove the folders that a killed platform left. Its pods were lost with its store.
         shutil.rmtree(self._host.folder / "pods", ignore_errors=True)
         _link_python(self._host.programs)
         await self._host.launcher.start()
@@ -80,8 +80,8 @@ class Node:
     ) -> AsyncIterator[bytes]:
         """Return a container's log in chunks. Raises ApiError.
 
-        With `follow` it continues until that start of the container has ended. `previous` selects the start
-        before the latest.
+        With `follow`, continue until that run of the container exits. `previous` selects the run before the
+        latest.
         """
         for worker in reversed(self._pods.values()):
             if key(worker.pod) == (namespace, pod):
@@ -104,20 +104,20 @@ class Node:
         pod, uid = event.object, event.object["metadata"]["uid"]
         if worker := self._pods.get(uid):
             worker.pod = pod
-            if (event.type == "DELETED" or is_terminating(pod)) and uid not in self._ending:
-                self._ending.add(uid)
+            if (event.type == "DELETED" or is_terminating(pod)) and uid not in self._terminating:
+                self._terminating.add(uid)
                 self._tasks.spawn(self._remove(uid))
         elif event.type != "DELETED":
             self._pods[uid] = PodWorker(self._host, pod)
 
     async def _remove(self, uid: str) -> None:
-        """End a deleted pod's containers, then the pod."""
+        """Stop a deleted pod's containers, then release the pod."""
         worker = self._pods[uid]
         await worker.stop(worker.grace_seconds)
         self._host.tokens.revoke_pod(uid)
         worker.release()
         del self._pods[uid]
-        self._ending.remove(uid)
+        self._terminating.remove(uid)
 
     async def _shorten_logs(self) -> None:
         while True:
@@ -128,7 +128,7 @@ class Node:
 
 
 def _link_python(folder: Path) -> None:
-    """Have containers find this machine's Python as `python`, without the packages of our environment."""
+    """Link the host's Python as `python` for containers, without the platform's packages."""
     folder.mkdir(parents=True, exist_ok=True)
     for name in ("python", "python3"):
         (folder / name).unlink(missing_ok=True)

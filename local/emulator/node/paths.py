@@ -1,8 +1,8 @@
 """Translates paths in a container's command and environment, in place of a mount namespace.
 
-Containers here are processes that see the machine's own files. Each path in a command, an argument or a
-variable that is in a volume or in the image is therefore replaced by the real one. Paths that are written in
-a program's code cannot be translated. Pure, except for checks whether a file exists.
+Local containers are processes that see the host's files. Each path in a command, argument or variable that
+refers to a volume or the image is therefore replaced by the host path. Paths in a program's code cannot be
+translated. Pure, except for checks that a file exists.
 """
 
 import os
@@ -11,13 +11,13 @@ from collections.abc import Mapping
 from pathlib import Path
 
 _PATH = re.compile(r"(?:(?<![A-Za-z0-9._~/-])|(?<=://))/(?!/)[^\s:;,=\"'<>|&()]*")
-"""An absolute path inside a longer text: after `=`, `:`, a quote or `://`, but not inside a word."""
+"""An absolute path in a longer string: after `=`, `:`, a quote or `://`, but not inside a word."""
 
 
 class PathMap:
-    """Maps a container's paths to those of this machine.
+    """Maps container paths to host paths.
 
-    `mounts` are absolute paths in the container and the real ones; `rootfs` is the image's `/`.
+    `mounts` maps absolute container paths to host paths. `rootfs` is the image's `/`.
     """
 
     def __init__(self, mounts: Mapping[str, Path], rootfs: Path) -> None:
@@ -26,22 +26,22 @@ class PathMap:
         self._rootfs = rootfs
 
     def translate(self, text: str) -> str:
-        """Return a text of the pod spec with every known path replaced; all else stays as it is."""
+        """Replace every known path in a string from the pod spec. The rest is unchanged."""
         if "/" not in text:
             return text
         return _PATH.sub(lambda match: _keep_trailing_slash(match[0], self.locate(match[0])), text)
 
     def translate_image(self, text: str) -> str:
-        """Return a text of the image's configuration with every known path replaced.
+        """Replace every known path in a string from the image's configuration.
 
-        Images that stand for programs of this machine name real paths, which may look like ones of a volume.
+        Images that represent host programs contain host paths, which may look like volume paths.
         """
         if "/" not in text:
             return text
         return _PATH.sub(lambda match: self._locate_image(match[0]), text)
 
     def locate(self, path: str) -> Path | None:
-        """Return the real path of an absolute one; None if it is in no volume and not in the image."""
+        """Return the host path of an absolute path, or None if it is not in a volume or the image."""
         return self._in_volume(path) or self._in_image(path)
 
     def _locate_image(self, path: str) -> str:
@@ -68,7 +68,7 @@ class PathMap:
 
 
 def _keep_trailing_slash(path: str, real: Path | None) -> str:
-    """Return the real path as text, with the slash at its end that the original has."""
+    """Return the host path as a string, and keep the original's trailing slash."""
     if real is None:
         return path
     return f"{real}/" if path.endswith("/") else str(real)

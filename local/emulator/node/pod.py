@@ -1,4 +1,4 @@
-"""One pod on this node: its slot, address and volumes, its init containers, its containers, its end."""
+"""Runs one pod: its slot, address, volumes, init containers, containers and termination."""
 
 import asyncio
 import json
@@ -23,11 +23,11 @@ from local.emulator.tasks import pause
 
 _log = logging.getLogger(__name__)
 FINALIZER = "node.local/containers"
-"""Keeps a deleted pod in the API until its containers have ended, as the kubelet's grace period does."""
+"""Keeps a deleted pod in the API until its containers exit, like the kubelet's grace period."""
 
 
 class PodWorker:
-    """Runs one pod from now on, and keeps its status current."""
+    """Starts one pod when constructed, and keeps its status current."""
 
     def __init__(self, host: Host, pod: Json) -> None:
         self._host = host
@@ -37,17 +37,17 @@ class PodWorker:
         self._sandbox = Sandbox(host, pod, PodAddress(""), host.folder / "pods" / self.uid)
         policy = pod["spec"]["restartPolicy"]
         self._init = [
-            self._container(spec, policy, init=True) for spec in pod["spec"].get("initContainers", ())
+            self._create_container(spec, policy, init=True) for spec in pod["spec"].get("initContainers", ())
         ]
-        self._main = [self._container(spec, policy) for spec in pod["spec"]["containers"]]
+        self._main = [self._create_container(spec, policy) for spec in pod["spec"]["containers"]]
         for container in self._main if self._init else ():
             container.state.state = waiting("PodInitializing")
         self._extra_status: Json = {}
-        """Fields of the status that do not follow from the containers. Empty while it waits for a slot."""
+        """Status fields that are not derived from the containers. Empty while the pod waits for a slot."""
         self._stopping = asyncio.Event()
         self._task = asyncio.create_task(self._run(), name=f"pod {self.namespace}/{self.name}")
 
-    def _container(self, spec: Json, policy: str, *, init: bool = False) -> Container:
+    def _create_container(self, spec: Json, policy: str, *, init: bool = False) -> Container:
         sidecar = init and spec.get("restartPolicy") == "Always"
         if init and not sidecar and policy == "Always":
             policy = "OnFailure"
@@ -59,12 +59,12 @@ class PodWorker:
 
     @property
     def grace_seconds(self) -> float:
-        """How long its containers may take to end."""
+        """The termination grace period of the pod's containers."""
         return float(self.pod["spec"]["terminationGracePeriodSeconds"])
 
     @property
     def pod(self) -> Json:
-        """The latest version of the object. Labels and annotations count at the next use of them."""
+        """The latest version of the object. Changed labels and annotations apply on their next use."""
         return self._sandbox.pod
 
     @pod.setter
@@ -87,7 +87,7 @@ class PodWorker:
 
     async def _run(self) -> None:
         try:
-            async with self._slot():
+            async with self._hold_slot():
                 if not self._stopping.is_set() and self._bind():
                     await self._run_containers()
         except Exception:
@@ -103,19 +103,19 @@ class PodWorker:
         self._host.recorder.record(self.pod, reason, message, warning=True)
 
     @asynccontextmanager
-    async def _slot(self) -> AsyncIterator[None]:
-        """Hold one of the slots for pods of Jobs. Other pods need none."""
+    async def _hold_slot(self) -> AsyncIterator[None]:
+        """Hold a slot if the pod belongs to a Job. Other pods do not need one."""
         if controller_of(self.pod).get("kind") != JOB.kind:
             yield
             return
         if self._host.job_slots.locked():
             self.publish()
-        waiting = asyncio.ensure_future(self._host.job_slots.acquire())
+        acquiring = asyncio.ensure_future(self._host.job_slots.acquire())
         stopping = asyncio.ensure_future(self._stopping.wait())
-        await asyncio.wait([waiting, stopping], return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait([acquiring, stopping], return_when=asyncio.FIRST_COMPLETED)
         stopping.cancel()
-        if not waiting.done():
-            waiting.cancel()
+        if not acquiring.done():
+            acquiring.cancel()
             yield
             return
         try:
@@ -141,7 +141,7 @@ class PodWorker:
         return True
 
     def release(self) -> None:
-        """Remove the finalizer of a deleted pod whose containers have ended, so that the API deletes it."""
+        """Remove the finalizer of a deleted pod whose containers have exited, so the API deletes it."""
         self._patch_finalizers(lambda finalizers: [name for name in finalizers if name != FINALIZER], {})
 
     def _patch_finalizers(self, change: Callable[[list[str]], list[str]], metadata: Json) -> bool:
@@ -164,7 +164,7 @@ class PodWorker:
             for container in self._init:
                 if container.state.sidecar:
                     sidecars.append(running := asyncio.create_task(container.run()))
-                    # Its startup probe has to succeed: the next container may need it.
+                    # Wait for its startup probe, because the next container may depend on it.
                     while not (container.state.started or running.done() or self._stopping.is_set()):
                         await asyncio.sleep(FAST_SECONDS)
                     continue
@@ -178,7 +178,7 @@ class PodWorker:
             deadline.cancel()
 
     async def _stop_sidecars(self, running: list[asyncio.Task[None]]) -> None:
-        """End the sidecars, the last one first, once the pod's own containers have ended."""
+        """Stop the sidecars in reverse order, after the main containers have exited."""
         for container in reversed(self._init):
             if container.state.sidecar and running:
                 await container.stop(self.grace_seconds)
@@ -199,20 +199,20 @@ class PodWorker:
             volume = pending[0]
             try:
                 folder = self._sandbox.volume(volume["name"])
-                make_volume(volume, self.pod, folder, self._sandbox.lookup, self._mint)
+                make_volume(volume, self.pod, folder, self._sandbox.lookup, self._mint_token)
                 pending.pop(0)
             except VolumeError as error:
                 self._host.recorder.record(self.pod, "FailedMount", str(error), warning=True)
                 await pause(self._host.options.retry_seconds, self._stopping)
 
-    def _mint(self) -> str:
+    def _mint_token(self) -> str:
         account = self.pod["spec"].get("serviceAccountName", "default")
         return self._host.tokens.mint(self.namespace, account, self.uid)
 
     # Reporting
 
     def publish(self) -> None:
-        """Write the status as it is now; a pod that is gone from the API has none."""
+        """Write the current status. Do nothing if the pod no longer exists in the API."""
         if at(self._host.store.find(POD, self.namespace, self.name), "metadata.uid") != self.uid:
             return
         init, main = ([container.state for container in group] for group in (self._init, self._main))
@@ -223,7 +223,7 @@ class PodWorker:
         self.pod = self._host.store.update_status(POD, self.namespace, self.name, status)
 
     def logs(self, container: str, *, follow: bool, previous: bool) -> AsyncIterator[bytes]:
-        """Return the log of one of its containers. Raises ApiError 400 if there is no previous one."""
+        """Return a container's log. Raises ApiError 400 if a requested previous log does not exist."""
         (selected,) = (candidate for candidate in self._containers if candidate.name == container)
         if previous and not selected.state.restarts:
             raise bad_request(f'previous terminated container "{container}" in pod "{self.name}" not found')

@@ -1,9 +1,9 @@
-"""Gives each pod a loopback address of its own, so that every container can listen on the port of its spec.
+"""Gives each pod its own loopback address, so that containers can listen on their declared ports.
 
-On Linux all of 127.0.0.0/8 is the loopback interface. Where only 127.0.0.1 is (macOS), pods share that
-address and each of their ports is mapped to a free one: the process learns it from PORT, others from the
-pod's annotation. So is a port on which some other program of this machine listens at all addresses, and the
-port of a program that may do so itself.
+On Linux, all of 127.0.0.0/8 is loopback. On systems with only 127.0.0.1, such as macOS, pods share that
+address and each port is mapped to a free one. The process reads the mapped port from PORT, and other
+components read it from the pod's annotation. A port is also mapped if another host program listens on it on
+all addresses, or if the pod's own program may do so.
 """
 
 import contextlib
@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from local.emulator.objects import Json
 
 PORTS_ANNOTATION = "node.local/ports"
-"""JSON object on a pod: ports of the spec and the real ones, where they differ."""
+"""A pod annotation with a JSON object that maps declared ports to host ports, if they differ."""
 SHARED = "127.0.0.1"
 
 
@@ -28,7 +28,7 @@ class PodAddress:
     ports: Mapping[int, int] = field(default_factory=dict)
 
     def port(self, port: int) -> int:
-        """Return the real port of one of the spec."""
+        """Return the host port of a declared port."""
         return self.ports.get(port, port)
 
 
@@ -39,7 +39,7 @@ def container_ports(pod: Json) -> list[int]:
 
 
 def open_ports(pod: Json) -> list[int]:
-    """Return the ports of containers that get only PORT, and may listen at all addresses."""
+    """Return the ports of containers that get only PORT, and may listen on all addresses."""
     return [
         int(port["containerPort"])
         for container in pod["spec"]["containers"]
@@ -50,13 +50,13 @@ def open_ports(pod: Json) -> list[int]:
 
 
 def real_port(pod: Json, port: int) -> int:
-    """Return the real port of a declared one, read from the running pod's object."""
+    """Return the host port of a declared port, from the running pod's annotation."""
     mapped = json.loads(pod["metadata"].get("annotations", {}).get(PORTS_ANNOTATION, "{}"))
     return int(mapped.get(str(port), port))
 
 
 class Addresses:
-    """Allocates addresses. `own` says whether each pod gets its own; None: detect it."""
+    """Allocates addresses. `own` gives each pod its own address. If it is None, support is detected."""
 
     def __init__(self, own: bool | None = None) -> None:
         self.own = _has_loopback_network() if own is None else own
@@ -66,19 +66,21 @@ class Addresses:
     def allocate(self, ports: Iterable[int], wildcard_ports: Collection[int] = ()) -> PodAddress:
         """Return an address with free ports. Those in `wildcard_ports` must be free on all addresses."""
         if not self.own:
-            return PodAddress(SHARED, {port: _free_port(SHARED) for port in ports})
-        ip = self._unused()
+            return PodAddress(SHARED, {port: _find_free_port(SHARED) for port in ports})
+        ip = self._pick_unused_address()
         self._used.add(ip)
         mapped = {
-            port: _free_port(ip) for port in ports if port not in wildcard_ports and not _bindable(ip, port)
+            port: _find_free_port(ip)
+            for port in ports
+            if port not in wildcard_ports and not _can_bind(ip, port)
         }
-        return PodAddress(ip, {**mapped, **{port: _free_port("") for port in wildcard_ports}})
+        return PodAddress(ip, {**mapped, **{port: _find_free_port("") for port in wildcard_ports}})
 
     def release(self, address: PodAddress) -> None:
         """Release an address."""
         self._used.discard(address.ip)
 
-    def _unused(self) -> str:
+    def _pick_unused_address(self) -> str:
         while True:
             ip = "127." + ".".join(str(self._random.randint(1, 254)) for _ in range(3))
             if ip not in self._used:
@@ -86,10 +88,10 @@ class Addresses:
 
 
 def _has_loopback_network() -> bool:
-    return _bindable("127.77.77.77", 0)
+    return _can_bind("127.77.77.77", 0)
 
 
-def _bindable(ip: str, port: int) -> bool:
+def _can_bind(ip: str, port: int) -> bool:
     with contextlib.suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         probe.bind((ip, port))
@@ -97,7 +99,7 @@ def _bindable(ip: str, port: int) -> bool:
     return False
 
 
-def _free_port(ip: str) -> int:
+def _find_free_port(ip: str) -> int:
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
         probe.bind((ip, 0))
         return int(probe.getsockname()[1])

@@ -20,7 +20,7 @@ class ContainerState:
     started: bool = False
     restarts: int = 0
     sidecar: bool = False
-    """Whether it is an init container that keeps running with the others."""
+    """Whether it is an init container that keeps running with the main containers."""
 
     @property
     def initialized(self) -> bool:
@@ -31,15 +31,15 @@ class ContainerState:
 
     @property
     def exit_code(self) -> int | None:
-        """The exit status of a container that is not running; None before its first end."""
-        ended = self.state.get("terminated")
-        if ended is None and "waiting" in self.state:
-            ended = self.last.get("terminated")
-        return None if ended is None else int(ended["exitCode"])
+        """The exit code of a stopped container, or None before its first exit."""
+        terminated = self.state.get("terminated")
+        if terminated is None and "waiting" in self.state:
+            terminated = self.last.get("terminated")
+        return None if terminated is None else int(terminated["exitCode"])
 
     @property
     def running(self) -> bool:
-        """Whether its process runs now."""
+        """Whether its process is running."""
         return "running" in self.state
 
     def document(self) -> Json:
@@ -61,11 +61,11 @@ def phase(restart_policy: str, init: Sequence[ContainerState], main: Sequence[Co
     """Return the pod's phase by the kubelet's rules."""
     if any(state.exit_code for state in init if not state.sidecar) and restart_policy == "Never":
         return "Failed"
-    if not _initialized(init):
+    if not _is_initialized(init):
         return "Pending"
     if any(not state.running and state.exit_code is None for state in main):
         return "Pending"
-    # Sidecars stop after the main containers, and the pod ends with them.
+    # Sidecars stop after the main containers, and the pod finishes when they have stopped.
     if any(state.running for state in (*main, *init)) or restart_policy == "Always":
         return "Running"
     if all(state.exit_code == 0 for state in main):
@@ -93,7 +93,7 @@ def is_ready(pod: Json) -> bool:
     return is_true(pod, "Ready") and not is_terminating(pod)
 
 
-def _initialized(init: Sequence[ContainerState]) -> bool:
+def _is_initialized(init: Sequence[ContainerState]) -> bool:
     return all(state.initialized for state in init)
 
 
@@ -112,8 +112,8 @@ def _conditions(
     init: Sequence[ContainerState], main: Sequence[ContainerState], ip: str, phase: str
 ) -> list[Json]:
     unready = [state.name for state in main if not state.ready]
-    initialized = _condition("Initialized", _initialized(init))
-    if not _initialized(init):
+    initialized = _condition("Initialized", _is_initialized(init))
+    if not _is_initialized(init):
         names = [state.name for state in init if not state.initialized]
         initialized |= {
             "reason": "ContainersNotInitialized",

@@ -13,7 +13,7 @@ from typing import Protocol
 from local.emulator.objects import Json
 
 FAST_SECONDS = 0.01
-"""Pause between probes of a container that has never been ready."""
+"""The delay between probes of a container that has never been ready."""
 _FAST_ATTEMPTS = 500
 _HEAD_BYTES = 65536
 
@@ -23,7 +23,7 @@ Exec = Callable[[list[str]], Awaitable[int]]
 
 @dataclass(frozen=True)
 class Target:
-    """Where probes go: the pod's address, real ports for numbers or names of the spec, and commands."""
+    """A probe target: the pod's address, a resolver for declared ports, and a command runner."""
 
     ip: str
     port: Callable[[int | str], int]
@@ -31,7 +31,7 @@ class Target:
 
 
 class Observer(Protocol):
-    """Receives the results of probes. All messages are for events, in the kubelet's words."""
+    """Receives probe results. Messages are for events and use the kubelet's wording."""
 
     def on_started(self) -> None:
         """The startup probe has succeeded, or there is none."""
@@ -49,19 +49,19 @@ class Observer(Protocol):
 async def supervise(container: Json, target: Target, observer: Observer) -> None:
     """Probe one running container until cancelled."""
     startup = container.get("startupProbe")
-    if startup and not await _until_started(startup, target, observer):
+    if startup and not await _wait_until_started(startup, target, observer):
         observer.on_dead("Startup")
         return
     observer.on_started()
-    loops = [_readiness(container.get("readinessProbe"), target, observer)]
+    loops = [_run_readiness_probe(container.get("readinessProbe"), target, observer)]
     if liveness := container.get("livenessProbe"):
-        loops.append(_liveness(liveness, target, observer))
+        loops.append(_run_liveness_probe(liveness, target, observer))
     async with asyncio.TaskGroup() as group:
         for loop in loops:
             group.create_task(loop)
 
 
-async def _until_started(probe: Json, target: Target, observer: Observer) -> bool:
+async def _wait_until_started(probe: Json, target: Target, observer: Observer) -> bool:
     loop = asyncio.get_running_loop()
     await asyncio.sleep(probe.get("initialDelaySeconds", 0))
     deadline = loop.time() + _period(probe) * probe.get("failureThreshold", 3)
@@ -73,12 +73,12 @@ async def _until_started(probe: Json, target: Target, observer: Observer) -> boo
     return True
 
 
-async def _readiness(probe: Json | None, target: Target, observer: Observer) -> None:
+async def _run_readiness_probe(probe: Json | None, target: Target, observer: Observer) -> None:
     if probe is None:
         observer.on_ready(True)
         return
     await asyncio.sleep(probe.get("initialDelaySeconds", 0))
-    await _first_success(probe, target, observer)
+    await _wait_until_ready(probe, target, observer)
     observer.on_ready(True)
     counter = _Counter(probe, ready=True)
     while True:
@@ -90,7 +90,7 @@ async def _readiness(probe: Json | None, target: Target, observer: Observer) -> 
             observer.on_ready(counter.ready)
 
 
-async def _first_success(probe: Json, target: Target, observer: Observer) -> None:
+async def _wait_until_ready(probe: Json, target: Target, observer: Observer) -> None:
     successes, attempts = 0, 0
     while successes < probe.get("successThreshold", 1):
         failure = await check(probe, target)
@@ -102,7 +102,7 @@ async def _first_success(probe: Json, target: Target, observer: Observer) -> Non
             await asyncio.sleep(_pause(probe, attempts))
 
 
-async def _liveness(probe: Json, target: Target, observer: Observer) -> None:
+async def _run_liveness_probe(probe: Json, target: Target, observer: Observer) -> None:
     await asyncio.sleep(probe.get("initialDelaySeconds", 0))
     counter = _Counter(probe, ready=True)
     while counter.ready:
@@ -136,12 +136,12 @@ def _period(probe: Json) -> float:
 
 
 def _pause(probe: Json, attempts: int) -> float:
-    # An exec probe costs a process each time. A socket probe costs 0.1 ms.
+    # Each exec probe starts a process. A socket probe takes 0.1 ms.
     return _period(probe) if "exec" in probe or attempts > _FAST_ATTEMPTS else FAST_SECONDS
 
 
 async def check(probe: Json, target: Target) -> str | None:
-    """Probe once. Return None for success, else the error text."""
+    """Probe once. Return None on success, or the error message on failure."""
     try:
         async with asyncio.timeout(probe.get("timeoutSeconds", 1) or 1):
             if "httpGet" in probe:
@@ -149,7 +149,7 @@ async def check(probe: Json, target: Target) -> str | None:
             if "exec" in probe:
                 code = await target.execute(list(probe["exec"]["command"]))
                 return None if code == 0 else f"command exited with status {code}"
-            await _tcp(probe["tcpSocket"], target)
+            await _probe_tcp(probe["tcpSocket"], target)
     except TimeoutError:
         return "context deadline exceeded"
     except OSError as error:
@@ -157,7 +157,7 @@ async def check(probe: Json, target: Target) -> str | None:
     return None
 
 
-async def _tcp(action: Json, target: Target) -> None:
+async def _probe_tcp(action: Json, target: Target) -> None:
     _, writer = await asyncio.open_connection(target.ip, target.port(action["port"]))
     writer.close()
     with contextlib.suppress(OSError):
@@ -180,7 +180,7 @@ async def _http(action: Json, target: Target) -> str | None:
     try:
         writer.write("\r\n".join([*lines, "", ""]).encode())
         status = (await reader.readline()).split()
-        # Read to the end, or servers log a broken connection for every probe.
+        # Read the response. Otherwise, servers log a broken connection for every probe.
         await reader.read(_HEAD_BYTES)
     finally:
         writer.close()

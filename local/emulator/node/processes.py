@@ -1,10 +1,10 @@
-"""Starts processes for containers. None of them outlives the platform.
+"""Starts container processes, which never outlive the platform.
 
-Each process leads its own session and process group. On Linux `setpriv` (util-linux) makes the kernel kill it
-with the platform, and forbids it to gain privileges. A `preexec_fn` could do that too, but it forks the whole
-platform, which takes 4 ms instead of 1.4 ms, and can deadlock with other threads. On every system the
-watchdog process kills the whole groups after the platform has ended, with all processes that a container has
-started itself.
+Each process leads its own session and process group. On Linux, `setpriv` (util-linux) makes the kernel kill
+it with the platform, and prevents it from gaining privileges. A `preexec_fn` could do the same, but it forks
+the whole platform, which takes 4 ms instead of 1.4 ms and can deadlock with other threads. On every system,
+the watchdog process kills the process groups after the platform exits, including all processes that a
+container has started.
 """
 
 import asyncio
@@ -19,22 +19,22 @@ from pathlib import Path
 
 _WATCHDOG = Path(__file__).with_name("watchdog.py")
 _CONFINEMENT = Path(__file__).with_name("confinement.py")
-_SHARED = ("/tmp", "/dev", "/proc")  # noqa: S108 - what programs write to by its own name
+_SHARED_FOLDERS = ("/tmp", "/dev", "/proc")  # noqa: S108 - what programs write to by its own name
 
 
 class LaunchError(Exception):
-    """The program of a container cannot be started. The text has the reason."""
+    """The program of a container cannot be started. The message contains the reason."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Command:
-    """Command line, folder, and the whole environment, on whose PATH `argv[0]` is searched."""
+    """A command line, working folder and full environment. `argv[0]` is looked up on its PATH."""
 
     argv: Sequence[str]
     env: Mapping[str, str]
     cwd: Path
     writable: Path | None = None
-    """The only folder that it may write to, in addition to the shared ones. None: no limit."""
+    """The only writable folder apart from the shared ones. If None, writes are unrestricted."""
     is_isolated: bool = False
     """Whether the shared folders are read-only too, and connections are blocked."""
 
@@ -48,7 +48,10 @@ class ContainerProcess:
         self.pid = process.pid
 
     async def wait(self) -> int:
-        """Wait for its end, kill the rest of its group, and return the status; 128 + n for signal n."""
+        """Wait for the exit, kill the rest of the group, and return the exit code.
+
+        The code for signal n is 128 + n.
+        """
         try:
             code = await self._process.wait()
         finally:
@@ -62,7 +65,7 @@ class ContainerProcess:
             self._process.terminate()
 
     def kill(self) -> None:
-        """Send SIGKILL to the whole group; nothing happens once the leader has ended."""
+        """Send SIGKILL to the whole group. Do nothing if the leader has exited."""
         if self._process.returncode is None:
             self._kill_group()
 
@@ -77,7 +80,7 @@ class ContainerProcess:
 
 
 class Launcher:
-    """Starts processes. Between `start` and `stop` a watchdog process kills them if the platform ends."""
+    """Starts processes. Between `start` and `stop`, a watchdog kills them if the platform exits."""
 
     def __init__(self) -> None:
         self._watchdog: asyncio.subprocess.Process | None = None
@@ -85,7 +88,7 @@ class Launcher:
 
     async def start(self) -> None:
         """Start the watchdog, and detect whether the system has `setpriv`."""
-        self._prefix = await _setpriv_prefix()
+        self._prefix = await _detect_setpriv_prefix()
         self._watchdog = await asyncio.create_subprocess_exec(
             sys.executable,
             "-I",
@@ -97,7 +100,7 @@ class Launcher:
         )
 
     async def stop(self) -> None:
-        """End the watchdog, which kills all processes that still run."""
+        """Stop the watchdog, which kills all remaining processes."""
         if self._watchdog is not None and self._watchdog.stdin is not None:
             self._watchdog.stdin.close()
             await self._watchdog.wait()
@@ -130,7 +133,7 @@ class Launcher:
         return ContainerProcess(process, self)
 
     def forget(self, pid: int) -> None:
-        """Remove an ended process from the watchdog's list, before the system reuses its id."""
+        """Remove an exited process from the watchdog's list, before the system reuses its id."""
         self._notify_watchdog(f"-{pid}\n")
 
     def _notify_watchdog(self, line: str) -> None:
@@ -139,15 +142,18 @@ class Launcher:
 
 
 def _confinement_prefix(command: Command) -> list[str]:
-    """Return the prefix for a command that may write below a folder only."""
+    """Return the command prefix that restricts writes to one folder."""
     if command.writable is None:
         return []
-    extra = ("--offline", "/dev") if command.is_isolated else _SHARED
+    extra = ("--offline", "/dev") if command.is_isolated else _SHARED_FOLDERS
     return [sys.executable, "-I", "-S", str(_CONFINEMENT), str(command.writable), *extra, "--"]
 
 
-async def _setpriv_prefix() -> list[str]:
-    """Return the prefix for commands that the kernel kills with this process. Empty: not supported."""
+async def _detect_setpriv_prefix() -> list[str]:
+    """Return the command prefix that makes the kernel kill a child with this process.
+
+    The prefix is empty if the system does not support this.
+    """
     setpriv = shutil.which("setpriv") if sys.platform == "linux" else None
     if setpriv is None:
         return []

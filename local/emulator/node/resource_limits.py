@@ -15,16 +15,16 @@ from local.emulator.apiserver.schemas import quantities
 from local.emulator.objects import Json
 
 SAMPLE_SECONDS = 0.1
-"""Time between two samples of a container near its memory limit; far below it five times as long.
+"""The sampling interval for a container near its memory limit.
 
-One sample costs 0.05 to 0.2 ms.
+Far below the limit, the interval is five times as long. One sample takes 0.05 to 0.2 ms.
 """
 _BATCH_NICE = 10
 _PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 def memory_limit(container: Json) -> int | None:
-    """Return the container's memory limit in bytes, None if it has none."""
+    """Return the container's memory limit in bytes, or None if it has no limit."""
     text = container.get("resources", {}).get("limits", {}).get("memory")
     return None if text is None else int(quantities.number(text))
 
@@ -35,9 +35,10 @@ def niceness(pod: Json) -> int:
 
 
 def memory_used(pid: int) -> int:
-    """Return the bytes of anonymous memory of a process and its descendants, 0 if it is gone or unknown.
+    """Return the anonymous memory of a process and its descendants in bytes, or 0 if unknown.
 
-    Pages that several of them share after a fork count once for each, unlike in a control group.
+    A process that has exited counts as 0. Unlike in a control group, pages shared after a fork count once per
+    process.
     """
     total = 0
     pending = [pid]

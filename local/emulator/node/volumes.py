@@ -1,4 +1,4 @@
-"""Makes the volumes of a pod as folders of this machine, one for each, below the pod's own folder."""
+"""Creates each volume of a pod as a subfolder of the pod's host folder."""
 
 import shutil
 from collections.abc import Callable, Iterable, Iterator
@@ -16,11 +16,11 @@ _SUPPORTED = "emptyDir, configMap, secret, downwardAPI, projected"
 
 
 class VolumeError(ConfigError):
-    """A volume cannot be created now. The message is the kubelet's."""
+    """A volume cannot be created yet. The message matches the kubelet's."""
 
 
 def make_volume(volume: Json, pod: Json, folder: Path, lookup: Lookup, mint: MintToken) -> None:
-    """Create or refresh one volume at `folder`. On VolumeError it leaves nothing behind."""
+    """Create or refresh one volume at `folder`. On VolumeError, the folder is removed."""
     source = next((name for name in volume if name != "name"), "emptyDir")
     if source != "emptyDir" and source != "projected" and source not in (*_KINDS, "downwardAPI"):
         raise VolumeError(
@@ -52,12 +52,12 @@ def _files(part: Json, pod: Json, lookup: Lookup, mint: MintToken) -> Iterator[t
         for item in source.get("items", ()):
             yield item["path"], field(pod, item["fieldRef"]["fieldPath"]).encode()
     elif kind in _KINDS:
-        yield from _object_files(_KINDS[kind], source, lookup)
+        yield from _read_object_files(_KINDS[kind], source, lookup)
     elif kind != "emptyDir":
         raise ConfigError(f"the projected volume source {kind!r} is not supported by the local platform")
 
 
-def _object_files(kind: Kind, source: Json, lookup: Lookup) -> Iterable[tuple[str, bytes]]:
+def _read_object_files(kind: Kind, source: Json, lookup: Lookup) -> Iterable[tuple[str, bytes]]:
     name = source.get("name") or source.get("secretName") or ""
     entries = content(kind, name, lookup, optional=source.get("optional"))
     items = source.get("items")

@@ -1,9 +1,9 @@
-"""A small process that kills the platform's process groups after the platform has ended.
+"""A small process that kills the platform's process groups after the platform exits.
 
-The launcher writes the groups to its standard input, one per line: `+<pid>` for a new one, `-<pid>` for an
-ended one. The kernel closes this pipe whenever the platform ends, also by `kill -9`; then the watchdog kills
-the remaining groups. It is started by its path and imports only the standard library, so it starts fast and
-stays small.
+The launcher writes one line per group to its standard input: `+<pid>` when it starts, and `-<pid>` when it
+exits. The kernel closes this pipe when the platform exits, even after `kill -9`. The watchdog then kills the
+remaining groups. It is started by path and imports only the standard library, so it starts fast and uses
+little memory.
 """
 
 import contextlib
@@ -13,7 +13,7 @@ import sys
 
 
 def main() -> None:
-    """Keep the list until standard input ends, then kill every group in it."""
+    """Track process groups until standard input closes, then kill them."""
     for ignored in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(ignored, signal.SIG_IGN)
     groups: set[int] = set()

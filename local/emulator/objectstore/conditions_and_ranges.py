@@ -18,7 +18,7 @@ def check_read(headers: Mapping[str, str], stored: StoredObject) -> bool:
     none_match = headers.get("if-none-match")
     if none_match is not None:
         return _matches(none_match, stored.meta.etag)
-    since = _time(headers.get("if-modified-since"))
+    since = _parse_http_date(headers.get("if-modified-since"))
     return since is not None and int(stored.modified) <= since
 
 
@@ -32,9 +32,9 @@ def check_write(headers: Mapping[str, str], existing: StoredObject | None) -> No
 
 
 def byte_range(header: str | None, size: int) -> tuple[int, int] | None:
-    """Return first and last byte of a Range header, None for the whole object; raises InvalidRange.
+    """Return the first and last byte of a Range header, or None for the whole object.
 
-    Several ranges in one request, or another unit, mean the whole object, as in S3.
+    As in S3, multiple ranges or another unit select the whole object. Raises InvalidRange.
     """
     match = _RANGE.fullmatch(header.replace(" ", "")) if header else None
     if match is None:
@@ -55,7 +55,7 @@ def _matches(header: str, etag: str) -> bool:
     return "*" in tags or etag in tags
 
 
-def _time(header: str | None) -> float | None:
+def _parse_http_date(header: str | None) -> float | None:
     if header is None:
         return None
     try:

@@ -1,9 +1,9 @@
-"""Object keys as relative paths, and back. Pure.
+"""Converts between object keys and relative paths. Pure.
 
 A key's `/`-separated segments become folders. Segments that a file system cannot store (empty ones, `.`,
-`..`, control characters) are percent-encoded. Others are unchanged, so that people find their files. The
-mapping is one-to-one, because a `%` that would read as an escape is escaped too. Files created by hand whose
-names only look escaped (`a%2E`) are no keys and are not listed.
+`..`, control characters) are percent-encoded. Other segments are unchanged, so that users can find their
+files. The mapping is one-to-one, because a `%` that looks like an escape is escaped too. Manually created
+files whose names only look escaped (`a%2E`) are not valid keys and are not listed.
 """
 
 import re
@@ -14,19 +14,19 @@ from local.emulator.objectstore.errors import S3Error
 MAX_KEY_BYTES = 1024
 """S3's own limit."""
 _MAX_SEGMENT_BYTES = 255
-"""Longest file name of common file systems."""
+"""The maximum file name length on common file systems."""
 _BUCKET = re.compile(r"[a-z0-9](?:[a-z0-9-]|\.(?!\.)){1,61}[a-z0-9]")
 _UNSAFE = re.compile(r"[\x00-\x1f\x7f]|%(?=[01][0-9A-F]|7F|25|2E|2F)")
 _ESCAPE = re.compile(r"%([01][0-9A-F]|7F|25|2E|2F)")
 _EMPTY = "%2F"
-"""Stands for an empty segment: no segment holds a slash, so nothing else is encoded like this."""
+"""Represents an empty segment. It is unambiguous, because no segment contains a slash."""
 _DOTS = {"": _EMPTY, ".": "%2E", "..": "%2E%2E"}
 
 
 def check_bucket(name: str) -> str:
-    """Return the name.
+    """Validate and return a bucket name.
 
-    Raises InvalidBucketName unless it is 3 to 63 of `a-z0-9.-`, no leading dot or dash.
+    Raises InvalidBucketName unless it has 3 to 63 characters from `a-z0-9.-` and no leading dot or dash.
     """
     if not _BUCKET.fullmatch(name):
         raise S3Error(
@@ -39,7 +39,7 @@ def check_bucket(name: str) -> str:
 def to_path(key: str) -> str:
     """Return the relative path of a key.
 
-    Raises KeyTooLongError, or InvalidObjectName for text that is no UTF-8.
+    Raises KeyTooLongError, or InvalidObjectName if the key is not valid UTF-8.
     """
     try:
         size = len(key.encode())
@@ -53,7 +53,7 @@ def to_path(key: str) -> str:
 
 
 def from_name(name: str) -> str | None:
-    """Return the key segment that a file or folder name stands for; None if no key maps to that name."""
+    """Return the key segment of a file or folder name, or None if no key maps to that name."""
     segment = "" if name == _EMPTY else _ESCAPE.sub(lambda match: chr(int(match[1], 16)), name)
     try:
         return segment if _encode(segment) == name else None

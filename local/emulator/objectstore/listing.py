@@ -13,7 +13,7 @@ MAX_KEYS = 1000
 
 @dataclass(frozen=True)
 class Page:
-    """Keys and common prefixes in one order. `last` is the greatest of both, where the next page starts."""
+    """A page of sorted keys and common prefixes. The next page starts after `last`, the greatest."""
 
     keys: tuple[str, ...]
     prefixes: tuple[str, ...]
@@ -22,10 +22,10 @@ class Page:
 
 
 def page(keys: Iterable[str], *, prefix: str, delimiter: str, after: str, max_keys: int) -> Page:
-    """Cut one page out of `keys`, which are sorted, have the prefix and are greater than `after`.
+    """Return one page of `keys`, which are sorted, have the prefix and are greater than `after`.
 
-    With a delimiter, keys that have it after the prefix are rolled up into common prefixes, each counting
-    as one towards `max_keys`. `after` may be a common prefix; then all its keys are left out.
+    Keys that contain the delimiter after the prefix are rolled up into common prefixes. Each common prefix
+    counts as one towards `max_keys`. If `after` is a common prefix, all its keys are skipped.
     """
     objects: list[str] = []
     prefixes: list[str] = []
@@ -44,7 +44,7 @@ def page(keys: Iterable[str], *, prefix: str, delimiter: str, after: str, max_ke
 
 
 def parse_max_keys(text: str | None) -> int:
-    """Return how many keys to list at most; raises InvalidArgument."""
+    """Return the maximum number of keys to list. Raises InvalidArgument."""
     if text is None or text == "":
         return MAX_KEYS
     if not (text.isascii() and text.isdigit() and len(text) < 10):

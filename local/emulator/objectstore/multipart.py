@@ -1,4 +1,4 @@
-"""Multipart uploads: their operations, limits and parts. Each has a folder, so that it survives a restart."""
+"""Multipart uploads. Each upload is stored in a folder, so that it survives a restart."""
 
 import hashlib
 import itertools
@@ -22,13 +22,13 @@ _ID = re.compile(r"[0-9a-f]{32}")
 
 
 class Uploads:
-    """S3's operations on multipart uploads. A part is a file that is named by its number and its ETag."""
+    """S3's multipart upload operations. Each part is a file named by its number and ETag."""
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
 
     async def create(self, request: Request) -> web.Response:
-        """Begin an upload."""
+        """Start an upload."""
         self._storage.bucket(request.bucket)
         (folder := self._storage.uploads / uuid.uuid4().hex).mkdir()
         upload = {"bucket": request.bucket, "key": request.key, "headers": request.stored_headers()}
@@ -43,7 +43,7 @@ class Uploads:
                 "NotImplemented",
                 "the local object store does not support UploadPartCopy; upload the data instead",
             )
-        number = _part_number(request.query.get("partNumber", ""))
+        number = _parse_part_number(request.query.get("partNumber", ""))
         with self._storage.staging() as staged:
             with staged.open("wb") as file:
                 etag = await request.receive(file)
@@ -51,8 +51,8 @@ class Uploads:
         return web.Response(headers={"ETag": f'"{etag}"'})
 
     async def complete(self, request: Request) -> web.Response:
-        """Join the parts to an object."""
-        parts = _parts(await request.document())
+        """Combine the parts into an object."""
+        parts = _parse_parts(await request.document())
         folder, headers = self._find(request)
         check_write(request.headers, self._storage.find(request.bucket, request.key))
         names = [f"{number}-{etag}" for number, etag in parts]
@@ -89,7 +89,7 @@ class Uploads:
         return file.parent, upload["headers"]
 
 
-def _part_number(text: str) -> int:
+def _parse_part_number(text: str) -> int:
     """Return the number of a part, 1 to 10,000; raises InvalidArgument."""
     if not (text.isascii() and text.isdigit() and len(text) < 6 and 1 <= int(text) <= _MAX_PARTS):
         raise S3Error(
@@ -98,12 +98,12 @@ def _part_number(text: str) -> int:
     return int(text)
 
 
-def _parts(body: bytes) -> list[tuple[int, str]]:
-    """Return number and ETag (without quotes) of the parts to join; raises MalformedXML, InvalidPartOrder."""
+def _parse_parts(body: bytes) -> list[tuple[int, str]]:
+    """Return the number and unquoted ETag of each part. Raises MalformedXML or InvalidPartOrder."""
     root = xml_documents.parse(body, "CompleteMultipartUpload")
     parts = [
         (
-            _part_number(xml_documents.child_text(item, "PartNumber")),
+            _parse_part_number(xml_documents.child_text(item, "PartNumber")),
             xml_documents.child_text(item, "ETag").strip('"'),
         )
         for item in root.findall("Part")

@@ -16,25 +16,25 @@ from local.emulator.objectstore.multipart import Uploads
 from local.emulator.objectstore.requests import Request
 from local.emulator.objectstore.storage import Meta, Storage, StoredObject
 
-_STREAM_FROM_BYTES = 1 << 20
+_STREAM_THRESHOLD_BYTES = 1 << 20
 _CHUNK_BYTES = 1 << 18
-_SOURCE = "x-amz-copy-source-"
+_COPY_SOURCE_PREFIX = "x-amz-copy-source-"
 Handler = Callable[[Request], Awaitable[web.StreamResponse]]
 
 
 class Operations:
-    """The operations on one storage."""
+    """S3 request handlers for one storage backend."""
 
     def __init__(self, storage: Storage) -> None:
         self._storage = storage
         uploads = Uploads(storage)
-        self._table: dict[tuple[str, str, str], Handler] = {
+        self._handlers: dict[tuple[str, str, str], Handler] = {
             ("service", "GET", ""): self._list_buckets,
             ("bucket", "PUT", ""): self._create_bucket,
             ("bucket", "HEAD", ""): self._head_bucket,
             ("bucket", "DELETE", ""): self._delete_bucket,
             ("bucket", "GET", ""): self._list_objects,
-            ("bucket", "GET", "location"): self._bucket_location,
+            ("bucket", "GET", "location"): self._get_bucket_location,
             ("bucket", "POST", "delete"): self._delete_objects,
             ("object", "PUT", ""): self._put_object,
             ("object", "GET", ""): self._get_object,
@@ -49,7 +49,7 @@ class Operations:
     async def run(self, request: Request) -> web.StreamResponse:
         """Process the request. Raises S3Error, OSError or asyncio.IncompleteReadError."""
         scope, method, subresource = request.operation
-        handler = self._table.get(request.operation)
+        handler = self._handlers.get(request.operation)
         if handler is not None:
             return await handler(request)
         if subresource:
@@ -80,13 +80,13 @@ class Operations:
         self._storage.delete_bucket(request.bucket)
         return web.Response(status=204)
 
-    async def _bucket_location(self, request: Request) -> web.Response:
+    async def _get_bucket_location(self, request: Request) -> web.Response:
         self._storage.bucket(request.bucket)
         return xml_documents.response("LocationConstraint")
 
     async def _list_objects(self, request: Request) -> web.Response:
         query = request.query
-        prefix, after = query.get("prefix", ""), _after(query)
+        prefix, after = query.get("prefix", ""), _parse_start_key(query)
         result_page = page(
             self._storage.keys(request.bucket, prefix, after),
             prefix=prefix,
@@ -144,13 +144,13 @@ class Operations:
         )
 
     def _copy(self, request: Request, staged: Path) -> Meta:
-        """Copy a request's source. No other request comes between its conditions and its bytes."""
+        """Copy a request's source. The precondition check and the copy are atomic."""
         bucket, _, key = unquote(request.headers["x-amz-copy-source"].removeprefix("/")).partition("/")
         source = self._storage.describe(bucket, key)
         conditions = {
-            name.removeprefix(_SOURCE): value
+            name.removeprefix(_COPY_SOURCE_PREFIX): value
             for name, value in request.headers.items()
-            if name.startswith(_SOURCE)
+            if name.startswith(_COPY_SOURCE_PREFIX)
         }
         if check_read(conditions, source):
             raise S3Error("PreconditionFailed", f"the object {key!r} has not changed")
@@ -174,7 +174,7 @@ async def _send(
     """
     with open(path, "rb") as file:  # noqa: ASYNC230 - as short as all that touches the disk here
         file.seek(offset)
-        if size <= _STREAM_FROM_BYTES:
+        if size <= _STREAM_THRESHOLD_BYTES:
             return web.Response(body=file.read(size), status=status, headers=headers)
         response = web.StreamResponse(status=status, headers=headers)
         await response.prepare(http)
@@ -185,7 +185,7 @@ async def _send(
         return response
 
 
-def _after(query: Mapping[str, str]) -> str:
+def _parse_start_key(query: Mapping[str, str]) -> str:
     if query.get("list-type") != "2":
         return query.get("marker", "")
     token = query.get("continuation-token")

@@ -1,7 +1,7 @@
 """One request for an S3 operation: its headers, query and body.
 
-Bodies may be `aws-chunked`. Their length, Content-MD5 and SHA-256 are verified. The checksums of
-x-amz-checksum-* are neither verified nor kept: nothing is damaged on the way through loopback.
+Bodies may be `aws-chunked`. Their length, Content-MD5 and SHA-256 are verified. The x-amz-checksum-*
+checksums are neither verified nor stored, because loopback does not corrupt data.
 """
 
 import base64
@@ -19,7 +19,7 @@ from aiohttp.http_exceptions import LineTooLong
 from local.emulator.objectstore.errors import S3Error
 
 _MAX_OBJECT_BYTES = 5 << 30
-"""S3's own limit of one PutObject."""
+"""S3's size limit for one PutObject."""
 _MAX_CHUNK_BYTES = 1 << 24
 """The maximum size of an aws-chunked chunk, which is held in memory. Clients send 64 KiB to 1 MiB."""
 _CHUNK = re.compile(rb"([0-9a-fA-F]{1,8})(?:;chunk-signature=(\w*))?\r\n")
@@ -31,7 +31,7 @@ _STORED_HEADERS = (
     "cache-control",
     "expires",
 )
-_METADATA = "x-amz-meta-"
+_METADATA_PREFIX = "x-amz-meta-"
 _MAX_DOCUMENT_BYTES = 2 << 20
 """The maximum size of an XML body. S3 allows 1,000 keys or 10,000 parts in one."""
 _SUBRESOURCE_NAMES = (
@@ -44,7 +44,7 @@ _SUBRESOURCES = frozenset(_SUBRESOURCE_NAMES.split(" "))
 
 
 class Request:
-    """`bucket` and `key` are decoded and may be empty; header names are in lower case."""
+    """An S3 request. `bucket` and `key` are decoded and may be empty. Header names are lowercase."""
 
     def __init__(self, http: web.BaseRequest) -> None:
         path, _, query = http.raw_path.partition("?")
@@ -53,7 +53,7 @@ class Request:
         self.query = dict(parse_qsl(query, keep_blank_values=True, errors="surrogateescape"))
         self.headers = {name.lower(): ",".join(http.headers.getall(name)) for name in http.headers}
         self.check_chunk: Callable[[bytes, str], None] = lambda data, signature: None
-        """Raises S3Error unless a chunk has the right signature. Set where the signature is verified."""
+        """Raises S3Error if a chunk's signature is wrong. Set during signature verification."""
 
     @property
     def operation(self) -> tuple[str, str, str]:
@@ -66,7 +66,7 @@ class Request:
         stored = {
             name: value
             for name, value in self.headers.items()
-            if name in _STORED_HEADERS or name.startswith(_METADATA)
+            if name in _STORED_HEADERS or name.startswith(_METADATA_PREFIX)
         }
         encodings = [part.strip() for part in stored.pop("content-encoding", "").split(",")]
         if encodings := [part for part in encodings if part and part != "aws-chunked"]:
@@ -79,13 +79,13 @@ class Request:
         return content.getvalue()
 
     async def receive(self, file: IO[bytes], max_bytes: int = _MAX_OBJECT_BYTES) -> str:
-        """Write the body to a file, and return its ETag. Raises S3Error if it is not what was announced."""
+        """Write the body to a file and return its ETag. Raises S3Error if it does not match the headers."""
         payload = self.headers.get("x-amz-content-sha256", "")
         is_chunked = payload.startswith("STREAMING-") or "aws-chunked" in self.headers.get(
             "content-encoding", ""
         )
         md5, sha256 = hashlib.md5(usedforsecurity=False), hashlib.sha256()
-        async for data in self._chunks() if is_chunked else self.http.content.iter_any():
+        async for data in self._read_chunks() if is_chunked else self.http.content.iter_any():
             if file.tell() + len(data) > max_bytes:
                 raise S3Error("EntityTooLarge", f"the body is larger than {max_bytes} bytes")
             for consume in (file.write, md5.update, sha256.update):
@@ -99,7 +99,7 @@ class Request:
             raise S3Error("BadDigest", "the body does not match Content-MD5")
         return md5.hexdigest()
 
-    async def _chunks(self) -> AsyncIterator[bytes]:
+    async def _read_chunks(self) -> AsyncIterator[bytes]:
         stream = self.http.content
         with contextlib.suppress(LineTooLong):
             while head := _CHUNK.fullmatch(await stream.readline()):
@@ -108,7 +108,7 @@ class Request:
                 data = await stream.readexactly(size)
                 self.check_chunk(data, (head[2] or b"").decode())
                 if not size:
-                    return  # what follows are checksums
+                    return  # only checksums follow
                 yield data
                 if await stream.readline() != b"\r\n":
                     break

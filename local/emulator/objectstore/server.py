@@ -19,9 +19,9 @@ _log = logging.getLogger(__name__)
 
 
 class ObjectStore(HttpServer):
-    """S3's REST API, path style, on the folder `root`: buckets are its sub-folders, keys are paths in them.
+    """Serves S3's path-style REST API from `root`. Buckets are subfolders, and keys are paths.
 
-    Requests may be signed with the one key pair or not at all. `access_log` gets a line for each request.
+    Requests may be anonymous or signed with the configured key pair. Each request is logged to `access_log`.
     """
 
     def __init__(
@@ -34,7 +34,7 @@ class ObjectStore(HttpServer):
         secret_key: str = SECRET_KEY,
         access_log: logging.Logger | None = None,
     ) -> None:
-        # Content-Encoding describes the object, which is kept as it is sent.
+        # Content-Encoding describes the object, which is stored as sent.
         super().__init__(self._handle, port, host=host, access_log=access_log, auto_decompress=False)
         self._secrets = {access_key: secret_key}
         self._operations = Operations(Storage(root))

@@ -16,7 +16,7 @@ from local.emulator.objectstore.requests import Request
 
 _ALGORITHM = "AWS4-HMAC-SHA256"
 _HEADER = re.compile(rf"{_ALGORITHM}\s+Credential=(\S+?),\s*SignedHeaders=(\S+?),\s*Signature=(\S+)")
-_VERSION_4 = "only Signature Version 4 is supported; with boto3, Config(signature_version='s3v4')"
+_VERSION_4_MESSAGE = "only Signature Version 4 is supported; with boto3, Config(signature_version='s3v4')"
 _MAX_SKEW = timedelta(minutes=15)
 _MAX_EXPIRY_SECONDS = 7 * 24 * 3600
 _UNSIGNED = "UNSIGNED-PAYLOAD"
@@ -34,7 +34,7 @@ def verify(request: Request, secrets: Mapping[str, str]) -> None:
         date, payload = headers.get("x-amz-date", ""), headers.get("x-amz-content-sha256", _UNSIGNED)
         expires = None
     elif "authorization" in headers or "AWSAccessKeyId" in query:
-        raise S3Error("AuthorizationHeaderMalformed", _VERSION_4)
+        raise S3Error("AuthorizationHeaderMalformed", _VERSION_4_MESSAGE)
     elif "X-Amz-Signature" in query:
         names = ("Credential", "SignedHeaders", "Signature", "Date", "Expires")
         credential, signed, signature, date, expires = (query.get(f"X-Amz-{name}", "") for name in names)
@@ -48,10 +48,12 @@ def verify(request: Request, secrets: Mapping[str, str]) -> None:
     key = _bytes(f"AWS4{secrets[access_key]}")
     for part in scope.split("/"):
         key = hmac.digest(key, _bytes(part), "sha256")
-    _check(key, signature, _ALGORITHM, date, scope, _sha256(_bytes(_canonical(request, signed, payload))))
+    _check(
+        key, signature, _ALGORITHM, date, scope, _sha256(_bytes(_canonical_request(request, signed, payload)))
+    )
 
     def check_chunk(data: bytes, chunk_signature: str) -> None:
-        nonlocal signature  # each chunk's depends on the one before it
+        nonlocal signature  # each chunk's signature depends on the previous one
         _check(
             key, chunk_signature, f"{_ALGORITHM}-PAYLOAD", date, scope, signature, _sha256(b""), _sha256(data)
         )
@@ -71,17 +73,17 @@ def _check(key: bytes, signature: str, *lines: str) -> None:
         )
 
 
-def _canonical(request: Request, signed: str, payload: str) -> str:
-    """Return the form that is hashed, in S3's variant: the path is encoded once."""
+def _canonical_request(request: Request, signed_headers: str, payload: str) -> str:
+    """Return the canonical request. In S3's variant, the path is encoded once."""
     pairs = (pair for pair in request.query.items() if pair[0] != "X-Amz-Signature")
     query = sorted([quote(_bytes(part), safe="") for part in pair] for pair in pairs)
     lines = [
         request.http.method,
         quote(unquote_to_bytes(request.http.raw_path.partition("?")[0])),
         "&".join(map("=".join, query)),
-        *(f"{name}:{' '.join(request.headers.get(name, '').split())}" for name in signed.split(";")),
+        *(f"{name}:{' '.join(request.headers.get(name, '').split())}" for name in signed_headers.split(";")),
         "",
-        signed,
+        signed_headers,
         payload,
     ]
     return "\n".join(lines)

@@ -25,7 +25,7 @@ from local.emulator.objectstore.errors import S3Error
 from local.emulator.objectstore.keys import check_bucket, from_name, to_path
 
 Version = tuple[int, int, int]
-"""Inode, size in bytes and modification time in nanoseconds: equal as long as a file was not written."""
+"""Inode, size in bytes and modification time in nanoseconds. It changes when a file is written."""
 
 
 @dataclass(frozen=True)
@@ -108,7 +108,7 @@ class Storage:
         )
 
     def find(self, bucket: str, key: str) -> StoredObject | None:
-        """Return the object, None if there is none. Raises NoSuchBucket."""
+        """Return the object, or None if it does not exist. Raises NoSuchBucket."""
         try:
             return self.describe(bucket, key)
         except S3Error as error:
@@ -118,7 +118,7 @@ class Storage:
 
     @contextlib.contextmanager
     def staging(self) -> Iterator[Path]:
-        """Yield a new empty file outside of all buckets. It is removed at the end if it still exists."""
+        """Yield a new empty file outside all buckets. It is removed afterwards if it still exists."""
         handle, name = tempfile.mkstemp(dir=self.temporary)
         os.close(handle)
         try:
@@ -129,7 +129,7 @@ class Storage:
     def put(self, bucket: str, key: str, staged: Path, meta: Meta) -> None:
         """Replace the object with the staged file, atomically. Raises KeyConflict, NoSuchBucket."""
         target = self.bucket(bucket) / to_path(key)
-        # mkstemp made it private; the people who edit the folder and other users' processes read it too.
+        # mkstemp creates a private file, but other users and their processes must be able to read it.
         staged.chmod(0o644)
         self._write_meta(bucket, key, _version(staged.stat()), meta)
         try:
@@ -145,7 +145,7 @@ class Storage:
             ) from None
 
     def delete(self, bucket: str, key: str) -> None:
-        """Delete the object; one that is not there is a success, as in S3. Raises NoSuchBucket."""
+        """Delete the object. As in S3, deleting a missing object succeeds. Raises NoSuchBucket."""
         folder = self.bucket(bucket)
         path = folder / to_path(key)
         with contextlib.suppress(FileNotFoundError, NotADirectoryError, IsADirectoryError, PermissionError):
@@ -169,11 +169,11 @@ class Storage:
         cached = self._cache.get(path)
         if cached is not None and cached[0] == version:
             return cached[1]
-        meta = self._stored_meta(bucket, key, version) or Meta(_md5(path))
+        meta = self._load_meta(bucket, key, version) or Meta(_hash_file(path))
         self._cache[path] = version, meta
         return meta
 
-    def _stored_meta(self, bucket: str, key: str, version: Version) -> Meta | None:
+    def _load_meta(self, bucket: str, key: str, version: Version) -> Meta | None:
         try:
             with open(self._meta_file(bucket, key), "rb") as file:
                 document = json.load(file)
@@ -183,8 +183,8 @@ class Storage:
         return meta if tuple(document["version"]) == version else None
 
     def _write_meta(self, bucket: str, key: str, version: Version, meta: Meta) -> None:
-        # Written before the object appears: if it never does, the version does not match and the entry is
-        # void.
+        # Write this before the object. If the object is never written, the version does not match and the
+        # entry is ignored.
         file = Path(self._meta_file(bucket, key))
         file.parent.mkdir(exist_ok=True)
         with self.staging() as staged:
@@ -199,7 +199,7 @@ def _version(status: os.stat_result) -> Version:
     return status.st_ino, status.st_size, status.st_mtime_ns
 
 
-def _md5(path: str) -> str:
+def _hash_file(path: str) -> str:
     with open(path, "rb") as file:
         return hashlib.file_digest(file, lambda: hashlib.md5(usedforsecurity=False)).hexdigest()
 
@@ -213,15 +213,15 @@ def _order(key: str) -> bytes:
 
 
 def _remove_empty_folders(path: Path) -> None:
-    """Remove a tree of empty folders that is where an object is to be; a file in it ends this."""
+    """Remove a tree of empty folders at an object's path. Stop at a folder that is not empty."""
     with contextlib.suppress(OSError):
         for folder, _, _ in os.walk(path, topdown=False):
             os.rmdir(folder)
 
 
 def _walk(folder: Path, base: str, prefix: str, after: str) -> Iterator[str]:
-    """Yield keys below a folder in order, without folders that cannot have matching keys."""
-    for name, key, is_folder in sorted(_children(folder, base), key=lambda child: _order(child[1])):
+    """Yield the keys in a folder in order, and skip folders that cannot contain matching keys."""
+    for name, key, is_folder in sorted(_list_children(folder, base), key=lambda child: _order(child[1])):
         if not is_folder:
             yield key
         elif _may_contain(key, prefix, after):
@@ -233,7 +233,7 @@ def _may_contain(folder_key: str, prefix: str, after: str) -> bool:
     return in_prefix and (_order(folder_key) > _order(after) or after.startswith(folder_key))
 
 
-def _children(folder: Path, base: str) -> Iterator[tuple[str, str, bool]]:
+def _list_children(folder: Path, base: str) -> Iterator[tuple[str, str, bool]]:
     try:
         entries = list(os.scandir(folder))
     except FileNotFoundError:

@@ -17,8 +17,8 @@ from local.emulator.objectstore.storage import StoredObject
 _DECLARATION = '<?xml version="1.0" encoding="UTF-8"?>\n'
 _NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 _MAX_DELETES = 1000
-# What XML 1.0 cannot hold; S3 clients that list such keys ask for encoding-type=url.
-_NO_XML = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]")
+# Characters that XML 1.0 does not allow. S3 clients that list such keys use encoding-type=url.
+_INVALID_XML_CHARACTERS = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff\ud800-\udfff]")
 Fields = Sequence[tuple[str, object]]
 
 
@@ -37,7 +37,7 @@ def error_response(error: S3Error, resource: str) -> web.Response:
 
 def listing(bucket: str, query: dict[str, str], page: Page, objects: Iterable[StoredObject]) -> web.Response:
     """Return a page of ListObjects (V1) or ListObjectsV2, depending on the query."""
-    encode: Callable[[str], str] = _url_encoded if query.get("encoding-type") == "url" else str
+    encode: Callable[[str], str] = _url_encode if query.get("encoding-type") == "url" else str
     fields: list[tuple[str, object]] = [
         ("Name", bucket),
         ("Prefix", encode(query.get("prefix", ""))),
@@ -68,12 +68,12 @@ def parse_deletes(body: bytes) -> tuple[list[str], bool]:
 
 
 def timestamp(seconds: float) -> str:
-    """Return a time as S3 writes it in XML."""
-    moment = datetime.datetime.fromtimestamp(seconds, datetime.UTC)
-    return moment.strftime("%Y-%m-%dT%H:%M:%S.") + f"{moment.microsecond // 1000:03d}Z"
+    """Format a time as S3 does in XML."""
+    utc_time = datetime.datetime.fromtimestamp(seconds, datetime.UTC)
+    return utc_time.strftime("%Y-%m-%dT%H:%M:%S.") + f"{utc_time.microsecond // 1000:03d}Z"
 
 
-def _url_encoded(text: str) -> str:
+def _url_encode(text: str) -> str:
     return quote(text, safe="/-_.~*")
 
 
@@ -106,14 +106,15 @@ def _position_v1(query: dict[str, str], page: Page, encode: Callable[[str], str]
 
 
 def _render(fields: Fields) -> str:
-    # By hand: a page of a listing has 5,000 elements, and ElementTree takes longer for them than the disk.
-    return "".join(f"<{name}>{_content(value)}</{name}>" for name, value in fields)
+    # Render strings directly: a listing page has 5,000 elements, and ElementTree would be slower than the
+    # disk reads.
+    return "".join(f"<{name}>{_render_value(value)}</{name}>" for name, value in fields)
 
 
-def _content(value: object) -> str:
+def _render_value(value: object) -> str:
     if isinstance(value, (list, tuple)):
         return _render(value)
-    return escape(_NO_XML.sub("\ufffd", str(value)))
+    return escape(_INVALID_XML_CHARACTERS.sub("\ufffd", str(value)))
 
 
 def parse(body: bytes, root: str) -> Element:
@@ -131,7 +132,7 @@ def parse(body: bytes, root: str) -> Element:
 
 
 def child_text(element: Element, name: str) -> str:
-    """Return the text of an element's child; raises MalformedXML if there is none."""
+    """Return the text of a child element. Raises MalformedXML if it is missing or empty."""
     text = element.findtext(name)
     if not text:
         raise S3Error("MalformedXML", f"<{element.tag}> has no <{name}>")

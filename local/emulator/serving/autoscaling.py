@@ -1,7 +1,7 @@
-"""Computes a revision's number of pods, as Knative's pod autoscaler. Pure; the clock is passed in.
+"""Computes a revision's pod count like Knative's autoscaler. Pure: the time is passed in.
 
-As in Knative, the number follows from the mean concurrency and the target utilization. Scaling up uses the
-last tick only. Scaling down uses the highest number of the whole idle time.
+As in Knative, the count is derived from the mean concurrency and the target utilization. Scaling up uses only
+the last tick. Scaling down uses the highest count within the idle time.
 """
 
 import math
@@ -19,7 +19,7 @@ _DEFAULT_UTILIZATION = 70.0
 
 @dataclass(frozen=True, kw_only=True)
 class ServingOptions:
-    """Settings of Serving; they stand for Knative's config-autoscaler and config-deployment."""
+    """Serving settings, which correspond to Knative's config-autoscaler and config-deployment."""
 
     scale_to_zero_seconds: float = 30.0
     """How long a revision may be idle before its pods stop, unless its annotations override it."""
@@ -37,21 +37,21 @@ class Scaling:
 
     min_scale: int = 0
     max_scale: int = 0
-    """0: no limit."""
+    """The maximum number of pods. 0 means no limit."""
     initial_scale: int = 1
-    """Pods that a new revision has to bring up before it is ready."""
+    """The number of pods that a new revision must start before it is ready."""
     activation_scale: int = 1
-    """Pods to start when there are none and a request comes."""
+    """The number of pods to start when scaling from zero."""
     target: float = _DEFAULT_TARGET * _DEFAULT_UTILIZATION / 100
-    """Concurrent requests that one pod should have."""
+    """The target number of concurrent requests per pod."""
     concurrency_limit: int = 0
-    """Concurrent requests that one pod may have; 0: any number."""
+    """The maximum number of concurrent requests per pod. 0 means no limit."""
     idle_seconds: float = 30.0
-    """Seconds for which fewer pods must have been enough before the revision is scaled down."""
+    """How long the load must stay low before the revision is scaled down, in seconds."""
 
     @classmethod
     def of(cls, revision: Mapping[str, Any], *, idle_seconds: float) -> "Scaling":
-        """Read a revision; `idle_seconds` is the default. Bad values count as absent."""
+        """Read a revision's settings. `idle_seconds` is the default. Invalid values are ignored."""
         annotations = _Annotations(revision["metadata"].get("annotations") or {})
         limit = int(revision["spec"].get("containerConcurrency") or 0)
         target = annotations.number("target", _DEFAULT_TARGET)
@@ -71,7 +71,7 @@ class Scaling:
         )
 
     def bounded(self, pods: int) -> int:
-        """Return the number within the bounds."""
+        """Clamp a pod count to the scale bounds."""
         return max(self.min_scale, min(pods, self.max_scale) if self.max_scale else pods)
 
 
@@ -105,7 +105,7 @@ class Autoscaler:
 
         `now` is in seconds.
         """
-        # Rounded, or a request that ended a microsecond ago would ask for one more pod.
+        # Round, so that a request that finished a microsecond ago does not add a pod.
         self.record_desired(now, math.ceil(round(concurrency / self.scaling.target, 3)))
         return self.scaling.bounded(max(pods for _, pods in self._history))
 

@@ -1,7 +1,7 @@
-"""Turns Services into Configurations, Revisions and Routes, and reports their state back. Level-triggered.
+"""Reconciles Services into Configurations, Revisions and Routes, and reports their status.
 
-Configurations and Routes that were not made from a Service are left alone: that is where it departs from
-Knative.
+The controller is level-triggered. Unlike Knative, it ignores Configurations and Routes that were not created
+from a Service.
 """
 
 import contextlib
@@ -35,7 +35,7 @@ OnTraffic = Callable[[str, str, Sequence[Target], str], None]
 
 
 class ServiceController:
-    """Reconciles Services. `url_of` gives the URL of a host's first label in a namespace."""
+    """Reconciles Services. `url_of` returns the URL for a host's first label and a namespace."""
 
     def __init__(self, store: Store, url_of: Callable[[str, str], str], on_traffic: OnTraffic) -> None:
         self._store = store
@@ -85,7 +85,7 @@ class ServiceController:
         current = configuration.get("status", {}).get("latestReadyRevisionName")
         ready = [
             name
-            for name, revision in _by_generation(revisions)
+            for name, revision in _sort_by_generation(revisions)
             if name == current or is_true(revision, "Ready")
         ]
         status = configuration_status(configuration, latest, ready[-1] if ready else None, error=error)
@@ -126,12 +126,12 @@ class ServiceController:
         targets, assigned = resolve_targets(route["spec"]["traffic"], latest_ready, ready, failed=failed)
         if assigned.status != "True":
             # As in Knative, traffic stays on the old targets until the new ones are ready.
-            targets = _routed(route, revisions)
-        traffic = [self._traffic(target, namespace, name) for target in targets]
+            targets = _previous_targets(route, revisions)
+        traffic = [self._traffic_entry(target, namespace, name) for target in targets]
         status = route_status(route, traffic, assigned, self._url_of(name, namespace))
         return self._store.update_status(ROUTE, namespace, name, status), targets
 
-    def _traffic(self, target: Target, namespace: str, name: str) -> Json:
+    def _traffic_entry(self, target: Target, namespace: str, name: str) -> Json:
         entry: Json = {
             "revisionName": target.revision,
             "percent": target.percent,
@@ -157,13 +157,13 @@ class ServiceController:
         """Delete the oldest unused revisions."""
         status = configuration["status"]
         in_use = routed | {status.get("latestCreatedRevisionName"), status.get("latestReadyRevisionName")}
-        unused = [name for name, _ in _by_generation(revisions) if name not in in_use]
+        unused = [name for name, _ in _sort_by_generation(revisions) if name not in in_use]
         for name in unused[: max(0, len(unused) - RETAINED_REVISIONS)]:
             with contextlib.suppress(ApiError):
                 self._store.delete(REVISION, configuration["metadata"]["namespace"], name)
 
 
-def _routed(route: Json, revisions: Mapping[str, Json]) -> list[Target]:
+def _previous_targets(route: Json, revisions: Mapping[str, Json]) -> list[Target]:
     """Return the last traffic targets that still exist."""
     return [
         Target(entry["revisionName"], entry["percent"], entry["latestRevision"], entry.get("tag", ""))
@@ -172,12 +172,12 @@ def _routed(route: Json, revisions: Mapping[str, Json]) -> list[Target]:
     ]
 
 
-def _by_generation(revisions: dict[str, Json]) -> list[tuple[str, Json]]:
+def _sort_by_generation(revisions: dict[str, Json]) -> list[tuple[str, Json]]:
     return sorted(revisions.items(), key=lambda item: int(label(item[1], GENERATION_LABEL) or 0))
 
 
 def _equal_ignoring_empty(left: Json, right: Json) -> bool:
-    """Return whether two metadata are equal, if empty and absent fields count as equal."""
+    """Return whether two metadata objects are equal, treating empty fields as absent."""
     return {name: value for name, value in left.items() if value} == {
         name: value for name, value in right.items() if value
     }

@@ -13,7 +13,7 @@ from local.emulator.serving.load_balancing import Backend
 BUFFERED_BYTES = 64 * 1024
 """Bodies of known length up to this size are buffered. Longer ones are streamed."""
 _IDLE_CONNECTION_SECONDS = 3.0
-"""Shorter than servers keep idle connections open, so that none is used just as its pod closes it."""
+"""Shorter than servers' keep-alive timeouts, so that no connection is reused as its pod closes it."""
 _FORWARDED = "X-Forwarded-For"
 _ORIGINAL_HOST = "K-Original-Host"
 _HOP_BY_HOP = frozenset(
@@ -86,10 +86,10 @@ class Proxy:
 
 
 def headers_for_pod(request: web.BaseRequest, mapped: Key | None) -> CIMultiDict[str]:
-    """Return the headers as a DomainMapping's ingress and queue-proxy pass them on.
+    """Return the headers as a DomainMapping's ingress and queue-proxy would forward them.
 
-    `mapped` is the Service that a DomainMapping leads the request to, if any. Wrappers decide by these
-    headers whether a request is internal.
+    `mapped` is the Service that a DomainMapping routes the request to, if any. Wrappers use these headers to
+    decide whether a request is internal.
     """
     headers = end_to_end(request.headers)
     headers["Host"] = request.host
@@ -105,7 +105,7 @@ def headers_for_pod(request: web.BaseRequest, mapped: Key | None) -> CIMultiDict
 
 
 def _target(request: web.BaseRequest, backend: Backend) -> URL:
-    """Return the pod's URL for a request: its path and query as sent, nothing else of its target."""
+    """Return the pod's URL for a request. Only the raw path and query come from the request."""
     target = request.rel_url
     return URL.build(
         scheme="http",
@@ -118,7 +118,7 @@ def _target(request: web.BaseRequest, backend: Backend) -> URL:
 
 
 def end_to_end(headers: MultiMapping[str]) -> CIMultiDict[str]:
-    """Return the headers without those that belong to one connection only."""
+    """Return the headers without the hop-by-hop headers."""
     connection_headers = headers.getall("Connection", ())
     options = {option.strip().lower() for value in connection_headers for option in value.split(",")}
     dropped = _HOP_BY_HOP | options
@@ -126,7 +126,7 @@ def end_to_end(headers: MultiMapping[str]) -> CIMultiDict[str]:
 
 
 async def relay_response(upstream: aiohttp.ClientResponse, request: web.BaseRequest) -> web.StreamResponse:
-    """Send a pod's response to the client. Raises BadResponse if it ends early."""
+    """Send a pod's response to the client. Raises BadResponse if it is incomplete."""
     headers = end_to_end(upstream.headers)
     length = upstream.content_length
     try:

@@ -1,7 +1,7 @@
-"""The HTTP entry for all Services: finds the revision, waits for a pod, and forwards the request.
+"""The HTTP gateway for all Services: finds the revision, waits for a pod and forwards the request.
 
-It is ingress, activator and queue-proxy in one. It sees every request, so it can drain a pod without losing
-any. Upgrades (WebSocket) are not supported.
+It combines the ingress, activator and queue-proxy. It sees every request, so it can drain a pod without
+losing any. Upgrades (WebSocket) are not supported.
 """
 
 import asyncio
@@ -27,10 +27,10 @@ from local.emulator.serving.revision import RevisionRuntime
 from local.emulator.serving.routing import host_name, parse_host
 
 _RETRY_SECONDS = 0.02
-"""Pause after a refused connection: the pod has ended, and its status says so a moment later."""
+"""The delay after a refused connection. The pod has exited, but its status is not updated yet."""
 
 FindRevision = Callable[[Key], RevisionRuntime | None]
-"""Returns the revision for one request to a host, None if there is no such Service."""
+"""Returns the revision for a request to a host, or None if the Service does not exist."""
 
 
 class Gateway(HttpServer):

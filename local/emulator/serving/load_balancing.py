@@ -1,7 +1,8 @@
-"""Shares the requests of one revision among its pods: buffering, concurrency limits, least loaded first.
+"""Balances a revision's requests across its pods, with queueing and concurrency limits.
 
-It stands where Knative has the activator's throttler and the queue-proxy's breaker. It knows no HTTP and
-starts no pods; `on_demand` is called when a request has to wait and something should perhaps be started.
+The least loaded pod is chosen first. This replaces Knative's activator throttler and queue-proxy breaker. It
+does not handle HTTP or start pods. `on_demand` is called when a request must wait, so that the caller can
+start one.
 """
 
 import asyncio
@@ -12,12 +13,12 @@ from dataclasses import dataclass
 
 
 class Unavailable(Exception):
-    """A request cannot be served. The message is for its sender."""
+    """A request cannot be served. The message is returned to the client."""
 
 
 @dataclass(eq=False)
 class Backend:
-    """One pod as the throttler sees it."""
+    """The throttler's state of one pod."""
 
     host: str
     port: int
@@ -25,11 +26,11 @@ class Backend:
     ready: bool = False
     """Whether new requests may go to it."""
     on_idle: Callable[[], None] | None = None
-    """Called whenever its last request has ended."""
+    """Called whenever its last request finishes."""
 
 
 class Throttler:
-    """Assigns requests to backends. `limit` is the maximum of parallel requests per backend, 0: no limit."""
+    """Assigns requests to backends. `limit` is the concurrency per backend, or 0 for no limit."""
 
     def __init__(self, limit: int, max_queued: int, on_demand: Callable[[], None]) -> None:
         self._limit = limit
@@ -38,7 +39,7 @@ class Throttler:
         self._backends: list[Backend] = []
         self._waiting: deque[asyncio.Future[Backend]] = deque()
         self._active = 0
-        self._area, self._since, self._from = 0.0, 0.0, 0.0
+        self._request_seconds, self._since, self._window_start = 0.0, 0.0, 0.0
 
     @property
     def concurrency(self) -> int:
@@ -75,7 +76,7 @@ class Throttler:
             raise
 
     def release(self, backend: Backend) -> None:
-        """Record that a request has ended."""
+        """Record that a request has finished."""
         self._integrate()
         backend.in_flight -= 1
         self._active -= 1
@@ -111,21 +112,21 @@ class Throttler:
     def mean_concurrency(self) -> float:
         """Return the mean of `concurrency` over time since the last call."""
         self._integrate()
-        span = self._since - self._from
-        mean = self._area / span if span > 0 else float(self.concurrency)
-        self._area, self._from = 0.0, self._since
+        span = self._since - self._window_start
+        mean = self._request_seconds / span if span > 0 else float(self.concurrency)
+        self._request_seconds, self._window_start = 0.0, self._since
         return mean
 
     def _integrate(self) -> None:
         now = asyncio.get_running_loop().time()
-        self._area += self.concurrency * (now - self._since) if self._since else 0.0
-        self._from = self._from or now
+        self._request_seconds += self.concurrency * (now - self._since) if self._since else 0.0
+        self._window_start = self._window_start or now
         self._since = now
 
     def _least_loaded(self) -> Backend | None:
         limit = self._limit or math.inf
-        free = [backend for backend in self._backends if backend.ready and backend.in_flight < limit]
-        return min(free, key=lambda backend: backend.in_flight, default=None)
+        available = [backend for backend in self._backends if backend.ready and backend.in_flight < limit]
+        return min(available, key=lambda backend: backend.in_flight, default=None)
 
     def _assign(self, backend: Backend) -> None:
         self._integrate()

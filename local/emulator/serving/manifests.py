@@ -1,4 +1,4 @@
-"""The objects that Serving makes of a Knative Service: Configuration, Route, Revision, pods. Pure."""
+"""Builds the Configuration, Route, Revisions and pods of a Knative Service. Pure."""
 
 import copy
 from collections.abc import Mapping
@@ -47,14 +47,14 @@ def route_of(ksvc: Json) -> Json:
 
 
 def revision_name(configuration: Json) -> str:
-    """Return the name of the revision of a Configuration's present generation."""
+    """Return the revision name for a Configuration's current generation."""
     template = configuration["spec"]["template"].get("metadata") or {}
     metadata = configuration["metadata"]
     return str(template.get("name") or f"{metadata['name']}-{metadata['generation']:05d}")
 
 
 def revision_of(configuration: Json) -> Json:
-    """Return the Revision of a Configuration's present generation."""
+    """Return the Revision of a Configuration's current generation."""
     metadata, template = configuration["metadata"], configuration["spec"]["template"]
     template_metadata = template.get("metadata") or {}
     return {
@@ -106,7 +106,7 @@ def pod_of(revision: Json, digests: Mapping[str, str]) -> Json:
     labels = metadata["labels"]
     return {
         "metadata": {
-            # Not by generateName, which cuts long names: readers of logs find the revision in a pod's name.
+            # generateName would truncate long names, and log readers parse the revision from the pod name.
             "name": f"{metadata['name']}-deployment-{random_suffix()}",
             "namespace": metadata["namespace"],
             "labels": {

@@ -20,7 +20,7 @@ from local.emulator.serving.statuses import RevisionFacts, revision_status
 _log = logging.getLogger(__name__)
 _STARTING = ("ContainerCreating", "PodInitializing")
 _QUARANTINE_SECONDS = 0.2
-"""How long a pod that aborted a response gets no requests. By then its status shows whether it ended."""
+"""How long a pod that aborted a response gets no requests. By then, its status shows any exit."""
 
 
 @dataclass
@@ -30,7 +30,7 @@ class _Pod:
     draining: bool = False
     doubted: bool = False
     has_served: bool = False
-    """Whether it was ready once: if its container ends, requests wait for the next start."""
+    """Whether it has ever been ready. If so, requests wait for a restart when its container exits."""
 
     @property
     def terminating(self) -> bool:
@@ -39,7 +39,7 @@ class _Pod:
 
 
 class RevisionRuntime:
-    """Runs one revision. The caller feeds it the events of its pods and calls `tick` at intervals."""
+    """Runs one revision. The caller passes it pod events and calls `tick` periodically."""
 
     def __init__(self, store: Store, images: ImageStore, revision: Json, options: ServingOptions) -> None:
         self.revision = revision
@@ -49,7 +49,7 @@ class RevisionRuntime:
         self.throttler = Throttler(self.scaling.concurrency_limit, options.max_queued, self._on_demand)
         self.service = label(revision, SERVICE_LABEL)
         self.needed = True
-        """Whether a route sends requests here or will do so; if not, idle pods end at once."""
+        """Whether a route sends or will send requests here. If not, idle pods are deleted immediately."""
         self._store = store
         self._images = images
         self._options = options
@@ -78,14 +78,14 @@ class RevisionRuntime:
 
     def tick(self) -> None:
         """Scale by the load since the last tick, and write the status."""
-        moment = asyncio.get_running_loop().time()
-        desired = self._autoscaler.observe(moment, self.throttler.mean_concurrency())
+        now = asyncio.get_running_loop().time()
+        desired = self._autoscaler.observe(now, self.throttler.mean_concurrency())
         if not self.needed and not self.throttler.concurrency:
             desired = 0
         elif not self._healthy:
-            desired = 0 if self._timed_out(moment) else max(desired, self.scaling.initial_scale)
+            desired = 0 if self._timed_out(now) else max(desired, self.scaling.initial_scale)
         if not self._digests:
-            self._resolve()
+            self._resolve_images()
         self._scale_to(desired)
 
     def observe(self, type: str, pod: Json) -> None:
@@ -139,8 +139,8 @@ class RevisionRuntime:
 
     # Images and health
 
-    def _resolve(self) -> None:
-        """Resolve every image to its digest, all or none."""
+    def _resolve_images(self) -> None:
+        """Resolve every image to its digest. If one fails, no digest is stored."""
         digests = {}
         for container in self.revision["spec"]["containers"]:
             image = container["image"]
@@ -175,8 +175,8 @@ class RevisionRuntime:
         if self._failure is not None and not self.throttler.has_ready:
             self.throttler.fail_waiting(Unavailable(f"revision {self.name} cannot start: {self._failure[1]}"))
 
-    def _timed_out(self, moment: float) -> bool:
-        return not self._healthy and moment > self._started_at + self._options.progress_deadline_seconds
+    def _timed_out(self, now: float) -> bool:
+        return not self._healthy and now > self._started_at + self._options.progress_deadline_seconds
 
     # Scale
 
@@ -194,23 +194,23 @@ class RevisionRuntime:
             return
         changed, self._desired = desired != self._desired, desired
         present = [entry for entry in self._pods.values() if not entry.terminating]
-        staying = [entry for entry in present if not entry.draining]
-        missing = desired - len(staying)
+        active_pods = [entry for entry in present if not entry.draining]
+        missing = desired - len(active_pods)
         if missing > 0:
-            self._grow(missing, [entry for entry in present if entry.draining])
+            self._scale_up(missing, [entry for entry in present if entry.draining])
         elif missing < 0:
-            order = sorted(staying, key=lambda entry: (entry.backend.ready, entry.backend.in_flight))
-            for entry in order[:-missing]:
+            candidates = sorted(active_pods, key=lambda entry: (entry.backend.ready, entry.backend.in_flight))
+            for entry in candidates[:-missing]:
                 self._drain(entry)
         if changed or missing:
             self.publish()
 
     def _is_terminating(self) -> bool:
-        """Return whether the revision is in deletion. A new pod would delay that."""
+        """Return whether the revision is being deleted. A new pod would delay the deletion."""
         live = self._store.find(REVISION, self.namespace, self.name)
         return live is None or is_terminating(live)
 
-    def _grow(self, missing: int, draining: list[_Pod]) -> None:
+    def _scale_up(self, missing: int, draining: list[_Pod]) -> None:
         """Reuse draining pods, then create the missing ones."""
         for entry in draining[:missing]:
             entry.draining = False
@@ -277,11 +277,11 @@ def failure_of(pod: Json) -> tuple[str, str] | None:
         waiting = entry["state"].get("waiting")
         if waiting is None or waiting.get("reason") in _STARTING:
             continue
-        ended = entry["lastState"].get("terminated")
-        if ended is not None:
+        terminated = entry["lastState"].get("terminated")
+        if terminated is not None:
             return (
-                f"ExitCode{ended['exitCode']}",
-                f"Container failed with: {ended.get('message') or ended['reason']}",
+                f"ExitCode{terminated['exitCode']}",
+                f"Container failed with: {terminated.get('message') or terminated['reason']}",
             )
         return waiting["reason"], waiting.get("message", "")
     return None

@@ -31,13 +31,13 @@ class _Share:
 
 
 class Split:
-    """Divides requests among revisions exactly by percent: of 100 in a row each gets its number."""
+    """Splits requests by percent. Each revision gets its exact share of 100 consecutive requests."""
 
     def __init__(self, targets: Sequence[Target]) -> None:
         self._shares = [_Share(target.revision, target.percent) for target in targets if target.percent]
 
     def pick(self) -> str | None:
-        """Return the revision for the next request, None if there is none."""
+        """Return the revision for the next request, or None if there are no targets."""
         if not self._shares:
             return None
         for share in self._shares:
@@ -55,7 +55,7 @@ class Routes:
         self._splits: dict[Key, Split] = {}
 
     def update(self, namespace: str, name: str, targets: Sequence[Target]) -> None:
-        """Set a Service's targets. Equal targets change nothing."""
+        """Set a Service's targets. Do nothing if they are unchanged."""
         if self._targets.get((namespace, name)) == tuple(targets):
             return
         self.remove(namespace, name)

@@ -57,7 +57,7 @@ class Serving:
         self._tasks.spawn(self._tick())
 
     async def stop(self) -> None:
-        """Stop listening and scaling. Objects and pods stay as they are."""
+        """Stop listening and scaling. Objects and pods are unchanged."""
         await self._tasks.stop()
         for revision in self._revisions.values():
             revision.close()
@@ -88,7 +88,7 @@ class Serving:
             return
         self.gateway.mapped[host] = namespace, event.object["spec"]["ref"]["name"]
         if at(event.object, "status.observedGeneration") != event.object["metadata"]["generation"]:
-            with contextlib.suppress(ApiError):  # it was deleted meanwhile
+            with contextlib.suppress(ApiError):  # it was deleted concurrently
                 self._store.update_status(DOMAINMAPPING, namespace, host, domain_mapping_status(event.object))
 
     def _on_revision(self, event: Event) -> None:

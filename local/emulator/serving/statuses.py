@@ -1,4 +1,4 @@
-"""The status of Knative's objects: conditions, reasons and texts as Knative writes them. Pure."""
+"""Builds the statuses of Knative's objects, with Knative's reasons and messages. Pure."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -11,7 +11,7 @@ Status = Literal["True", "False", "Unknown"]
 
 @dataclass(frozen=True)
 class Condition:
-    """One condition; `info` ones do not count for Ready."""
+    """A status condition. Conditions with `info` set do not affect Ready."""
 
     type: str
     status: Status
@@ -32,10 +32,13 @@ class Condition:
 
 
 def conditions(before: Json, *dependents: Condition) -> list[Json]:
-    """Return the entries with Ready added: False or Unknown with the cause of the first that is not True."""
-    counting = [entry for entry in dependents if not entry.info]
+    """Return the conditions with Ready added.
+
+    Ready copies the status and cause of the first False condition, or else of the first Unknown one.
+    """
+    required = [entry for entry in dependents if not entry.info]
     worst = next(
-        (entry for status in ("False", "Unknown") for entry in counting if entry.status == status), None
+        (entry for status in ("False", "Unknown") for entry in required if entry.status == status), None
     )
     ready = (
         Condition("Ready", worst.status, worst.reason, worst.message) if worst else Condition("Ready", "True")
@@ -47,7 +50,10 @@ def conditions(before: Json, *dependents: Condition) -> list[Json]:
 def configuration_status(
     configuration: Json, latest: Json | None, ready_name: str | None, *, error: str = ""
 ) -> Json:
-    """Return a Configuration's status. `latest` is its generation's revision; `ready_name`: newest ready."""
+    """Return a Configuration's status.
+
+    `latest` is the revision of its current generation. `ready_name` is the newest ready revision.
+    """
     status: Json = {"observedGeneration": configuration["metadata"]["generation"]}
     if latest is not None:
         status["latestCreatedRevisionName"] = latest["metadata"]["name"]
@@ -142,7 +148,7 @@ def route_status(route: Json, targets: Sequence[Json], assigned: Condition, url:
 
 
 def service_status(ksvc: Json, configuration: Json, route: Json) -> Json:
-    """Return a Service's status from those of its Configuration and Route."""
+    """Return a Service's status, derived from its Configuration and Route."""
     parts = [("ConfigurationsReady", configuration), ("RoutesReady", route)]
     dependents = []
     for type, part in parts:
@@ -166,7 +172,7 @@ class RevisionFacts:
     digests: Mapping[str, str]
     """Resolved image references by container name; empty until all are resolved."""
     healthy: bool = False
-    """Whether its pods have been ready once."""
+    """Whether its pods have ever been ready."""
     failure: tuple[str, str] | None = None
     """Reason and message of the error that keeps its pods from becoming ready."""
     crash: tuple[str, str] | None = None
@@ -184,11 +190,13 @@ def revision_status(revision: Json, facts: RevisionFacts) -> Json:
         "containerStatuses": digests,
         "desiredReplicas": facts.wanted,
         "actualReplicas": facts.ready,
-        "conditions": conditions(revision, _healthy(facts), _resources(facts), _active(facts)),
+        "conditions": conditions(
+            revision, _health_condition(facts), _resources_condition(facts), _active_condition(facts)
+        ),
     }
 
 
-def _healthy(facts: RevisionFacts) -> Condition:
+def _health_condition(facts: RevisionFacts) -> Condition:
     if facts.crash is not None:
         return Condition("ContainerHealthy", "False", *facts.crash)
     if facts.healthy:
@@ -198,7 +206,7 @@ def _healthy(facts: RevisionFacts) -> Condition:
     return Condition("ContainerHealthy", "Unknown", "Deploying")
 
 
-def _resources(facts: RevisionFacts) -> Condition:
+def _resources_condition(facts: RevisionFacts) -> Condition:
     if facts.healthy:
         return Condition("ResourcesAvailable", "True")
     if facts.timed_out:
@@ -207,7 +215,7 @@ def _resources(facts: RevisionFacts) -> Condition:
     return Condition("ResourcesAvailable", "Unknown", "Deploying")
 
 
-def _active(facts: RevisionFacts) -> Condition:
+def _active_condition(facts: RevisionFacts) -> Condition:
     if facts.ready:
         return Condition("Active", "True", info=True)
     if facts.wanted:
@@ -217,7 +225,7 @@ def _active(facts: RevisionFacts) -> Condition:
 
 
 def domain_mapping_status(mapping: Json) -> Json:
-    """Return a DomainMapping's status, as Knative reports it where external-domain-tls is off."""
+    """Return a DomainMapping's status, as Knative reports it when external-domain-tls is off."""
     url = f"http://{mapping['metadata']['name']}"
     parts = [Condition(name, "True") for name in ("DomainClaimed", "IngressReady", "ReferenceResolved")]
     no_tls = Condition(

@@ -17,11 +17,11 @@ _VERSIONS = {"version": "3.0", "spec_version": "2.3"}
 _DISCONNECT_POLL_SECONDS = 0.25
 """Maximum delay before an application learns that its client has disconnected."""
 _INLINE_WRITE_BYTES = 16 * 1024
-"""A first chunk of this size fits the socket buffer. Other writes could block the event loop."""
+"""A first chunk up to this size fits in the socket buffer. Other writes could block the event loop."""
 
 
 class Asgi:
-    """One application, in one event loop."""
+    """Runs one ASGI application in one event loop."""
 
     def __init__(self, application: Callable[..., Any]) -> None:
         self._application = application
@@ -57,7 +57,7 @@ class Asgi:
             raise RuntimeError(reply.get("message", "").strip())
 
     async def serve(self, exchange: Exchange) -> None:
-        """Run the application for one request. Raises what the application raises.
+        """Run the application for one request, and propagate its exceptions.
 
         The invocation ends with the response, so that the connection's next request does not wait for
         background tasks.

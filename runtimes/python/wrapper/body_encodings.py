@@ -1,6 +1,6 @@
-"""Decodes bodies that are gzip-compressed or not UTF-8. Pure.
+"""Decodes bodies that are gzip-compressed or not UTF-8.
 
-Imported lazily, because such bodies are rare.
+This module has no side effects. It is imported lazily, because such bodies are rare.
 """
 
 import codecs
@@ -13,7 +13,7 @@ _GZIP_WBITS = 31
 """The `wbits` value that selects the gzip format in zlib."""
 _CHARSET = re.compile(r"""charset\s*=\s*["']?([\w.:-]+)""", re.IGNORECASE)
 _CHARSET_ALIASES = {"ascii": "cp1252", "iso8859-1": "cp1252"}
-"""Web clients mean windows-1252 by these names."""
+"""Web clients use these names for windows-1252."""
 
 
 def decompress(body: bytes, encoding: str) -> bytes:

@@ -31,7 +31,7 @@ _NETWORK_CLASS_NAME = re.compile(
 )
 """Matches the names of network error classes, in the standard library or any client."""
 _DATABASE_ERRORS = frozenset({"OperationalError", "InterfaceError"})
-"""PEP 249 uses these classes for lost connections and much else, so the message decides."""
+"""PEP 249 uses these classes for many errors, so lost connections are identified by the message."""
 _CONNECTION_LOST = re.compile(
     r"refused|timed out|unreachable|no route|reset by peer|closed the connection|lost connection|gone away"
     r"|(?:can't|could not|failed to) (?:connect|resolve|translate host)",
@@ -89,7 +89,7 @@ class ResultNotJson(Exception):
 
 
 def from_exception(error: BaseException) -> Failure:
-    """Classify what a handler raised."""
+    """Classify an exception that a handler raised."""
     causes = _causes(error)
     code, kind = _classify(error, causes)
     overrides = (_safe_getattr(cause, "retryable") for cause in causes)
@@ -106,7 +106,7 @@ def from_exception(error: BaseException) -> Failure:
 
 
 def _format_stack(error: BaseException) -> str:
-    """Return a traceback of limited length. Messages are cut first, so that the last frames remain."""
+    """Format a traceback of limited length. Messages are truncated first to keep the last frames."""
     parts = (
         part if len(part) <= MAX_MESSAGE_CHARACTERS else f"{part[:MAX_MESSAGE_CHARACTERS]}…\n"
         for part in traceback.format_exception(error)
@@ -133,7 +133,7 @@ def _blocked_connection_hint(address: str) -> str:
 
 
 def past_deadline() -> Failure:
-    """Return the failure of an event that arrived after its deadline. A retry would be later still."""
+    """Return the failure for an event that arrived after its deadline. A retry cannot help."""
     message = "the event arrived after its metadata.deadlineAt; the handler was not called"
     return Failure(Code.TIMEOUT, message, False, 504, "timeout")
 
@@ -238,7 +238,7 @@ def _is_retryable_http_error(error: BaseException) -> bool:
 
 
 def _safe_getattr(error: object, name: str) -> Any:
-    """Return an attribute of an arbitrary object; None if it is missing or raises."""
+    """Return an attribute of an arbitrary object, or None if it is missing or raises."""
     try:
         return getattr(error, name, None)
     except Exception:  # A property can raise anything.
@@ -257,7 +257,7 @@ def _error_message(error: BaseException) -> str:
 
 
 def hint_for_error(error: BaseException, text: str) -> str:
-    """Return a hint on writable folders if a file could not be written, or on the event's attributes."""
+    """Return a hint for a failed file write or a missing event attribute, or an empty string."""
     if _MISSING_EVENT_ATTRIBUTE.search(text):
         return "; to read CloudEvent attributes, use context.event or set HANDLER_EVENT to mixed"
     is_denied = isinstance(error, OSError) and error.filename and error.errno in (errno.EROFS, errno.EACCES)

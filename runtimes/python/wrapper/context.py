@@ -36,7 +36,7 @@ _TRACEPARENT = re.compile(
 )
 """Version 00 allows no further fields."""
 _TRACESTATE = re.compile(r"[\t\x20-\x7e]{0,512}")
-"""The longest tracestate that the W3C's Trace Context requires to be propagated; longer ones are dropped."""
+"""W3C Trace Context requires propagating a tracestate of up to 512 characters. Longer ones are dropped."""
 _LOGGER = logging.getLogger("function")
 _CORRELATION = re.compile(r"[\x21-\x7e]{1,256}")
 
@@ -69,17 +69,17 @@ class Context:
     """The same for all events and invocations that result from one event."""
     trace: Trace
     metadata: Mapping[str, Any]
-    """An invocation event's metadata, such as `retryCount` and `deadlineAt`; otherwise empty."""
+    """An invocation event's metadata, such as `retryCount` and `deadlineAt`. Empty for other events."""
     cold_start: bool
     """Whether this is the instance's first invocation."""
     deadline: float
-    """The handler's deadline on the clock of time.monotonic(); set when the handler begins."""
+    """The handler's deadline, as a time.monotonic() value. It is set when the handler starts."""
     context_id: str
-    """The scheduler's `contextId`, if the reply must contain it; else empty."""
+    """The scheduler's `contextId` if the reply must contain it, otherwise empty."""
     logger: logging.Logger
-    """Its records include the invocation's IDs, like those of any logger while the handler runs."""
+    """A logger whose records include the invocation's IDs. All loggers do so while the handler runs."""
     recording: "Recording | None"
-    """The spans of the invocation; None if it is not sampled."""
+    """The spans of the invocation, or None if it is not sampled."""
     requests: "tuple[Outgoing, ...]" = ()
     """The invocation's outbound requests, if they are recorded."""
 
@@ -109,11 +109,11 @@ class Context:
         self.recording = None
 
     tenant_id = None
-    """For code written for AWS Lambda, as are the two names below."""
+    """Provided for AWS Lambda compatibility, like the two members below."""
 
     @property
     def aws_request_id(self) -> str:
-        """`invocation_id`."""
+        """An alias of `invocation_id`."""
         return self.invocation_id
 
     def get_remaining_time_in_millis(self) -> int:
@@ -124,7 +124,7 @@ class Context:
         return f"Context({', '.join(f'{name}={value!r}' for name, value in vars(self).items())})"
 
     def remaining_seconds(self) -> float:
-        """Return how much time the handler has left; never negative."""
+        """Return the seconds until the handler's deadline. The result is never negative."""
         return max(0.0, self.deadline - time.monotonic())
 
 

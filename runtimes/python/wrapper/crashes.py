@@ -1,12 +1,12 @@
 """Isolates events that were running when a previous process of this instance crashed.
 
 An event can kill its process, for example by exhausting memory or calling `os._exit`. All concurrent
-invocations die with it. The Broker redelivers them at the same times, so they would meet that event in every
-attempt and be dead-lettered with it.
+invocations die with it. The Broker redelivers them at the same time as that event, so they would fail in
+every attempt and be dead-lettered with it.
 
-While a handler runs, a slot in a file therefore contains a digest of its event. The file is in the temporary
-folder, which outlives the container. A new process treats the digests that it finds there as suspects. Each
-crash lowers a suspect's priority, so innocent events are processed first.
+To prevent this, each running handler records a digest of its event in a slot of a file. The file is in the
+temporary folder, which outlives the container. A new process treats the digests that it finds there as
+suspects. Each crash lowers a suspect's priority, so harmless events are processed first.
 """
 
 import contextlib
@@ -29,7 +29,7 @@ DELAY_PER_CRASH_SECONDS = 0.3
 DRAIN_SECONDS = 5.0
 """How long a suspect waits for running invocations to finish."""
 FLUSH_SECONDS = 0.1
-"""How long it then waits for their responses to be sent."""
+"""How long a suspect then waits for the responses of those invocations to be sent."""
 
 
 class Suspects:
@@ -53,7 +53,7 @@ class Suspects:
         self._queue: list[int] = []
         """The crash count of each waiting suspect."""
         self._is_isolating = False
-        """A suspect is running, or runs next."""
+        """Whether a suspect is running or is about to run."""
 
     def crash_count(self, event: Envelope) -> int:
         """Return how many processes crashed while handling the event."""
@@ -69,12 +69,12 @@ class Suspects:
         return slot
 
     def clear(self, slot: int) -> None:
-        """Record that an invocation could no longer be the cause of a crash."""
+        """Record that an invocation can no longer cause a crash."""
         if slot >= 0:
             self._slots[slot] = 0
 
     def end(self, slot: int) -> None:
-        """Free the slot of an invocation that has ended."""
+        """Free the slot of a finished invocation."""
         if slot >= 0:
             self._slots[slot] = 0
             self._free.append(slot)
@@ -129,7 +129,7 @@ def _digest(event: Envelope) -> int:
 
 
 def _map_slots() -> memoryview:
-    """Return the file's slots; empty if it is not writable or another process has locked it."""
+    """Memory-map the file's slots. There are none if it is read-only or locked by another process."""
     path = os.path.join(os.environ.get("TMPDIR") or "/tmp", FILE)  # noqa: S108 - where Python has it, too
     try:
         file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o600)

@@ -1,7 +1,7 @@
-"""Embeds permanently rejected events in their responses, so that they are not lost. Pure.
+"""Embeds permanently rejected events in their responses, so that they are not lost.
 
 eventing-rabbitmq's dispatcher treats such a response as a successful delivery, and forwards it to the Broker.
-A Trigger then delivers it to the dead-letter sink, which stores the event.
+A Trigger then delivers it to the dead-letter sink, which stores the event. This module has no side effects.
 """
 
 import base64
@@ -11,7 +11,7 @@ from .events import DIRECT_TYPE, unquote
 from .http11 import Request, Response
 
 HEADER = "ce-deadletter: true"
-"""The attribute by which the Trigger of the dead letter sink selects such replies."""
+"""The attribute that the dead-letter sink's Trigger filters on."""
 MAX_EVENT_BYTES = 3 * 512 * 1024
 """Maximum size of an embedded event. It is 2 MiB in base64, which is the control plane's limit."""
 

@@ -18,7 +18,7 @@ DIRECT_INVOCATION_ERROR = (
 
 
 def forward_to_control_plane(context: Context, data: Any) -> Response | None:
-    """Return the response that routes an event to the control plane; None for a direct invocation."""
+    """Return a response that routes an event to the control plane, or None for a direct invocation."""
     event = context.event
     if event.type == DIRECT_TYPE:
         return None

@@ -1,12 +1,12 @@
-"""Verifies that durable invocations come from the control plane, and reports on long ones.
+"""Verifies that durable invocations come from the control plane, and reports long-running ones.
 
 An event's data is controlled by its sender, and could contain a forged run history. A real invocation
-contains the run's token, which cannot be forged. Only the control plane can verify a token, so it is asked
-every time.
+contains the run's token, which cannot be forged. Only the control plane can verify a token, so every
+invocation is checked with it.
 
-The replica that starts an invocation may stop before it ends. A long invocation therefore reports to any
-replica that it is still running, and later sends its output. Otherwise another replica would start a
-duplicate.
+The replica that starts an invocation may stop before the invocation finishes. A long-running invocation
+therefore reports to any replica that it is still running, and later sends its output. Otherwise another
+replica would start a duplicate.
 """
 
 import http.client
@@ -21,9 +21,9 @@ from urllib.parse import quote
 
 TIMEOUT_SECONDS = 5.0
 LONG_INVOCATION_SECONDS = 5.0
-"""An invocation is long after this time.
+"""An invocation counts as long-running after this time.
 
-Other replicas repeat it 15 seconds after its own replica's last heartbeat.
+Other replicas repeat an invocation 15 seconds after the last heartbeat of the replica that started it.
 """
 OUTPUT_RETRY_SECONDS = 60.0
 """How long the output of a long invocation is retried while the control plane is unavailable."""
@@ -31,7 +31,7 @@ RETRY_DELAY_SECONDS = 0.5
 _INVALID_TOKEN_STATUSES = (400, 404)
 """Statuses for an invalid token and for an unknown run."""
 _MAX_PATH_LENGTH = 4096
-"""The path of a real invocation is shorter."""
+"""Maximum path length. The path of a real invocation is always shorter."""
 _END_MARKER = 10**9
 """A position after all operations of a run, so that the response contains none."""
 _http = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -78,7 +78,7 @@ class InvocationReporter:
         threading.Thread(target=self._report, name="long call", daemon=False).start()
 
     def end(self, output: Any = None) -> None:
-        """Record the invocation's end. Without an output, only the HTTP response reports it."""
+        """Record that the invocation finished. If there is no output, no final report is sent."""
         self._output = output
         self._ended.set()
 

@@ -19,7 +19,7 @@ from .durable_calls import InvocationReporter
 from .handlers import Handler
 
 CHECKS = "DurableExecutionChecks"
-"""Key in an invocation's data with which the control plane requests replays."""
+"""The key in an invocation's data that the control plane uses to request replays."""
 _THREADS = 8
 """Number of concurrent replays. Each waits 100 ms for the SDK's own threads."""
 _NOT_DECORATED_ERROR = "the handler itself must be decorated with durable_execution"
@@ -30,10 +30,10 @@ _replays: ContextVar[bool] = ContextVar("replays", default=False)
 
 
 class DurableHandler(Handler):
-    """A durable handler that supports replay checks, and reports on its long invocations."""
+    """A durable handler that supports replay checks and reports its long-running invocations."""
 
     def __call__(self, data: Any, context: Context) -> Any:
-        """Invoke the function, or return the replay results. `unfit` says why replays are impossible."""
+        """Invoke the function, or return replay results. `unfit` explains why replays are impossible."""
         if CHECKS not in data:
             return self._run(data, context)
         decorated = _find_sdk_wrapper(self.function)
@@ -56,7 +56,7 @@ class DurableHandler(Handler):
 
 
 def _find_sdk_wrapper(function: Any) -> Any:
-    """Return the SDK decorator's wrapper, even below other decorators; None if there is none."""
+    """Find the SDK decorator's wrapper, even below other decorators. Return None if it is absent."""
     while function is not None:
         namespace = getattr(function, "__globals__", {})
         if getattr(namespace.get("durable_execution"), "__globals__", None) is namespace:

@@ -1,4 +1,4 @@
-"""Decodes requests: CloudEvents 1.0 in binary and structured mode, and plain JSON. Pure.
+"""Decodes requests: CloudEvents 1.0 in binary and structured mode, and plain JSON.
 
 A request without `ce-` headers is a direct invocation of type `io.knative.lambda.invoke.sync`. Its body is
 the data, or an object whose only key is `payload`.
@@ -7,6 +7,8 @@ the data, or an object whose only key is `payload`.
 `correlationId` and `metadata` (`deadlineAt`, `traceId`, `spanId`) are honoured. `functionName` and
 `namespace` are not checked, because Triggers have already routed the event. Through the Broker, such an event
 arrives as a `parser.start` whose `invocation` extension has the original attributes.
+
+This module has no side effects.
 """
 
 import base64
@@ -25,7 +27,7 @@ START_TYPE = "network.notifi.lambda.parser.start"
 
 _REQUIRED = ("specversion", "id", "source", "type")
 CORE_ATTRIBUTES = frozenset((*_REQUIRED, "subject", "time", "data", "datacontenttype", "dataschema"))
-"""Names of an event's own attributes, and of its data."""
+"""Names of the standard CloudEvent attributes, including `data`."""
 _ATTRIBUTE_NAME = re.compile(r"[a-z0-9]{1,64}")
 _RFC_3339 = re.compile(
     r"\d{4}-\d\d-\d\dT(?!24)\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)", re.ASCII | re.IGNORECASE
@@ -41,7 +43,7 @@ _JSON_TYPE = re.compile(r"[\w.!#$&^+-]+/(?:[\w.!#$&^-]+\+)?json", re.ASCII)
 
 
 class InvalidEvent(Exception):
-    """The request is not a valid event. The text lists every problem. It is never retried."""
+    """The request is not a valid event, and is never retried. The message lists every problem."""
 
     status = 400
 
@@ -71,7 +73,7 @@ class Invocation(NamedTuple):
 
     envelope: Envelope
     data: Any
-    """Any JSON value, a string or bytes; None if the event has no data."""
+    """Any JSON value, a string or bytes. None if the event has no data."""
     invocation_id: str | None = None
     correlation_id: str | None = None
     metadata: Mapping[str, Any] | None = None
@@ -83,15 +85,16 @@ class Invocation(NamedTuple):
 
 
 def decode(headers: Mapping[str, str], body: bytes, *, new_id: Callable[[], str]) -> Invocation:
-    """Decode a request whose header names are lower case; `new_id` makes an id for an event that has none.
+    """Decode a request. Header names must be lowercase.
 
-    Raises InvalidEvent.
+    `new_id` generates an ID for an event that has none. Raises InvalidEvent.
     """
     media_type = headers.get("content-type", "")
     if media_type != "application/json":
         media_type = media_type.partition(";")[0].strip().lower()
     if not media_type and "ce-specversion" in headers:
-        media_type = "application/json"  # eventing-rabbitmq drops a content type that is an AMQP property
+        # eventing-rabbitmq drops the content type if it is stored as an AMQP property.
+        media_type = "application/json"
     if "content-encoding" in headers and _is_text(media_type):
         body = _decompress(body, headers["content-encoding"])
     if media_type == "application/cloudevents+json":
@@ -147,7 +150,8 @@ def _restore_invocation(envelope: Envelope, payload: Any) -> Invocation:
     attributes = {
         name: original[name] for name in ("id", "source", "type") if isinstance(original.get(name), str)
     }
-    if "subject" in original:  # Set for a subscribed event; null if it had no subject.
+    # Set for an event from a subscription. It is null if that event had no subject.
+    if "subject" in original:
         attributes["subject"] = original["subject"] if isinstance(original["subject"], str) else None
     return _unwrap_payload(envelope._replace(**attributes), {**original, "payload": payload})
 

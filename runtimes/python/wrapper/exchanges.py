@@ -26,9 +26,9 @@ class Exchange:
     def __init__(self, request: Request) -> None:
         self.request = request
         self.status = 0
-        """0 until the application has set it."""
+        """The response status, or 0 until the application sets it."""
         self.headers: list[tuple[str, str]] = []
-        """Names are lower case."""
+        """The response headers, with lowercase names."""
         self.body = bytearray()
         self.begun = self.ended = False
         self.broken = False
@@ -36,7 +36,7 @@ class Exchange:
 
     @property
     def scheme(self) -> str:
-        """The scheme by which the caller has reached the gateway."""
+        """The URL scheme that the client used to reach the gateway."""
         return "https" if self.request.headers.get("x-forwarded-proto") == "https" else "http"
 
     def start(self, status: int, headers: Iterable[tuple[str, str]]) -> None:
@@ -53,7 +53,7 @@ class Exchange:
         )
 
     def header(self, name: str) -> str:
-        """Return a response header; empty if it is not set."""
+        """Return a response header, or an empty string if it is not set."""
         return next((value for header_name, value in self.headers if header_name == name), "")
 
     def write(self, chunk: bytes, *, last: bool = False) -> None:
@@ -64,7 +64,7 @@ class Exchange:
         self.ended = last
 
     def is_gone(self) -> bool:
-        """Return whether the client no longer waits for the response."""
+        """Return whether the client has stopped waiting for the response."""
         return self.broken
 
     def _send(self, chunk: bytes, last: bool) -> None:
@@ -83,19 +83,19 @@ class StreamingExchange(Exchange):
         self._lock = threading.Lock()
         self._has_body = self._chunked = False
         self._remaining: int | None = None
-        """Bytes remaining until Content-Length; None without that header."""
+        """Bytes remaining until Content-Length is reached, or None if that header is not set."""
 
     def is_gone(self) -> bool:
         """See Exchange."""
         return self.broken or self._connection.is_gone()
 
     def abort(self) -> None:
-        """Stop the application from sending more. Thread-safe. `begun` is final afterwards."""
+        """Stop the application from sending more data. Thread-safe. `begun` does not change afterwards."""
         with self._lock:
             self.broken = True
 
     def _send(self, chunk: bytes, last: bool) -> None:
-        head = b"" if self.begun else self._head(len(chunk) if last else None)
+        head = b"" if self.begun else self._build_head(len(chunk) if last else None)
         chunk = self._frame(chunk, last) if self._has_body else b""
         with self._lock:
             if self.broken:
@@ -104,12 +104,13 @@ class StreamingExchange(Exchange):
         try:
             if head or chunk:
                 self._connection.socket.sendall(head + chunk)
-            elif not last:  # An endless response to HEAD writes nothing, so no failed write would end it.
+            # An endless response to HEAD writes nothing, so a failed write cannot detect the disconnect.
+            elif not last:
                 self.broken = self.is_gone()
         except OSError:
             self.broken = True
 
-    def _head(self, length: int | None) -> bytes:
+    def _build_head(self, length: int | None) -> bytes:
         """Return the status line and headers. `length` is the body's total length, if known."""
         self.headers = filter_headers(self.headers, self._admission)
         lines = [f"{name}: {value}" for name, value in self.headers]

@@ -1,4 +1,4 @@
-"""Converts between HTTP and the payload format 2.0 of AWS Lambda function URLs. Pure.
+"""Converts between HTTP and the payload format 2.0 of AWS Lambda function URLs.
 
 See https://docs.aws.amazon.com/lambda/latest/dg/urls-invocation.html.
 """

@@ -1,8 +1,8 @@
 """Loads the function's handler.
 
 The rules are:
-- HANDLER is `module.function`, and the module may be dotted. Without a dot it is only the function's name.
-- The module is searched in the code folder, in `src/` and in the installed packages. If HANDLER has no
+- HANDLER is `module.function`, and the module may be dotted. A value without a dot is only the function name.
+- The module is searched for in the code folder, in `src/` and in the installed packages. If HANDLER has no
   module, or a conventional one (parser, main, handler, index) that does not exist, the first existing
   conventional module is used. Any other module must exist.
 - If the named function does not exist, the first of handler, main, parse, lambda_handler and handle is used,
@@ -10,9 +10,9 @@ The rules are:
 - The function takes the event's data, and optionally the context (`context.Context`). The context is passed
   if the second parameter is required, is named `context` or `ctx`, or is `*args`. The function may be async,
   but not a generator or a class. Missing or null data becomes an empty dict, so that `event.get(...)` works.
-- An HTTP function's handler may be an application instead; see `applications.py`.
+- An HTTP function's handler may be an application instead. See `applications.py`.
 
-Importing the module must not end the process. A script that exits during import is rejected with an
+Importing the module must not exit the process. A script that exits during import is rejected with an
 explanation, as is a module that cannot be imported.
 """
 
@@ -44,19 +44,19 @@ _log = logging.getLogger("wrapper.handlers")
 
 
 class HandlerError(Exception):
-    """No handler was found. The text says what was searched for, what exists, and the remedy."""
+    """No handler was found. The message says what was searched for, what exists, and how to fix it."""
 
 
 class Handler(NamedTuple):
     """A function's handler, ready to be called."""
 
     name: str
-    """`module.function` as it was found."""
+    """The resolved name, as `module.function`."""
     function: Callable[..., Any]
     takes_context: bool
 
     def __call__(self, data: Any, context: Context) -> Any:
-        """Call the function with as many arguments as it takes; the result may be awaitable."""
+        """Call the function with the arguments that it accepts. The result may be awaitable."""
         event = {} if data is None else data
         return self.function(event, context) if self.takes_context else self.function(event)
 

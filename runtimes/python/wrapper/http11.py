@@ -63,7 +63,10 @@ class BadRequest(Exception):
 
 
 class Request(NamedTuple):
-    """One request. Header names are lower case; repeated headers are joined by `, `, cookies by `; `."""
+    """An HTTP request.
+
+    Header names are lowercase. Repeated headers are joined by `, `, and repeated cookies by `; `.
+    """
 
     method: str
     path: str
@@ -71,11 +74,11 @@ class Request(NamedTuple):
     headers: dict[str, str]
     body: bytes
     keep_alive: bool
-    """The peer wants to send another request over this connection."""
+    """Whether the peer wants to send another request over this connection."""
     query: str = ""
-    """What follows the `?` of the target."""
+    """The query string, without the `?`."""
     raw_headers: str = ""
-    """The header lines as they were sent, if a name is repeated; else empty."""
+    """The raw header lines if a header name is repeated, otherwise empty."""
 
     def split_headers(self) -> list[tuple[str, str]]:
         """Return the headers with one entry for each line that was sent."""
@@ -99,7 +102,7 @@ SENT = Response(0)
 
 
 def has_body(headers: Mapping[str, str]) -> bool:
-    """Return whether the headers of a request announce a body."""
+    """Return whether a request's headers declare a body."""
     return "transfer-encoding" in headers or bool(headers.get("content-length", "").strip("0"))
 
 
@@ -151,7 +154,7 @@ class RequestReader:
 
     @property
     def in_head(self) -> bool:
-        """A request has begun and its head is not complete."""
+        """Whether a request has started to arrive, but its headers are incomplete."""
         return self._head is None and bool(self._buffer)
 
     def receive(self, data: bytes) -> None:
@@ -159,7 +162,7 @@ class RequestReader:
         self._buffer += data
 
     def discard(self) -> None:
-        """Free the bytes of a request that is rejected."""
+        """Free the buffered bytes of a rejected request."""
         self._buffer, self._body = bytearray(), _FixedBody(0)
 
     def next_head(self) -> Request | None:
@@ -202,7 +205,7 @@ class RequestReader:
 
 class _Head(NamedTuple):
     request: Request
-    """Without its body."""
+    """The request without its body."""
     expects_continue: bool
 
 
@@ -223,7 +226,7 @@ class _ChunkedBody:
         self._max_bytes = max_bytes
         self._body = bytearray()
         self._position = 0
-        """Start of the first chunk that is not yet in `_body`; the buffer is cut once, at the end."""
+        """Offset of the first chunk that is not yet in `_body`. The buffer is trimmed once, at the end."""
         self._last = False
 
     def take(self, buffer: bytearray) -> bytes | None:
@@ -240,7 +243,7 @@ class _ChunkedBody:
             if len(buffer) - self._position >= MAX_CHUNK_LINE_BYTES:
                 raise BadRequest(400, "a chunk does not start with a hexadecimal size")
             return False
-        size = self._size(bytes(buffer[self._position : line_end]))
+        size = self._parse_chunk_size(bytes(buffer[self._position : line_end]))
         if size == 0:
             self._last = True
             self._position = line_end  # Keep this line ending, so that empty trailers need no special case.
@@ -254,7 +257,7 @@ class _ChunkedBody:
         self._position = end + 2
         return True
 
-    def _size(self, line: bytes) -> int:
+    def _parse_chunk_size(self, line: bytes) -> int:
         match = _CHUNK_SIZE.fullmatch(line)
         if match is None:
             raise BadRequest(400, "a chunk does not start with a hexadecimal size")
@@ -297,7 +300,7 @@ def _parse_head(line: str, lines: str) -> _Head:
 
 
 def _parse_headers(lines: str) -> dict[str, str]:
-    """Parse header lines, each with its line end."""
+    """Parse header lines. Each line must include its line ending."""
     pairs = _HEADER.findall(lines)
     if len(pairs) != lines.count("\n"):  # Every line must match exactly one header.
         raise BadRequest(400, "a header is not in the form `name: value`")

@@ -131,7 +131,7 @@ def install_exported(file: str, groups: Sequence[str], folder: Path, *pip: str) 
         group_options = [f"{tool.group}={item}" for item in groups]
         exported = run(folder, *tool.export.split(), *group_options, output=subprocess.PIPE)
     os.chdir(lock_folder(file) or ".")  # Paths in the lock file are relative to its folder.
-    # The index is that of the base image or the mirror.
+    # Drop the PyPI URL, so that the index of the base image or the mirror is used.
     lines = [item for item in exported.replace("\\\n", " ").splitlines() if PyPI.simple_url not in item]
     options = [item for item in lines if item.startswith(("-i ", "--index-url", "--extra-index-url"))]
     hashed = [item for item in lines if "--hash=" in item]

@@ -4,10 +4,11 @@ An invocation runs in its connection's thread, because a handoff is slow. It run
 the concurrency is 1 or the handler requires it (`thread_affinity.py`). A handler is never started twice for
 one request. A queued invocation starts only if its client is still connected.
 
-One watchdog thread tracks all deadlines. On a timeout it sends the response and cancels an async handler. A
-synchronous handler cannot be stopped. If it has not ended shortly afterwards, it is stuck: the instance stops
-accepting invocations, drains and is replaced, so stuck threads never accumulate. A process per invocation
-could be killed, but would cost tens of milliseconds and the connections that handlers reuse.
+One watchdog thread tracks all deadlines. On a timeout, it sends the response and cancels an async handler. A
+synchronous handler cannot be stopped. If it does not return shortly afterwards, it is considered stuck. The
+instance then stops accepting invocations, drains and is replaced, so stuck threads never accumulate. A
+process per invocation could be killed, but it would cost tens of milliseconds and prevent handlers from
+reusing connections.
 """
 
 import contextlib
@@ -34,14 +35,14 @@ if TYPE_CHECKING:
     import concurrent.futures
 
 GRACE_SECONDS = 0.5
-"""How long after its time limit a handler may still end before it counts as stuck."""
+"""How long a handler may run past its timeout before it is considered stuck."""
 
 _MAIN_THREAD_ERRORS = (
     "signal only works in main thread",
     "no current event loop in thread 'http'",
     "'_thread._local' object has no attribute",
 )
-"""Python's errors for code that works in the main thread only."""
+"""Python's error messages for code that works only in the main thread."""
 _SQLITE_THREAD_ERROR = "SQLite objects created in a thread"
 """SQLite's error for a connection that an earlier invocation opened in another thread."""
 _CONCURRENCY_HINT = "set spec.scaling.containerConcurrency to 1"
@@ -73,7 +74,7 @@ class Invoker:
         self._loop = _Loop(self._module_context)
         self._suspects = Suspects()
         self._running: set[_Task] = set()
-        """Handlers that have not ended, including those that timed out."""
+        """Handlers that are still running, including those that timed out."""
         self._lock = threading.Lock()
         self._slot_freed = threading.Condition(self._lock)
         self._waiting = 0
@@ -88,7 +89,7 @@ class Invoker:
         threading.Thread(target=self._run_watchdog, name="deadlines", daemon=True).start()
 
     def wait_for(self, value: Awaitable[None], seconds: float | None = None) -> None:
-        """Run an awaitable in the handlers' event loop. Raises what it raises, or TimeoutError."""
+        """Run an awaitable in the handlers' event loop. Raises its exception, or TimeoutError."""
         self._loop.submit(value).result(seconds)
 
     def call(
@@ -106,7 +107,7 @@ class Invoker:
         has disconnected, and is checked after waiting.
 
         On a timeout, `on_late` receives the outcome in another thread, and this method returns None when the
-        handler finally ends. `on_stuck` is called if it does not end.
+        handler finally returns. `on_stuck` is called if it does not return.
         """
         if not self._suspects.slots_by_digest:
             return self._invoke(data, context, on_late, is_gone, within_seconds)
@@ -180,7 +181,7 @@ class Invoker:
         event_deadline = now + within_seconds
         with self._lock:
             if len(self._running) >= self._max_concurrency:
-                began = now
+                queued_at = now
                 self._waiting += 1
                 has_slot = self._slot_freed.wait_for(
                     lambda: len(self._running) < self._max_concurrency,
@@ -189,10 +190,10 @@ class Invoker:
                 self._waiting -= 1
                 now = time.monotonic()
                 if not has_slot:
-                    return Outcome(None, call_failures.saturated(self._max_concurrency), now - began)
+                    return Outcome(None, call_failures.saturated(self._max_concurrency), now - queued_at)
                 if is_gone():
                     self._slot_freed.notify()
-                    return Outcome(None, call_failures.client_disconnected(), now - began)
+                    return Outcome(None, call_failures.client_disconnected(), now - queued_at)
             task.began = now
             due = now + self._timeout_seconds
             if event_deadline <= due:
@@ -209,13 +210,16 @@ class Invoker:
                 now = time.monotonic()
                 for task in [running for running in self._running if running.due <= now]:
                     self._handle_overdue(task)
-                # A new invocation is due a full timeout later, or notifies this thread.
+                # A new invocation either has a deadline a full timeout later, or notifies this thread.
                 deadlines = [running.due for running in self._running if running.due < _NEVER]
                 self._next_check = min(deadlines, default=now + self._timeout_seconds)
                 self._deadlines_changed.wait(max(0.0, self._next_check - time.monotonic()))
 
     def _handle_overdue(self, task: "_Task") -> None:
-        """Time out an invocation, or the second time stop the instance. Uses a thread, as it may block."""
+        """Time out an overdue invocation. If it is overdue again, stop the instance.
+
+        The action runs in a separate thread, because it may block.
+        """
         if task.late is not None:
             task.due = _NEVER
             action = self._on_stuck
@@ -265,7 +269,7 @@ class _Task:
         self.on_late = on_late
 
     def cancel(self) -> None:
-        """Cancel the handler where that is possible, which is while it awaits."""
+        """Cancel the handler. This is possible only while it awaits."""
         self._cancelled = True
         if self._future is not None:
             self._future.cancel()
@@ -278,7 +282,8 @@ class _Task:
             if type(value) is not dict and isinstance(value, Awaitable):
                 value = self._await(value)
             self.result = to_json(value)
-        except BaseException as error:  # Top level of the function's code: sys.exit ends only the invocation.
+        # Catch everything from the function's code, so that sys.exit ends only the invocation.
+        except BaseException as error:
             self.failure = call_failures.from_exception(error)
         finally:
             try:  # noqa: SIM105 - contextlib.suppress would take as long as the flush
@@ -326,7 +331,8 @@ class _Loop:
     @staticmethod
     def _run(loop: "asyncio.AbstractEventLoop") -> None:
         while True:
-            with contextlib.suppress(SystemExit, KeyboardInterrupt):  # ends the task that raised it
+            # These exceptions must stop only the task that raised them.
+            with contextlib.suppress(SystemExit, KeyboardInterrupt):
                 loop.run_forever()
 
 

@@ -1,11 +1,11 @@
 """Records a sample of invocations, for the invocation history and for replay tests.
 
 Records are written to the log, which is collected anyway, so a function needs no extra port or permission.
-Recording an invocation costs one tuple. A thread compresses them once per second. The control plane reads the
-lines.
+Recording an invocation only allocates a tuple. A thread compresses the records once per second. The control
+plane reads them from the log.
 
-A quiet function records every invocation, a busy one a few per minute. Outliers have their own budget, so
-that normal invocations do not crowd them out.
+A function with little traffic records every invocation. A busy one records a few per minute. Outliers have
+their own budget, so that normal invocations do not crowd them out.
 """
 
 import base64
@@ -29,7 +29,7 @@ BYTES_PER_TOKEN = 4096
 MAX_BYTES = 32 * 1024
 """Maximum size of a recorded event or response."""
 BATCH_SECONDS = 1.0
-"""Records are batched for this long. They are lost if the process is killed meanwhile."""
+"""Records are batched for this long. They are lost if the process is killed in the meantime."""
 CHUNK_CHARACTERS = 12_000
 """Log collectors split lines at 16 KiB."""
 MAX_SHAPES = 1000

@@ -37,14 +37,17 @@ _success_fields = ""
 
 
 class JsonFormatter(logging.Formatter):
-    """Formats a record as one line. `extra` values become fields; a reserved name gets a `_` suffix."""
+    """Formats a record as one line of JSON.
+
+    `extra` values become fields. A reserved name gets a `_` suffix.
+    """
 
     def __init__(self, fixed: Mapping[str, Any]) -> None:
         super().__init__()
         self._fixed = fixed
 
     def format(self, record: logging.LogRecord) -> str:
-        """Return the line, without its line end."""
+        """Return the line, without a line ending."""
         fields: dict[str, Any] = {
             "timestamp": _timestamp(record.created),
             "level": record.levelname.lower(),
@@ -72,8 +75,8 @@ class JsonFormatter(logging.Formatter):
 class LineWriter:
     """Writes whole lines to standard output, so that threads and prints never interleave.
 
-    Routine lines are buffered for at most FLUSH_SECONDS, because a system call for each would add half to the
-    wrapper's overhead. A killed process may lose them.
+    Routine lines are buffered for at most FLUSH_SECONDS, because a system call for each line would increase
+    the wrapper's overhead by 50%. They may be lost if the process is killed.
     """
 
     def __init__(self) -> None:

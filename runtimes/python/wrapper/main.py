@@ -27,13 +27,13 @@ if TYPE_CHECKING:
     from .tracing import Tracer
 
 EXIT_PERMANENT_FAILURE = 78
-"""EX_CONFIG of sysexits.h. The platform fails such a revision without waiting for more restarts."""
+"""EX_CONFIG from sysexits.h. The platform fails such a revision without waiting for more restarts."""
 
 _log = logging.getLogger("wrapper")
 
 
 def main() -> int:
-    """Run the function until a signal stops it; return the exit status."""
+    """Run the function until a signal stops it, and return the exit status."""
     signal.signal(signal.SIGTERM, shutdown.exit_immediately)
     wrapper_folder = os.path.dirname(os.path.abspath(__file__))
     code = _function_folder(os.path.join(os.path.dirname(wrapper_folder), "code"))
@@ -44,7 +44,7 @@ def main() -> int:
         # These must be set up before the function's code opens a connection.
         recorder, replayer = _create_recorder(settings), _create_replayer()
         _enter_project(wrapper_folder, code)
-        handler = _load(settings, code)
+        handler = _load_handler(settings, code)
         if settings.durable != "false":
             from .durable_checks import DurableHandler
 
@@ -62,7 +62,7 @@ def main() -> int:
     return 1
 
 
-def _load(settings: Settings, code: str) -> handlers.Handler:
+def _load_handler(settings: Settings, code: str) -> handlers.Handler:
     if not settings.web:
         return handlers.load(settings.handler, code)
     if settings.handler == "Procfile":
@@ -75,7 +75,7 @@ def _load(settings: Settings, code: str) -> handlers.Handler:
 
 
 def _is_temporary(cause: BaseException | None) -> bool:
-    """Return whether the next start may succeed. Most errors of the function's code may be temporary."""
+    """Return whether a restart may succeed. Most errors in the function's code may be temporary."""
     if isinstance(cause, SyntaxError):
         return str(cause.filename).startswith("<")  # A syntax error in an evaluated string depends on data.
     return isinstance(cause, Exception) and not isinstance(cause, ImportError)
@@ -215,7 +215,7 @@ def _log_startup_failure(message: str, error: BaseException) -> None:
 
 
 def _age_seconds() -> float:
-    """Return the age of this process, accurate to 10 ms; 0 if it is unavailable."""
+    """Return the age of this process, accurate to 10 ms, or 0 if it is unavailable."""
     try:
         with open("/proc/self/stat", "rb") as file:
             started = int(file.read().rpartition(b")")[2].split()[19]) / os.sysconf("SC_CLK_TCK")

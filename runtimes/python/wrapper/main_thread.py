@@ -1,7 +1,7 @@
 """Runs invocations in the main thread, for functions with a concurrency of 1.
 
 The function's module was imported there, so signals, alarms, event loops and SQLite connections work as in a
-standalone program. The handoff adds half to the wrapper's overhead, so other functions do not use it.
+standalone program. The handoff increases the wrapper's overhead by 50%, so other functions do not use it.
 """
 
 import collections
@@ -30,11 +30,11 @@ class MainThread:
         self._waiting = threading.Semaphore(0)
 
     def run(self, function: Callable[[], None]) -> None:
-        """Run a function in the main thread; return when it has ended."""
-        ended = threading.Lock()
-        ended.acquire()
-        self._put((function, ended))
-        ended.acquire()
+        """Run a function in the main thread, and wait for it to finish."""
+        finished = threading.Lock()
+        finished.acquire()
+        self._put((function, finished))
+        finished.acquire()
 
     def _put(self, call: tuple[Callable[[], None], threading.Lock] | None) -> None:
         self._calls.append(call)
@@ -66,11 +66,11 @@ class MainThread:
             call = self._calls.popleft()
             if call is None:
                 return False
-            function, ended = call
+            function, finished = call
             try:
                 function()
             finally:
-                ended.release()
+                finished.release()
         except BaseException as error:  # A signal handler can raise at any time.
             logs.log_background_error(None, "a signal handler", error)
         return True

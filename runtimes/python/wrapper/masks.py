@@ -1,7 +1,8 @@
-"""Removes the values of named fields from an invocation before it is stored. Pure, and linear in time.
+"""Masks the values of named fields in an invocation before it is stored.
 
 A value keeps its type, so that the invocation can still be replayed. A string that is masked in one place is
-masked wherever else the invocation has it: in a greeting, a URL, an error or a key.
+also masked wherever else it appears in the invocation, such as in a message, a URL, an error or a key.
+Masking runs in linear time.
 """
 
 import contextlib
@@ -19,7 +20,10 @@ MASKED = "masked"
 _MIN_SEARCH_LENGTH = 4
 """Shorter strings are too common as substrings to be searched for."""
 _MAX_NESTING = 4
-"""Levels of JSON inside strings. Each level doubles the escapes, so deeper strings are masked whole."""
+"""Maximum depth of JSON nested in strings.
+
+Each level doubles the escapes, so deeper strings are masked entirely.
+"""
 _PARAMETER = re.compile(r"(^|[?&])([\w.-]+)=([^&]*)")
 _ENCODED = "data_base64"
 
@@ -50,20 +54,20 @@ def mask_invocation(
 
 
 class _Mask:
-    """Collect from every part of an invocation first, then apply."""
+    """Masks an invocation in two passes: call `collect` on every part, then call `apply`."""
 
     def __init__(self, names: Collection[str], secrets: Iterable[str]) -> None:
         self._names = {*names, _ENCODED} if names else set[str]()
         self._values = set(secrets)
         self._masked_keys: dict[tuple[str, ...], list[str]] = {}
-        """Results by the keys of an object, which repeat in every row."""
+        """Cache of masked keys, because the same keys repeat in every row of a list."""
 
     def hides(self, name: str) -> bool:
         """Return whether the values of a field are masked."""
         return name.lower() in self._names
 
     def collect(self, value: Any, *, hides: bool = False, nesting: int = 0) -> None:
-        """Remember the strings of masked fields."""
+        """Collect the string values of masked fields."""
         if isinstance(value, str):
             if hides:
                 self._values.add(value)
@@ -91,7 +95,7 @@ class _Mask:
                 container[key] = self._replace(container[key])
 
     def apply(self, value: Any, *, hides: bool = False, nesting: int = 0) -> Any:
-        """Return a value masked."""
+        """Return a masked copy of a value."""
         if isinstance(value, str):
             if hides:
                 return MASKED
@@ -125,7 +129,7 @@ class _Mask:
             return MASKED
 
     def _mask_keys(self, keys: tuple[str, ...]) -> list[str]:
-        """Return an object's keys masked. Keys that would collide are numbered: masked, masked-2."""
+        """Mask an object's keys. Keys that would collide are numbered: masked, masked-2."""
         renamed = {key: new for key in keys if (new := self._replace(key)) != key and not self.hides(key)}
         used, counts = set(keys) - renamed.keys(), dict[str, int]()
         for key, base in renamed.items():
@@ -136,7 +140,7 @@ class _Mask:
         return [renamed.get(key, key) for key in keys]
 
     def _replace(self, text: str) -> str:
-        """Return a string without the collected values, and without the values of masked query parameters."""
+        """Mask the collected values and the values of masked query parameters in a string."""
         if len(text) >= self._shortest:
             text = self._replacer.replace(text)
         return _PARAMETER.sub(self._mask_parameter, text) if "=" in text else text

@@ -1,6 +1,6 @@
 """The function's metrics in the Prometheus text format and in OpenMetrics.
 
-They are written by hand, so that the wrapper has no dependencies. Prometheus prefers OpenMetrics
+The formats are implemented here, so that the wrapper has no dependencies. Prometheus prefers OpenMetrics
 (https://prometheus.io/docs/specs/om/open_metrics_spec/). In that format, each duration bucket has its last
 sampled trace as an exemplar.
 """
@@ -70,12 +70,12 @@ class Metrics:
             self.error(error_type)
 
     def error(self, error_type: str) -> None:
-        """Count an error, including that of a request that never reached the handler."""
+        """Count an error, even if the request never reached the handler."""
         with self._lock:
             self._errors[error_type] = self._errors.get(error_type, 0) + 1
 
     def render(self, *, open_metrics: bool = False) -> str:
-        """Return everything in Prometheus' text format or in OpenMetrics."""
+        """Render all metrics in the Prometheus text format or in OpenMetrics."""
         with self._lock:
             page = _Exposition(self._labels, open_metrics)
             page.head("invocations_total", "counter", "Handler invocations by outcome.")
@@ -145,7 +145,7 @@ class _Exposition:
         self.head(name, "histogram", text)
         for value, histogram in histograms.items():
             for bound, count, exemplar in histogram.buckets():
-                labels = f'{label}="{value}",le="{self._bound(bound)}"'
+                labels = f'{label}="{value}",le="{self._format_bound(bound)}"'
                 self.line(f"{name}_bucket", labels, count, exemplar)
             self.line(f"{name}_sum", f'{label}="{value}"', round(histogram.seconds, 6))
             self.line(f"{name}_count", f'{label}="{value}"', sum(histogram.counts))
@@ -153,7 +153,7 @@ class _Exposition:
     def text(self) -> str:
         return "\n".join([*self._lines, *(["# EOF"] if self._is_openmetrics else []), ""])
 
-    def _bound(self, bound: float) -> str:
+    def _format_bound(self, bound: float) -> str:
         """Format a bucket bound. OpenMetrics requires a decimal point in whole numbers."""
         if bound == float("inf"):
             return "+Inf"

@@ -39,7 +39,7 @@ class AnyEvent:
     envelope: Envelope
     """All context attributes, extensions included."""
     data: Any
-    """The original data: any JSON value or bytes; None if the event has none."""
+    """The original data: any JSON value or bytes. None if the event has no data."""
     id: str
     source: str
     type: str
@@ -57,7 +57,7 @@ class AnyEvent:
         return self.data if is_substitute else self
 
     def get(self, key: str, default: Any = None) -> Any:
-        """Return the envelope's value for the name of an attribute, else the default."""
+        """Return the CloudEvent attribute with this name, or the default."""
         value = self._envelope_value(key) if key in CORE_ATTRIBUTES else None
         return default if value is None else value
 
@@ -68,7 +68,7 @@ class AnyEvent:
 
 
 class Event(AnyEvent, dict[str, Any]):
-    """An event whose data is a JSON object, or none."""
+    """An event whose data is a JSON object or is absent."""
 
     def __init__(self, envelope: Envelope, data: Any) -> None:
         super().__init__(data or ())
@@ -78,7 +78,7 @@ class Event(AnyEvent, dict[str, Any]):
         return self._envelope_value(key)
 
     def get(self, key: str, default: Any = None) -> Any:
-        """Return the data's value, else the envelope's for the name of an attribute, else the default."""
+        """Look up a key in the data, then in the CloudEvent attributes. Otherwise return the default."""
         return self[key] if key in self else super().get(key, default)
 
 
@@ -120,7 +120,7 @@ _KINDS: Mapping[type, Callable[[Any], _Value]] = {
 
 
 def create_event(envelope: Envelope, data: Any) -> AnyEvent:
-    """Return the event that a handler gets."""
+    """Create the event that is passed to a handler."""
     kind = _KINDS.get(type(data))
     if kind is None:
         return Event(envelope, data)

@@ -1,7 +1,7 @@
 """Gives each invocation the thread-local state that the function's module set at import.
 
 Context variables, including decimal's rounding, are per thread. Invocations run in other threads, which start
-without them. Changes made by an invocation end with it.
+without them. Changes made by an invocation are discarded when it finishes.
 """
 
 import contextvars
@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 _THREAD_LOCAL_SETTINGS = (
-    ("numpy", "geterrobj", "seterrobj"),  # before 2.0; since then it has a context variable
+    ("numpy", "geterrobj", "seterrobj"),  # NumPy before 2.0. Later versions use a context variable.
     ("torch", "is_grad_enabled", "set_grad_enabled"),
 )
 """Thread-local settings of packages that do not use context variables: module, getter, setter."""
@@ -23,7 +23,7 @@ _DEFAULT_DECIMAL_CONTEXT = (
 
 
 class ModuleContext:
-    """Must be created in the thread that imported the module."""
+    """A snapshot of the module's context. Create it in the thread that imported the module."""
 
     def __init__(self) -> None:
         self._context = contextvars.copy_context()

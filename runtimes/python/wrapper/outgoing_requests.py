@@ -29,7 +29,7 @@ _READS = ("read", "read1", "readline", "readinto")
 
 @dataclass
 class Outgoing:
-    """The raw bytes of a request and its response, truncated somewhat above MAX_BYTES."""
+    """The raw bytes of a request and its response, each truncated at twice MAX_BYTES."""
 
     method: str
     url: str
@@ -37,12 +37,12 @@ class Outgoing:
     received: bytes = b""
 
     def request_record(self) -> dict[str, Any]:
-        """Return the record of the request alone."""
+        """Return the record of the request, without the response."""
         body = self.sent.partition(b"\r\n\r\n")[2][:MAX_BYTES].decode("utf-8", "replace")
         return {"method": self.method, "url": self.url, "body": body}
 
     def as_record(self) -> dict[str, Any]:
-        """Return the record with the response, unless that is too large or incompletely read."""
+        """Return the record, including the response unless it is too large or was not fully read."""
         response = http.client.HTTPResponse(_Socket(self.received), method=self.method)  # type: ignore[arg-type]
         try:
             response.begin()
@@ -57,7 +57,7 @@ class Outgoing:
 
 
 def start_recording() -> None:
-    """Record the outbound requests of all further invocations."""
+    """Record the outbound requests of all subsequent invocations."""
 
     def reader(request: Outgoing, sock: Any, **kwargs: Any) -> http.client.HTTPResponse:
         response, context = http.client.HTTPResponse(sock, **kwargs), current.get()
@@ -83,7 +83,7 @@ class RequestReplayer:
         def init_unconnected(connection: Any, *args: Any, **kwargs: Any) -> None:
             def connect() -> None:
                 connection.sock, connection.other_end = socket.socketpair()
-                connection.is_verified = True  # urllib3 warns otherwise
+                connection.is_verified = True  # Otherwise urllib3 logs a warning.
 
             original_init(connection, *args, **kwargs)
             connection.connect = connect  # An instance attribute also overrides the methods of subclasses.

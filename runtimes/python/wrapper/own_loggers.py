@@ -47,7 +47,7 @@ class _ProtectedLogger(logging.Logger):
 
 
 class _Root:
-    """The parent of the protected loggers: a view of the root logger that always has our handler."""
+    """The parent of the protected loggers: a view of the root logger that keeps the wrapper's handler."""
 
     parent, propagate = None, False
 
@@ -56,7 +56,10 @@ class _Root:
 
     @property
     def handlers(self) -> list[logging.Handler]:
-        """The root logger's handlers, plus ours if it was removed. Duplicate console output is avoided."""
+        """The root logger's handlers, plus the wrapper's if it was removed.
+
+        Other console handlers are then omitted, to avoid duplicate output.
+        """
         root_handlers = logging.root.handlers
         if self._handler in root_handlers:
             return root_handlers

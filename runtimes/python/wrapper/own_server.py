@@ -34,13 +34,13 @@ _log = logging.getLogger("wrapper")
 
 
 def start_server(settings: Settings) -> Application:
-    """Start the server, and return it once it listens. Raises HandlerError."""
+    """Start the server, and return it once it is listening. Raises HandlerError."""
     command = _read_command()
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
     path = os.pathsep.join((os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)))
     with bind(settings.host, settings.port) as reserved:
-        # Reserve the wrapper's port: a server that took it would be reachable without the guard.
+        # Reserve the wrapper's port. A server that bound it would be reachable without authentication.
         reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
         process = subprocess.Popen(
             ["/bin/sh", "-c", _SHELL_PREFIX + command],

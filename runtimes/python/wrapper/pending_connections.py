@@ -1,7 +1,7 @@
-"""Detects connection attempts that hang, as those blocked by a NetworkPolicy do.
+"""Detects hanging connection attempts, such as those blocked by a NetworkPolicy.
 
-They are scanned for while an invocation is slow, because the socket is already closed when its timeout error
-is raised. A scan takes up to 30 ms on a large node, as Linux walks its whole connection table.
+The scan runs while an invocation is slow, because the socket is already closed by the time its timeout error
+is raised. A scan takes up to 30 ms on a large node, because Linux walks its whole connection table.
 """
 
 import os
@@ -13,33 +13,33 @@ import time
 from collections.abc import Callable
 
 _MIN_INTERVAL_SECONDS, _MAX_INTERVAL_SECONDS = 0.25, 4.0
-"""Scan intervals. They grow, because a long invocation is likely to take longer still."""
+"""Bounds of the scan interval. It grows, because a long invocation is likely to run even longer."""
 _SYN_SENT = re.compile(r" (\w+):(\w{4}) 02 (?:\S+ +){5}(\d+) ")
 """A row of Linux's socket table in the SYN_SENT state: remote address, port and inode."""
 
 _last = ("", float("-inf"))
-"""The last address seen, and its expiry time. It is valid at least until the next scan ends."""
+"""The last pending address and its expiry time. It is valid at least until the next scan finishes."""
 
 
 def watch(is_slow: Callable[[], bool]) -> None:
-    """Scan in a background thread. `is_slow` reports an invocation that outlasted an interval."""
+    """Scan in a background thread. `is_slow` returns whether an invocation outlasted an interval."""
     threading.Thread(target=_watch, args=(is_slow,), name="connections", daemon=True).start()
 
 
 def pending_address() -> str:
-    """Return the address of a connection that is or just was pending; otherwise an empty string."""
+    """Return the address of a current or very recent pending connection, or an empty string."""
     address, until = _last
     return address if time.monotonic() < until else ""
 
 
 def _watch(is_slow: Callable[[], bool]) -> None:
     global _last
-    pause = _MIN_INTERVAL_SECONDS
+    interval = _MIN_INTERVAL_SECONDS
     while True:
-        time.sleep(pause)
-        slow = is_slow()
-        pause = min(2 * pause, _MAX_INTERVAL_SECONDS) if slow else _MIN_INTERVAL_SECONDS
-        if slow and (address := _scan()):
+        time.sleep(interval)
+        has_slow_invocation = is_slow()
+        interval = min(2 * interval, _MAX_INTERVAL_SECONDS) if has_slow_invocation else _MIN_INTERVAL_SECONDS
+        if has_slow_invocation and (address := _scan()):
             _last = (address, float("inf"))
         else:
             _last = (_last[0], min(_last[1], time.monotonic() + _MIN_INTERVAL_SECONDS))
@@ -50,7 +50,7 @@ def _scan() -> str:
         try:
             with open(f"/proc/self/net/{name}", encoding="ascii") as file:
                 text = file.read()
-        except OSError:  # not on Linux
+        except OSError:  # The file exists only on Linux.
             continue
         for address, port, inode in _SYN_SENT.findall(text) if " 02 " in text else ():
             if f"socket:[{inode}]" in _open_files():

@@ -74,7 +74,7 @@ class Guard:
             return error_response(
                 403, "CloudEvents are not accepted on a public URL; send them to the platform"
             )
-        if ORIGINAL_HOST in headers:  # the application must not see the cluster-local host either
+        if ORIGINAL_HOST in headers:  # Hide the cluster-local host from the application.
             headers["host"] = headers[ORIGINAL_HOST]
         return self._authenticate(head)
 
@@ -103,7 +103,7 @@ class Guard:
 
     def _verify(self, headers: Mapping[str, str], signatures: list[str], body: bytes) -> Response | None:
         """Return a rejection unless one of the signatures is valid for the body."""
-        import hmac  # private functions start without it
+        import hmac  # Imported lazily, because private functions do not need it.
 
         signed = f"{headers['webhook-id']}.{headers['webhook-timestamp']}.".encode("latin-1") + body
         for key in self._keys:
@@ -115,13 +115,13 @@ class Guard:
 
 def _contains(candidates: list[str], text: str) -> bool:
     """Compare in constant time. The candidates are ASCII."""
-    import hmac  # private functions start without it
+    import hmac  # Imported lazily, because private functions do not need it.
 
     return text.isascii() and any(hmac.compare_digest(text, candidate) for candidate in candidates)
 
 
 def _offered_signatures(headers: Mapping[str, str]) -> list[str]:
-    """Return the signatures that may be valid, as far as the headers show."""
+    """Return the well-formed signatures of a request that has an ID and a recent timestamp."""
     timestamp = headers.get("webhook-timestamp", "")
     is_recent = _TIMESTAMP.fullmatch(timestamp) and abs(int(timestamp) - time.time()) <= _TOLERANCE_SECONDS
     if not (is_recent and headers.get("webhook-id")):

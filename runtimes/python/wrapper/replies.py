@@ -1,4 +1,4 @@
-"""Converts outcomes to HTTP responses, each a CloudEvent in binary mode. Pure."""
+"""Converts outcomes to HTTP responses, which are binary-mode CloudEvents."""
 
 import functools
 import json
@@ -61,7 +61,10 @@ def _error(failure: Failure, debug: bool) -> dict[str, Any]:
 
 
 def _wrap_result(text: str) -> str:
-    """Wrap a result in statusCode and body, unless the handler did. None fields are then dropped."""
+    """Wrap a result in statusCode and body.
+
+    A result that already has this format is not wrapped again, but its None fields are dropped.
+    """
     if text.startswith("{") and '"statusCode"' in text:
         value = json.loads(text)
         if type(value.get("statusCode")) is int and value.keys() <= _RESULT_KEYS:
@@ -93,7 +96,7 @@ def _headers(context: Context, kind: str, status: int) -> tuple[str, ...]:
     headers = (
         *_fixed_headers(context.function_name, context.third_party_id, kind),
         f"ce-id: {new_id()}",
-        f"ce-time: {_time(int(time.time()))}",
+        f"ce-time: {_format_time(int(time.time()))}",
         f"ce-correlationid: {quote(correlation)}",
         f"ce-causationid: {quote(context.event.id)}",
         f"X-Correlation-ID: {correlation}",
@@ -126,7 +129,7 @@ def _fixed_headers(function_name: str, tenant: str, kind: str) -> tuple[str, ...
 
 
 @functools.lru_cache(maxsize=4)
-def _time(seconds: int) -> str:
+def _format_time(seconds: int) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(seconds))
 
 

@@ -1,4 +1,4 @@
-"""Classifies a request as internal or public by its headers. Pure.
+"""Classifies a request as internal or public by its headers.
 
 A DomainMapping's ingress rewrites Host to the function's cluster-local name and puts the public host into
 K-Original-Host. Queue-proxy moves that back into Host, except for requests that look like kubelet probes
@@ -18,7 +18,7 @@ _MAX_HOST_CHARACTERS = 300
 _UNKNOWN_ADDRESS = "0.0.0.0"  # noqa: S104  not listened on
 _PORT = re.compile(r":\d*$")
 _DIRECT_HOST = re.compile(r"[^.]*|[\d.]+|\[.*\]")
-"""An IP address or a name without a domain, as probes, Prometheus, Jobs and port-forwards send."""
+"""Matches an IP address or an unqualified name, as sent by probes, Prometheus, Jobs and port-forwards."""
 _LOOPBACK = frozenset({"localhost", "127.0.0.1", "[::1]", "::1"})
 
 
@@ -39,11 +39,11 @@ class Origins:
         public_host = host_name(url.rpartition("://")[2].partition("/")[0])
         extra_hosts = environ.get("FUNCTION_EXTRA_HOSTS", "").replace(",", " ").split()
         self.shared_domain = public_host.partition(".")[2]
-        """The domain of all public functions; empty for a private function."""
+        """The domain that all public functions share. Empty for a private function."""
         self._public_hosts = {public_host, *map(host_name, extra_hosts)} - {""}
         name, namespace = re.escape(settings.function_name), re.escape(settings.function_namespace)
-        # Any Service's name, or the function's own name, optionally tagged, in another cluster domain or
-        # locally.
+        # Matches the name of any Service. Also matches the function's own name, optionally with a tag, in
+        # another cluster domain or on localhost.
         self._cluster_host = re.compile(
             rf"[\w.-]+\.svc(?:\.cluster\.local)?"
             rf"|(?:[\w-]+-)?{name}(?:-[\w-]+)?\.{namespace}(?:\.svc\.[\w.-]+|\.localhost)?",
@@ -65,7 +65,7 @@ class Origins:
         if "x-forwarded-for" not in headers:
             return bool(_DIRECT_HOST.fullmatch(host) or self._cluster_host.fullmatch(host))
         if "k-kubelet-probe" in headers or headers.get("user-agent", "").startswith("kube-probe/"):
-            return False  # queue-proxy has not restored the host, so it proves nothing
+            return False  # Queue-proxy has not restored the Host header, so it cannot be trusted.
         is_port_forward = host in _LOOPBACK and headers["x-forwarded-for"] in _LOOPBACK
         return is_port_forward or bool(self._cluster_host.fullmatch(host))
 
@@ -89,5 +89,5 @@ def client_address(headers: Mapping[str, str], peer: tuple[str, int], trusted_he
 
 
 def host_name(host: str) -> str:
-    """Return a host in lower case, without its port and its final dot."""
+    """Return a host in lowercase, without its port and trailing dot."""
     return _PORT.sub("", host).lower().removesuffix(".")

@@ -1,4 +1,4 @@
-"""Serializes handler results as JSON, or reports which value is not serializable. Pure."""
+"""Serializes handler results as JSON, or reports which value is not serializable."""
 
 import json
 from collections.abc import Iterable
@@ -28,7 +28,7 @@ def to_json(value: Any) -> str:
 
 
 def _invalid_value_path(value: Any) -> str:
-    """Return the path to the first unserializable value; empty if it is the value itself."""
+    """Return the path to the first unserializable value, or "" if it is the top-level value."""
     path = ""
     while len(path) < MAX_PATH_CHARACTERS:
         items: Iterable[tuple[Any, Any]] = value.items() if isinstance(value, dict) else ()
@@ -67,7 +67,10 @@ _encode = json.JSONEncoder(
 
 
 def enforce_size_limit(context: Context, outcome: Outcome) -> Outcome:
-    """Fail a result that the Broker would reject and retry. Direct invocations have no limit."""
+    """Return a failure if the result is too large for the Broker, which would retry the event.
+
+    Direct invocations have no limit.
+    """
     text = outcome.result or ""
     if len(text) * 4 <= MAX_RESULT_BYTES or context.event.source == DIRECT_SOURCE:
         return outcome

@@ -32,7 +32,7 @@ HEALTH_PATHS = frozenset({"/health", "/healthz", "/ready", "/readyz"})
 
 
 class App:
-    """One function. It can be called with a request from any thread, and never raises."""
+    """The request handler of one function. It is thread-safe and never raises."""
 
     def __init__(
         self,
@@ -47,18 +47,18 @@ class App:
         web: "Callable[[App, Request, Connection], Response | None] | None" = None,
     ) -> None:
         self._web = web
-        """Handles web requests. None: they are rejected."""
+        """Handles web requests. If None, they are rejected."""
         self.recorder = recorder
         self._settings = settings
         self.handler = handler
         self._verifier = platform
-        """Verifies durable invocations. None: the function is not durable."""
+        """Verifies durable invocations. None if the function is not durable."""
         self._tracer = tracer
         self._on_stuck = on_stuck
         self.accepting = True
         """If False, new events get 503 and the instance is unready. Running invocations continue."""
         self.stuck = False
-        """A handler did not end; the instance has to be replaced."""
+        """Whether a timed-out handler is still running, so that the instance must be replaced."""
         self.metrics = Metrics(settings.function_name, settings.function_namespace)
         self.invoker = Invoker(
             handler,
@@ -69,7 +69,7 @@ class App:
         )
 
     def startup(self) -> None:
-        """Run a web application's startup; a no-op for a handler. Raises HandlerError."""
+        """Run a web application's startup. Does nothing for a plain handler. Raises HandlerError."""
 
     def shutdown(self, seconds: float) -> None:
         """Run a web application's shutdown, for at most `seconds`."""
@@ -88,8 +88,8 @@ class App:
                 return response
             return dead_letters.attach_rejected_event(response, request)
         if path not in HEALTH_PATHS and path != "/metrics":
-            # Browsers request an icon on their own. The platform requests RESERVED_PREFIX while a function
-            # changes its kind.
+            # Browsers request the favicon automatically. The platform requests RESERVED_PREFIX while a
+            # function is changing its kind.
             if web and path != "/favicon.ico" and not path.startswith(f"{RESERVED_PREFIX}/"):
                 return web(self, request, connection)
             if path == "/":
@@ -98,49 +98,49 @@ class App:
         if request.method not in ("GET", "HEAD"):
             return error_response(405, f"{request.method} {request.path} is not allowed", "Allow: GET, HEAD")
         if request.path == "/metrics":
-            return self._metrics(request)
-        return self._health()
+            return self._metrics_response(request)
+        return self._health_response()
 
     def _handle_stuck_handler(self) -> None:
         self.stuck, self.accepting = True, False
         _log.error("a handler timed out and cannot be stopped; exiting so that the instance is replaced")
         self._on_stuck()
 
-    def _metrics(self, request: Request) -> Response:
+    def _metrics_response(self, request: Request) -> Response:
         wants_openmetrics = "application/openmetrics-text" in request.headers.get("accept", "")
         content_type = OPENMETRICS_CONTENT_TYPE if wants_openmetrics else CONTENT_TYPE
         text = self.metrics.render(open_metrics=wants_openmetrics)
         return Response(200, (f"Content-Type: {content_type}", "Vary: Accept"), text.encode())
 
-    def _health(self) -> Response:
+    def _health_response(self) -> Response:
         if self.accepting:
             return Response(200, (_JSON,), b'{"status":"healthy"}')
         return error_response(503, "a handler is stuck" if self.stuck else "shutting down")
 
     def _handle_event(self, request: Request, connection: Connection) -> Response | None:
-        received = time.time_ns() if self._tracer else 0
+        received_ns = time.time_ns() if self._tracer else 0
         try:
             invocation = decode(request.headers, request.body, new_id=new_id)
         except InvalidEvent as error:
             invalid = Invocation(envelope_for_logging(request.headers, request.body, new_id=new_id), None)
             return self._reject(
-                self.create_context(request, invalid, received),
+                self.create_context(request, invalid, received_ns),
                 call_failures.invalid_request(str(error), error.status),
             )
         if not self.accepting:
             return self._reject(
-                self.create_context(request, invocation, received), call_failures.shutting_down()
+                self.create_context(request, invocation, received_ns), call_failures.shutting_down()
             )
         remaining = float("inf") if invocation.deadline_at is None else invocation.deadline_at - time.time()
         if remaining <= 0:
             return self._reject(
-                self.create_context(request, invocation, received), call_failures.past_deadline()
+                self.create_context(request, invocation, received_ns), call_failures.past_deadline()
             )
         if self._verifier and (
-            response := self._handle_non_run_event(self._verifier, request, invocation, received)
+            response := self._handle_non_run_event(self._verifier, request, invocation, received_ns)
         ):
             return response
-        context = self.create_context(request, invocation, received, self.metrics.begin())
+        context = self.create_context(request, invocation, received_ns, self.metrics.begin())
 
         def on_late(outcome: Outcome) -> None:
             connection.respond_early(self._complete(request, invocation, context, outcome))
@@ -155,7 +155,7 @@ class App:
         platform: "InvocationVerifier | LocalReplayVerifier",
         request: Request,
         call: Invocation,
-        received: int,
+        received_ns: int,
     ) -> Response | None:
         """Handle an ordinary event for a durable function. Return None for a run's invocation."""
         try:
@@ -163,8 +163,8 @@ class App:
                 return None
         except OSError as error:
             failure = call_failures.control_plane_unavailable(str(error))
-            return self._reject(self.create_context(request, call, received), failure)
-        return self._forward_to_control_plane(self.create_context(request, call, received), call.data)
+            return self._reject(self.create_context(request, call, received_ns), failure)
+        return self._forward_to_control_plane(self.create_context(request, call, received_ns), call.data)
 
     def _forward_to_control_plane(self, context: Context, data: Any) -> Response:
         """Forward a durable function's event to the control plane."""

@@ -27,20 +27,20 @@ Application = Callable[[Request, "Connection"], Response | None]
 _STOP = b"\0"
 """The stop byte on the wake-up pipe. Other bytes are signal numbers."""
 _UNVERIFIED_BODIES = 4
-"""All unverified bodies together may take as much memory as this many of the largest size."""
+"""Memory limit for all unverified bodies together, as a multiple of the maximum body size."""
 _SMALL_BODY_BYTES = 64 * 1024
-"""Bodies up to this size are read even when that memory is used up, so large ones cannot block them."""
+"""Bodies up to this size are exempt from that memory limit, so that large bodies cannot block them."""
 
 
 class Limits(NamedTuple):
     """Timeouts in seconds, and size limits."""
 
     idle_seconds: float = 120.0
-    """Between two requests of a connection."""
+    """Maximum time between two requests on a connection."""
     head_seconds: float = 10.0
     body_seconds: float = 60.0
     unverified_body_seconds: float = 10.0
-    """For a body whose signature can be checked only at its end."""
+    """Timeout for a body whose signature can be checked only after it has fully arrived."""
     write_seconds: float = 30.0
     linger_seconds: float = 30.0
     linger_idle_seconds: float = 1.0
@@ -53,17 +53,17 @@ class Admission(NamedTuple):
     """The conditions under which a request is served, determined from its headers."""
 
     shared_domain: str = ""
-    """The domain that the response must not set cookies for; empty: none."""
+    """The domain that the response must not set cookies for. Empty if there is none."""
     address_header: str = ""
-    """The header in which a trusted gateway puts the client's address; empty: none."""
+    """The header in which a trusted gateway passes the client's address. Empty if there is none."""
     is_preflight: bool = False
     """An unauthenticated CORS preflight: only the response's status and CORS headers are sent."""
     verify: Callable[[bytes], Response | None] | None = None
-    """Checks the body, and returns the rejection if it is not authentic."""
+    """Verifies the body, and returns an error response if it is not authentic."""
 
 
 class Connection:
-    """A client connection. Another thread can respond while the connection's own is blocked."""
+    """A client connection. Another thread can respond while the connection's thread is blocked."""
 
     def __init__(self, sock: socket.socket, limits: Limits, on_end: "Callable[[Connection], None]") -> None:
         self.socket = sock
@@ -71,7 +71,7 @@ class Connection:
         self.admission = Admission()
         """The admission of the current request."""
         self.unverified_bytes = 0
-        """Received bytes of a body whose signature is not checked yet."""
+        """Number of bytes received for a body whose signature has not been verified yet."""
         self._on_end = on_end
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # Use kernel timeouts. Python's would double or triple the number of system calls.
@@ -80,7 +80,7 @@ class Connection:
 
     @functools.cached_property
     def peer(self) -> tuple[str, int]:
-        """Its address and port."""
+        """The peer's address and port."""
         try:
             host, port = self.socket.getpeername()[:2]
         except OSError:  # The peer has disconnected.
@@ -109,8 +109,8 @@ class Connection:
 class Server:
     """Serves one application on one address until `stop`, then drains in-flight requests.
 
-    The application is called from many threads at once and must not raise. If it uses the connection's
-    `respond_early`, it returns None. `admit` sees each request before its body is read.
+    The application is called concurrently from many threads and must not raise. If it uses the connection's
+    `respond_early`, it returns None. `admit` is called for each request before its body is read.
     """
 
     def __init__(
@@ -136,7 +136,7 @@ class Server:
         """The bound port, which is useful if port 0 was requested."""
         self._stops = _STOP
         self.stopped_by = 0
-        """The signal that stopped it, if one did."""
+        """The signal that stopped the server, or 0."""
 
     def stop(self) -> None:
         """Make `serve` return. Takes no lock, so signal handlers and any thread may call it, repeatedly."""
@@ -215,11 +215,11 @@ class Server:
 
     def _open(self, sock: socket.socket) -> None:
         with self._lock:
-            full = len(self._connections) >= self._limits.max_connections
-            if not full:
+            is_full = len(self._connections) >= self._limits.max_connections
+            if not is_full:
                 connection = Connection(sock, self._limits, self._unregister)
                 self._connections.add(connection)
-        if full:
+        if is_full:
             sock.settimeout(0.1)
             _send_quietly(sock, Response(503, ("Retry-After: 1",)))
             sock.close()
@@ -271,7 +271,7 @@ class Server:
     def _respond(
         self, connection: Connection, reader: RequestReader, admission: Admission
     ) -> Response | None:
-        """Read the body of an admitted request, and return the response; None ends the connection."""
+        """Read the body of an admitted request and return the response. None closes the connection."""
         connection.admission = admission
         request = reader.next_request() or self._read_body(connection, reader)
         if request is None:
@@ -280,14 +280,15 @@ class Server:
             return rejection
         if not admission.is_preflight:
             return self._application(request, connection)
-        # The response ends with its headers, but the application may continue. No request must wait for it.
+        # The response ends after its headers, but the application may keep running. Close the connection so
+        # that no later request waits for it.
         response = self._application(request._replace(keep_alive=False), connection)
         if response is not None and response is not SENT:
             _send_quietly(connection.socket, response)
         return None
 
     def _read_head(self, connection: Connection, reader: RequestReader) -> Request | None:
-        """Return the next request without its body; None if the peer has closed or is idle."""
+        """Read the next request's headers. Return None if the peer has disconnected or is idle."""
         sock = connection.socket
         if not reader.in_head:  # Otherwise the peer has pipelined its next request.
             try:
@@ -308,7 +309,7 @@ class Server:
         return head
 
     def _read_body(self, connection: Connection, reader: RequestReader) -> Request | None:
-        """Wait for the rest of a request; None if the peer has closed the connection."""
+        """Read the rest of a request. Return None if the peer has closed the connection."""
         sock, limits, is_unverified = connection.socket, self._limits, bool(connection.admission.verify)
         deadline = time.monotonic() + (
             limits.unverified_body_seconds if is_unverified else limits.body_seconds
@@ -322,7 +323,7 @@ class Server:
                 if is_unverified:
                     self._count_unverified(connection, size)
         except BadRequest:
-            reader.discard()  # the connection lingers, and its bytes are no longer counted
+            reader.discard()  # Free the bytes, because the connection lingers and they are no longer counted.
             raise
         finally:
             connection.unverified_bytes = 0
@@ -339,7 +340,7 @@ class Server:
                 raise BadRequest(503, "too many large signed requests are arriving; retry later")
 
     def _reject(self, sock: socket.socket, response: Response, *, head_only: bool = False) -> None:
-        """Send the final response, and discard the peer's remaining input so that it can read it."""
+        """Send the final response, and drain the peer's input so that the peer can read the response."""
         idle, deadline = self._limits.linger_idle_seconds, time.monotonic() + self._limits.linger_seconds
         sock.settimeout(self._limits.linger_seconds)
         if _send_quietly(sock, response, head_only=head_only):
@@ -350,7 +351,7 @@ class Server:
 
 
 def _receive_chunk(sock: socket.socket, reader: RequestReader, deadline: float, part: str) -> int:
-    """Pass the next bytes to the reader and return their number, 0 at the peer's end. Raises BadRequest."""
+    """Pass the next bytes to the reader and return their count, or 0 at EOF. Raises BadRequest."""
     data = _receive_until(sock, deadline)
     if data is None:
         raise BadRequest(408, f"the request's {part} did not arrive in time")
@@ -382,13 +383,13 @@ def _listen(host: str, port: int) -> socket.socket:
 
 
 def _timeval(seconds: float) -> bytes:
-    """Return C's struct timeval."""
+    """Pack seconds as a C `struct timeval`."""
     whole_seconds = int(seconds)
     return struct.pack("@ll", whole_seconds, int((seconds - whole_seconds) * 1e6) or int(whole_seconds == 0))
 
 
 def _receive_until(sock: socket.socket, deadline: float) -> bytes | None:
-    """Return the received bytes, empty at EOF; None if the monotonic deadline has passed."""
+    """Return the received bytes, which are empty at EOF, or None if the deadline has passed."""
     remaining = deadline - time.monotonic()
     if remaining <= 0:
         return None

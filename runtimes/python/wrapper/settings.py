@@ -15,16 +15,16 @@ _NUMBER = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?", re.ASCII | re.IG
 
 
 class InvalidSettings(Exception):
-    """The environment does not describe a function; the text lists every problem."""
+    """The environment variables are invalid. The message lists every problem."""
 
 
 class Settings(NamedTuple):
-    """How this instance runs. Durations are in seconds, sizes in bytes."""
+    """The settings of this instance. Durations are in seconds, and sizes are in bytes."""
 
     function_name: str
-    """FUNCTION_NAME, else Knative's K_SERVICE; required."""
+    """FUNCTION_NAME, or Knative's K_SERVICE if it is not set. Required."""
     function_namespace: str
-    """FUNCTION_NAMESPACE; required."""
+    """FUNCTION_NAMESPACE. Required."""
     third_party_id: str = ""
     parser_id: str = ""
     handler: str = "parser.handler"
@@ -32,7 +32,7 @@ class Settings(NamedTuple):
     web: bool = False
     """Whether HANDLER starts with `web:`, which marks an HTTP function; see `web_routes.py`."""
     host: str = ""
-    """HOST: the address to listen on; empty: all IPv4 and IPv6 addresses."""
+    """HOST: the address to listen on. If empty, all IPv4 and IPv6 addresses are used."""
     port: int = 8080
     timeout_seconds: float = 60.0
     """TIMEOUT_SECONDS: the time limit of one invocation. It is at most a week, as for a Job."""
@@ -44,14 +44,19 @@ class Settings(NamedTuple):
     """MAX_BODY_BYTES: the largest request body."""
     log_level: str = "info"
     handler_event: str = "mixed"
-    """HANDLER_EVENT: the first argument of handlers. `data`: the event's data, as for all new functions;
-    `mixed`: see `mixed_events.py`."""
+    """HANDLER_EVENT: the format of the handler's first argument.
+
+    `data` passes the event's data, and is used for all new functions. For `mixed`, see `mixed_events.py`.
+    """
     durable: str = "false"
-    """DURABLE: `true` for a durable function (see `durable.py`); `replays` if it only runs replay checks."""
+    """DURABLE: `true` for a durable function (see `durable.py`), or `replays` if it only runs replay checks.
+    """
     durable_url: str = ""
     """AWS_ENDPOINT_URL_LAMBDA: the control plane's endpoint for durable runs."""
     report_context: bool = False
-    """REPORT_CONTEXT: replies contain the event's `contextId`, and reach the scheduler after failures too."""
+    """REPORT_CONTEXT: replies contain the event's `contextId`, and are delivered to the scheduler even after
+    a failure.
+    """
     report_refused: bool = False
     """REPORT_REFUSED: responses that permanently reject an event embed it, for the dead-letter sink."""
 

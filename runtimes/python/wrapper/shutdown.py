@@ -22,7 +22,7 @@ SPANS_SECONDS = 2.0
 THREADS_SECONDS = 2.0
 """How long the function's threads may delay the exit."""
 HOOKS_SECONDS = 25.0
-"""Additional time for its exit hooks. Kubernetes' grace period may end sooner."""
+"""Additional time for the function's exit hooks. The Kubernetes grace period may expire sooner."""
 
 _log = logging.getLogger("wrapper")
 
@@ -60,7 +60,7 @@ def call_function_handler(number: int, handler: Any) -> None:
         return
     try:
         handler(number, None)
-    except SystemExit:  # Most handlers end with sys.exit.
+    except SystemExit:  # Most handlers call sys.exit.
         return
     except Exception:
         _log.exception("the function's signal handler failed")
@@ -70,7 +70,7 @@ def exit_process(status: int) -> NoReturn:
     """Exit the process, even if the function's threads are still running."""
     logs.flush()
     threads_ended = threading.Event()
-    atexit.register(threads_ended.set)  # the last hook is the first to run
+    atexit.register(threads_ended.set)  # Exit hooks run in reverse order, so this one runs first.
 
     def force_exit() -> None:
         if threads_ended.wait(THREADS_SECONDS):

@@ -1,4 +1,4 @@
-"""Replaces many strings in a text in linear time, by the Aho-Corasick algorithm. Pure.
+"""Replaces many strings in linear time, using the Aho-Corasick algorithm.
 
 A regular expression with one alternative for each string would try all of them at every position.
 """
@@ -17,7 +17,10 @@ class _Node:
         """The longer strings that begin with this prefix."""
         self.children: dict[str, _Node] | None = None
         self.fallback: _Node | None = None
-        """The node of the longest proper suffix; None for the root, and until the search reaches it."""
+        """The node of the longest proper suffix.
+
+        None for the root, and until the search reaches this node.
+        """
         self.match = 0
         """Length of the longest string that the prefix ends with."""
 
@@ -36,7 +39,7 @@ class _Node:
 
 
 class Replacer:
-    """Finds a set of strings, none of which is empty."""
+    """Replaces every occurrence of a set of non-empty strings."""
 
     def __init__(self, strings: Collection[str], replacement: str) -> None:
         self._replacement = replacement

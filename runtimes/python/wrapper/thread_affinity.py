@@ -51,7 +51,7 @@ def needs_main_thread(function: Any) -> bool:
 
 
 def _requires_main_thread(value: Any) -> bool:
-    """Return whether a value works in the main thread only."""
+    """Return whether a value works only in the main thread."""
     if type(value) is FunctionType:
         names = _names(value.__code__)
         return not names.isdisjoint((_ALARM, _LOOP)) and names.isdisjoint(_THREAD_AWARE_NAMES)
@@ -75,7 +75,10 @@ def _names(code: CodeType) -> Names:
 
 
 def _reachable(value: Any, names: Names) -> Iterator[tuple[Any, Names]]:
-    """Yield the values reachable from a value through these names, each with its user's names."""
+    """Yield the values reachable from `value` through these names.
+
+    Each value is paired with the names used by the code that references it.
+    """
     kind = type(value)
     if kind is FunctionType:
         names = _names(value.__code__)

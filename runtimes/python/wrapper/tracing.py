@@ -47,19 +47,19 @@ class Recording:
 
     tracer: "Tracer"
     trace: Trace
-    """Its span id is that of the handler's span."""
+    """The trace context, whose span ID identifies the handler's span."""
     span_id: str
     parent_id: str
-    """The sender's span; empty if the trace starts with this invocation."""
+    """The sender's span ID. Empty if the trace starts with this invocation."""
     attributes: Attributes
     received: int
     parsed: int
     handled: int = 0
     replied_at: int = 0
     handler_ns: int = 0
-    """How long the handler ran; 0: it was not called."""
+    """How long the handler ran, or 0 if it was not called."""
     error: tuple[str, str] | None = None
-    """Type and message."""
+    """The error's type and message."""
 
     def record(self, outcome: Outcome) -> None:
         """Record the invocation's outcome as soon as it is known."""
@@ -81,9 +81,9 @@ class Sampler:
     """Decides which invocations are sampled. Supports OpenTelemetry's local samplers."""
 
     follows: bool
-    """Follow the sampled flag of an incoming `traceparent`."""
+    """Whether to follow the sampled flag of an incoming `traceparent`."""
     share: float
-    """The share of all other traces that is sampled, chosen by their ids."""
+    """The sampling ratio for all other traces, applied to their trace IDs."""
 
     def should_sample(self, trace: Trace, trace_id: str) -> bool:
         """Return whether to sample an invocation, given its incoming trace and its trace ID."""
@@ -131,7 +131,7 @@ class Tracer:
             self._batch_full.set()
 
     def close(self, seconds: float) -> None:
-        """Send the queued spans, for at most this long."""
+        """Send the queued spans, waiting at most `seconds`."""
         self._closing = True
         self._batch_full.set()
         self._has_pending.set()
@@ -200,7 +200,7 @@ def create(environ: Mapping[str, str], settings: Settings) -> Tracer | None:
 
 
 def _exporter_variable(environ: Mapping[str, str], name: str) -> str:
-    """Return a variable of the exporter; the one for traces alone takes precedence."""
+    """Return an exporter variable. The trace-specific variable takes precedence."""
     names = (f"OTEL_EXPORTER_OTLP_TRACES_{name}", f"OTEL_EXPORTER_OTLP_{name}")
     return next((environ[variable] for variable in names if environ.get(variable)), "")
 
@@ -230,7 +230,7 @@ def _resource(environ: Mapping[str, str], settings: Settings) -> Attributes:
 
 
 def _parse_pairs(text: str) -> dict[str, str]:
-    """Return `a=1,b=2` as a dict; values are percent-encoded."""
+    """Parse `a=1,b=2` into a dict. Values are percent-decoded."""
     pairs = (part.partition("=") for part in text.split(","))
     return {name.strip(): unquote(value.strip()) for name, _, value in pairs if name.strip()}
 
@@ -253,7 +253,7 @@ def _spans(recording: Recording) -> Iterator[str]:
 
     They are formatted by hand, because `json` takes three times as long while holding the GIL.
     """
-    trace, root_span_id, ended, status = recording.trace, recording.span_id, recording.handled, ""
+    trace, root_span_id, handled_ns, status = recording.trace, recording.span_id, recording.handled, ""
     attributes = recording.attributes
     if recording.error:
         attributes = {**attributes, "error.type": recording.error[0]}
@@ -279,18 +279,18 @@ def _spans(recording: Recording) -> Iterator[str]:
     )
     yield span("parse_event", _new_id(), recording.received, recording.parsed, _INTERNAL)
     if recording.handler_ns:
-        began = max(recording.parsed, ended - recording.handler_ns)
-        yield span("handler_execution", trace.span_id, began, ended, _INTERNAL + status)
+        start_ns = max(recording.parsed, handled_ns - recording.handler_ns)
+        yield span("handler_execution", trace.span_id, start_ns, handled_ns, _INTERNAL + status)
     # The response names the handler's span as its parent. Without a handler, this span gets that ID.
     response_span_id = _new_id() if recording.handler_ns else trace.span_id
-    yield span("build_response", response_span_id, ended, recording.replied_at, _INTERNAL)
+    yield span("build_response", response_span_id, handled_ns, recording.replied_at, _INTERNAL)
 
 
 def _attributes(values: Attributes) -> str:
-    return f"[{','.join(starmap(_attribute, values.items()))}]"
+    return f"[{','.join(starmap(_format_attribute, values.items()))}]"
 
 
-def _attribute(name: str, value: str | bool) -> str:
+def _format_attribute(name: str, value: str | bool) -> str:
     if isinstance(value, bool):
         return f'{{"key":"{name}","value":{{"boolValue":{"true" if value else "false"}}}}}'
     return f'{{"key":{quoted(name)},"value":{{"stringValue":{quoted(value)}}}}}'

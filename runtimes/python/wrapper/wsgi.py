@@ -10,7 +10,7 @@ from .exchanges import Exchange
 
 
 def serve(application: Callable[..., Any], exchange: Exchange) -> None:
-    """Run an application for one request. Raises what the application raises."""
+    """Run an application for one request, and propagate its exceptions."""
 
     def start_response(status: str, headers: list[tuple[str, str]], error: Any = None) -> Callable[..., None]:
         if error and exchange.begun:

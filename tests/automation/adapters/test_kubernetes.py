@@ -115,7 +115,7 @@ def test_run_jobs_are_idempotent_and_listed_until_settled(cluster):
     jobs = cluster.adapter(KubernetesJobRuns)
     labels = labels_for("sum", job_run.COMPONENT) | {job_run.RUN: "a"}
     created = [
-        jobs.create(manifest("Job", name, labels, {job_run.ASKED_AT: NOW.isoformat()})) for name in "aab"
+        jobs.create(manifest("Job", name, labels, {job_run.REQUESTED_AT: NOW.isoformat()})) for name in "aab"
     ]
     jobs.resume("a")
     jobs.mark_recorded("b")

@@ -15,7 +15,7 @@ import urllib3
 
 from automation.adapters import code_layer, compiler_cache
 from automation.adapters.registries import OciRegistry
-from automation.adapters.registry_client import Repository, read_docker_auth, repository_of
+from automation.adapters.registry_client import Repository, create_repository_client, read_docker_auth
 from automation.errors import DependencyUnavailable
 from automation.source.go import COMPILER_ARCHIVES_FOLDER, COMPILER_FOLDERS, COMPLETION_MARKER
 from automation.source.image_layers import CompileError, NotReplaceable, PushedImage, digest_of
@@ -130,7 +130,7 @@ def test_binary_replaces_only_compatible_layer(steps, architecture, error, regis
     digest = registry.add([step.encode() for step in steps], {**config, "architecture": architecture}, "old")
     old, new = (f"{registry.address}/functions{name}" for name in (f"@{digest}", ":new"))
     with pytest.raises(error):
-        code_layer.push(repository_of(old, INSECURE), old, new, io.BytesIO(), tmp_path / "program")
+        code_layer.push(create_repository_client(old, INSECURE), old, new, io.BytesIO(), tmp_path / "program")
     assert "new" not in registry.manifests
 
 

@@ -76,7 +76,7 @@ def test_counts_age_through_windows_and_expire(cluster):
     day = cluster.counter.day()
     assert (day.since, sum(day.functions["lambda-acme-hello"].calls)) == (None, 1)
     cluster.later(3 * 3600)
-    assert (cluster.counter._spans, cluster.counter._last_counts, cluster.counter._sums) == ({}, {}, {})
+    assert (cluster.counter._intervals, cluster.counter._last_counts, cluster.counter._sums) == ({}, {}, {})
 
 
 @cases(

@@ -9,7 +9,7 @@ import pytest
 import yaml
 from botocore.loaders import create_loader
 
-from components.manifests.aws_regions import is_aws, of_registry
+from components.manifests.aws_regions import cloud_from_registry_host, is_aws
 from components.manifests.flux import FluxResource
 from components.manifests.function_connections import Connection
 from components.settings import ENVIRONMENTS, KEYS, PlatformSettings, SettingsError
@@ -171,7 +171,10 @@ def test_all_aws_regions_map_to_partitions():
         end = at(load("partitions"), "partitions", partition["partition"], "outputs", "dnsSuffix")
         for region in partition["regions"]:
             cloud = (settings := parse(awsRegion=region)).aws.cloud
-            assert (cloud.partition, of_registry(cloud.registry)) == (partition["partition"], cloud)
+            assert (cloud.partition, cloud_from_registry_host(cloud.registry)) == (
+                partition["partition"],
+                cloud,
+            )
             assert settings.allowed_registries[0] == f"{ACCOUNT}.dkr.ecr.{region}.{end}"
             assert is_aws(f"https://{cloud.host('s3')}")
 

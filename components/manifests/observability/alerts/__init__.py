@@ -1,1 +1,1 @@
-"""Alerts by part of the platform."""
+"""Alerts, grouped by platform component."""

@@ -22,11 +22,11 @@ START_TYPES: Final = (
     "network.notifi.lambda.build.start"
     "|io.knative.lambda.command.(build.start|build.retry|function.deploy|service.create|service.update)"
 )
-"""Events that ask for a build or a deployment. `kn-lambda deploy` sends the last one."""
+"""Event types that request a build or a deployment. `kn-lambda deploy` sends a deployment request."""
 DONE_TYPES: Final = r"network.notifi.lambda.build.complete|io.knative.lambda.lifecycle.build.completed"
 
 USER_ERROR_REASONS: Final = ("dockerfile", "dependency_install")
-"""Failure reasons in the code or dependencies of the build's author."""
+"""Failure reasons that the user's code or dependencies cause."""
 
 _OUT_OF_MEMORY: Final = 'reason="oom"'
 _STUCK_SECONDS: Final = 20 * 60
@@ -37,10 +37,10 @@ _MIN_FAILURES: Final = 3
 def alerts(scope: Scope) -> Iterator[Alert]:
     """Return the alerts, most severe first."""
     not_user_error = f'reason!~"{"|".join(USER_ERROR_REASONS)}"'
-    failed, ended = scope.service("build_failures_total", not_user_error), scope.service("builds_total")
+    failed, finished = scope.service("build_failures_total", not_user_error), scope.service("builds_total")
     yield Alert(
         name="BuildFailureRateHigh",
-        when=failure_rate_above(failed, ended, "15m", above=0.1, min_failures=_MIN_FAILURES),
+        when=failure_rate_above(failed, finished, "15m", above=0.1, min_failures=_MIN_FAILURES),
         lasts="5m",
         severity=CRITICAL,
         summary="{{ $value | humanizePercentage }} of builds are failing for reasons other than their code.",
@@ -81,7 +81,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     starts, done = f'event_type=~"{START_TYPES}"', f'event_type=~"{DONE_TYPES}"'
     yield Alert(
         name="BuildContextsFailing",
-        when=_failing(scope, starts),
+        when=_event_failure_condition(scope, starts),
         lasts="5m",
         summary="{{ $value | humanizePercentage }} of builds are failing to start.",
         command=scope.log(),
@@ -95,7 +95,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     )
     yield Alert(
         name="ServiceCreationFailing",
-        when=_failing(scope, done),
+        when=_event_failure_condition(scope, done),
         lasts="5m",
         severity=CRITICAL,
         summary="{{ $value | humanizePercentage }} of completed builds are failing to deploy.",
@@ -103,7 +103,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     )
 
 
-def _failing(scope: Scope, types: str) -> str:
+def _event_failure_condition(scope: Scope, types: str) -> str:
     failed, accepted = scope.service(EVENTS, types, FAILED), scope.service(EVENTS, types, ACCEPTED)
     is_widespread = affects_several_functions(scope.service(FAILING, types))
     return (

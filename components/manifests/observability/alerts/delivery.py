@@ -84,7 +84,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     pods = scope.kubectl("get pods" if scope.consumer else "get triggers,pods")
     yield Alert(
         name="RabbitMQNoConsumers",
-        # A function that does not start has no dispatcher, and an alert of its own.
+        # A function that fails to start has no dispatcher. A separate alert covers that case.
         when=f"{events} > 0 and on (queue) {_consumers(scope)} == 0 unless on (function) {broken}",
         lasts="2m",
         severity=CRITICAL,
@@ -94,7 +94,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     for severity, threshold, lasts in BACKLOGS:
         yield Alert(
             name="RabbitMQQueueBacklog",
-            # Only queues without a function. The others have FunctionBacklog.
+            # Matches only queues without a function. FunctionBacklog covers the others.
             when=f"{events} > {threshold} and on (function) vector(1)",
             lasts=lasts,
             severity=severity,
@@ -134,7 +134,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
         summary="{{ $value }} events failed on every replay and will not be retried again.",
         command=f"{_LIST_DEAD_LETTERS} --poison",
     )
-    # For five failures in half an hour, or in the time of six passes if that is longer.
+    # Fires on five failures within 30 minutes or six replay intervals, whichever is longer.
     minutes = max(30, scope.replay_seconds // 10)
     failed_replays = scope.handler("dlq_replay_failure_total")
     failed_passes = scope.handler("dlq_replay_passes_total", 'outcome=~"held_back|failed"')

@@ -27,7 +27,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     # Use the control plane's count. A function's own metrics count each delivery and are lost with its
     # process.
     failed = _max_by_function(scope.service("knative_lambda_failed_calls"))
-    succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # of five minutes
+    succeeded = "2 * " + total(scope.ours(CALLS, 'status="success"'), "function")  # CALLS covers five minutes
     failing_often = f"({failed} >= {_MIN_FAILURES} or {_crashes(scope)})"
     yield Alert(
         name="FunctionErrorRateHigh",
@@ -100,7 +100,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
 
     yield Alert(
         name="FunctionsDrifted",
-        # Repaired drift has been counted as drift before.
+        # Repaired drift was also counted when it was detected.
         when=f"{drift_checks('drifted')} - {drift_checks('healed')} >= 1",
         lasts="0m",
         summary="Functions have drifted: their Kubernetes objects were modified after deployment.",

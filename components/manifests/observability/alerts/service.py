@@ -26,9 +26,9 @@ from components.manifests.observability.promql import (
 
 _POST: Final = 'method="POST"'
 _MIN_FAILURES: Final = 5
-"""Minimum number of failures for alerts on a failure rate. One failure of two events is no incident."""
+"""Minimum number of failures for a failure rate alert. It prevents alerts at very low traffic."""
 _MIN_HTTP_ERRORS: Final = 30
-"""More than the deliveries of one event in five minutes."""
+"""Exceeds the number of delivery attempts for a single event in five minutes."""
 
 
 @as_list
@@ -36,7 +36,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     """Return the alerts, most severe first."""
     yield Alert(
         name="BuilderServiceDown",
-        # Replicas come and go. The alert fires if none responds, or none exists.
+        # Individual replicas are replaced routinely. The alert fires only if none responds or exists.
         when=f"absent({scope.service('up')} == 1)",
         lasts="2m",
         severity=CRITICAL,
@@ -54,7 +54,7 @@ def alerts(scope: Scope) -> Iterator[Alert]:
     )
     requests, errors = "http_requests_total", "errors_total"
     api_requests = scope.service(requests, 'path!~"/(health|ready|metrics).*"')
-    # Not by status, because a synchronous invocation returns its function's status.
+    # Count by error type, because a synchronous invocation returns its function's HTTP status.
     system_errors = scope.service(errors, 'error_type="system_error"')
     yield Alert(
         name="HttpErrorRateHigh",

@@ -24,19 +24,19 @@ _DURATION = "build_duration_seconds_bucket"
 def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
     rows = (
-        Row("Last 24 hours", _day(scope)),
+        Row("Last 24 hours", _daily_summary_panels(scope)),
         Row("Builds", _builds(scope)),
-        Row("Before and after the build", _before_and_after(scope)),
+        Row("Before and after the build", _pre_and_post_build_panels(scope)),
         Row("Pods", [usage(scope, BUILD_PODS, "container", width=12) for usage in (cores, memory)]),
         Row("Logs", logs(scope, BUILD_PODS, "build monitors")),
     )
     return Dashboard(key="builds", title="Builds", rows=rows)
 
 
-def _day(scope: Scope) -> Iterator[Panel]:
-    ended = increase(scope.service("builds_total"), "1d")
-    yield stat("Builds", ended, width=6)
-    success_rate = share(increase(scope.service("builds_total", 'status="success"'), "1d"), ended)
+def _daily_summary_panels(scope: Scope) -> Iterator[Panel]:
+    finished = increase(scope.service("builds_total"), "1d")
+    yield stat("Builds", finished, width=6)
+    success_rate = share(increase(scope.service("builds_total", 'status="success"'), "1d"), finished)
     yield stat("Successful", success_rate, unit="percentunit", steps=(0.9, 0.95), good_above=True, width=6)
     p95, target = quantile(0.95, scope.service(_DURATION, 'status="success"'), "1d"), scope.build_seconds
     yield stat("Build duration (p95)", p95, unit="s", steps=(target, 2 * target), width=6)
@@ -45,8 +45,8 @@ def _day(scope: Scope) -> Iterator[Panel]:
 
 
 def _builds(scope: Scope) -> Iterator[Panel]:
-    ended = increase(scope.service("builds_total"), "1h", "status")
-    yield graph("Finished builds per hour by status", {"{{status}}": ended}, stacked=True)
+    finished = increase(scope.service("builds_total"), "1h", "status")
+    yield graph("Finished builds per hour by status", {"{{status}}": finished}, stacked=True)
     failed = f"{increase(scope.service('build_failures_total'), '1h', 'reason')} > 0"
     description = "The function's author must fix dockerfile and dependency_install failures."
     yield graph("Failed builds per hour by reason", {"{{reason}}": failed}, description, stacked=True)
@@ -58,7 +58,7 @@ def _builds(scope: Scope) -> Iterator[Panel]:
     yield graph("Build requests per hour by status", {"{{status}}": requests}, stacked=True, width=12)
 
 
-def _before_and_after(scope: Scope) -> Iterator[Panel]:
+def _pre_and_post_build_panels(scope: Scope) -> Iterator[Panel]:
     types = {"before": f'event_type=~"{START_TYPES}"', "after": f'event_type=~"{DONE_TYPES}"'}
     before, after = (
         quantiles(scope.service(EVENT_SECONDS, matcher), NOW, 0.5, 0.95) for matcher in types.values()

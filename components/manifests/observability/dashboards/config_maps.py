@@ -19,7 +19,7 @@ from components.manifests.observability.promql import Scope
 FOLDER: Final = {"grafana_folder": "Knative Lambda"}
 """Annotation with the dashboards' folder, for a sidecar that is configured to use it."""
 
-PLANS: Final[tuple[Callable[[Scope], Dashboard], ...]] = (
+DASHBOARD_BUILDERS: Final[tuple[Callable[[Scope], Dashboard], ...]] = (
     overview.plan,
     builds.plan,
     functions.plan,
@@ -32,7 +32,7 @@ PLANS: Final[tuple[Callable[[Scope], Dashboard], ...]] = (
 def config_maps(scope: Scope, namespace: Any, labels: dict[str, str]) -> dict[str, Manifest]:
     """Return a ConfigMap for each dashboard, by its key. `labels` match the selector of Grafana's sidecar."""
     manifests, labels = {}, {**labels, **platform_labels("observability")}
-    for definition in (plan(scope) for plan in PLANS):
+    for definition in (plan(scope) for plan in DASHBOARD_BUILDERS):
         content = json.dumps(dashboard(scope.environment, definition), indent=1, sort_keys=True)
         # Grafana ignores the file's name, but files with equal names overwrite each other.
         files = {f"{uid(scope.environment, definition)}.json": content}

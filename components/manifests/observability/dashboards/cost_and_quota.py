@@ -1,6 +1,6 @@
-"""Cost of an environment, and how much of its quota is used.
+"""The dashboard for an environment's cost and quota usage.
 
-The cost is that of the resources that its pods request, times adjustable prices.
+Cost is the pods' resource requests multiplied by adjustable prices.
 """
 
 from collections.abc import Iterator
@@ -38,7 +38,7 @@ def plan(scope: Scope) -> Dashboard:
     """Return the dashboard."""
     rows = (
         Row("Cost", _costs(scope)),
-        Row("Requests and usage", _use(scope)),
+        Row("Requests and usage", _usage_panels(scope)),
         Row("Quota", _quota(scope)),
     )
     return Dashboard(key="cost", title="Cost", inputs=PRICES, rows=rows)
@@ -71,13 +71,13 @@ def _costs(scope: Scope) -> Iterator[Panel]:
     yield graph("Hourly cost by component", parts, unit="currencyUSD", stacked=True, width=16)
 
 
-def _use(scope: Scope) -> Iterator[Panel]:
+def _usage_panels(scope: Scope) -> Iterator[Panel]:
     cores = rate(scope.ours("container_cpu_usage_seconds_total", CONTAINERS), NOW)
     yield graph("Cores", {"requested": requested(scope, _ALL, "cpu"), "used": cores})
     memory = f"sum({scope.ours('container_memory_working_set_bytes', CONTAINERS)})"
     yield graph("Memory", {"requested": requested(scope, _ALL, "memory"), "used": memory}, unit="bytes")
-    built = rate(scope.ours("container_cpu_usage_seconds_total", 'container="kaniko"'), NOW)
-    yield graph("Build CPU usage", {"executors": f"{built} or vector(0)"}, "CPU seconds per second.")
+    build_cores = rate(scope.ours("container_cpu_usage_seconds_total", 'container="kaniko"'), NOW)
+    yield graph("Build CPU usage", {"executors": f"{build_cores} or vector(0)"}, "CPU seconds per second.")
 
 
 def _quota(scope: Scope) -> Iterator[Panel]:

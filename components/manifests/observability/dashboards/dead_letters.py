@@ -78,8 +78,8 @@ def _replays(scope: Scope) -> Iterator[Panel]:
 def _queues(scope: Scope) -> Iterator[Panel]:
     longest = f"topk(10, max by (queue) ({scope.broker(DEPTH, scope.trigger_queues)}))"
     yield graph("Queued events (10 longest queues)", {"{{queue}}": longest}, steps=(100, 1000))
-    unread = f"count(max by (queue) ({scope.broker(CONSUMERS, scope.trigger_queues)}) == 0) or vector(0)"
-    yield graph("Queues without a consumer", {"queues": unread}, steps=(1,))
+    unconsumed = f"count(max by (queue) ({scope.broker(CONSUMERS, scope.trigger_queues)}) == 0) or vector(0)"
+    yield graph("Queues without a consumer", {"queues": unconsumed}, steps=(1,))
     nodes = f'namespace="{scope.rabbitmq_namespace}"'
     alarms = {name: f"max({selector(metric, nodes)})" for name, metric in _ALARMS.items()}
     yield graph(

@@ -65,7 +65,7 @@ def _instances(scope: Scope) -> Iterator[Panel]:
     starts = {}
     for until in ("ready", "first_call"):
         histogram = scope.ours("knative_lambda_function_start_duration_seconds_bucket", f'until="{until}"')
-        # Each instance has a single start before its first scrape, which `rate` would miss.
+        # An instance starts only once, before its first scrape, so `rate` would miss it.
         buckets = f"sum by (le) (max_over_time({histogram}[1h]))"
         for level in (0.5, 0.95):
             starts[f"p{100 * level:g} {until.replace('_call', ' invocation')}"] = (
@@ -78,6 +78,6 @@ def _instances(scope: Scope) -> Iterator[Panel]:
 
 
 def function_quota(scope: Scope, kind: str) -> str:
-    """Return PromQL for the number of functions that the quota has `used`, or allows as `hard`."""
+    """Return PromQL for the function count in the quota. `kind` is `used` or `hard`."""
     matchers = ('resource="count/services.serving.knative.dev"', f'type="{kind}"')
     return f"max({scope.ours('kube_resourcequota', *matchers)})"

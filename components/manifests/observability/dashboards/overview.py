@@ -70,18 +70,18 @@ def _events(scope: Scope) -> Iterator[Panel]:
     yield rates("Events by type", {"{{event_type}}": f"{rate(events, NOW, 'event_type')} > 0"})
     description = "refused: client error. limited: rate limit exceeded. failed: platform error."
     yield rates("Events by outcome", {"{{outcome}}": rate(events, NOW, "outcome")}, description)
-    times = quantiles(scope.service(EVENT_SECONDS), NOW, 0.5, 0.95, 0.99)
-    yield graph("Response time", times, unit="s", steps=(3, 10))
+    latencies = quantiles(scope.service(EVENT_SECONDS), NOW, 0.5, 0.95, 0.99)
+    yield graph("Response time", latencies, unit="s", steps=(3, 10))
     posted = scope.service("http_requests_total", 'method="POST"')
     yield rates("Requests by status", {"{{status}}": rate(posted, NOW, "status")})
     yield rates("Errors by type", {"{{error_type}}": rate(scope.service("errors_total"), NOW, "error_type")})
-    others = {
+    unprocessed = {
         "skipped as duplicates": rate(scope.service("duplicate_events_skipped_total"), NOW),
         "timed out": rate(scope.service("knative_lambda_event_timeouts_total"), NOW),
         "rate limited: {{limit_type}}": rate(scope.service("rate_limit_rejected_total"), NOW, "limit_type"),
     }
     description = "Events that were already processed, did not finish in time, or exceeded a rate limit."
-    yield graph("Duplicate, timed out and rate-limited events", others, description, unit="reqps")
+    yield graph("Duplicate, timed out and rate-limited events", unprocessed, description, unit="reqps")
 
 
 def _service(scope: Scope) -> Iterator[Panel]:

@@ -1,7 +1,8 @@
-"""Grafana panels and dashboards, and their JSON. Pure, and independent of metrics.
+"""Renders Grafana panels and dashboards as JSON, independently of specific metrics.
 
-The JSON is Grafana's dashboard model, schema version 39 (Grafana 11; later versions migrate it on
-loading). Panels are placed from left to right in rows by their widths, so no position is written down.
+The JSON is Grafana's dashboard model, schema version 39 (Grafana 11). Later versions migrate it on load.
+Panels are laid out from left to right by width, so they need no explicit positions. This module has no side
+effects.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -28,7 +29,7 @@ DATASOURCES: Final = {PROMETHEUS: "${datasource}", LOKI: "${loki}"}
 GREEN_TO_RED: Final = ("green", "orange", "red")
 
 _LABELS_ONLY: Final = {"id": "organize", "options": {"excludeByName": {"Time": True, "Value": True}}}
-"""Makes a table a list of series."""
+"""Transformation that hides the time and value columns, so that a table shows only labels."""
 _DASHBOARD_LINKS: Final = {
     "title": "Knative Lambda",
     "type": "dashboards",
@@ -58,12 +59,12 @@ class Panel:
     title: str
     queries: tuple[Query, ...]
     unit: str = "short"
-    """Grafana's id of a unit: short, s, percentunit, reqps, bytes, currencyUSD, ..."""
+    """Grafana unit ID, such as short, s, percentunit, reqps, bytes or currencyUSD."""
     kind: Kind = "timeseries"
     width: int = 8
     description: str = ""
     steps: tuple[float, ...] = ()
-    """Thresholds for orange and red. A single one is for red."""
+    """Thresholds for orange and red. A single threshold means red."""
     good_above: bool = False
     """Whether high values are good. The colours are then reversed."""
     stacked: bool = False
@@ -71,13 +72,13 @@ class Panel:
 
 
 def graph(title: str, queries: Mapping[str, str], description: str = "", **options: Any) -> Panel:
-    """Return a panel of queries, which are given by their legends."""
+    """Return a panel. `queries` maps each legend to its query."""
     targets = tuple(Query(expr, legend) for legend, expr in queries.items())
     return Panel(title=title, queries=targets, description=description, **options)
 
 
 def rates(title: str, queries: Mapping[str, str], description: str = "", **options: Any) -> Panel:
-    """Return a panel of rates per second that add up."""
+    """Return a stacked panel of per-second rates."""
     return graph(title, queries, description, unit="reqps", stacked=True, **options)
 
 
@@ -106,7 +107,7 @@ class Dashboard:
     title: str
     rows: tuple[Row, ...]
     inputs: dict[str, tuple[str, str]] = field(default_factory=dict)
-    """Adjustable numbers: variable, label and default."""
+    """Dashboard variables that users can adjust, mapped to their label and default value."""
 
 
 def dashboard(environment: str, definition: Dashboard) -> Manifest:
@@ -205,8 +206,12 @@ def _target(panel: Panel, source: Manifest, query: Query, name: str) -> Manifest
     target: Manifest = {"refId": name, "datasource": source, "expr": query.expr}
     if panel.source == LOKI:
         return {**target, "queryType": "range"}
-    now = panel.kind in ("bargauge", "table")
-    shape = {"format": "table" if panel.kind == "table" else "time_series", "instant": now, "range": not now}
+    is_instant = panel.kind in ("bargauge", "table")
+    shape = {
+        "format": "table" if panel.kind == "table" else "time_series",
+        "instant": is_instant,
+        "range": not is_instant,
+    }
     return {**target, "legendFormat": query.legend or "__auto", **shape}
 
 

@@ -1,4 +1,4 @@
-"""What dashboards share: resource usage and logs of pods, and quantiles."""
+"""Panels that several dashboards share: pod resource usage, pod logs and quantiles."""
 
 from components.manifests.observability.dashboards.panels import LOKI, Panel, graph
 from components.manifests.observability.logql import lines
@@ -29,12 +29,14 @@ def logs(scope: Scope, pods: str, subject: str, *, message: str = "msg") -> tupl
 
     `message` is the field of the JSON line (docs/operations/logs-and-traces.md) with the message.
     """
-    bad = f'{lines(scope.namespace, pods)} | json | level=~"warn|warning|error|critical"'
+    problem_lines = f'{lines(scope.namespace, pods)} | json | level=~"warn|warning|error|critical"'
     counted = {
-        f"{{{{level}}}}: {{{{{message}}}}}": total(f"count_over_time({bad} [$__auto])", "level", message)
+        f"{{{{level}}}}: {{{{{message}}}}}": total(
+            f"count_over_time({problem_lines} [$__auto])", "level", message
+        )
     }
     title = f"Warnings and errors from {subject}"
     return (
         graph(f"{title}, by message", counted, source=LOKI, stacked=True, width=24),
-        graph(title, {"": bad}, kind="logs", source=LOKI, width=24),
+        graph(title, {"": problem_lines}, kind="logs", source=LOKI, width=24),
     )

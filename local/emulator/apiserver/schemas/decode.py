@@ -48,7 +48,7 @@ def decode(kind: Kind, obj: Json, mode: Literal["lenient", "strict", "apply"] = 
 
 
 class _Decoder:
-    """Decodes one object, and collects the paths of unknown fields and of wrong values."""
+    """Decodes one object, and collects the paths of unknown fields and invalid values."""
 
     def __init__(self, *, verbatim: bool, whole_floats: bool) -> None:
         self._verbatim = verbatim

@@ -11,7 +11,7 @@ DECIMAL = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P
 
 @functools.lru_cache(maxsize=4096)
 def parse(text: str) -> Decimal | None:
-    """Return the value of a quantity such as `500m` or `2Gi`, or None if the text is not one."""
+    """Return the value of a quantity such as `500m` or `2Gi`, or None if it is invalid."""
     match = SYNTAX.match(text)
     if match is None:
         return None
@@ -26,7 +26,7 @@ def parse(text: str) -> Decimal | None:
 
 
 def number(text: object) -> float:
-    """Return the value of a quantity as a float. Raises ValueError if it is not one."""
+    """Return the value of a quantity as a float. Raises ValueError if it is invalid."""
     value = parse(str(text))
     if value is None:
         raise ValueError(
@@ -60,7 +60,10 @@ def _binary(number: int) -> str:
 
 
 def _scaled(number: Decimal, suffixes: dict[str, int]) -> str:
-    """Return the number with the largest suffix that keeps it whole. Values below nano are rounded up."""
+    """Format the number with the largest suffix that keeps it an integer.
+
+    Values below one nano are rounded up.
+    """
     if not number:
         return "0"
     for name, power in sorted(suffixes.items(), key=lambda item: -item[1]):

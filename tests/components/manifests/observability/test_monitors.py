@@ -123,7 +123,7 @@ def test_collector_port_selects_protocol():
     url = "https://otlp.test:4318"
     env = telemetry.environment(service="s", environment="dev", namespace="n", endpoint=url, trace_ratio=1.0)
     that(env).has('{OTEL_EXPORTER_OTLP_PROTOCOL value: http/protobuf, OTEL_TRACES_SAMPLER_ARG value: "1"}')
-    assert telemetry.of_functions(url, 1)["FUNCTION_OTLP_ENDPOINT"] == url
+    assert telemetry.control_plane_tracing_variables(url, 1)["FUNCTION_OTLP_ENDPOINT"] == url
 
 
 POD = {"namespace": SCOPE.namespace, "pod": "p", "container": "c", "endpoint": "http"}
