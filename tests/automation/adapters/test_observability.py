@@ -160,7 +160,9 @@ scrape_configs:
 @pytest.fixture
 def prometheus(faults, tmp_path):
     """The URL of a Prometheus that scrapes an instance of `fn-00002`, and RabbitMQ."""
-    faults.fail("GET", "/metrics", faults.say(200, EXPOSED, Content_Type="text/plain; version=0.0.4"))
+    faults.fail(
+        "GET", "/metrics", faults.respond_with(200, EXPOSED, Content_Type="text/plain; version=0.0.4")
+    )
     (tmp_path / "prometheus.yml").write_text(SCRAPES % faults.address)
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"

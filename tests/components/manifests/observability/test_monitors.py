@@ -167,15 +167,15 @@ async def test_panels_show_what_is_scraped(prometheus, service, function, servic
     scraped = {*service_series, *function_series, CALLS, "up"}
     asked = [substitute_variables(query) for _, source, query in dashboard_queries() if source != LOKI]
     silent = [query for query in asked if {each.metric for each in selectors(query)} <= scraped]
-    troubles, deadline = ["no rule was evaluated"], time.monotonic() + 60
-    while (silent or troubles) and time.monotonic() < deadline:
+    rule_errors, deadline = ["no rule was evaluated"], time.monotonic() + 60
+    while (silent or rule_errors) and time.monotonic() < deadline:
         await send_everything(*service)
         for number in (1, 0):
             await asyncio.to_thread(function.send, {"by": number})
         await asyncio.sleep(1)
         silent = [query for query in silent if not await asyncio.to_thread(prometheus.find, query)]
-        troubles = prometheus.troubles()
-    assert (silent, troubles) == ([], [])
+        rule_errors = prometheus.rule_errors()
+    assert (silent, rule_errors) == ([], [])
     that(prometheus.find("knative_lambda_function_in_flight")).has("""
         "* function": [lambda-a-b]
         "* name": [a/b]
