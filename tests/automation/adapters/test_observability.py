@@ -176,12 +176,16 @@ def prometheus(faults, tmp_path):
 def test_real_prometheus_reports_invocations_and_backlog(prometheus, closed):
     def has_scraped():
         with contextlib.suppress(DependencyUnavailable):
-            return ours.calls("fn-00002") == InvocationCounts(total=20, failed=3)
+            return ours.invocation_counts("fn-00002") == InvocationCounts(total=20, failed=3)
 
     ours, other, wrong = (closed(PrometheusCalls(prometheus, name)) for name in ("ns", "other", 'ns"'))
     wait_for(has_scraped)
-    assert ours.calls("fn-00001") == other.calls("fn-00002") == InvocationCounts(total=0, failed=0)
+    assert (
+        ours.invocation_counts("fn-00001")
+        == other.invocation_counts("fn-00002")
+        == InvocationCounts(total=0, failed=0)
+    )
     wait_for(ours.backlog)  # of another target, which is scraped at another moment
     assert ours.backlog() == {"lambda-a-slow": 1400}
     with expect_error("parse error", DependencyUnavailable):
-        wrong.calls("fn-00002")
+        wrong.invocation_counts("fn-00002")
