@@ -33,7 +33,7 @@ class BrokerArgs:
     subscriber_service: str = "knative-lambda-builder"
     """Name of the automation service's Service in this namespace. Used if no URL is set."""
     foreign_events_uri: str = ""
-    """URL of the automation service for custom events.
+    """URL of the control plane for custom events.
 
     Defaults to a path under `subscriber_uri` if that is set, and otherwise to the Broker-only port of
     `subscriber_service`.

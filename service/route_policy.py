@@ -330,7 +330,3 @@ def write_page(path: Path) -> None:
         path.write_text(render_page())
     else:
         sys.exit(f"cannot write {path}: it is not the route reference; specify that page or a new file")
-
-
-if __name__ == "__main__":
-    write_page(Path(sys.argv[1]))

@@ -1,6 +1,6 @@
 """Rejects settings that an older replica would lose or fail to read during a rolling update."""
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
 
@@ -63,10 +63,9 @@ def require_web_application_support(cluster: ReplicaLister) -> None:
     _require([("a web application", _SINCE_BROKER_PORT)], cluster)
 
 
-def _require(features: Iterable[tuple[str, Feature]], cluster: ReplicaLister) -> None:
-    replicas = None
+def _require(features: Sequence[tuple[str, Feature]], cluster: ReplicaLister) -> None:
+    replicas = cluster.list_replicas() if features else []
     for description, feature in features:
-        replicas = cluster.list_replicas() if replicas is None else replicas
         if outdated := next((replica for replica in replicas if not feature.is_supported_by(replica)), None):
             raise ReplicaOutdated(
                 f"{description}: control plane pod {outdated.pod} runs an earlier release that does not "
