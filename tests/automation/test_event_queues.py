@@ -5,6 +5,8 @@ import threading
 from dataclasses import replace
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from automation.errors import DependencyUnavailable, Saturated, SourceNotFound
 from automation.event_queues import EventQueues
@@ -108,6 +110,23 @@ async def test_queued_event_order_and_results(events, handled, answers, queues):
     """`c<a` means that c supersedes a."""
     assert await queues.drain(await queues.put(delete("first"), *events)) == f"done {answers}"
     assert " ".join(queues.handled) == f"first {handled}"
+
+
+@given(st.lists(st.tuples(st.sampled_from("fgh"), st.sampled_from([start, start, delete])), max_size=9))
+async def test_every_event_is_handled_or_superseded_once_and_in_order(commands):
+    events = [for_function(name, make(f"{name}{number}")) for number, (name, make) in enumerate(commands)]
+    queues = Queues()
+    try:
+        results = await queues.drain(await queues.put(*events))
+    finally:
+        await queues.close(5)
+
+    groups = [handled.split("<") for handled in queues.handled]
+    handled_ids = [group[0] for group in groups]
+    assert sorted(id for group in groups for id in group) == sorted(event.meta.id for event in events)
+    assert results.split() == ["done" if event.meta.id in handled_ids else "superseded" for event in events]
+    assert all(id[0] == newest[0] and id < newest for newest, *superseded in groups for id in superseded)
+    assert sorted(handled_ids, key=lambda id: id[0]) == sorted(handled_ids)
 
 
 async def test_failed_batch_blocks_only_its_function(queues):

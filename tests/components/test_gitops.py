@@ -10,11 +10,11 @@ from components.gitops import Gitops, GitopsArgs
 from components.manifests import flux
 from components.settings import EVENT_TYPES
 from components.settings.gitops import ALERT_TYPES
+from tests import external_data
 from tests.components.examples import ECR
 from tests.components.manifest_assertions import at, that
 from tests.components.pulumi_mocks import ROOT, declare, is_secret
 
-SCHEMAS = ROOT.parent / "shared" / "crds"
 ALERTS = {"alert_type": "slack", "alert_address": "https://hooks.test/secret"}
 FLUX = "namespace: flux-system"
 
@@ -172,7 +172,6 @@ def test_trigger_names_are_unique_and_valid():
     assert all(len(name) <= 63 and name.startswith("flux-") for name in names)
 
 
-@pytest.mark.skipif(not SCHEMAS.exists(), reason="needs the operators' schemas in ../shared/crds")
 @pytest.mark.parametrize(
     ("ours", "kinds", "field"),
     [
@@ -182,7 +181,7 @@ def test_trigger_names_are_unique_and_valid():
     ],
 )
 def test_kinds_and_types_match_flux_schemas(ours, kinds, field):
-    text = (SCHEMAS / f"flux-notification-{kinds}.yaml").read_text()
+    text = (external_data.require(external_data.CRDS) / f"flux-notification-{kinds}.yaml").read_text()
     (definition,) = filter(None, yaml.load_all(text, yaml.CSafeLoader))
     path = f"spec versions 0 schema openAPIV3Schema properties spec properties {field} enum"
     assert set(ours) <= set(at(definition, *path.split()))

@@ -8,11 +8,11 @@ from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.build_monitor import MONITOR_COMPUTE
 from components.manifests.trigger import DISPATCHER
 from doctor.capacity import ZERO, pod_requests
+from tests import external_data
 from tests.components.pulumi_mocks import environment
 from tests.docs.pages import ROOT, read_page
 
 TEXT = read_page("get-started/install.md")
-SCHEMAS = ROOT.parent / "shared" / "crds"
 DOCUMENTED = set(re.findall(r"`([a-z0-9.-]+\.[a-z]+/v\d\w*)`", TEXT))
 BUILT_IN_API = re.compile(r"(.*\.k8s\.io|core|apps|batch|policy|autoscaling)/.*")
 
@@ -25,10 +25,9 @@ def test_guide_lists_every_required_api():
     assert not missing, f"the installation guide lacks {sorted(missing)}"
 
 
-@pytest.mark.skipif(not SCHEMAS.exists(), reason="needs the operators' schemas in ../shared/crds")
 def test_operators_serve_documented_versions():
     served = set()
-    for text in (path.read_text() for path in SCHEMAS.glob("*.yaml")):
+    for text in (path.read_text() for path in external_data.require(external_data.CRDS).glob("*.yaml")):
         group = re.search(r"^  group: (\S+)$", text, re.MULTILINE)[1]
         versions = re.findall(r"^(?:    |  - |    - )name: \"?(v\d\w*)\"?$", text, re.MULTILINE)
         served |= {f"{group}/{version}" for version in versions}

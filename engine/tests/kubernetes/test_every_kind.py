@@ -6,7 +6,6 @@ import re
 import secrets
 import time
 from collections import Counter
-from pathlib import Path
 
 import pulumi
 import pytest
@@ -17,6 +16,7 @@ from engine.kubernetes.objects.kinds import builtin_kind
 from engine.kubernetes.yaml.components import type_token
 from kn_common.kubernetes_client.rest import NotFound
 from local.emulator.apiserver.kinds import KINDS
+from tests import external_data
 from tests.emulator.apiserver.conftest import running  # noqa: F401 (a fixture)
 
 from .every_kind import builtin, custom, definition
@@ -24,7 +24,6 @@ from .recorder import Recorder
 
 pytestmark = pytest.mark.long
 
-SHARED = Path(__file__).parents[4] / "shared"
 STACK = StackRef("kinds", "all")
 SKIP_AWAIT = "pulumi.com/skipAwait"
 GONE_SECONDS = 60.0
@@ -142,7 +141,9 @@ def token(document):
 
 @functools.cache
 def custom_kinds():
-    return custom(sorted((SHARED / "crds").glob("*.yaml")))
+    """Return the operators' kinds, or none without the test data."""
+    folder = external_data.find(external_data.CRDS)
+    return custom(sorted(folder.glob("*.yaml")) if folder else [])
 
 
 def all_kinds():

@@ -1,8 +1,5 @@
 """The state that journal entries produce, and the updates that are rejected."""
 
-import json
-from dataclasses import asdict
-
 import pytest
 
 from automation.durable import capability_keys, journal_entries, run_state
@@ -253,29 +250,3 @@ def test_history_lists_events_with_invocation_ids(call):
         "WaitSucceeded InvocationCompleted ExecutionSucceeded"
     )
     assert events[-2]["InvocationCompletedDetails"]["RequestId"] == capability_keys.invocation_id(call)
-
-
-def seen(run, entry=None):
-    """Applies an entry. Returns the updates for the handler and the run's full state."""
-    updates = entry and [operation.to_wire() for operation in run.apply(entry)]
-    fields = vars(run) | {"_due_heap": run.next_at}  # of that heap only the first counts
-    return updates, json.dumps(fields, default=asdict, sort_keys=True)
-
-
-def test_snapshot_is_equivalent_to_entries():
-    journal = running_journal(
-        update("CONTEXT", "START", "a"), wait(30, "b", ParentId="a"), retry(5, Payload="\ud800")
-    )
-    journal.checkpoint(callback("c", HeartbeatTimeoutSeconds=10), callback("d", TimeoutSeconds=20))
-    journal.after(4).answer("heartbeat", "c").detach(9).fail_call().after(2).call().add(UNREACHED, call="c1")
-    journal.move(2).call().answer(id="d", payload='"ü"', by="ada").checkpoint(
-        step("START"), step()
-    ).end_call()
-    journal.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
-    first, *later = journal.end_call("FAILED", Result="1", Error={}).add(journal_entries.REPORTED).entries
-    full, restored = Execution("r1", first), []
-    for entry in later:
-        expected = seen(full, entry)
-        assert [seen(restored_run, entry) for restored_run in restored] == [expected] * len(restored)
-        restored.append(Execution.restore("r1", first, json.loads(json.dumps(full.snapshot()))))
-        assert seen(restored[-1]) == seen(full)

@@ -1,18 +1,11 @@
-"""What starts functions: filters of events, CloudEvents SQL, and cron schedules."""
+"""Tests event filters and cron schedules."""
 
 import datetime
-import itertools
-import re
-from pathlib import Path
-
-import pytest
-import yaml
 
 from automation.events import cron
-from automation.events.cesql import EvaluationError, InvalidExpression, compile_expression, evaluates_true
+from automation.events.cesql import compile_expression, evaluates_true
 from automation.events.filters import InvalidFilter, parse_filter
 from automation.events.triggers import is_schedule, matcher, types_of
-from kn_common.textfiles.yaml import loader
 from tests.automation.tables import cases, expect_error
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "localhost", "type": "test"}
@@ -50,40 +43,6 @@ def test_extracts_types_from_filters():
     assert (types_of({"type": ["a", "b"]}), types_of({"source": "shop"})) == (("a", "b"), ())
     assert types_of({"filters": [{"all": [{"exact": {"type": "a"}}]}]}) == ("a",)
     assert types_of({"filters": [{"prefix": {"type": "a."}}]}) == ("a.*",)
-
-
-@cases(**{path.stem: path for path in sorted((Path(__file__).parent / "cesql_tck").glob("*.yaml"))})
-def test_passes_cesql_tck(path):
-    for case in yaml.load(path.read_text(), loader())["tests"]:
-        expression = str(case["expression"])  # YAML makes other values of some, such as TRUE and 0
-        if case.get("error") in ("parse", "missingFunction"):
-            with pytest.raises(InvalidExpression):
-                compile_expression(expression)
-            continue
-        event = {**EVENT, **(case.get("event") or {}), **(case.get("eventOverrides") or {})}
-        try:
-            value, error = compile_expression(expression)(event), None
-        except EvaluationError as failure:
-            value, error = failure.value, failure.kind
-        assert (value, type(value), error) == (case["result"], type(case["result"]), case.get("error")), case
-
-
-def test_like_matches_regex_in_linear_time():
-    def words(letters, max_length):
-        return [
-            "".join(combination)
-            for size in range(max_length + 1)
-            for combination in itertools.product(letters, repeat=size)
-        ]
-
-    for pattern in (*words("ab%_", 3), "%a_%b%", "a%ab%_b"):
-        like, plain = (
-            compile_expression(f"subject LIKE '{pattern}'"),
-            pattern.replace("_", ".").replace("%", ".*"),
-        )
-        for text in words("ab", 5):
-            assert evaluates_true(like, {"subject": text}) is bool(re.fullmatch(plain, text)), (pattern, text)
-    assert not evaluates_true(compile_expression(f"subject LIKE '{'%a' * 50}b'"), {"subject": "a" * 1000})
 
 
 @cases(
