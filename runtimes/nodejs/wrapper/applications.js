@@ -150,7 +150,9 @@ async function sendEventRequest(connection, data, event) {
   if (!body.length) return { statusCode, body: null };
   try {
     if (isText(type, body)) return { statusCode, body: type.includes('json') ? JSON.parse(body) : body.toString() };
-  } catch {} // the body does not match its content type
+  } catch {
+    // the body does not match its content type
+  }
   return { statusCode, body: body.toString('base64'), isBase64Encoded: true };
 }
 

@@ -78,7 +78,9 @@ function envelopeForLogging(headers, body, newId) {
   if (/^application\/cloudevents\+json/i.test(headers['content-type'] ?? '')) {
     try {
       entries = Object.entries(parseJson(body) ?? {}).filter(([, value]) => typeof value === 'string');
-    } catch {} // invalid JSON is why it was rejected
+    } catch {
+      // invalid JSON is why it was rejected
+    }
   }
   const attributes = Object.fromEntries(entries);
   return { id: attributes.id || newId(), source: attributes.source ?? '', type: attributes.type ?? '', extensions: attributes };

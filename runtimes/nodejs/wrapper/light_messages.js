@@ -148,7 +148,11 @@ function prepare() {
   // Patch lazily: accessing these classes loads all of fetch, which other applications do not need.
   for (const name of Object.keys(BUILT_IN)) {
     const get = () => (load(), globalThis[name]);
-    Object.defineProperty(globalThis, name, { get, set: (value) => (load(), (globalThis[name] = value)) });
+    const set = (value) => {
+      load();
+      globalThis[name] = value;
+    };
+    Object.defineProperty(globalThis, name, { get, set });
   }
 }
 

@@ -36,7 +36,9 @@ async function scanPending() {
     let list = '';
     try {
       list = await fs.promises.readFile(`/proc/self/net/${name}`, 'latin1');
-    } catch {} // not on Linux
+    } catch {
+      // not on Linux
+    }
     for (const [, address, port, inode] of list.includes(' 02 ') ? list.matchAll(SYN_SENT) : []) {
       if (openFiles().has(`socket:[${inode}]`)) return `${formatAddress(address)}:${parseInt(port, 16)}`;
     }
@@ -50,7 +52,9 @@ function openFiles() {
   for (const number of fs.readdirSync('/proc/self/fd')) {
     try {
       targets.add(fs.readlinkSync(`/proc/self/fd/${number}`));
-    } catch {} // closed meanwhile
+    } catch {
+      // closed meanwhile
+    }
   }
   return targets;
 }

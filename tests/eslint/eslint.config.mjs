@@ -1,0 +1,15 @@
+// ESLint's recommended rules for all JavaScript in the repository. `make lint-js` runs it from the repository's root.
+import js from "@eslint/js";
+import globals from "globals";
+
+const CONSOLE = "service/console/static/**";
+
+export default [
+  // Replay tests patch these functions by exact text.
+  { ignores: [".venv*/", ".local/", "tests/trials/functions/"] },
+  js.configs.recommended,
+  // Handlers in examples and templates declare their parameters to show the signature.
+  { files: ["examples/**", "service/console/starters/**"], rules: { "no-unused-vars": ["error", { args: "none" }] } },
+  { ignores: [CONSOLE], languageOptions: { globals: globals.node } },
+  { files: [CONSOLE], languageOptions: { globals: globals.browser } },
+];
