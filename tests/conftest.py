@@ -1,24 +1,21 @@
 """Shared test setup, including an optional real API server with the operators' CRDs."""
 
 import fcntl
-import functools
 import gc
 import os
 import signal
 import socket
 import subprocess
 import sys
-from collections.abc import Generator, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-import pytest_timeout
 import yaml
 from hypothesis import HealthCheck, settings
-from hypothesis.internal import charmap, conjecture
-from hypothesis.internal.intervalsets import IntervalSet
 
+from tests import external_data
 from tests.hypothesis_budget import IS_LONG_PROFILE, examples
 
 if TYPE_CHECKING:  # each fixture imports it itself: it takes time, and most tests need none
@@ -34,14 +31,6 @@ settings.register_profile(
     derandomize=not IS_LONG_PROFILE,  # random examples are only for exploratory runs
 )
 settings.load_profile("quick")
-if not IS_LONG_PROFILE:
-    # Hypothesis also draws constants from loaded modules, so examples would depend on earlier tests.
-    # Collecting the constants also takes seconds.
-    conjecture.providers._get_local_constants = lambda: conjecture.providers._local_constants
-# In a fresh clone, each process would spend four seconds computing the UTF-8 character ranges.
-_UTF_8 = IntervalSet([(0, 0xD7FF), (0xE000, 0x10FFFF)]), IntervalSet([])
-_of_codec = charmap.intervals_from_codec
-charmap.intervals_from_codec = lambda name: _UTF_8 if name == "utf-8" else _of_codec(name)
 
 # Shells start background jobs so that they ignore Ctrl-C, and the programs under test would inherit it.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
@@ -65,7 +54,7 @@ CRDS = (
 )
 
 PING_SOURCE = Path(__file__).parent / "cluster" / "pingsources.yaml"
-"""A CRD that is not in ../shared."""
+"""A CRD that is not in the test data."""
 
 MARKED_FOLDERS = {Path(__file__).parent / mark: mark for mark in ("browser", "cluster", "node", "rabbitmq")}
 """Each test in one of these folders has the mark of its name."""
@@ -74,6 +63,8 @@ MARKED_FOLDERS = {Path(__file__).parent / mark: mark for mark in ("browser", "cl
 def pytest_itemcollected(item: pytest.Item) -> None:
     if mark := MARKED_FOLDERS.get(item.path.parent):
         item.add_marker(mark)
+    if item.get_closest_marker("downloads"):
+        item.add_marker(pytest.mark.flaky(reruns=1))
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
@@ -83,34 +74,10 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
 
 
 def pytest_collection_finish() -> None:
-    """Spare the tests garbage collections of all that was collected, and reading AWS's API for each client.
-
-    A session of botocore has a loader of its own, which reads a megabyte of JSON for its first client of S3,
-    and works out the names of its hooks anew.
-    """
-    if session := sys.modules.get("botocore.session"):
-        session.create_loader = functools.cache(session.create_loader)
-        session.EventAliaser._alias_event_name = staticmethod(session.EventAliaser(None)._alias_event_name)
+    """Exclude everything that was collected from later garbage collections."""
     gc.freeze()
-    gc.set_threshold(
-        10 * _DEFAULT_GC_THRESHOLD[0], *_DEFAULT_GC_THRESHOLD[1:]
-    )  # fewer collections save a tenth of the CPU time
-
-
-@pytest.hookimpl(wrapper=True)
-def _limit_time(item: pytest.Item) -> Generator[None]:
-    """Give the fixtures the time limit that `timeout_func_only` gives the test's function.
-
-    One limit for all would also run while pytest reports a result, and an alarm there ends the whole run.
-    """
-    item.ihook.pytest_timeout_set_timer(item=item, settings=pytest_timeout._get_item_settings(item))
-    try:
-        return (yield)
-    finally:
-        item.ihook.pytest_timeout_cancel_timer(item=item)
-
-
-pytest_runtest_setup = pytest_runtest_teardown = _limit_time
+    # Fewer collections save a tenth of the CPU time.
+    gc.set_threshold(10 * _DEFAULT_GC_THRESHOLD[0], *_DEFAULT_GC_THRESHOLD[1:])
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -171,14 +138,16 @@ def shared_providers() -> "Iterator[KubernetesProviders]":
 @pytest.fixture(scope="session")
 def crds(real_kubeconfig: str, shared_providers: "KubernetesProviders") -> None:
     """The operators' CRDs in CRDS, established on the real API server (and left there)."""
-    files = [SHARED / "crds" / f"{name}.yaml" for name in CRDS]
+    folder = external_data.require(external_data.CRDS)
+    files = [folder / f"{name}.yaml" for name in CRDS]
     _install([*files, PING_SOURCE], real_kubeconfig, shared_providers)
 
 
 @pytest.fixture(scope="session")
 def every_definition(real_kubeconfig: str, shared_providers: "KubernetesProviders") -> None:
-    """All CRDs of ../shared/crds, established on the real API server (and left there)."""
-    _install([*(SHARED / "crds").glob("*.yaml"), PING_SOURCE], real_kubeconfig, shared_providers)
+    """All CRDs of the test data, established on the real API server (and left there)."""
+    folder = external_data.require(external_data.CRDS)
+    _install([*folder.glob("*.yaml"), PING_SOURCE], real_kubeconfig, shared_providers)
 
 
 def _install(files: Iterable[Path], kubeconfig: str, providers: "KubernetesProviders") -> None:

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import socket
 import subprocess
 import time
 import urllib.request
@@ -13,6 +12,8 @@ from typing import Final
 
 import boto3
 import pytest
+
+from local.emulator.ports import free_port
 
 USER: Final = "local"
 SECRET: Final = "local-secret"
@@ -25,7 +26,7 @@ def running(folder: Path, *buckets: str) -> Iterator[str]:
     program = shutil.which("minio")
     if program is None:
         pytest.skip("no MinIO here: put `minio` on the PATH, such as from conda-forge's minio-server")
-    address = f"127.0.0.1:{_free_port()}"
+    address = f"127.0.0.1:{free_port(0)}"
     # Disable the console and the update check.
     options = {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
     environment = {**os.environ, **options, "MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": SECRET}
@@ -43,11 +44,6 @@ def running(folder: Path, *buckets: str) -> Iterator[str]:
         finally:
             server.kill()
             server.wait()
-
-
-def _free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return int(probe.getsockname()[1])
 
 
 def _wait(url: str, server: subprocess.Popen[bytes], log: Path) -> None:

@@ -210,6 +210,7 @@ def test_rebuilds_outside_project_on_change(dev, registries):
 
 
 @pytest.mark.long
+@pytest.mark.downloads
 def test_typescript_is_compiled(dev, home, monkeypatch):
     monkeypatch.setenv("HOME", REAL_HOME)  # npm's registry may be configured there
     try:

@@ -49,6 +49,7 @@ class Installed:
 
 
 @pytest.mark.long
+@pytest.mark.downloads
 def test_plain_install_is_small_and_namespaced(wheel, tmp_path):
     installed = Installed(tmp_path, str(wheel))
 
@@ -68,6 +69,7 @@ def test_plain_install_is_small_and_namespaced(wheel, tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.downloads
 def test_installed_platform_deploys_and_invokes(wheel, tmp_path):
     installed = Installed(tmp_path, str(wheel))
     # Provide the dependencies of the `platform` extra, as pinned in this environment.
@@ -94,6 +96,7 @@ def test_installed_platform_deploys_and_invokes(wheel, tmp_path):
 
 
 @pytest.mark.long
+@pytest.mark.downloads
 def test_installs_from_git_url(tmp_path):
     if not (ROOT / ".git").exists():
         pytest.skip("this is no Git checkout")

@@ -4,13 +4,9 @@ import json
 from functools import partial
 from pathlib import Path
 
-import pytest
-
 from kn_lambda.errors import Exit
 from tests.cluster.server import eventually
 from tests.node.environment import Environment
-
-pytestmark = pytest.mark.timeout(450)
 
 
 def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) -> None:

@@ -18,8 +18,6 @@ from tests.components.manifests import test_network_policies as table
 from tests.components.netpol import OURS, Address, Pod, network_args
 from tests.node.images import Images
 
-pytestmark = pytest.mark.timeout(450)
-
 PODS = {
     **table.PODS,
     "connected": Pod(

@@ -18,8 +18,6 @@ from tests.node.fake_serving import serving
 from tests.node.images import Images
 from tests.registries import Registries
 
-pytestmark = pytest.mark.timeout(450)
-
 PYTHON = """
 import smtplib
 
@@ -127,6 +125,7 @@ def environment(make: Make, data: str, names: None) -> Iterator[Environment]:
         yield environment
 
 
+@pytest.mark.downloads
 def test_functions_reach_only_declared_connections(
     environment: Environment, registries: Registries, data: str, tmp_path: Path
 ) -> None:

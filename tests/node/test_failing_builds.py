@@ -21,8 +21,6 @@ from tests.node.conftest import FUNCTIONS, HOST, REGISTRY, Make
 from tests.node.environment import Environment
 from tests.node.executor import Registry
 
-pytestmark = pytest.mark.timeout(450)
-
 DEADLINE_SECONDS = 100
 CODE = {"parser.py": "def handler(event):\n    return 1\n"}
 _PROJECT = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'

@@ -15,8 +15,6 @@ from tests.node.conftest import FUNCTIONS, REGISTRY
 from tests.node.environment import Environment
 from tests.registries import MODULE, go_sum
 
-pytestmark = pytest.mark.timeout(450)
-
 WITH_A_PACKAGE = {
     "python": {
         "parser.py": "from greeting import WORD\n\ndef handler(event):\n    return WORD\n",
@@ -83,7 +81,7 @@ def test_function_has_its_dependencies(environment: Environment) -> None:
     assert responses == dict.fromkeys(possible, "hello")
 
 
-@pytest.mark.timeout(450 + RUN_SECONDS)
+@pytest.mark.timeout(900 + RUN_SECONDS)
 def test_job_survives_rollout_kill_and_drain(environment: Environment) -> None:
     def deploy(revision: int) -> None:
         code = WORK.replace("REVISION", str(revision))

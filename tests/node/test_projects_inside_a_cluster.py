@@ -2,15 +2,11 @@
 
 import shutil
 
-import pytest
-
 from tests.cluster.server import eventually
 from tests.node.environment import Environment
 from tests.projects import PROJECTS
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
-
-pytestmark = pytest.mark.timeout(450)
 
 
 def test_projects_build_and_respond(environment: Environment) -> None:

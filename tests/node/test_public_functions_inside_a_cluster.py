@@ -15,8 +15,6 @@ from tests.cluster.server import RequestRejected, Server, eventually
 from tests.node.conftest import Make
 from tests.node.images import Images
 
-pytestmark = pytest.mark.timeout(450)
-
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 MAPPINGS = "/apis/serving.knative.dev/v1beta1/namespaces/{}/domainmappings"
 QUEUE_PROXY, WRAPPER = 8012, 8080

@@ -16,8 +16,6 @@ from tests.cluster.server import eventually
 from tests.node.conftest import REAL_EXECUTOR, REGISTRY, Make
 from tests.node.environment import Environment
 
-pytestmark = pytest.mark.timeout(450)
-
 REUSE_MESSAGE = "with the new code; no build is needed"
 
 

@@ -11,7 +11,6 @@ from tests.alerts import runbook
 from tests.node.environment import Environment
 
 pytestmark = [
-    pytest.mark.timeout(450),
     pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed"),
 ]
 

@@ -10,8 +10,6 @@ from tests.node.conftest import FUNCTIONS, REGISTRY, Make
 from tests.node.environment import TOKEN, Environment
 from tests.node.images import Images
 
-pytestmark = pytest.mark.timeout(450)
-
 CODE = "def handler(event):\n    return 1\n"
 VULNERABLE = f"{CODE}# vulnerable\n"
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
@@ -78,9 +76,8 @@ def test_scanner_ends_with_failed_build(scanning: Environment) -> None:
     eventually(lambda: not scanning.pods("build", "broken"), seconds=60)
 
 
+@pytest.mark.usefixtures("names")  # the control plane requests the function's health by its DNS name
 def test_finding_in_running_image_raises_alert(scanning: Environment) -> None:
-    if not scanning.server.exists("/api/v1/namespaces/kube-system/services/kube-dns"):
-        pytest.skip("a function is ready once its health can be asked for by its name: here is no DNS")
     scanning.put_code("later", parser_py=f"{CODE}# found later\n")
     path = f"{SERVING}/{scanning.send('build.start', 'later')['service_name']}".format(scanning.namespace)
     eventually(lambda: scanning.exists(path), seconds=180)

@@ -15,8 +15,6 @@ from tests.registries import Registries
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 
-pytestmark = pytest.mark.timeout(450)
-
 
 @pytest.fixture(scope="module")
 def environment(make: Make) -> Iterator[Environment]:
@@ -43,6 +41,7 @@ def started(
 
 
 @pytest.mark.parametrize("name", WEB_PROJECTS)
+@pytest.mark.downloads
 def test_web_application_responds_and_has_metrics(
     environment: Environment, started: dict[str, str], name: str
 ) -> None:

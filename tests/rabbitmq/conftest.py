@@ -29,6 +29,7 @@ import pytest
 from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from components.topology import TopologyArgs
+from local.emulator.ports import free_port
 from tests import certificate_authority
 from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 
@@ -46,14 +47,6 @@ ARGS = TopologyArgs(
     dead_letter_queue=naming.dead_letter_queue("dev"),
     broker_name=naming.broker_name("dev"),
 )
-
-
-def free_ports(count):
-    probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [probe.getsockname()[1] for probe in probes]
-    for probe in probes:
-        probe.close()
-    return ports
 
 
 def eventually(probe, seconds=30):
@@ -173,7 +166,9 @@ def serving(home, **settings):
     """Run a server in a folder, which is removed at the end, with these settings of its TLS."""
     if not SERVER:
         pytest.skip("no RabbitMQ here: put conda-forge's rabbitmq-server on the PATH, or install Debian's")
-    amqp, tls, management, management_tls, distribution, names, metrics, metrics_tls = free_ports(8)
+    amqp, tls, management, management_tls, distribution, names, metrics, metrics_tls = (
+        free_port(0) for _ in range(8)
+    )
     certificate_authority.issue(home)
     named = home / "named"
     named.mkdir()

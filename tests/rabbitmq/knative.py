@@ -14,7 +14,8 @@ from typing import Any
 import httpx
 
 from local.emulator.eventing.retries import parse_duration
-from tests.rabbitmq.conftest import Rabbit, free_ports
+from local.emulator.ports import free_port
+from tests.rabbitmq.conftest import Rabbit
 
 PROGRAMS = "EVENTING_RABBITMQ"
 """Names the folder with `ingress` and `dispatcher`, of that project's cmd/."""
@@ -35,7 +36,7 @@ class Broker:
         self._delivery: dict[str, str] = {}
         self._timeout = ""
         self._exchange(_EXCHANGE)
-        (port,) = free_ports(1)
+        port = free_port(0)
         self.url = f"http://127.0.0.1:{port}"
         self._run("ingress", "ingress", PORT=str(port), EXCHANGE_NAME=_EXCHANGE, BROKER_URL=self._server)
 

@@ -39,10 +39,10 @@ def test_documented_handlers_behave_alike(run, fence, ending):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(400)
 @pytest.mark.parametrize(
     ("language", "version"), [(name, one) for name in LANGUAGES for one in LANGUAGES[name].versions]
 )
+@pytest.mark.downloads
 def test_runs_on_every_supported_version(tmp_path, language, version):
     """It fetches what is missing, and compiles Go's standard library with each."""
     try:

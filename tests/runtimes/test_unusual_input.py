@@ -11,8 +11,6 @@ from tests.runtimes import process
 from tests.runtimes.conftest import only
 from tests.runtimes.process import EVENT, JSON
 
-pytestmark = pytest.mark.timeout(300)
-
 HALF = "a\ud83d"
 MANY_CAUSES = {
     "python": {

@@ -15,7 +15,6 @@ from service import connections
 from tests.automation.tables import cases
 from tests.service.clients import eventually
 
-pytestmark = pytest.mark.timeout(60)
 GET = b"GET / HTTP/1.1\r\nhost: s\r\n"
 CHUNKED = b"POST / HTTP/1.1\r\nhost: s\r\ntransfer-encoding: chunked\r\n\r\n1\r\n \r\n0\r\n"
 

@@ -81,7 +81,7 @@ def specification(tmp_path_factory):
     command = ["npm", "pack", "--silent", "--fetch-retries=0", "--fetch-timeout=9000"]
     command += ["--prefer-offline", SPECIFICATION]
     try:
-        result = subprocess.run(command, cwd=folder, capture_output=True, timeout=30)
+        result = subprocess.run(command, cwd=folder, capture_output=True, timeout=120)
     except subprocess.TimeoutExpired:
         result = None  # a network that drops packets
     if result is None or result.returncode:

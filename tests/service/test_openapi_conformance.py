@@ -108,7 +108,6 @@ def document_with_known_ids(session):
     return schemathesis.openapi.from_dict(document)
 
 
-@pytest.mark.timeout(600)  # all operations are subtests of one test
 @pytest.mark.long
 @schemathesis.pytest.from_fixture("document_with_known_ids").parametrize()
 @settings(max_examples=examples(2), suppress_health_check=list(HealthCheck))

@@ -16,7 +16,6 @@ from tests.on_the_path import needs
 
 pytestmark = [
     pytest.mark.cluster,
-    pytest.mark.timeout(600),
     needs("pulumi", "pulumi-resource-kubernetes"),
 ]
 

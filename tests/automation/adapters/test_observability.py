@@ -4,7 +4,6 @@ import contextlib
 import hashlib
 import math
 import re
-import socket
 import subprocess
 import time
 from unittest.mock import Mock
@@ -20,6 +19,7 @@ from automation.rollout_watcher import InvocationCounts
 from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings
+from local.emulator.ports import free_port
 from tests.automation.environments import settings
 from tests.automation.factories import FUNCTION
 from tests.automation.tables import cases, expect_error
@@ -164,8 +164,7 @@ def prometheus(faults, tmp_path):
         "GET", "/metrics", faults.respond_with(200, EXPOSED, Content_Type="text/plain; version=0.0.4")
     )
     (tmp_path / "prometheus.yml").write_text(SCRAPES % faults.address)
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        address = f"127.0.0.1:{probe.getsockname()[1]}"
+    address = f"127.0.0.1:{free_port(0)}"
     # By default, Debian's build stores its data in /var/lib, which has the series of earlier runs.
     options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address={address}"]
     command = ["prometheus", *options]

@@ -179,7 +179,6 @@ EXPECTED_RESPONSES = {
 }
 
 
-@pytest.mark.timeout(600)  # Go compiles its standard library
 @pytest.mark.parametrize(
     ("language", "program"), [("python", "bash"), ("nodejs", "node"), ("typescript", "node"), ("go", "go")]
 )

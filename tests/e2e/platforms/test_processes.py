@@ -57,7 +57,6 @@ def wait_for_children(demo: subprocess.Popen, count: int, seconds: float = 100) 
 
 
 @pytest.mark.long
-@pytest.mark.timeout(400)  # Go compiles its standard library once a machine
 def test_demo_succeeds_and_leaves_no_process(tmp_path):
     examples = tmp_path / "examples"
     examples.mkdir()

@@ -144,6 +144,7 @@ def npm_registry():
 
 
 @pytest.mark.long
+@pytest.mark.downloads
 def test_typescript_is_compiled(builder, npm_registry):
     files = {
         "src/index.ts": "import { word } from './word';\nexport const handler = () => word;",
@@ -153,8 +154,8 @@ def test_typescript_is_compiled(builder, npm_registry):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(400)
 @pytest.mark.parametrize("tool", ["yarn@1.22.22", "pnpm@9.15.9"])
+@pytest.mark.downloads
 def test_yarn_and_pnpm_installs_are_cached(builder, npm_registry, tool):
     for number, log_text in [(1, "No cached layer found for cmd"), (2, "Using caching version of cmd:")]:
         files = package(packageManager=tool, dependencies={"ms": "2.1.3"})
@@ -185,7 +186,7 @@ NETRC = "machine {} login {{user}} password {{password}}\n"
         (private("npm@11.0.0"), ".npmrc", NPMRC, ""),
         (GO, ".netrc", NETRC.format("{host}"), "https://{host}"),
         (GREETING, "pip.conf", PIP_CONF, ""),
-        (private("yarn@4.9.1"), ".yarnrc.yml", YARNRC, ""),
+        pytest.param(private("yarn@4.9.1"), ".yarnrc.yml", YARNRC, "", marks=pytest.mark.downloads),
     ],
     ids=["pip by netrc", "npm", "go", "pip by its settings", "yarn"],
 )

@@ -134,6 +134,7 @@ FRAMEWORKS = [HONO + "module.exports = app", HONO + "require('@hono/node-server'
 
 @pytest.mark.long
 @pytest.mark.parametrize("code", FRAMEWORKS, ids=["Hono", "Hono's own server", "Express"])
+@pytest.mark.downloads
 def test_frameworks_serve_requests_and_events(functions, code):
     packages = npm("hono@5.0.5", "@hono/node-server@2.2.0", "express@5.3.0") / "node_modules"
     function = functions.run("nodejs", {"parser.js": code}, **WEB, NODE_PATH=str(packages))

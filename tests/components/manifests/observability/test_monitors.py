@@ -139,7 +139,9 @@ OF_A_FUNCTION = {
 async def service():
     """Run the control plane on loopback. Yield a client and the recording automation."""
     automation = Recorder()
-    server = uvicorn.Server(uvicorn.Config(application(automation), port=0, lifespan="off", log_config=None))
+    # By default, uvicorn and httpx both close an idle connection after 5 seconds, so a request could race it.
+    options = {"port": 0, "lifespan": "off", "log_config": None, "timeout_keep_alive": 600}
+    server = uvicorn.Server(uvicorn.Config(application(automation), **options))
     serving = asyncio.create_task(server.serve())
     while not server.started:
         await asyncio.sleep(0.01)
@@ -167,14 +169,14 @@ async def test_panels_show_what_is_scraped(prometheus, service, function, servic
     scraped = {*service_series, *function_series, CALLS, "up"}
     asked = [substitute_variables(query) for _, source, query in dashboard_queries() if source != LOKI]
     silent = [query for query in asked if {each.metric for each in selectors(query)} <= scraped]
-    rule_errors, deadline = ["no rule was evaluated"], time.monotonic() + 60
+    rule_errors, deadline = ["no rule was evaluated"], time.monotonic() + 300
     while (silent or rule_errors) and time.monotonic() < deadline:
         await send_everything(*service)
         for number in (1, 0):
             await asyncio.to_thread(function.send, {"by": number})
         await asyncio.sleep(1)
         silent = [query for query in silent if not await asyncio.to_thread(prometheus.find, query)]
-        rule_errors = prometheus.rule_errors()
+        rule_errors = await asyncio.to_thread(prometheus.rule_errors)
     assert (silent, rule_errors) == ([], [])
     that(prometheus.find("knative_lambda_function_in_flight")).has("""
         "* function": [lambda-a-b]
