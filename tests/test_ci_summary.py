@@ -33,7 +33,7 @@ def run_ci(tmp_path, capsys):
     def run(tests, *summary_options):
         (tmp_path / "test_sample.py").write_text(HEADER + tests)
         report = tmp_path / "sample.xml"
-        options = ["-c", "pyproject.toml", "-p", "tests.conftest", "-p", "tests.workers", "--workers=2"]
+        options = ["-c", "pyproject.toml", "-p", "tests.conftest", "--numprocesses=1"]
         command = [sys.executable, "-m", "pytest", *options, f"--junitxml={report}", tmp_path]
         output = subprocess.run(command, cwd=ROOT, capture_output=True, text=True).stdout
         status = ci_summary.main([str(report), *summary_options])

@@ -17,7 +17,7 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, Self
 
-PATIENCE_SECONDS = 20.0
+PATIENCE_SECONDS = 60.0
 EVENT = {
     "ce-specversion": "1.0",
     "ce-id": "e-1",

@@ -28,7 +28,7 @@ def prometheus(other_program):
 
     def respond(request):
         assert request.path == "/api/v1/query_range"
-        other_program.is_quick.wait(20)
+        other_program.is_quick.wait(120)
         start, end, step = (float(request.query[name]) for name in ("start", "end", "step"))
         moments = [start + step * at for at in range(int((end - start) / step + 1e-6) + 1)]
         series = other_program.series
@@ -44,7 +44,7 @@ def prometheus(other_program):
 @pytest.fixture
 async def client(prometheus, make, monkeypatch):
     monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 20)
-    calls = adapter.PrometheusHistory(prometheus.url, "knative-lambda-local", seconds=2)
+    calls = adapter.PrometheusHistory(prometheus.url, "knative-lambda-local", seconds=120)
     settings = {"functions": FunctionSettings(prometheus_uri=prometheus.url)}
     world = make(console=True, settings=settings, parts={"calls": calls})
     await world.send(world.build_start())

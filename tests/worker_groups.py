@@ -1,0 +1,38 @@
+"""A pytest plugin that tells pytest-xdist which tests belong in one worker, and which start first."""
+
+import os
+
+import pytest
+from hypothesis import is_hypothesis_test
+
+PROPERTY_TESTS = "properties"
+"""Hypothesis also draws constants from the modules that are loaded. Property tests therefore run first, in
+one worker. Their examples then do not depend on which other tests that worker happened to get."""
+
+UNSPLIT_FOLDERS = ("tests/e2e/", "tests/runtimes/", "tests/service/", "tests/emulator/", "tests/components/")
+"""Folders whose tests share expensive fixtures: a platform, processes, templates, images or declarations."""
+
+_FIRST = (PROPERTY_TESTS, *(folder.split("/")[1] for folder in UNSPLIT_FOLDERS))
+"""A large group that started late would still run long after the other workers finished."""
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_xdist_auto_num_workers() -> int | None:
+    """Use two workers per core, because most tests wait for other processes half of their time."""
+    return None if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ else 2 * (os.cpu_count() or 1)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    groups = {item: _group_of(item) for item in items}
+    for item, group in groups.items():
+        item.add_marker(pytest.mark.xdist_group(group))
+    items.sort(key=lambda item: _FIRST.index(groups[item]) if groups[item] in _FIRST else len(_FIRST))
+
+
+def _group_of(item: pytest.Item) -> str:
+    """Return the name of a test's group. By default, each file is a group."""
+    if is_hypothesis_test(getattr(item, "obj", None)):
+        return PROPERTY_TESTS
+    file = item.nodeid.partition("::")[0]
+    return file.split("/")[1] if file.startswith(UNSPLIT_FOLDERS) else file
