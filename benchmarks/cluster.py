@@ -1,11 +1,8 @@
-"""Finds the cluster for a benchmark: KUBECONFIG, or else ../shared/cluster."""
+"""Finds the cluster for a benchmark: KUBECONFIG, or else the test cluster."""
 
 import contextlib
 import functools
-import os
 import secrets
-import subprocess
-import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,6 +12,8 @@ from engine.kubernetes.yaml.manifests import decode
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client, NotFound
 from tests.cluster.server import eventually
+from tests.infrastructure.commands import SetupError
+from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
 
 SHARED: Final = Path(__file__).parents[2] / "shared"
 _NEEDED: Final = {"services.serving.knative.dev", "triggers.eventing.knative.dev"}
@@ -34,7 +33,7 @@ class Cluster:
 @contextlib.contextmanager
 def cluster(*, serving: bool = False) -> Iterator[Cluster]:
     """Create a temporary namespace. Exit if there is no cluster or `serving` is not available."""
-    path, namespace = os.environ.get("KUBECONFIG") or _test_cluster(), f"bench-{secrets.token_hex(4)}"
+    path, namespace = _require_kubeconfig(), f"bench-{secrets.token_hex(4)}"
     with contextlib.closing(Client(functools.partial(connect, Source(kubeconfig=path)))) as client:
         try:
             if serving:
@@ -49,16 +48,14 @@ def cluster(*, serving: bool = False) -> Iterator[Cluster]:
             client.delete(f"{_NAMESPACES}/{namespace}", {})
 
 
-def _test_cluster() -> str:
-    script = SHARED / "cluster" / "cluster"
-    if script.exists():
-        command = [sys.executable, str(script), "kubeconfig"]
-        path = subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
-        if Path(path).exists():
-            return path
-    raise SystemExit(
-        "no API server to measure on: set KUBECONFIG, or start one with ../shared/cluster/cluster up"
-    )
+def _require_kubeconfig() -> str:
+    try:
+        path = find_kubeconfig()
+    except SetupError as error:
+        raise SystemExit(str(error)) from None
+    if not path:
+        raise SystemExit(NO_CLUSTER)
+    return path
 
 
 def _install_definitions(client: Client) -> None:

@@ -5,8 +5,6 @@ import functools
 import gc
 import os
 import signal
-import socket
-import subprocess
 import sys
 from collections.abc import Generator, Iterable, Iterator
 from pathlib import Path
@@ -14,12 +12,12 @@ from typing import TYPE_CHECKING
 
 import pytest
 import pytest_timeout
-import yaml
 from hypothesis import HealthCheck, settings
 from hypothesis.internal import charmap, conjecture
 from hypothesis.internal.intervalsets import IntervalSet
 
 from tests.hypothesis_budget import IS_LONG_PROFILE, examples
+from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
 
 if TYPE_CHECKING:  # each fixture imports it itself: it takes time, and most tests need none
     from engine.kubernetes import KubernetesProviders
@@ -136,26 +134,7 @@ def minio_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 @pytest.fixture(scope="session")
 def real_kubeconfig() -> str:
     """The path of a real API server's kubeconfig; without one the test is skipped."""
-    path = os.environ.get("KUBECONFIG") or _test_cluster()
-    if not path or not Path(path).exists():
-        pytest.skip("no real API server: set KUBECONFIG, or start ../shared/cluster with `cluster up`")
-    clusters = yaml.safe_load(Path(path).read_text())["clusters"]
-    address = clusters[0]["cluster"]["server"].split("//")[1].split("/")[0]
-    host, _, port = address.partition(":")
-    with socket.socket() as probe:
-        probe.settimeout(2)
-        if probe.connect_ex((host, int(port or 443))) != 0:
-            pytest.skip(f"the API server at {address} does not answer; start it with `cluster up`")
-    return path
-
-
-def _test_cluster() -> str | None:
-    script = SHARED / "cluster" / "cluster"
-    if not script.exists():
-        return None
-    return subprocess.run(
-        [sys.executable, str(script), "kubeconfig"], capture_output=True, text=True, check=True
-    ).stdout.strip()
+    return find_kubeconfig() or pytest.skip(NO_CLUSTER)
 
 
 @pytest.fixture(scope="session")

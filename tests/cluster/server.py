@@ -12,6 +12,7 @@ from typing import Any
 import yaml
 
 from engine import Engine, FileBackend, StackRef
+from kn_common.kubernetes_client.kubeconfig import Source, connect
 
 Manifest = dict[str, Any]
 
@@ -33,8 +34,13 @@ class Server:
         self.kubeconfig = kubeconfig
         self.config: Manifest = yaml.safe_load(Path(kubeconfig).read_text())
         self._server = self.config["clusters"][0]["cluster"]["server"]
-        self._token = self.config["users"][0]["user"]["token"]
-        self._trust = ssl._create_unverified_context()
+        self._connection = connect(Source(kubeconfig=kubeconfig))
+        # A client certificate, as in kind's kubeconfig, would take precedence over another user's token.
+        self._without_certificate = ssl._create_unverified_context()
+
+    def config_for(self, user: Manifest) -> Manifest:
+        """Return the kubeconfig with other credentials for its user."""
+        return {**self.config, "users": [{"name": self.config["users"][0]["name"], "user": user}]}
 
     def call(self, path: str, body: Manifest | None = None, token: str = "") -> Manifest:
         """GET the path, or POST the body to it. Raises RequestRejected."""
@@ -61,14 +67,18 @@ class Server:
         self, method: str, path: str, body: Manifest | None, token: str = "", kind: str = ""
     ) -> Manifest:
         merge = "application/strategic-merge-patch+json" if method == "PATCH" else "application/json"
+        headers = {"Content-Type": kind or merge}
+        if authorization := f"Bearer {token}" if token else self._connection.authorization():
+            headers["Authorization"] = authorization
+        tls = self._without_certificate if token else self._connection.tls
         request = urllib.request.Request(
             self._server + path,
             data=json.dumps(body).encode() if body else None,
-            headers={"Authorization": f"Bearer {token or self._token}", "Content-Type": kind or merge},
+            headers=headers,
             method=method,
         )
         try:
-            with urllib.request.urlopen(request, timeout=10, context=self._trust) as response:
+            with urllib.request.urlopen(request, timeout=10, context=tls) as response:
                 return json.load(response)
         except urllib.error.HTTPError as error:
             with error:

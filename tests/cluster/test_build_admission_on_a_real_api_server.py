@@ -23,7 +23,7 @@ from tests.cluster.server import Server
 def builds(server: Server, guarded: str, tmp_path: Path) -> Iterator[KubernetesBuilds]:
     user = {"token": server.token(guarded, "knative-lambda-builder")}
     path = tmp_path / "kubeconfig"
-    path.write_text(json.dumps({**server.config, "users": [{"name": "admin", "user": user}]}))
+    path.write_text(json.dumps(server.config_for(user)))
     settings = AutomationSettings(
         environment="dev",
         backend_url="file:///nowhere",

@@ -31,7 +31,7 @@ NAME = naming.function_name("tp1", "drifting")
 def settings(server: Server, guarded: str, tmp_path: Path) -> AutomationSettings:
     user = {"token": server.token(guarded, "knative-lambda-builder")}
     path = tmp_path / "kubeconfig"
-    path.write_text(json.dumps({**server.config, "users": [{"name": "admin", "user": user}]}))
+    path.write_text(json.dumps(server.config_for(user)))
     return AutomationSettings(
         environment="dev",
         backend_url=f"file://{tmp_path}/state",

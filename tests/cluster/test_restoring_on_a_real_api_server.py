@@ -63,7 +63,7 @@ def replica(server: Server, namespace: str, store: MemoryStore, folder: Path) ->
     """Return an automation with the control plane's permissions."""
     user = {"token": server.token(namespace, "knative-lambda-builder")}
     kubeconfig = folder / "kubeconfig"
-    kubeconfig.write_text(json.dumps({**server.config, "users": [{"name": "admin", "user": user}]}))
+    kubeconfig.write_text(json.dumps(server.config_for(user)))
     settings = AutomationSettings(
         environment="dev",
         namespace=namespace,

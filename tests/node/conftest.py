@@ -45,7 +45,7 @@ def server(real_kubeconfig: str, every_definition: None) -> Server:
     """The API server of a cluster with a node; skipped where there is none, or nothing makes images."""
     server = Server(real_kubeconfig)
     if not server.call("/api/v1/nodes")["items"]:
-        pytest.skip("the cluster has no node; start one with ../shared/cluster/cluster up --node")
+        pytest.skip("the cluster has no node; add one with `make cluster-up NODE=1`")
     missing = [tool for tool in TOOLS if not shutil.which(tool)]
     if missing or os.geteuid() != 0:
         pytest.skip(f"images are made as root with {' and '.join(TOOLS)}; install the Debian packages")

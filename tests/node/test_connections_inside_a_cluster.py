@@ -72,9 +72,7 @@ def test_policies_match_connection_table(server: Server, images: Images, spaces:
     wrong = probe_connections(server, images.base, spaces)
 
     if all(any(problem.endswith("is open") for problem in wrong[source]) for source, *_ in of_pods(CLOSED)):
-        pytest.skip(
-            "nothing enforces policies here; start it with ../shared/cluster/cluster up --node --policies"
-        )
+        pytest.skip("the cluster does not enforce NetworkPolicies; run `make cluster-up NODE=1`")
     assert {name: problems for name, problems in wrong.items() if problems} == {}
 
 

@@ -1,0 +1,45 @@
+"""Builds static programs from Go modules."""
+
+import json
+from collections.abc import Iterable
+from pathlib import Path
+
+from tests.infrastructure.commands import report, require_program, run
+
+_VARIABLES = {"GOFLAGS": "-mod=mod -buildvcs=false", "CGO_ENABLED": "0", "GOWORK": "off"}
+
+
+def download(module: str) -> Path:
+    """Download `path@version` into the module cache, and return its folder."""
+    require_program("go", f"download {module}")
+    # A go.mod in the working directory would be read and modified.
+    description = run("go", "mod", "download", "-json", module, cwd=Path("/"), env=_VARIABLES)
+    return Path(json.loads(description)["Dir"])
+
+
+def build(
+    target: Path, package: str, workspace: Path, directives: Iterable[str] = (), linker_flags: str = ""
+) -> Path:
+    """Build a package unless the target exists, and return the target.
+
+    The workspace becomes a module with the given `require` and `replace` directives.
+    """
+    if target.exists():
+        return target
+    require_program("go", f"build {target.name}")
+    report(f"building {target.name} (cached for later runs)")
+    for folder in (workspace, target.parent):
+        folder.mkdir(parents=True, exist_ok=True)
+    (workspace / "go.mod").write_text("\n".join(["module build", "go 1.24", *directives, ""]))
+    partial = target.with_name(f"{target.name}.partial")  # an interrupted build must not look cached
+    flags = f"-s -w {linker_flags}"
+    run("go", "build", "-ldflags", flags, "-o", partial, package, cwd=workspace, env=_VARIABLES)
+    return partial.replace(target)
+
+
+def build_source(target: Path, source: str, workspace: Path, directives: Iterable[str] = ()) -> Path:
+    """Build the text of a main.go unless the target exists, and return the target."""
+    if not target.exists():
+        workspace.mkdir(parents=True, exist_ok=True)
+        (workspace / "main.go").write_text(source)
+    return build(target, ".", workspace, directives)

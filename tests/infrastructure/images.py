@@ -1,0 +1,67 @@
+"""Imports a static program into the node's containerd as an image."""
+
+import hashlib
+import io
+import json
+import platform
+import tarfile
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+from tests.infrastructure.commands import run
+from tests.infrastructure.layout import Layout
+
+_MEDIA_TYPE = "application/vnd.oci.image"
+_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+_USER = "65532:65532"  # pods with runAsNonRoot need a numeric user
+
+
+def import_program(layout: Layout, image: str, program: Path) -> None:
+    """Import an image that contains only the program, which is also its entry point."""
+    blobs: dict[str, bytes] = {}
+
+    def add_blob(data: bytes, kind: str) -> dict[str, object]:
+        digest = hashlib.sha256(data).hexdigest()
+        blobs[f"blobs/sha256/{digest}"] = data
+        return {"mediaType": f"{_MEDIA_TYPE}.{kind}", "digest": f"sha256:{digest}", "size": len(data)}
+
+    layer = add_blob(_create_archive({program.name: program.read_bytes()}), "layer.v1.tar")
+    config = {
+        "architecture": _ARCHITECTURES.get(platform.machine(), platform.machine()),
+        "os": "linux",
+        "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]},
+        "config": {"Entrypoint": [f"/{program.name}"], "User": _USER},
+    }
+    manifest = {
+        "schemaVersion": 2,
+        "mediaType": f"{_MEDIA_TYPE}.manifest.v1+json",
+        "config": add_blob(json.dumps(config).encode(), "config.v1+json"),
+        "layers": [layer],
+    }
+    descriptor = add_blob(json.dumps(manifest).encode(), "manifest.v1+json")
+    descriptor["annotations"] = {"io.containerd.image.name": image}
+    index = json.dumps({"schemaVersion": 2, "manifests": [descriptor]}).encode()
+    files = {"oci-layout": b'{"imageLayoutVersion":"1.0.0"}', "index.json": index, **blobs}
+    with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
+        archive.write(_create_archive(files))
+        archive.flush()
+        _ctr(layout, "images", "import", archive.name)
+
+
+def list_images(layout: Layout) -> list[str]:
+    return _ctr(layout, "images", "list", "--quiet").split()
+
+
+def _ctr(layout: Layout, *arguments: str) -> str:
+    return run("ctr", "--address", layout.containerd_socket, "--namespace", "k8s.io", *arguments)
+
+
+def _create_archive(files: Mapping[str, bytes]) -> bytes:
+    buffer = io.BytesIO()
+    with tarfile.open(fileobj=buffer, mode="w") as archive:
+        for name, data in files.items():
+            entry = tarfile.TarInfo(name)
+            entry.size, entry.mode = len(data), 0o755
+            archive.addfile(entry, io.BytesIO(data))
+    return buffer.getvalue()

@@ -1,0 +1,68 @@
+"""The test cluster's version, addresses and files."""
+
+import os
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+KUBERNETES_VERSION: Final = "1.34.3"
+NODE_NAME: Final = "node1"
+HOST_IP: Final = "10.200.0.1"
+"""The address at which pods reach this machine."""
+API_PORT: Final = 6443
+API_URL: Final = f"https://127.0.0.1:{API_PORT}"
+REGISTRY: Final = f"{HOST_IP}:5000"
+POD_CIDR: Final = "10.244.0.0/24"
+SERVICE_CIDR: Final = "10.96.0.0/16"
+API_SERVICE_IP: Final = "10.96.0.1"
+DNS_IP: Final = "10.96.0.10"
+BRIDGE: Final = "cni0"
+
+
+@dataclass(frozen=True)
+class Layout:
+    """The folder with one cluster's cached programs and its state."""
+
+    home: Path
+
+    @classmethod
+    def from_environment(cls) -> "Layout":
+        home = os.environ.get("KUBE_TESTCLUSTER_HOME") or "~/.cache/kube-testcluster"
+        return cls(Path(home).expanduser().resolve())
+
+    @property
+    def bin(self) -> Path:
+        return self.home / f"bin-{KUBERNETES_VERSION}"
+
+    @property
+    def run(self) -> Path:
+        """Logs, pid files and sockets."""
+        return self.home / "run"
+
+    @property
+    def pki(self) -> Path:
+        return self.home / "pki"
+
+    @property
+    def token_file(self) -> Path:
+        return self.pki / "admin.token"
+
+    @property
+    def kubeconfig(self) -> Path:
+        return self.home / "kubeconfig"
+
+    @property
+    def kubelet_config(self) -> Path:
+        return self.home / "kubelet.yaml"
+
+    @property
+    def containerd_socket(self) -> Path:
+        return self.run / "containerd.sock"
+
+    def state(self) -> list[Path]:
+        """Return everything that belongs to one run of the cluster, except its logs."""
+        folders = ("account", "certs.d", "cni", "containerd", "contexts", "etcd", "kubelet", "pod-logs")
+        others = ("registry", "containerd.toml", "registry.yml")
+        runtime = [path for path in self.run.glob("*") if path.suffix != ".log"]
+        named = [self.home / name for name in (*folders, *others)]
+        return [self.kubeconfig, self.pki, *named, *runtime, self.kubelet_config]
