@@ -1,22 +1,20 @@
-"""Finds the cluster for a benchmark: KUBECONFIG, or else ../shared/cluster."""
+"""Finds the cluster for a benchmark: KUBECONFIG, or else the test cluster."""
 
 import contextlib
 import functools
-import os
 import secrets
-import subprocess
-import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 from engine.kubernetes.yaml.manifests import decode
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client, NotFound
+from tests import external_data
 from tests.cluster.server import eventually
+from tests.infrastructure.commands import SetupError
+from tests.infrastructure.kubeconfig import NO_CLUSTER, find_kubeconfig
 
-SHARED: Final = Path(__file__).parents[2] / "shared"
 _NEEDED: Final = {"services.serving.knative.dev", "triggers.eventing.knative.dev"}
 _DEFINITIONS: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _NAMESPACES: Final = "/api/v1/namespaces"
@@ -34,7 +32,7 @@ class Cluster:
 @contextlib.contextmanager
 def cluster(*, serving: bool = False) -> Iterator[Cluster]:
     """Create a temporary namespace. Exit if there is no cluster or `serving` is not available."""
-    path, namespace = os.environ.get("KUBECONFIG") or _test_cluster(), f"bench-{secrets.token_hex(4)}"
+    path, namespace = _require_kubeconfig(), f"bench-{secrets.token_hex(4)}"
     with contextlib.closing(Client(functools.partial(connect, Source(kubeconfig=path)))) as client:
         try:
             if serving:
@@ -49,29 +47,30 @@ def cluster(*, serving: bool = False) -> Iterator[Cluster]:
             client.delete(f"{_NAMESPACES}/{namespace}", {})
 
 
-def _test_cluster() -> str:
-    script = SHARED / "cluster" / "cluster"
-    if script.exists():
-        command = [sys.executable, str(script), "kubeconfig"]
-        path = subprocess.run(command, capture_output=True, text=True, check=True).stdout.strip()
-        if Path(path).exists():
-            return path
-    raise SystemExit(
-        "no API server to measure on: set KUBECONFIG, or start one with ../shared/cluster/cluster up"
-    )
+def _require_kubeconfig() -> str:
+    try:
+        path = find_kubeconfig()
+    except SetupError as error:
+        raise SystemExit(str(error)) from None
+    if not path:
+        raise SystemExit(NO_CLUSTER)
+    return path
 
 
 def _install_definitions(client: Client) -> None:
-    """Install missing CRDs from ../shared/crds. They are not removed afterwards."""
+    """Install missing CRDs from the test data, if there is any. They are not removed afterwards."""
     present = {item["metadata"]["name"] for item in client.list(_DEFINITIONS)["items"]}
-    for source in sorted((SHARED / "crds").glob("*.yaml")):
+    folder = external_data.find(external_data.CRDS)
+    for source in sorted(folder.glob("*.yaml")) if folder else ():
         (document,) = decode(source.read_text())
         if (name := document["metadata"]["name"]) not in present:
             client.create(_DEFINITIONS, document)
             eventually(functools.partial(_is_established, client, name))
             present.add(name)
     if missing := _NEEDED - present:
-        raise SystemExit(f"the cluster does not know {' and '.join(sorted(missing))}: install Knative on it")
+        raise SystemExit(
+            f"the cluster does not know {' and '.join(sorted(missing))}: install Knative on it, or set TEST_DATA"
+        )
 
 
 def _is_established(client: Client, name: str) -> bool:
