@@ -68,9 +68,8 @@ def _install_definitions(client: Client) -> None:
             eventually(functools.partial(_is_established, client, name))
             present.add(name)
     if missing := _NEEDED - present:
-        raise SystemExit(
-            f"the cluster does not know {' and '.join(sorted(missing))}: install Knative on it, or set TEST_DATA"
-        )
+        names = " and ".join(sorted(missing))
+        raise SystemExit(f"the cluster does not know {names}: install Knative on it, or set TEST_DATA")
 
 
 def _is_established(client: Client, name: str) -> bool:

@@ -1,7 +1,8 @@
 """Finds or installs the language versions that functions are built on.
 
 Node.js is installed once with npm and cached between runs. The installed Go downloads other Go versions.
-Python is searched on the PATH and in pyenv.
+Python is searched on the PATH and in pyenv. As a program, this module prints the Python versions that it
+does not find.
 """
 
 import contextlib
@@ -13,6 +14,8 @@ import subprocess
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
+
+from automation.source.language_versions import END_OF_LIFE
 
 _TIMEOUT_SECONDS = 200
 
@@ -84,3 +87,11 @@ def _output_of(command: Sequence[str], **env: str) -> str:
     except subprocess.TimeoutExpired as error:
         raise Missing(str(error)) from error
     return done.stdout
+
+
+if __name__ == "__main__":
+    for supported in END_OF_LIFE["python"]:
+        try:
+            python(supported)
+        except Missing:
+            print(supported)  # noqa: T201
