@@ -4,9 +4,9 @@ import fcntl
 import gc
 import os
 import signal
-from collections.abc import Iterable, Iterator
+from collections.abc import Generator, Iterable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -74,6 +74,22 @@ def pytest_collection_finish() -> None:
     gc.freeze()
     # Fewer collections save a tenth of the CPU time.
     gc.set_threshold(10 * _DEFAULT_GC_THRESHOLD[0], *_DEFAULT_GC_THRESHOLD[1:])
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_report_to_serializable() -> Generator[None, Any, Any]:
+    """Escape lone surrogates, which some tests log. pytest-xdist aborts the run on a report that has one."""
+    return _escape_surrogates((yield))
+
+
+def _escape_surrogates(value: Any) -> Any:
+    if isinstance(value, str):
+        return value.encode(errors="backslashreplace").decode()
+    if isinstance(value, dict):
+        return {key: _escape_surrogates(item) for key, item in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)(map(_escape_surrogates, value))
+    return value
 
 
 @pytest.fixture(scope="session", autouse=True)
