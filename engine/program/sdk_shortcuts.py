@@ -64,7 +64,8 @@ def contains_unknowns(val: Any) -> bool:
             continue
         seen.add(id(item))
         if isinstance(item, dict):
-            to_visit += [part for part in item.values() if type(part) not in _LEAVES]
+            # The SDK's output types are dicts, and a property named `values` hides the method.
+            to_visit += [part for part in dict.values(item) if type(part) not in _LEAVES]
         elif isinstance(item, list):
             to_visit += [part for part in item if type(part) not in _LEAVES]
         elif is_unknown(item):

@@ -125,6 +125,14 @@ def test_unknown_detection_matches_sdk(value: Any) -> None:
     assert sdk_shortcuts.contains_unknowns(value) == ORIGINAL_RPC.contains_unknowns(value)
 
 
+def test_unknown_detection_handles_output_types_with_a_values_property() -> None:
+    class Requirement(dict[str, Any]):
+        values = ("a",)  # type: ignore[assignment]
+
+    assert not sdk_shortcuts.contains_unknowns(Requirement(values=["a"]))
+    assert sdk_shortcuts.contains_unknowns(Requirement(values=[pulumi.UNKNOWN]))
+
+
 def test_unknown_detection_handles_cycles() -> None:
     value: list[Any] = [math.pi]
     value.append({"again": value})
