@@ -1,7 +1,7 @@
-"""Converts a manifest to a Pulumi resource. No other module depends on the SDK's naming."""
+"""Declares manifests as Pulumi resources, and provides the base classes of the components."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any
 
 import pulumi
 
@@ -9,56 +9,17 @@ from components.declarations import (
     Component,
     Program,
     kubernetes_resource,  # noqa: F401 - programs of others import it here
-    sdk_version,
-    type_token,
 )
 from components.immutable_fields import immutability
 from components.manifests.metadata import Manifest
-
-_SECRET_FIELDS: Final = ("data", "stringData")
-"""Fields of a Secret that Pulumi encrypts as a whole."""
+from components.sdk_resources import create_resource
 
 
-class KubernetesObject(pulumi.CustomResource):
-    """A Kubernetes object of any kind, created from its manifest.
-
-    The SDK's classes register the same types and inputs, but are slower. Importing `core/v1` alone takes 0.5
-    s. They also convert every value, which takes 2 ms for the Job of each build.start event.
-    """
-
-    metadata: pulumi.Output[Any]
-    """The object's metadata, known after it is created."""
-
-    def __init__(self, name: str, manifest: Manifest, opts: pulumi.ResourceOptions) -> None:
-        kind = (manifest["apiVersion"], manifest["kind"])
-        secret_fields = _SECRET_FIELDS if kind == ("v1", "Secret") else ()
-        props = {
-            key: pulumi.Output.secret(value) if key in secret_fields else value
-            for key, value in manifest.items()
-        }
-        defaults = pulumi.ResourceOptions(
-            version=sdk_version(), additional_secret_outputs=[*secret_fields] or None
-        )
-        opts = pulumi.ResourceOptions.merge(opts, defaults)
-        if immutable_options := immutability(name, manifest):
-            opts = pulumi.ResourceOptions.merge(opts, immutable_options)
-        super().__init__(type_token(*kind), name, props, opts)
-
-
-class ExistingService(pulumi.CustomResource):
-    """A Service outside the stack, identified by `{namespace}/{name}`. Each update reads it again."""
-
-    spec: pulumi.Output[Any]
-
-    def __init__(self, name: str, service_id: str, opts: pulumi.ResourceOptions) -> None:
-        read = pulumi.ResourceOptions(id=service_id, version=sdk_version())
-        opts = pulumi.ResourceOptions.merge(opts, read)
-        super().__init__(type_token("v1", "Service"), name, {"spec": None}, opts)
-
-
-def kubernetes_object(name: str, manifest: Manifest, opts: pulumi.ResourceOptions) -> KubernetesObject:
-    """Create a Kubernetes object of any kind, built-in or custom."""
-    return KubernetesObject(name, manifest, opts)
+def kubernetes_object(name: str, manifest: Manifest, opts: pulumi.ResourceOptions) -> pulumi.CustomResource:
+    """Create a Kubernetes object of any kind, built-in or custom, as a `pulumi_kubernetes` resource."""
+    if immutable_options := immutability(name, manifest):
+        opts = pulumi.ResourceOptions.merge(opts, immutable_options)
+    return create_resource(name, manifest, opts)
 
 
 def within(component: pulumi.Resource, opts: pulumi.ResourceOptions | None) -> pulumi.ResourceOptions:
@@ -82,13 +43,13 @@ class BaseComponent(pulumi.ComponentResource):
 
     def _add(
         self, part: str, manifest: Manifest, after: Any = None, **hooks: list[pulumi.ResourceHook]
-    ) -> KubernetesObject:
+    ) -> pulumi.CustomResource:
         """Create a Kubernetes object that waits for the resources in `after`."""
         bound = pulumi.ResourceHookBinding(**hooks) if hooks else None  # type: ignore[arg-type]
         opts = pulumi.ResourceOptions(parent=self, depends_on=after, hooks=bound)
-        return KubernetesObject(self._prefix + part, manifest, opts)
+        return kubernetes_object(self._prefix + part, manifest, opts)
 
-    def _add_all(self, parts: Mapping[str, Manifest], after: Any = None) -> list[KubernetesObject]:
+    def _add_all(self, parts: Mapping[str, Manifest], after: Any = None) -> list[pulumi.CustomResource]:
         return [self._add(part, manifest, after) for part, manifest in parts.items()]
 
     def _finish(self, **values: pulumi.Input[Any]) -> None:
@@ -103,7 +64,7 @@ class DeclaredComponent(pulumi.ComponentResource):
 
     def __init__(self, declared: Component, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__(declared.type, declared.name, None, opts)
-        created: dict[str, KubernetesObject] = {}
+        created: dict[str, pulumi.CustomResource] = {}
         for resource in declared.resources:
             options = pulumi.ResourceOptions(
                 parent=self,
@@ -111,7 +72,7 @@ class DeclaredComponent(pulumi.ComponentResource):
                 ignore_changes=[*resource.ignore_changes] or None,
                 delete_before_replace=resource.delete_before_replace,
             )
-            created[resource.name] = KubernetesObject(resource.name, {**resource.inputs}, options)
+            created[resource.name] = kubernetes_object(resource.name, {**resource.inputs}, options)
         self.created = pulumi.Output.all(*(resource.id for resource in created.values()))
         """Resolves after all resources exist."""
         outputs = _known_after(self.created, declared.outputs)
@@ -119,9 +80,9 @@ class DeclaredComponent(pulumi.ComponentResource):
         self.register_outputs(outputs)
 
 
-def declare(program: Program) -> None:
-    """Register the resources of a declared stack. This is the program for Pulumi's own engine."""
-    created = pulumi.Output.all(*(DeclaredComponent(component).created for component in program.components))
+def declare(program: Program, create: Callable[[Component], DeclaredComponent] = DeclaredComponent) -> None:
+    """Create each component of a declared stack with `create`, and export the stack's outputs."""
+    created = pulumi.Output.all(*(create(component).created for component in program.components))
     for name, value in _known_after(created, program.outputs).items():
         pulumi.export(name, value)
 
@@ -141,12 +102,23 @@ def known_after(earlier: pulumi.Output[Any], value: str) -> pulumi.Output[str]:
     return earlier.apply(lambda _: value)
 
 
-def version(resource: KubernetesObject) -> pulumi.Output[str]:
+def metadata_of(resource: pulumi.CustomResource) -> pulumi.Output[Any]:
+    """Return an object's metadata, which is known after the object is created."""
+    output: pulumi.Output[Any] = pulumi.get(resource, "metadata")
+    return output
+
+
+def version(resource: pulumi.CustomResource) -> pulumi.Output[str]:
     """Return a string that changes with the object and reveals nothing about its content.
 
     It is the API server's `resourceVersion`, which is unknown in a preview.
     """
-    return resource.metadata.apply(lambda metadata: str(metadata.get("resourceVersion", "unknown")))
+
+    def read(values: Mapping[str, Any]) -> str:
+        # The SDK's classes for built-in kinds convert the keys of their outputs to snake case.
+        return str(values.get("resource_version") or dict(values).get("resourceVersion", "unknown"))
+
+    return metadata_of(resource).apply(read)
 
 
 def annotation(inputs: Any, name: str) -> str:

@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent
+from components.kubernetes_objects import BaseComponent, metadata_of
 from components.manifests.mesh import Mesh
 from components.manifests.metadata import Manifest, manifest_of, platform_labels
 
@@ -41,4 +41,4 @@ class PlatformNamespace(BaseComponent):
         if args.mesh and args.mesh.annotations:
             metadata["annotations"] = dict(args.mesh.annotations)
         resource = self._add("namespace", manifest_of("v1", "Namespace", metadata))
-        self._finish(namespace=resource.metadata.apply(lambda meta: str(meta["name"])))
+        self._finish(namespace=metadata_of(resource).apply(lambda meta: str(meta["name"])))

@@ -4,11 +4,12 @@ from typing import Any
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent, ExistingService
+from components.kubernetes_objects import BaseComponent
 from components.manifests import function_connections
 from components.manifests import network_policies as manifests
 from components.manifests.function_connections import Connection, NoPods
 from components.manifests.network_policies import NetworkArgs
+from components.sdk_resources import read_service_spec
 
 __all__ = ["Network", "NetworkArgs"]
 
@@ -40,4 +41,4 @@ class Network(BaseComponent):
                 raise pulumi.RunError(str(error)) from error
 
         service_id = "/".join(connection.service or ())
-        return ExistingService(f"{name}-to-{connection.name}", service_id, self._child()).spec.apply(pods)
+        return read_service_spec(f"{name}-to-{connection.name}", service_id, self._child()).apply(pods)

@@ -2,7 +2,7 @@
 
 import pulumi
 
-from components.kubernetes_objects import BaseComponent, known_after
+from components.kubernetes_objects import BaseComponent, known_after, metadata_of
 from components.manifests import network_policies
 from components.manifests import rabbitmq_cluster as manifests
 from components.manifests.rabbitmq_cluster import RabbitmqArgs
@@ -24,5 +24,5 @@ class Rabbitmq(BaseComponent):
         if args.size.replicas > 1:
             self._add("budget", manifests.disruption_budget(args), self._awaited)
         cluster = self._add("cluster", manifests.cluster(args), self._awaited)
-        host = known_after(cluster.metadata, manifests.amqp_host(args.cluster, args.namespace_name))
+        host = known_after(metadata_of(cluster), manifests.amqp_host(args.cluster, args.namespace_name))
         self._finish(host=host, port=network_policies.amqp_port(bool(args.tls_secret)))

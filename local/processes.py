@@ -88,7 +88,7 @@ class Session:
         await asyncio.to_thread(stack.rewrite_kubeconfig_paths, self.data)
         previous_addresses = self._reuse_previous_addresses()
         report("local platform")
-        # Importing the components takes 1 s of CPU, so it runs while the emulator starts.
+        # Importing the components takes 1.5 s of CPU, so it runs while the emulator starts.
         prepared = asyncio.get_running_loop().run_in_executor(None, stack.prepare)
         self.addresses = await self._start_platform()
         self.token = admin_token(self.addresses)

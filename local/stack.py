@@ -35,7 +35,9 @@ _HISTORY_LIMIT = 20
 
 
 def prepare() -> None:
-    """Import the modules for `up`. This takes about 1 s of CPU, and can overlap with other startup."""
+    """Import the modules for `up`. This takes about 1.5 s of CPU, and can overlap with other startup."""
+    import pulumi_kubernetes.core.v1  # noqa: F401
+
     import components.platform  # noqa: F401
     import engine.kubernetes  # noqa: F401
 

@@ -3,6 +3,7 @@
 Each adopts the other's deployment without changes. Both preview a change the same way.
 """
 
+import contextlib
 import json
 import os
 import shutil
@@ -86,8 +87,18 @@ def environment(folder: Path, kubeconfig: str) -> dict[str, str]:
         "PULUMI_BACKEND_URL": f"file://{folder}/state",
         "PULUMI_CONFIG_PASSPHRASE": "pw",
         "PULUMI_SKIP_UPDATE_CHECK": "true",
+        "PULUMI_SKIP_CHECKPOINTS": "true",  # The CLI would write the whole state twice for each resource.
         "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
     }
+
+
+@contextlib.contextmanager
+def use_released_resources(checkout: Checkout) -> Iterator[None]:
+    """Make the project register its resources as release 0.2.0 did."""
+    module = Path("components", "sdk_resources.py")
+    shutil.copy(ROOT / "tests" / "components" / "released_resources.py", checkout.folder / module)
+    yield
+    shutil.copy(ROOT / module, checkout.folder / module)
 
 
 def identities(exported: str) -> list[str]:
@@ -127,7 +138,13 @@ ELSEWHERE = {
 def test_stacks_are_interchangeable_between_clis(
     checkout: Checkout, server: Server, first: tuple[str, ...], second: tuple[str, ...]
 ) -> None:
-    checkout.ok(first, "up", "-s", "dev", "--yes", "--skip-preview")
+    if first == OURS:
+        # This case starts from an existing stack, whose resources were not `pulumi_kubernetes` classes.
+        with use_released_resources(checkout):
+            checkout.ok(OURS, "up", "-s", "dev", "--yes", "--skip-preview")
+        checkout.ok(OURS, "preview", "-s", "dev", "--expect-no-changes")
+    else:
+        checkout.ok(CLI, "up", "-s", "dev", "--yes", "--skip-preview")
 
     exported = checkout.ok(second, "stack", "export", "-s", "dev")
     checkout.ok(second, "preview", "-s", "dev", "--expect-no-changes")

@@ -192,10 +192,10 @@ def manifests_of_commit(commit: str, namespace: str) -> dict[str, Manifest]:
 
 def declared_as(manifests: dict[str, Manifest]) -> contextlib.AbstractContextManager[object]:
     """Make the program declare these manifests instead of its own."""
-    now = kubernetes_objects.KubernetesObject
+    now = kubernetes_objects.kubernetes_object
     return mock.patch.object(
         kubernetes_objects,
-        "KubernetesObject",
+        "kubernetes_object",
         lambda name, manifest, opts: now(name, manifests.get(name, manifest), opts),
     )
 

@@ -1,6 +1,6 @@
-"""Tests that manifest-based objects register the same way as the SDK's typed classes."""
+"""Tests that manifests become `pulumi_kubernetes` resources, with the same types and inputs as before."""
 
-import functools
+import runpy
 
 import pulumi
 import pytest
@@ -9,39 +9,113 @@ from pulumi_kubernetes.apps.v1 import Deployment
 from pulumi_kubernetes.core.v1 import ConfigMap, Secret, ServiceAccount
 from pulumi_kubernetes.rbac.v1 import Role
 
-from components.kubernetes_objects import kubernetes_object
-from components.settings.fields import camel
-from tests.components.pulumi_mocks import declare
+from components import kubernetes_objects, network
+from components.build import BuildComponent
+from components.declarations import type_token
+from components.function import FunctionComponent
+from components.kubernetes_objects import kubernetes_object, version
+from tests.components import released_resources
+from tests.components.examples import ACCOUNT, BUILD, FUNCTION, SHARED
+from tests.components.pulumi_mocks import ROOT, configured, declare, environment
 
 META = {"name": "one", "namespace": "ns"}
 POD = {"containers": [{"name": "c", "image": "i", "securityContext": {"runAsNonRoot": True}}]}
-TRIGGER = functools.partial(CustomResource, api_version="eventing.knative.dev/v1", kind="Trigger")
 
 
 @pytest.mark.parametrize(
-    ("own", "version", "kind", "fields"),
+    ("resource_class", "api_version", "kind", "fields"),
     [
-        (ServiceAccount, "v1", "ServiceAccount", {"automount_service_account_token": False}),
-        (ConfigMap, "v1", "ConfigMap", {"data": {"someKey": "some_value"}}),
-        (Secret, "v1", "Secret", {"string_data": {"token": "plain"}, "type": "Opaque"}),
+        (ServiceAccount, "v1", "ServiceAccount", {"automountServiceAccountToken": False}),
+        (ConfigMap, "v1", "ConfigMap", {"data": {"someKey": "a", "binary_data": "b"}}),
+        (ConfigMap, "v1", "ConfigMap", {"misspelledField": "for the API server to reject"}),
+        (Secret, "v1", "Secret", {"stringData": {"token": "plain"}, "type": "Opaque"}),
         (Role, "rbac.authorization.k8s.io/v1", "Role", {"rules": [{"apiGroups": [""], "verbs": ["get"]}]}),
         (Deployment, "apps/v1", "Deployment", {"spec": {"replicas": 2, "template": {"spec": POD}}}),
-        (TRIGGER, "eventing.knative.dev/v1", "Trigger", {"spec": {"broker": "b"}}),
+        (CustomResource, "eventing.knative.dev/v1", "Trigger", {"spec": {"broker": "b"}}),
+        (CustomResource, "gateway.networking.k8s.io/v1", "Gateway", {"spec": {"gatewayClassName": "g"}}),
+        (CustomResource, "example.com/v1", "Report", {"topLevel": {"snake_case": 1}}),
     ],
 )
-def test_manifest_registers_like_sdk_class(own, version, kind, fields):
-    manifest = {"apiVersion": version, "kind": kind, "metadata": META}
-    manifest |= {camel(key): value for key, value in fields.items()}
+def test_manifest_becomes_sdk_resource(resource_class, api_version, kind, fields):
+    manifest = {"apiVersion": api_version, "kind": kind, "metadata": META, **fields}
 
     def program():
-        made = kubernetes_object("ours", manifest, pulumi.ResourceOptions(protect=True))
-        own("theirs", metadata=META, **fields, opts=pulumi.ResourceOptions(protect=True))
-        pulumi.export("name", made.metadata["name"])
+        resource = kubernetes_object("it", manifest, pulumi.ResourceOptions(protect=True))
+        assert type(resource) is resource_class
+        pulumi.export("name", resource.metadata["name"])
 
-    made = declare(program)
-    ours, theirs = made.requests["ours"], made.requests["theirs"]
-    assert made["ours"] == made["theirs"] == manifest
-    for field in ("type", "version", "protect", "additionalSecretOutputs"):
-        assert getattr(ours, field) == getattr(theirs, field)
-    assert kind != "Secret" or made.is_secret("ours")
-    assert made.exports == {"name": "one"}
+    declared = declare(program)
+    assert (declared["it"], declared.exports) == (manifest, {"name": "one"})
+    assert (declared.requests["it"].type, declared.requests["it"].protect) == (
+        type_token(api_version, kind),
+        True,
+    )
+    assert kind != "Secret" or declared.is_secret("it")
+
+
+@pytest.mark.parametrize(("api_version", "kind"), [("v1", "Secret"), ("example.com/v1", "Report")])
+def test_version_is_the_resource_version(api_version, kind):
+    manifest = {"apiVersion": api_version, "kind": kind, "metadata": {**META, "resourceVersion": "7"}}
+
+    def program():
+        pulumi.export("version", version(kubernetes_object("it", manifest, pulumi.ResourceOptions())))
+
+    assert declare(program).exports == {"version": "7"}
+
+
+def test_transformation_can_select_children_by_sdk_class():
+    def add_pull_secret(args):
+        if isinstance(args.resource, ServiceAccount):
+            props = {**args.props, "image_pull_secrets": [{"name": "mirror"}]}
+            return pulumi.ResourceTransformationResult(props, args.opts)
+        return None
+
+    opts = pulumi.ResourceOptions(transformations=[add_pull_secret])
+    declared = declare(lambda: FunctionComponent("function", FUNCTION, opts))
+
+    assert declared["function-identity"]["imagePullSecrets"] == [{"name": "mirror"}]
+
+
+def summarize(declared):
+    """Return the parts of each registration that an engine compares with the state."""
+    fields = [
+        "type",
+        "parent",
+        "object",
+        "version",
+        "ignoreChanges",
+        "replaceOnChanges",
+        "additionalSecretOutputs",
+    ]
+    return {
+        name: [declared.depends_on(name), *(getattr(request, field) for field in fields)]
+        for name, request in declared.requests.items()
+    }
+
+
+def use_released_resources(monkeypatch):
+    monkeypatch.setattr(kubernetes_objects, "create_resource", released_resources.create_resource)
+    monkeypatch.setattr(network, "read_service_spec", released_resources.read_service_spec)
+
+
+@pytest.mark.parametrize("keys", SHARED)
+def test_platform_registers_as_released(keys, monkeypatch):
+    current = environment(**keys)
+    use_released_resources(monkeypatch)
+    config = {"environment": "dev", "awsAccountId": ACCOUNT, **keys}
+    config["environment"] = config.pop("name", config["environment"])
+
+    released = configured(lambda: runpy.run_path(str(ROOT / "__main__.py"), run_name="__main__"), config)
+
+    assert summarize(current) == summarize(released)
+
+
+def test_function_stack_registers_as_released(monkeypatch):
+    def program():
+        BuildComponent("build", BUILD)
+        FunctionComponent("function", FUNCTION)
+
+    current = declare(program)
+    use_released_resources(monkeypatch)
+
+    assert summarize(current) == summarize(declare(program))

@@ -170,14 +170,11 @@ print(json.dumps([spent, [*sys.modules]]))
 
 @pytest.mark.long
 def test_import_has_no_network_or_cloud_sdks():
-    """Importing the Kubernetes SDK takes 0.5 s and the AWS SDK 1 s.
-
-    Declare objects with components.kubernetes_objects, and import pulumi_aws only where it is used.
-    """
+    """Importing the AWS SDK takes 1 s, so import pulumi_aws only where it is used."""
     ended = subprocess.run([sys.executable, "-c", IMPORT_PROBE], cwd=ROOT, capture_output=True, text=True)
     assert ended.returncode == 0, ended.stderr
     spent, loaded = json.loads(ended.stdout)
-    assert not {"boto3", "kubernetes", "pulumi_aws", "pulumi_kubernetes"} & set(loaded)
+    assert not {"boto3", "kubernetes", "pulumi_aws"} & set(loaded)
     assert spent < 2.5, "CPU time in imports of Pulumi's SDK, as seconds depend on the machine; usual is 1.8"
 
 

@@ -65,10 +65,10 @@ def deploy_earlier_version(folder, name="dev", commit="45d6c23"):
     """Return an environment whose objects of the kinds in IMMUTABLE are as a commit declared them."""
     text = (ROOT / f"tests/components/golden/made/{commit}.json").read_text()
     golden = json.loads(re.sub(r"-dev\b(?!\Wknative)", f"-{name}", text))
-    original = kubernetes_objects.KubernetesObject
+    original = kubernetes_objects.kubernetes_object
     with mock.patch.object(
         kubernetes_objects,
-        "KubernetesObject",
+        "kubernetes_object",
         lambda name, new, opts: original(name, golden.get(name, new), opts),
     ):
         (stack := Stack(folder)).run("up", platform(environment=name))
