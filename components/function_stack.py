@@ -35,6 +35,7 @@ def build_component(name: str, args: BuildArgs) -> Component:
         name=name,
         resources=(job,),
         outputs={"job_name": args.job_name},
+        args=args,
     )
 
 
@@ -66,4 +67,5 @@ def function_component(name: str, args: FunctionArgs) -> Component:
             ),
         ),
         outputs={"service_name": args.function_name},
+        args=args,
     )

@@ -29,3 +29,5 @@ class Component:
     resources: tuple[Resource, ...]
     outputs: Mapping[str, str] = field(default_factory=dict)
     """Outputs that are available once the resources exist."""
+    args: object = field(default=None, compare=False, repr=False)
+    """The arguments with which the component's Pulumi class declares the same resources, if it has one."""

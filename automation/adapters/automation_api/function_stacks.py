@@ -8,13 +8,13 @@ from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec
 
 from automation.adapters.automation_api.engine import AutomationApiEngine
+from automation.adapters.automation_api.inline_program import run_program
 from automation.errors import DeployFailed
 from automation.function_stacks.checkpoint import Checkpoint
 from automation.function_stacks.stacks import ABANDONED_LOCK_SECONDS, translate_errors
 from automation.functions.plan_model import Difference, Step
 from automation.ports import Snapshot, StackEntry, StackMoved
 from components.declarations import Program
-from components.kubernetes_objects import declare
 from engine import ConcurrentUpdateError, StackNotFound, StackRef, UpdateFailed, UpdateResult
 from engine import StackMoved as EngineStackMoved
 from engine.options import Options
@@ -83,7 +83,7 @@ class AutomationApiStacks:
 
         with _translate_errors(stack):
             self._engine.preview(
-                self._ref(stack), partial(declare, program), config=self._config, on_event=collect
+                self._ref(stack), partial(run_program, program), config=self._config, on_event=collect
             )
         return tuple(to_plan_step(metadata) for metadata in step_events if is_shown_in_plan(metadata))
 
@@ -127,7 +127,7 @@ class AutomationApiStacks:
     def _up(self, stack: str, program: Program, **arguments: Any) -> Snapshot:
         with _translate_errors(stack):
             result = self._run_with_lock_recovery(
-                self._engine.up, self._ref(stack), partial(declare, program), **arguments
+                self._engine.up, self._ref(stack), partial(run_program, program), **arguments
             )
         return Snapshot(outputs=result.outputs, version=result.version)
 
