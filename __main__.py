@@ -1,6 +1,13 @@
 """The platform's Pulumi program: reads the stack configuration and declares the Platform."""
 
+from importlib.util import find_spec
+
 import pulumi
+
+if find_spec("components") is None:  # Outside a checkout, the components are inside the installed package.
+    from kn_lambda.platform_code import add_to_import_path
+
+    add_to_import_path()
 
 from components.platform import Platform
 from components.settings import PlatformSettings

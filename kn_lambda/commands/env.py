@@ -7,7 +7,6 @@ signals and can shut down cleanly.
 import json
 import os
 import shlex
-import shutil
 import subprocess
 import sys
 from argparse import Namespace
@@ -17,17 +16,16 @@ from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from kn_lambda import platform_code
+from kn_lambda.environment_project import DISTRIBUTION, PROJECT_FILE, read_origin, write_project
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.hints import program_name
 from kn_lambda.output import Output
 from kn_lambda.settings import state_folder
 
-_PROGRAM: Final = "Pulumi.yaml"
 _ENGINE_VARIABLES: Final = {"ENGINE_COMMAND": "kn-lambda env"}
 """Sets the command name that the engine uses in messages."""
 _PYTHON: Final = (sys.executable, "-P", "-m")
 """Runs a module. -P keeps a module of the same name in the current folder from shadowing it."""
-_DISTRIBUTION: Final = "knative-lambda"
 _TOOL_INSTALLERS: Final = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
 """Install commands for tools that manage their own virtual environment, keyed by marker file."""
 
@@ -40,7 +38,7 @@ def env(argv: list[str]) -> int:
     skips_project_check = any(word.startswith(("-C", "--cwd")) or word in ("-h", "--help") for word in argv)
     if argv and not skips_project_check and not has_program():
         raise CommandError(
-            f"no {_PROGRAM} found in {Path.cwd()} or its parents; run this in an environment's project "
+            f"no {PROJECT_FILE} found in {Path.cwd()} or its parents; run this in an environment's project "
             "folder",
             Exit.USAGE_ERROR,
             "env new",
@@ -52,7 +50,7 @@ def env(argv: list[str]) -> int:
 def has_program() -> bool:
     """Return whether this folder or one of its parents contains an environment's Pulumi.yaml."""
     current_folder = Path.cwd()
-    return any((folder / _PROGRAM).exists() for folder in (current_folder, *current_folder.parents))
+    return any((folder / PROJECT_FILE).exists() for folder in (current_folder, *current_folder.parents))
 
 
 def run_engine(*words: str) -> int:
@@ -82,16 +80,14 @@ def _create_project(argv: list[str]) -> int:
         raise CommandError(
             f"{folder} exists and is not empty", Exit.USAGE_ERROR, "choose another folder name"
         )
-    ignore = shutil.ignore_patterns("Pulumi.local.yaml")
-    shutil.copytree(platform_code.ROOT / "stacks", folder / "stacks", ignore=ignore, dirs_exist_ok=True)
-    for name in (_PROGRAM, "__main__.py"):
-        shutil.copy(platform_code.ROOT / name, folder)
+    write_project(folder)
     quoted_folder = shlex.quote(str(folder))
     output = Output()
     output.result({}, str(folder))
     command = program_name(os.path.abspath(sys.argv[0]))  # A relative path would not work in the new folder.
     output.info(f"  next: set the values in {quoted_folder}/stacks/Pulumi.dev.yaml")
-    output.info(f"  then: cd {quoted_folder} && {command} env stack init dev")
+    output.info(f"  with Pulumi's CLI: cd {quoted_folder} && pulumi stack init dev && pulumi up")
+    output.info(f"  without it: cd {quoted_folder} && {command} env stack init dev")
     return Exit.DONE
 
 
@@ -141,8 +137,8 @@ def platform_install_command(prefix: Path = Path(sys.prefix)) -> str:
     if platform_code.IS_CHECKOUT:
         checkout = shlex.quote(f"{platform_code.ROOT}[platform]")
         return f"{shlex.quote(sys.executable)} -m pip install -e {checkout}"
-    package = distribution(_DISTRIBUTION)
-    return f"{_installer(package, prefix)} {shlex.quote(f'{_DISTRIBUTION}[platform]{_origin(package)}')}"
+    package = distribution(DISTRIBUTION)
+    return f"{_installer(package, prefix)} {shlex.quote(f'{DISTRIBUTION}[platform]{read_origin(package)}')}"
 
 
 def _installer(package: Distribution, prefix: Path) -> str:
@@ -152,12 +148,3 @@ def _installer(package: Distribution, prefix: Path) -> str:
     python = shlex.quote(sys.executable)
     by_uv = (package.read_text("INSTALLER") or "").strip() == "uv"
     return f"uv pip install --python {python}" if by_uv else f"{python} -m pip install"
-
-
-def _origin(package: Distribution) -> str:
-    """Return the package URL that the installer recorded (PEP 610), or "" for an index install."""
-    recorded = json.loads(package.read_text("direct_url.json") or "{}")
-    if not recorded:
-        return ""
-    url, repository = recorded["url"], recorded.get("vcs_info")
-    return f" @ {repository['vcs']}+{url}@{repository['commit_id']}" if repository else f" @ {url}"
