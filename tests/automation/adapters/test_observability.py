@@ -166,7 +166,7 @@ def prometheus(faults, tmp_path):
     (tmp_path / "prometheus.yml").write_text(SCRAPES % faults.address)
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"
-    # Debian's build stores its data in /var/lib by default, where a run would find the series of earlier runs.
+    # By default, Debian's build stores its data in /var/lib, which has the series of earlier runs.
     options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address={address}"]
     command = ["prometheus", *options]
     with subprocess.Popen(command, cwd=tmp_path) as process:
