@@ -4,7 +4,11 @@
 # The same sources and base image produce the same files, including bytecode. The digest is also reproducible if the
 # builder fixes timestamps (`buildah build --timestamp 0`).
 # BASE_IMAGE needs Python 3.11 or later as `python`, pip, and libstdc++ for grpcio. Pin it by digest for reproducible builds.
+#
+# Each value of the stack key `engine` has a target of the same name. The default target is `embedded`.
 ARG BASE_IMAGE=python:3.13-slim
+# Only the target `automation-api` uses this image. It needs a shell, and the CLI in /pulumi/bin.
+ARG PULUMI_IMAGE=docker.io/pulumi/pulumi-base:3.274.1
 
 FROM ${BASE_IMAGE} AS packages
 ENV PYTHONHASHSEED=0
@@ -23,7 +27,15 @@ COPY service /app/service
 RUN python -m compileall -q --invalidation-mode unchecked-hash /app \
     && cd /app && PYTHONPATH=/packages python -Bc "import grpc, engine.kubernetes, monitor.__main__, service.__main__"
 
-FROM ${BASE_IMAGE}
+FROM ${PULUMI_IMAGE} AS pulumi
+ENV PULUMI_HOME=/opt/pulumi
+COPY requirements/service.txt /service.txt
+# The SDK requests the plugin of its own version. Any UID must be able to run it.
+RUN version=$(sed -n 's/^pulumi-kubernetes==\([^ ]*\).*/\1/p' /service.txt) \
+    && /pulumi/bin/pulumi plugin install resource kubernetes "${version:?}" \
+    && chmod -R a+rX /opt/pulumi/plugins
+
+FROM ${BASE_IMAGE} AS service
 # Without MALLOC_ARENA_MAX, glibc creates an arena for each of about 30 threads. They use 11 MiB more after 5 minutes, and keep growing.
 ENV PYTHONPATH=/packages PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 MALLOC_ARENA_MAX=2
 COPY --from=packages /packages /packages
@@ -32,3 +44,15 @@ WORKDIR /app
 USER 1000:1000
 EXPOSE 8080
 CMD ["python", "-m", "service"]
+
+# Inline programs run in the control plane's workers, so the image needs no language host.
+FROM service AS automation-api
+COPY --from=pulumi /pulumi/bin/pulumi /usr/local/bin/pulumi
+COPY --from=pulumi /opt/pulumi/plugins /opt/pulumi/plugins
+# The CLI records the user in a stack's lock. It needs USER and HOME if /etc/passwd has no entry for the UID.
+ENV PULUMI_HOME=/opt/pulumi PULUMI_SKIP_UPDATE_CHECK=true PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION=true \
+    USER=knative-lambda HOME=/tmp
+# Fail the build if the SDK does not support this version of the CLI.
+RUN python -c "from automation.adapters.automation_api import cli; cli.find()"
+
+FROM service AS embedded

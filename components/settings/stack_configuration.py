@@ -118,7 +118,8 @@ class PlatformSettings(Group):
     engine: str = setting(values.choice(*ENGINES), EMBEDDED, variable="PULUMI_ENGINE")
     """Engine that applies the stacks of functions.
 
-    `automation-api` requires a `serviceImage` that contains the Pulumi CLI and its Kubernetes plugin.
+    Build `serviceImage` from the Dockerfile target of the same name. The target `automation-api` adds
+    Pulumi's CLI and its Kubernetes plugin.
     """
     allowed_registries: tuple[str, ...] = setting(values.registries, ())
     """Registries from which function and build pods may pull images.

@@ -8,6 +8,7 @@ from importlib.metadata import packages_distributions
 
 import pytest
 
+from components.engines import EMBEDDED, ENGINES
 from tests.service.server_process import REQUIRED_VARIABLES, ROOT
 
 IMAGE_FOLDERS = set(re.findall(r"(?m)^COPY (\w+) /app/\1$", (ROOT / "Dockerfile").read_text()))
@@ -67,6 +68,13 @@ def test_starts_without_excluded_packages():
 
     assert result.stderr.startswith("invalid settings:"), result.stderr
     assert (result.returncode, result.stdout, "ECR_REGISTRY: not set" in result.stderr) == (2, "", True)
+
+
+def test_each_engine_has_a_target_and_the_default_is_last():
+    targets = re.findall(r"(?m)^FROM \S+ AS (\S+)$", (ROOT / "Dockerfile").read_text())
+
+    assert set(ENGINES) <= set(targets)
+    assert targets[-1] == EMBEDDED
 
 
 def test_image_pins_tested_versions():

@@ -69,7 +69,8 @@ def find() -> PulumiCommand:
     except FileNotFoundError as error:
         raise CliMissing(
             "engine 'automation-api' requires the Pulumi CLI, but `pulumi` was not found on the PATH. "
-            "Install it, for example with `python -c 'from pulumi.automation import PulumiCommand; "
+            "In a cluster, build the control plane's image with `--target automation-api`. Elsewhere, "
+            "install the CLI, for example with `python -c 'from pulumi.automation import PulumiCommand; "
             "print(PulumiCommand.install().command)'` (which downloads the version that matches the "
             "SDK), and add its directory to the PATH. Alternatively, set the engine to embedded"
         ) from error

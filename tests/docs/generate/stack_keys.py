@@ -27,7 +27,7 @@ An environment is a Pulumi stack, configured in `stacks/Pulumi.<stack>.yaml`. Th
 and output of that stack. To set a key, run:
 
 ```sh
-python -m engine config set --stack dev KEY VALUE
+pulumi config set --stack dev KEY VALUE
 ```
 
 - Only `environment` is always required. `awsAccountId` is required if images are stored in ECR.
@@ -218,7 +218,7 @@ def render() -> str:
     blocks += [
         PROVIDER_KEYS,
         "## Stack outputs",
-        "Read an output with `python -m engine stack output NAME`. Add `--show-secrets` for `webhook_paths`.",
+        "Read an output with `pulumi stack output NAME`. Add `--show-secrets` for `webhook_paths`.",
         format_table(("Output", "Description"), ((f"`{name}`", text) for name, text in outputs.items())),
     ]
     return "\n\n".join(block.strip() for block in blocks if block) + "\n"
