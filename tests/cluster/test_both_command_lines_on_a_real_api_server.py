@@ -23,7 +23,7 @@ ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests" / "components" / "golden" / "dev.txt"
 NAMESPACE = "/api/v1/namespaces/knative-lambda-dev"
 
-pytestmark = needs("pulumi", "pulumi-resource-kubernetes")
+pytestmark = [needs("pulumi", "pulumi-resource-kubernetes"), pytest.mark.timeout(1200)]
 
 CLI = ("pulumi", "--non-interactive", "--color", "never")
 OURS = (sys.executable, "-m", "engine", "--non-interactive", "--color", "never")
