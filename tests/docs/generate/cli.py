@@ -34,7 +34,8 @@ a dry run.
 _ENV_NEW = """\
 ### kn-lambda env new
 
-Create a project folder with the platform's Pulumi program and its stack configuration files.
+Create a project folder with the platform's Pulumi program, its stack configuration files and a
+`requirements.txt`. Deploy it with `pulumi up` or `kn-lambda env up`.
 
 ```text
 kn-lambda env new [FOLDER]
