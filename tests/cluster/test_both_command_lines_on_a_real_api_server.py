@@ -3,6 +3,7 @@
 Each adopts the other's deployment without changes. Both preview a change the same way.
 """
 
+import contextlib
 import json
 import os
 import shutil
@@ -16,12 +17,13 @@ import pytest
 
 from tests.cluster.server import Server
 from tests.on_the_path import needs
+from tests.pulumi_host import environment_with_host
 
 ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests" / "components" / "golden" / "dev.txt"
 NAMESPACE = "/api/v1/namespaces/knative-lambda-dev"
 
-pytestmark = needs("pulumi", "pulumi-language-python", "pulumi-resource-kubernetes")
+pytestmark = [needs("pulumi", "pulumi-resource-kubernetes"), pytest.mark.timeout(1200)]
 
 CLI = ("pulumi", "--non-interactive", "--color", "never")
 OURS = (sys.executable, "-m", "engine", "--non-interactive", "--color", "never")
@@ -78,15 +80,25 @@ def environment(folder: Path, kubeconfig: str) -> dict[str, str]:
         key: value for key, value in os.environ.items() if not key.startswith(("PULUMI_", "PYTEST_"))
     }
     return {
-        **inherited,
+        **environment_with_host(inherited),
         "PYTHONPATH": str(ROOT),
         "KUBECONFIG": kubeconfig,
         "PULUMI_HOME": str(folder / "home"),
         "PULUMI_BACKEND_URL": f"file://{folder}/state",
         "PULUMI_CONFIG_PASSPHRASE": "pw",
         "PULUMI_SKIP_UPDATE_CHECK": "true",
+        "PULUMI_SKIP_CHECKPOINTS": "true",  # The CLI would write the whole state twice for each resource.
         "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
     }
+
+
+@contextlib.contextmanager
+def use_released_resources(checkout: Checkout) -> Iterator[None]:
+    """Make the project register its resources as release 0.2.0 did."""
+    module = Path("components", "sdk_resources.py")
+    shutil.copy(ROOT / "tests" / "components" / "released_resources.py", checkout.folder / module)
+    yield
+    shutil.copy(ROOT / module, checkout.folder / module)
 
 
 def identities(exported: str) -> list[str]:
@@ -126,7 +138,13 @@ ELSEWHERE = {
 def test_stacks_are_interchangeable_between_clis(
     checkout: Checkout, server: Server, first: tuple[str, ...], second: tuple[str, ...]
 ) -> None:
-    checkout.ok(first, "up", "-s", "dev", "--yes", "--skip-preview")
+    if first == OURS:
+        # This case starts from an existing stack, whose resources were not `pulumi_kubernetes` classes.
+        with use_released_resources(checkout):
+            checkout.ok(OURS, "up", "-s", "dev", "--yes", "--skip-preview")
+        checkout.ok(OURS, "preview", "-s", "dev", "--expect-no-changes")
+    else:
+        checkout.ok(CLI, "up", "-s", "dev", "--yes", "--skip-preview")
 
     exported = checkout.ok(second, "stack", "export", "-s", "dev")
     checkout.ok(second, "preview", "-s", "dev", "--expect-no-changes")
