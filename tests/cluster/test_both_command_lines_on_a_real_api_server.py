@@ -16,12 +16,13 @@ import pytest
 
 from tests.cluster.server import Server
 from tests.on_the_path import needs
+from tests.pulumi_host import environment_with_host
 
 ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests" / "components" / "golden" / "dev.txt"
 NAMESPACE = "/api/v1/namespaces/knative-lambda-dev"
 
-pytestmark = needs("pulumi", "pulumi-language-python", "pulumi-resource-kubernetes")
+pytestmark = needs("pulumi", "pulumi-resource-kubernetes")
 
 CLI = ("pulumi", "--non-interactive", "--color", "never")
 OURS = (sys.executable, "-m", "engine", "--non-interactive", "--color", "never")
@@ -78,7 +79,7 @@ def environment(folder: Path, kubeconfig: str) -> dict[str, str]:
         key: value for key, value in os.environ.items() if not key.startswith(("PULUMI_", "PYTEST_"))
     }
     return {
-        **inherited,
+        **environment_with_host(inherited),
         "PYTHONPATH": str(ROOT),
         "KUBECONFIG": kubeconfig,
         "PULUMI_HOME": str(folder / "home"),
