@@ -357,14 +357,15 @@ class Steps:
         **kwargs: Arguments.kwargs,
     ) -> Result:
         """Call a provider. The resource's error hooks decide whether a failed call is retried."""
-        with progress.receiving(partial(self._report, subject)):
+        report = partial(self._report, subject)
+        with progress.receiving(report, partial(report, ephemeral=False)):
             if not subject.state.resource_hooks:
                 return self._run.call(function, *args, **kwargs)
             return self._hooks.call_with_retries(subject, lambda: self._run.call(function, *args, **kwargs))
 
-    def _report(self, subject: Subject, text: str) -> None:
-        """Report a progress message of a running call for its resource."""
-        self._run.events.diagnostic(text, severity="info", urn=subject.state.urn, ephemeral=True)
+    def _report(self, subject: Subject, text: str, *, ephemeral: bool = True) -> None:
+        """Report a message of a running call for its resource."""
+        self._run.events.diagnostic(text, severity="info", urn=subject.state.urn, ephemeral=ephemeral)
 
     @contextlib.contextmanager
     def _track_pending_call(self, kind: str, state: ResourceState) -> Iterator[int | None]:

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 _listener: ContextVar[Callable[[str], None] | None] = ContextVar("listener", default=None)
+_notice_listener: ContextVar[Callable[[str], None] | None] = ContextVar("notice_listener", default=None)
 
 
 def report(text: str) -> None:
@@ -18,9 +19,21 @@ def report(text: str) -> None:
         listener(text)
 
 
+def notify(text: str) -> None:
+    """Report a message that stays in the operation's output, such as a plan. Ignored without a listener."""
+    listener = _notice_listener.get()
+    if listener is not None:
+        listener(text)
+
+
 @contextmanager
-def receiving(listener: Callable[[str], None]) -> Iterator[None]:
-    """Receive the messages that this thread reports inside the block, skipping repeats."""
+def receiving(
+    listener: Callable[[str], None], notices: Callable[[str], None] | None = None
+) -> Iterator[None]:
+    """Receive the messages that this thread reports inside the block, skipping repeats.
+
+    `notices` receives the messages of `notify`.
+    """
     last = ""
 
     def deduplicate(text: str) -> None:
@@ -29,8 +42,9 @@ def receiving(listener: Callable[[str], None]) -> Iterator[None]:
             last = text
             listener(text)
 
-    token = _listener.set(deduplicate)
+    token, notice_token = _listener.set(deduplicate), _notice_listener.set(notices)
     try:
         yield
     finally:
         _listener.reset(token)
+        _notice_listener.reset(notice_token)
