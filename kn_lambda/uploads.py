@@ -1,9 +1,11 @@
 """Uploads a folder's code, unless the control plane already has it."""
 
+import contextlib
 import functools
 import tempfile
 from argparse import Namespace
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
@@ -35,13 +37,45 @@ _SOURCE_SUFFIXES: Final = (
 )
 
 
+@dataclass(frozen=True)
+class PackedCode:
+    """A folder's code as an archive."""
+
+    archive: Path
+    sha256: str
+    file_count: int
+    contents: Contents
+    additions: Mapping[str, Any]
+    """The `spec` fields that were detected in the code."""
+
+
 def upload(
     args: Namespace, service: Service, name: str, spec: Mapping[str, Any], output: Output
 ) -> tuple[dict[str, Any], Sequence[str]]:
     """Upload the code. Return the `spec` fields derived from it, and the excluded names."""
-    folder, function = Path(args.folder), service.find(function_path(name))
-    current = {} if function.get("deleted_at") else function
+    current = find_current(service, name)
     _confirm_overwrite(current, args, name, output)
+    with pack_code(Path(args.folder), service, name, spec, current, output) as code:
+        stored = _store_archive(service, name, code, output)
+    return {"source": {"type": "s3", "s3": stored}, **code.additions}, code.contents.left_out
+
+
+def find_current(service: Service, name: str) -> dict[str, Any]:
+    """Return a function, or an empty dict if it is unknown or deleted. Raises CommandError."""
+    function = service.find(function_path(name))
+    return {} if function.get("deleted_at") else function
+
+
+@contextlib.contextmanager
+def pack_code(
+    folder: Path,
+    service: Service,
+    name: str,
+    spec: Mapping[str, Any],
+    current: Mapping[str, Any],
+    output: Output,
+) -> Iterator[PackedCode]:
+    """Pack the code into a temporary archive. `current` is the result of `find_current`."""
     # An explicit handler applies until another one is specified.
     deployed_handler = next((revision["handler"] for revision in current.get("revisions", ())), None)
     deployed_files = functools.cache(
@@ -60,25 +94,22 @@ def upload(
             for message in contents.package_notices:
                 output.info(message)
         _reject_plaintext_tokens(contents.files)
-        stored = _store_archive(service, name, contents, folder, Path(work_dir, "code.tar.gz"), output)
-    return {"source": {"type": "s3", "s3": stored}, **additions}, contents.left_out
+        files, archive = _without_manifest(contents.files, folder), Path(work_dir, "code.tar.gz")
+        yield PackedCode(archive, pack(files, archive), len(files), contents, additions)
 
 
-def _store_archive(
-    service: Service, name: str, contents: Contents, folder: Path, archive: Path, output: Output
-) -> dict[str, str]:
-    """Pack the code into `archive`, upload it if needed, and return its bucket and key."""
-    files = _without_manifest(contents.files, folder)
-    path = function_path(name, "code", pack(files, archive))
+def _store_archive(service: Service, name: str, code: PackedCode, output: Output) -> dict[str, str]:
+    """Upload the archive if needed, and return its bucket and key."""
+    path = function_path(name, "code", code.sha256)
     response = service.request("HEAD", path, accept=(404,))
     if response.status != 404:
         if "knative-lambda-key" not in response.headers:
             raise response.unexpected_error("the header knative-lambda-key")
         return {key: response.headers[f"knative-lambda-{key}"] for key in ("bucket", "key")}
-    stored = service.request("PUT", path, archive, headers={"Content-Type": "application/gzip"}).json()
-    linked = f", including {summarize_names(contents.linked)}" if contents.linked else ""
-    count = "1 file" if len(files) == 1 else f"{len(files)} files"
-    output.info(f"uploaded {count}, {archive.stat().st_size / 1024:.0f} KiB{linked}")
+    stored = service.request("PUT", path, code.archive, headers={"Content-Type": "application/gzip"}).json()
+    linked = f", including {summarize_names(code.contents.linked)}" if code.contents.linked else ""
+    count = "1 file" if code.file_count == 1 else f"{code.file_count} files"
+    output.info(f"uploaded {count}, {code.archive.stat().st_size / 1024:.0f} KiB{linked}")
     return {key: stored[key] for key in ("bucket", "key")}
 
 

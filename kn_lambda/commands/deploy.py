@@ -45,23 +45,8 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
         output.info(f"{reply['message']} ({time.monotonic() - started_at:.1f} s)")
         for note in reply.get("notes", ()):
             output.info(f"  {note}")
-        is_building = reply["status"] in ("started", "queued")
-        with rollout.explain_interrupt(name, reply["build_id"] if is_building else ""):
-            if reply["status"] == "queued":
-                rollout.wait(service, name, None, deadline, output, reply["build_id"], turn=True)
-            if is_building:
-                follow_build(service, reply["build_id"], deadline, output, verbose=args.verbose)
-            # A build ID does not identify a revision: a restored revision may have the same build.
-            is_new = "build_id" in reply and "revision" not in reply and reply["status"] != "skipped"
-            try:
-                revision, build = reply.get("revision"), reply["build_id"] if is_new else ""
-                expected_revision = None if is_new else revision
-                function = rollout.wait(
-                    service, name, expected_revision, deadline, output, build, reply.get("trial_id", "")
-                )
-            except CommandError as error:
-                error.message += remedy_for_missing(error.message, excluded)
-                raise
+        function = wait_for_deployment(service, name, reply, deadline, output, excluded, verbose=args.verbose)
+        is_new = _has_new_build(reply)
         if args.tries and is_new and (function.get("trial") or {}).get("revision") != function["revision"]:
             output.info(
                 "replay test skipped: there is no earlier revision, or no change that could affect a response"
@@ -73,6 +58,41 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
     }
     output.result({"name": name, "url": url, **details}, function.get("public_url", url), [name])
     return Exit.DONE
+
+
+def wait_for_deployment(
+    service: Service,
+    name: str,
+    reply: Mapping[str, Any],
+    deadline: float,
+    output: Output,
+    excluded: Sequence[str],
+    *,
+    verbose: bool = False,
+) -> dict[str, Any]:
+    """Follow the build and the rollout that a reply announces, and return the ready function.
+
+    `excluded` has the files that were not uploaded, which may explain a failure. Raises CommandError.
+    """
+    is_building = reply["status"] in ("started", "queued")
+    with rollout.explain_interrupt(name, reply["build_id"] if is_building else ""):
+        if reply["status"] == "queued":
+            rollout.wait(service, name, None, deadline, output, reply["build_id"], turn=True)
+        if is_building:
+            follow_build(service, reply["build_id"], deadline, output, verbose=verbose)
+        build = reply["build_id"] if _has_new_build(reply) else ""
+        try:
+            return rollout.wait(
+                service, name, reply.get("revision"), deadline, output, build, reply.get("trial_id", "")
+            )
+        except CommandError as error:
+            error.message += remedy_for_missing(error.message, excluded)
+            raise
+
+
+def _has_new_build(reply: Mapping[str, Any]) -> bool:
+    # A build ID does not identify a revision: a restored revision may have the same build.
+    return "build_id" in reply and "revision" not in reply and reply["status"] != "skipped"
 
 
 def print_ready(
@@ -107,12 +127,12 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
     function_secret = function_secret_name(name)
     # The control plane stores values from function.yaml and from flags separately. Older versions read only
     # the merged `spec`.
-    layers = {"flags": _apply_flags({}, args, function_secret), "unset": _unset_paths(args)}
+    layers = {"flags": apply_flags({}, args, function_secret), "unset": _unset_paths(args)}
     if has_folder:
         layers["file"] = {key: value for key, value in spec.items() if key != "source"}
     if "env" not in spec and (args.env or args.secret or args.unset):
         spec["env"] = _fetch_current_variables(service, name)
-    spec = _apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
+    spec = apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
     return name, {"metadata": metadata, "spec": spec, "layers": layers}
 
@@ -140,7 +160,7 @@ def _unset_paths(args: Namespace) -> list[str]:
     ]
 
 
-def _apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> dict[str, Any]:
+def apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> dict[str, Any]:
     """Return the spec with the flags applied. `function_secret` is where `secret set` writes."""
     variables = {**variables_of(spec.get("env")), **_parse_pairs(args.env, "--env", "KEY=VALUE")}
     secrets = [entry if "=" in entry else f"{entry}={function_secret}/{entry}" for entry in args.secret]

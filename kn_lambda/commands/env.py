@@ -133,16 +133,16 @@ def demo(args: Namespace, output: Output) -> NoReturn:
     _exec_local_platform("demo")
 
 
-def platform_install_command(prefix: Path = Path(sys.prefix)) -> str:
-    """Return the command that installs the `platform` extra from this package's origin.
+def platform_install_command(prefix: Path = Path(sys.prefix), extra: str = "platform") -> str:
+    """Return the command that installs an extra from this package's origin.
 
     The package is not in a public index, so a public package with the same name would belong to someone else.
     """
     if platform_code.IS_CHECKOUT:
-        checkout = shlex.quote(f"{platform_code.ROOT}[platform]")
+        checkout = shlex.quote(f"{platform_code.ROOT}[{extra}]")
         return f"{shlex.quote(sys.executable)} -m pip install -e {checkout}"
     package = distribution(_DISTRIBUTION)
-    return f"{_installer(package, prefix)} {shlex.quote(f'{_DISTRIBUTION}[platform]{_origin(package)}')}"
+    return f"{_installer(package, prefix)} {shlex.quote(f'{_DISTRIBUTION}[{extra}]{_origin(package)}')}"
 
 
 def _installer(package: Distribution, prefix: Path) -> str:

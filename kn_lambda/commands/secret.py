@@ -48,7 +48,7 @@ def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str
     return Cluster(location), namespace, build_path("api", "v1", "namespaces", namespace, "secrets")
 
 
-class _Secret:
+class FunctionSecret:
     """The Secret of one function."""
 
     def __init__(self, args: Namespace, service: Service) -> None:
@@ -109,7 +109,7 @@ def set_value(args: Namespace, output: Output) -> None:
         )
     rollout.deadline(args.timeout)  # Reject an invalid timeout before the value is stored.
     with connect_service(args) as service:
-        secret = _Secret(args, service)
+        secret = FunctionSecret(args, service)
         value = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
         if b"\0" in value:
             raise CommandError(
@@ -125,7 +125,7 @@ def set_value(args: Namespace, output: Output) -> None:
     output.result(result, "", [f"{secret.name}/{args.key}"])
 
 
-def _preview_set(service: Service, secret: _Secret, args: Namespace, output: Output) -> None:
+def _preview_set(service: Service, secret: FunctionSecret, args: Namespace, output: Output) -> None:
     """Print where the value would be stored, and which functions would restart."""
     names = find_consumers(service, secret.function, secret.name, args.key)
     if args.no_restart:
@@ -142,7 +142,7 @@ def _preview_set(service: Service, secret: _Secret, args: Namespace, output: Out
     )
 
 
-def _apply_value(service: Service, secret: _Secret, args: Namespace, output: Output) -> list[Restart]:
+def _apply_value(service: Service, secret: FunctionSecret, args: Namespace, output: Output) -> list[Restart]:
     """Restart the functions that use the stored key. If none do, print how to use it."""
     try:
         names = find_consumers(service, secret.function, secret.name, args.key)
@@ -162,7 +162,7 @@ def _apply_value(service: Service, secret: _Secret, args: Namespace, output: Out
 def list_keys(args: Namespace, output: Output) -> None:
     """List the keys, without their values."""
     with connect_service(args) as service:
-        secret = _Secret(args, service)
+        secret = FunctionSecret(args, service)
         keys = sorted(secret.read())
     output.result(keys, "\n".join(keys), keys)
     if not keys:
@@ -172,7 +172,7 @@ def list_keys(args: Namespace, output: Output) -> None:
 def remove(args: Namespace, output: Output) -> None:
     """Delete a value that the function does not use."""
     with connect_service(args) as service:
-        secret = _Secret(args, service)
+        secret = FunctionSecret(args, service)
         if args.key not in secret.read():
             raise CommandError(
                 f"key {args.key} not found in {secret}",
@@ -194,7 +194,7 @@ def remove(args: Namespace, output: Output) -> None:
     output.info(f"deleted {args.key}")
 
 
-def _keys_in_use(service: Service, secret: _Secret) -> set[str]:
+def _keys_in_use(service: Service, secret: FunctionSecret) -> set[str]:
     """Return the keys that the function's variables reference."""
     references = service.find(function_path(secret.function)).get("configuration", {}).get("secrets", ())
     return {reference["key"] for reference in references if reference["secret"] == secret.name}
