@@ -39,6 +39,8 @@
   file_changes      watches its files
   child_processes   starts processes that never outlive this one
   platform_code     makes the platform's packages importable
+  pulumi            the Function resource for Pulumi programs, and its provider; no command imports it
+  pulumi_plugin     `pulumi-resource-kn-lambda`, which serves that provider to Pulumi's CLI
 
 Without the `platform` extra, the only dependencies are packaging, pathspec and PyYAML. Slow imports are lazy,
 so that commands start fast.

@@ -72,6 +72,7 @@ NAMES = {
         secret unwrap
     """,
     "automation.adapters.automation_api": "AutomationApiEngine CliMissing",
+    "kn_lambda.pulumi": "Function FunctionArgs FunctionComponent Platform PlatformSettings Provider",
 }
 COMMANDS = (
     "engine.__main__",

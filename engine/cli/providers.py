@@ -10,6 +10,7 @@ from engine.provider import Provider, ProviderFactory
 BUILTIN_FACTORIES: Final[Mapping[str, str]] = {
     "kubernetes": "engine.kubernetes:KubernetesProviders",
     "aws": "engine.aws:AwsProviders",
+    "kn-lambda": "kn_lambda.pulumi.embedded:provider_factory",
 }
 """Provider factories by package, as module:class."""
 

@@ -1,0 +1,189 @@
+"""Plans, deploys and deletes a Function with the code of `kn-lambda deploy`."""
+
+import contextlib
+import contextvars
+import hashlib
+import io
+import json
+import threading
+from argparse import Namespace
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
+from pathlib import Path
+from typing import Any, Final
+
+from engine.provider import Properties
+from engine.reporting.masking import masked
+from engine.values.model import contains_unknown
+from kn_common.kubernetes_client import progress
+from kn_lambda import git, rollout
+from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
+from kn_lambda.commands.missing_secrets import require_secrets
+from kn_lambda.commands.secret import function_secret_name
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.flags import build_parser
+from kn_lambda.function_yaml import read_manifest
+from kn_lambda.output import Output, sanitize
+from kn_lambda.plans import other_user_flag, send_change, show_plan
+from kn_lambda.pulumi.connection import Connection
+from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
+from kn_lambda.uploads import find_current, pack_code, upload
+
+_EVENT_TYPE: Final = "function.deploy"
+"""This event type replaces all settings, so it also reverts those that were changed with flags."""
+_UNKNOWN_VALUE: Final = "[unknown]"
+_CANCEL_POLL_SECONDS: Final = 0.1
+
+
+def read_source_manifest(path: str) -> dict[str, Any]:
+    """Return the function.yaml that belongs to a folder or file. Raises CommandError."""
+    source = Path(path)
+    if not source.exists():
+        raise CommandError(
+            f"path {path!r} does not exist; specify a folder that contains code, relative to {Path.cwd()}",
+            Exit.USAGE_ERROR,
+        )
+    return read_manifest(source if source.is_dir() else source.parent)
+
+
+def hash_source(connection: Connection, name: str, inputs: Properties) -> str:
+    """Return a hash of the code and of function.yaml. Uploads nothing. Raises CommandError."""
+    file_spec = read_source_manifest(inputs["path"]).get("spec") or {}
+    spec, current = _merge(file_spec, inputs.get("spec", {})), find_current(connection, name)
+    with pack_code(Path(inputs["path"]), connection, name, spec, current, Output(quiet=True)) as code:
+        return hash_json([code.sha256, file_spec])
+
+
+def hash_json(value: Any) -> str:
+    """Return a hash that does not depend on the order of keys."""
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()
+
+
+def delete_function(connection: Connection, name: str) -> None:
+    """Delete a function. Raises CommandError, also if the deletion is pending approval."""
+    _reject_pending(connection, name, send_change(connection, "service.delete", {}, _deploy_flags(), name))
+
+
+class Deployment:
+    """One deployment of a Function's inputs. Methods raise CommandError."""
+
+    def __init__(self, connection: Connection, name: str, inputs: Properties, *, preview: bool) -> None:
+        """Upload the code, which the control plane needs for a plan as well."""
+        self._connection, self._name = connection, name
+        self._secret_values = secret_values(inputs)
+        self._secret_keys = (
+            SecretVariables(connection, name).choose_keys(self._secret_values) if self._secret_values else {}
+        )
+        env = inputs.get("env", {})
+        flags = _deploy_flags(
+            folder=inputs["path"],
+            plan=preview,
+            env=[
+                f"{variable}={_UNKNOWN_VALUE if contains_unknown(env[variable]) else env[variable]}"
+                for variable in sorted(env.keys() - self._secret_keys.keys())
+            ],
+            secret=[
+                f"{variable}={function_secret_name(name)}/{key}"
+                for variable, key in sorted(self._secret_keys.items())
+            ],
+            unset=list(env),
+        )
+        output = self._output(progress.notify if preview else progress.report)
+        spec = _merge(read_source_manifest(inputs["path"]).get("spec") or {}, inputs.get("spec", {}))
+        # `unset` exempts the variables of function.yaml that the inputs override.
+        require_secrets(flags, connection, name, {"flags": {}, "file": spec}, output)
+        flags.unset = []
+        spec = apply_flags(spec, flags, function_secret_name(name))
+        code, self._excluded = upload(flags, connection, name, spec, output)
+        tenant, function = name.split("/")
+        metadata = {"namespace": tenant, "name": function}
+        self._data = {"metadata": metadata, "spec": {**spec, **code}, **git.commit_of(flags)}
+
+    def plan(self) -> dict[str, Any]:
+        """Return the control plane's plan. It rejects the same settings as the deployment."""
+        return send_change(self._connection, _EVENT_TYPE, self._data, _deploy_flags(plan=True), self._name)
+
+    def show(self, plan: Mapping[str, Any]) -> None:
+        """Add a plan to the output of the preview."""
+        output = self._output(progress.notify)
+        show_plan(plan, output)
+        for note in plan["reply"].get("notes", ()):
+            output.info(sanitize(note))
+        if gates := plan.get("gates"):
+            output.info(f"this change requires approval ({', '.join(gates)})")
+
+    def apply(self, seconds: float | None) -> dict[str, Any]:
+        """Deploy the function, and return it when it is ready. `seconds` overrides the CLI's timeout."""
+        connection, name, flags = self._connection, self._name, _deploy_flags()
+        deadline = rollout.deadline(f"{seconds:.0f}s" if seconds else flags.timeout)
+        if self._secret_values:
+            SecretVariables(connection, name).store(self._secret_values, self._secret_keys)
+        reply = send_change(connection, _EVENT_TYPE, self._data, flags, name)
+        _reject_pending(connection, name, reply)
+        output = self._output(progress.report)
+        output.info(sanitize(reply["message"]))
+        return self._wait_until_canceled(
+            lambda: wait_for_deployment(connection, name, reply, deadline, output, self._excluded)
+        )
+
+    def _wait_until_canceled(self, wait: Callable[[], dict[str, Any]]) -> dict[str, Any]:
+        """Run `wait` in a thread, because a long poll or a log stream cannot be interrupted."""
+        result: Future[dict[str, Any]] = Future()
+
+        def run() -> None:
+            try:
+                result.set_result(wait())
+            except Exception as error:
+                result.set_exception(error)
+
+        threading.Thread(target=contextvars.copy_context().run, args=(run,), daemon=True).start()
+        while not self._connection.canceled.is_set():
+            with contextlib.suppress(TimeoutError):
+                result.exception(_CANCEL_POLL_SECONDS)
+                return result.result()
+        raise CommandError(
+            f"canceled; the deployment of {self._name} continues",
+            Exit.INTERRUPTED,
+            f"describe {self._name} --watch",
+        )
+
+    def _output(self, send: Callable[[str], None]) -> Output:
+        """Return an Output that masks secrets, which a plan quotes if they were plain variables before."""
+        stream = _MessageStream(lambda text: send(masked(text, self._secret_values.values())))
+        return Output(colour="never", out=stream, err=stream)
+
+
+class _MessageStream(io.StringIO):
+    """Passes each write to a function."""
+
+    def __init__(self, send: Callable[[str], None]) -> None:
+        super().__init__()
+        self._send = send
+
+    def write(self, text: str) -> int:
+        self._send(text.rstrip("\n"))
+        return len(text)
+
+
+def _deploy_flags(**values: Any) -> Namespace:
+    """Return the flags of `kn-lambda deploy --yes`, with some values replaced."""
+    return Namespace(**{**vars(build_parser("deploy").parse_args(["--yes"])), **values})
+
+
+def _merge(base: Mapping[str, Any], overrides: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge maps recursively. Keys are sorted, because gRPC does not preserve their order."""
+    merged = dict(base)
+    for key, value in json.loads(json.dumps(overrides, sort_keys=True)).items():
+        are_maps = isinstance(value, dict) and isinstance(merged.get(key), dict)
+        merged[key] = _merge(merged[key], value) if are_maps else value
+    return merged
+
+
+def _reject_pending(connection: Connection, name: str, reply: Mapping[str, Any]) -> None:
+    if reply["status"] == "parked":
+        raise CommandError(
+            f"the change of {name} is pending approval ({', '.join(reply['gates'])})",
+            Exit.WAITS,
+            f"as a different user, run `kn-lambda approve {reply['plan_id']}{other_user_flag(connection)}`; "
+            "then repeat this command",
+        )

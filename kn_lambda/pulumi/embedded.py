@@ -1,0 +1,16 @@
+"""Gives the provider to the built-in engine, which runs it in the same process as the program."""
+
+from engine.errors import Unsupported
+from engine.provider import ProviderFactory
+from kn_lambda.pulumi.platform_imports import make_importable
+
+
+def provider_factory() -> ProviderFactory:
+    """Return the factory of the `kn-lambda` package. Raises Unsupported if the program hides its modules."""
+    try:
+        make_importable("with the built-in engine, Function", "automation", "components", "service")
+    except ImportError as error:
+        raise Unsupported(f"{error}, or use Pulumi's CLI") from error
+    from kn_lambda.pulumi.provider import FunctionProvider
+
+    return FunctionProvider

@@ -1,0 +1,90 @@
+"""Validates and compares the inputs of a Function."""
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+from automation.functions.texts import VARIABLE_NAME
+from engine.provider import CheckFailure, DiffKind, DiffResult, Properties, PropertyDiff
+from engine.values.model import UNKNOWN, Secret, contains_secret, contains_unknown, same, secret, unwrap
+
+INPUT_TYPES: Final = {"path": str, "env": dict, "spec": dict, "name": str, "tenant": str}
+SOURCE_HASH: Final = "sourceHash"
+"""The input that the provider adds: a hash of the code and function.yaml. A refresh removes it on drift."""
+_IDENTITY: Final = ("name", "tenant")
+_RESERVED_SECTIONS: Final = {"env": "env", "source": "path"}
+"""Sections of `spec`, with the inputs that set them."""
+
+
+def normalize(inputs: Properties) -> Properties:
+    """Return the program's inputs without nulls. The values of a secret `env` become secrets of their own."""
+    result = {key: value for key, value in inputs.items() if value is not None and key != SOURCE_HASH}
+    if isinstance(env := result.get("env"), Secret) and isinstance(env.value, dict):
+        result["env"] = {name: secret(value) for name, value in env.value.items()}
+    return result
+
+
+def find_failures(inputs: Properties) -> Iterator[CheckFailure]:
+    """Yield the problems of normalized inputs. The control plane validates the settings in `spec`."""
+    if inputs.get("path", "") == "":
+        yield CheckFailure("path", "path is required; specify the folder that contains the code")
+    for key, value in inputs.items():
+        if key not in INPUT_TYPES:
+            yield CheckFailure(key, f"unknown input {key}; allowed: {', '.join(INPUT_TYPES)}")
+        elif key != "env" and contains_secret(value):
+            reason = f"{key} must not contain a secret, because it would be stored in plain text"
+            yield CheckFailure(key, f"{reason}; pass secrets in env")
+        elif problem := _type_problem(key, unwrap(value), INPUT_TYPES[key]):
+            yield CheckFailure(key, problem)
+    if isinstance(spec := inputs.get("spec"), dict):
+        for section in sorted(spec.keys() & _RESERVED_SECTIONS):
+            reason = f"spec.{section} is not allowed; use the input {_RESERVED_SECTIONS[section]}"
+            yield CheckFailure(f"spec.{section}", reason)
+    if isinstance(env := inputs.get("env"), dict):
+        for name, value in env.items():
+            if problem := _variable_problem(name, unwrap(value)):
+                yield CheckFailure(f"env.{name}", problem)
+
+
+def _type_problem(path: str, value: Any, expected: type) -> str:
+    if value is UNKNOWN or isinstance(value, expected):
+        return ""
+    return f"{path} must be a {'string' if expected is str else 'map'}, not {type(value).__name__}"
+
+
+def _variable_problem(name: str, value: Any) -> str:
+    if not VARIABLE_NAME.fullmatch(name):
+        return f"invalid environment variable name {name!r}: use only letters, digits and _"
+    if isinstance(value, str) and "\0" in value:
+        return f"env.{name} cannot contain NUL bytes; encode the value in base64"
+    return _type_problem(f"env.{name}", value, str)
+
+
+def compare(olds: Properties, news: Properties) -> DiffResult:
+    """Compare checked inputs.
+
+    `path` is ignored, because the hash covers the content. A variable that becomes secret is a change.
+    """
+    changes = _differences(olds, news, (*_IDENTITY, "spec", SOURCE_HASH))
+    old_env, new_env = olds.get("env", {}), news.get("env", {})
+    if isinstance(old_env, dict) and isinstance(new_env, dict):
+        variables = _differences(old_env, new_env, tuple(sorted({*old_env, *new_env})))
+        changes |= {f"env.{name}": kind for name, kind in variables.items()}
+    else:
+        changes |= _differences(olds, news, ("env",))
+    return DiffResult(
+        changes=bool(changes),
+        replaces=tuple(key for key in _IDENTITY if key in changes),
+        diffs=tuple(dict.fromkeys(path.partition(".")[0] for path in changes)),
+        detailed={
+            path: PropertyDiff(kind.replacing if path in _IDENTITY else kind, input_diff=True)
+            for path, kind in changes.items()
+        },
+    )
+
+
+def _differences(olds: Properties, news: Properties, keys: tuple[str, ...]) -> dict[str, DiffKind]:
+    return {
+        key: DiffKind.between(olds, news, key)
+        for key in keys
+        if contains_unknown(news.get(key)) or not same(olds.get(key), news.get(key))
+    }

@@ -1,0 +1,319 @@
+"""The lifecycle of a Function. The built-in engine calls this class directly, and Pulumi's CLI over gRPC.
+
+The control plane remains the only owner of the function's Kubernetes objects. `diff` compares inputs, as
+other providers do, so a change by someone else is detected only by a refresh.
+"""
+
+import contextlib
+import threading
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from engine.provider import (
+    CheckFailure,
+    CheckResult,
+    CreateResult,
+    DiffResult,
+    PartialFailure,
+    Properties,
+    ProviderError,
+    ReadResult,
+)
+from engine.reporting.masking import masking
+from engine.state import urns
+from engine.values.model import UNKNOWN, contains_unknown, unwrap
+from kn_common.kubernetes_client import progress
+from kn_lambda.client import function_path
+from kn_lambda.commands.secret import function_secret_name
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.output import sanitize_lines
+from kn_lambda.pulumi.connection import Connection, check_config
+from kn_lambda.pulumi.deployment import (
+    Deployment,
+    delete_function,
+    hash_json,
+    hash_source,
+    read_source_manifest,
+)
+from kn_lambda.pulumi.inputs import SOURCE_HASH, compare, find_failures, normalize
+from kn_lambda.pulumi.resources import FUNCTION_TYPE
+from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
+
+
+class FunctionProvider:
+    """The provider of the package `kn-lambda`. `engine.provider.Provider` documents its methods."""
+
+    def __init__(self) -> None:
+        self._config: Properties = {}
+        self._canceled = threading.Event()
+        self._urns_by_name: dict[str, str] = {}
+
+    def check_config(self, urn: str, olds: Properties, news: Properties) -> CheckResult:
+        """Validate the configuration."""
+        return check_config(news)
+
+    def diff_config(self, urn: str, olds: Properties, news: Properties) -> DiffResult:
+        """Compare configurations. No change replaces a function, because a control plane can move."""
+        changed = tuple(
+            key for key in sorted({*olds, *news}) if unwrap(olds.get(key)) != unwrap(news.get(key))
+        )
+        return DiffResult(changes=bool(changed), diffs=changed)
+
+    def configure(self, inputs: Properties) -> None:
+        """Set the configuration. Each call connects on its own."""
+        self._config = inputs
+
+    def cancel(self) -> None:
+        """Stop waiting. The control plane completes the deployments that it has accepted."""
+        self._canceled.set()
+
+    def check(self, *, urn: str, olds: Properties, news: Properties, random_seed: bytes) -> CheckResult:
+        """Validate the inputs, and add the name, the tenant and the hash of the source."""
+        parsed = urns.parse(urn)
+        if parsed.type != FUNCTION_TYPE:
+            raise ProviderError(f"unknown resource type {parsed.type}; this package has only {FUNCTION_TYPE}")
+        inputs = normalize(news)
+        if failures := tuple(find_failures(inputs)):
+            return CheckResult(inputs=inputs, failures=failures)
+        with self._connect(inputs) as connection:
+            if inputs["path"] is UNKNOWN:  # function.yaml cannot be read yet, so assume that the name stays.
+                metadata = {"name": olds.get("name", UNKNOWN), "namespace": olds.get("tenant", UNKNOWN)}
+            else:
+                metadata = read_source_manifest(inputs["path"]).get("metadata") or {}
+            inputs.setdefault("name", metadata.get("name") or parsed.name)
+            inputs.setdefault("tenant", metadata.get("namespace") or connection.settings.third_party)
+            if failure := _check_identity(inputs):
+                return CheckResult(inputs=inputs, failures=(failure,))
+            if not _is_source_known(inputs):
+                return CheckResult(inputs={**inputs, SOURCE_HASH: UNKNOWN})
+            name = connection.qualify_name(_full_name(inputs))
+            if (other := self._urns_by_name.setdefault(name, urn)) != urn:
+                reason = f"the resource {urns.parse(other).name!r} also declares {name}; set a different name"
+                return CheckResult(inputs=inputs, failures=(CheckFailure("name", reason),))
+            return CheckResult(inputs={**inputs, SOURCE_HASH: hash_source(connection, name, inputs)})
+
+    def diff(
+        self,
+        *,
+        urn: str,
+        id: str,
+        old_inputs: Properties,
+        old_outputs: Properties,
+        news: Properties,
+        ignore_changes: tuple[str, ...] = (),
+    ) -> DiffResult:
+        """Compare the inputs. Fails if the function belongs to another environment."""
+        with self._connect(news) as connection:
+            _require_same_environment(connection, id, old_outputs)
+        return compare(old_inputs, news)
+
+    def create(
+        self, *, urn: str, inputs: Properties, timeout: float | None = None, preview: bool = False
+    ) -> CreateResult:
+        """Deploy a function that does not exist yet."""
+        with self._connect(inputs) as connection:
+            name = "" if contains_unknown([inputs["name"], inputs["tenant"]]) else _full_name(inputs)
+            if name and _exists(connection.find(function_path(name))):
+                message = (
+                    f"the function {name} already exists. To manage it with this resource, set the resource "
+                    f'option import_="{name}". If you renamed the resource, add an alias. To replace the '
+                    "function, set delete_before_replace"
+                )
+                if not preview:  # A preview cannot tell whether a replacement deletes the function first.
+                    raise ProviderError(message)
+                progress.notify(f"warning: {message}")
+            if preview:
+                return CreateResult(id="", outputs=_preview(connection, inputs, {}))
+            return CreateResult(id=name, outputs=_deploy(connection, inputs, {}, timeout))
+
+    def update(
+        self,
+        *,
+        urn: str,
+        id: str,
+        old_inputs: Properties,
+        old_outputs: Properties,
+        news: Properties,
+        timeout: float | None = None,
+        ignore_changes: tuple[str, ...] = (),
+        preview: bool = False,
+    ) -> Properties:
+        """Deploy the function again."""
+        with self._connect(news) as connection:
+            if preview:
+                return _preview(connection, news, old_outputs)
+            return _deploy(connection, news, old_outputs, timeout)
+
+    def delete(
+        self,
+        *,
+        urn: str,
+        id: str,
+        old_inputs: Properties,
+        old_outputs: Properties,
+        timeout: float | None = None,
+    ) -> None:
+        """Delete the function, and then its secret variables."""
+        with self._connect(old_inputs) as connection:
+            _require_same_environment(connection, id, old_outputs)
+            function = connection.find(function_path(id))
+            if _exists(function):
+                delete_function(connection, id)
+            elif pending := function.get("parked"):  # Rejecting it is up to an approver.
+                progress.notify(
+                    f"warning: a plan that would create {id} is still pending approval; to discard it: "
+                    f"kn-lambda reject {pending['plan_id']}"
+                )
+            if old_outputs.get("secretName"):
+                SecretVariables(connection, id).prune()
+
+    def read(
+        self,
+        *,
+        urn: str,
+        id: str,
+        inputs: Properties,
+        outputs: Properties,
+        timeout: float | None = None,
+    ) -> ReadResult:
+        """Read the function. If it differs from what was deployed, the next update deploys it again."""
+        with self._connect(inputs) as connection:
+            name = connection.qualify_name(id)
+            _require_same_environment(connection, name, outputs)
+            function = connection.find(function_path(name))
+            if not (_exists(function) or function.get("parked")):
+                return ReadResult(id=None)
+            live = {**_base_outputs(connection, name, unwrap(outputs)), **_function_outputs(function)}
+            values = secret_values(normalize(inputs))
+            is_unchanged = live["revisionHash"] == unwrap(outputs).get("revisionHash") and (
+                not values or SecretVariables(connection, name).has_values(values)
+            )
+            # An import reads no variables. The state would have them in plain text, even if they are secret.
+            kept = {key: value for key, value in inputs.items() if key != SOURCE_HASH or is_unchanged}
+            identity = {key: live[key] for key in ("name", "tenant")}
+            return ReadResult(id=name, inputs={**kept, **identity}, outputs=live)
+
+    def invoke(self, token: str, args: Properties) -> Properties:
+        """Raise ProviderError, because this package has no provider functions."""
+        raise ProviderError(f"unknown provider function {token}; this package has none")
+
+    @contextlib.contextmanager
+    def _connect(self, inputs: Properties) -> Iterator[Connection]:
+        """Connect to the control plane. Errors of the block become ProviderError, with secrets masked."""
+        with masking([self._config, inputs]):
+            try:
+                with Connection(self._config, self._canceled) as connection:
+                    yield connection
+            except CommandError as error:
+                raise ProviderError(_describe(error)) from None
+            except OSError as error:  # For example, a file of the function is not readable.
+                raise ProviderError(str(error)) from None
+
+
+def _preview(connection: Connection, inputs: Properties, old_outputs: Properties) -> Properties:
+    """Show the control plane's plan, and return the outputs that are known before the deployment."""
+    outputs = {
+        **dict.fromkeys(("url", "publicUrl", "revision", "revisionHash", "secretName"), UNKNOWN),
+        **{key: inputs[key] for key in ("name", "tenant")},
+        "namespace": connection.fetch_namespace(),
+        **({"url": old_outputs["url"]} if old_outputs.get("url") else {}),
+    }
+    if not _is_source_known(inputs) or unwrap(inputs.get("env")) is UNKNOWN:
+        progress.notify("no plan is available, because some inputs are not known yet")
+        return outputs
+    deployment = Deployment(connection, _full_name(inputs), inputs, preview=True)
+    try:
+        deployment.show(deployment.plan())
+    except CommandError as error:
+        # The control plane may have rejected only the placeholder of an unknown variable.
+        if error.status != Exit.USAGE_ERROR or not contains_unknown(inputs):
+            raise
+        progress.notify("no plan is available, because some inputs are not known yet")
+    return outputs
+
+
+def _deploy(
+    connection: Connection, inputs: Properties, old_outputs: Properties, timeout: float | None
+) -> Properties:
+    """Deploy the inputs and return the outputs.
+
+    Once the change may have been sent, errors are partial failures. The state then has the function, so the
+    next update retries it and a destroy deletes it.
+    """
+    name = _full_name(inputs)
+    outputs = _base_outputs(connection, name, unwrap(old_outputs))
+    if secret_values(inputs):
+        outputs["secretName"] = function_secret_name(name)
+    deployment = Deployment(connection, name, inputs, preview=False)
+    deployment.plan()  # Reject invalid settings while nothing has changed yet.
+    try:
+        function = deployment.apply(timeout)
+        outputs |= _function_outputs(function)
+        if outputs["secretName"] and not function.get("parked"):  # A pending change may need other values.
+            SecretVariables(connection, name).prune(function["revisions"])
+    except CommandError as error:
+        # Without a hash, a refresh cannot mistake the function for the one that the program declares.
+        partial = {**outputs, "revisionHash": ""}
+        raise PartialFailure(id=name, outputs=partial, reasons=(_describe(error),)) from None
+    return outputs
+
+
+def _base_outputs(connection: Connection, name: str, old_outputs: Properties) -> Properties:
+    """Return the outputs as far as they are known without reading the function."""
+    tenant, function = name.split("/")
+    defaults = {"url": "", "publicUrl": "", "revision": 0, "secretName": ""}
+    return {
+        **{key: old_outputs.get(key, default) for key, default in defaults.items()},
+        "name": function,
+        "tenant": tenant,
+        "namespace": connection.fetch_namespace(),
+    }
+
+
+def _function_outputs(function: Mapping[str, Any]) -> Properties:
+    # The revision's number is not hashed, because a restart changes it and nothing else.
+    newest: Mapping[str, Any] = next(iter(function["revisions"]), {})
+    content = [newest.get("content_hash") or newest.get("image_uri"), newest.get("handler")]
+    return {
+        "url": function.get("url") or "",
+        "publicUrl": function.get("public_url") or "",
+        "revision": function["revision"] or 0,
+        "revisionHash": hash_json([*content, newest.get("configuration")]),
+    }
+
+
+def _require_same_environment(connection: Connection, name: str, outputs: Properties) -> None:
+    """Protect another environment's function of the same name after a change of the current context."""
+    recorded = unwrap(outputs).get("namespace")
+    if recorded and (namespace := connection.fetch_namespace()) != recorded:
+        raise ProviderError(
+            f"this stack deployed {name} to the namespace {recorded}, but the control plane at "
+            f"{connection.url} manages {namespace}. Set kn-lambda:context to the function's environment. To "
+            "move the function, destroy it there first"
+        )
+
+
+def _check_identity(inputs: Properties) -> CheckFailure | None:
+    if inputs["tenant"] == "":
+        remedy = "set tenant, kn-lambda:tenant in the stack's configuration, or KN_LAMBDA_THIRD_PARTY"
+        return CheckFailure("tenant", f"no tenant is specified; {remedy}")
+    if isinstance(inputs["name"], str) and "/" in inputs["name"]:
+        return CheckFailure("name", f"invalid name {inputs['name']!r}; pass the tenant in the input tenant")
+    return None
+
+
+def _is_source_known(inputs: Properties) -> bool:
+    return not contains_unknown([inputs.get(key) for key in ("path", "spec", "name", "tenant")])
+
+
+def _exists(function: Mapping[str, Any]) -> bool:
+    """Return whether a function is neither deleted nor waiting for the approval of its creation."""
+    return bool(function) and function["phase"] != "absent" and not function["deleted_at"]
+
+
+def _full_name(inputs: Properties) -> str:
+    return f"{inputs['tenant']}/{inputs['name']}"
+
+
+def _describe(error: CommandError) -> str:
+    return sanitize_lines(error.message + (f"\n  {error.remedy}" if error.hint else ""))
