@@ -1,0 +1,3 @@
+name: shop
+description: Deploys a function to Knative Lambda
+runtime: python
