@@ -9,7 +9,14 @@ PROPERTY_TESTS = "properties"
 """Hypothesis also draws constants from the modules that are loaded. Property tests therefore run first, in
 one worker. Their examples then do not depend on which other tests that worker happened to get."""
 
-UNSPLIT_FOLDERS = ("tests/e2e/", "tests/runtimes/", "tests/service/", "tests/emulator/", "tests/components/")
+UNSPLIT_FOLDERS = (
+    "tests/e2e/",
+    "tests/runtimes/",
+    "tests/service/",
+    "tests/emulator/",
+    "tests/components/",
+    "tests/pulumi_resource/",
+)
 """Folders whose tests share expensive fixtures: a platform, processes, templates, images or declarations."""
 
 _FIRST = (PROPERTY_TESTS, *(folder.split("/")[1] for folder in UNSPLIT_FOLDERS))

@@ -56,7 +56,7 @@ def create_from_wheel(folder):
 
 
 @pytest.mark.long
-@pytest.mark.timeout(1200)
+@pytest.mark.downloads
 @pytest.mark.parametrize("create", [copy_checkout, create_from_wheel])
 def test_requirements_file_is_enough_to_run_the_program(create, tmp_path):
     project = create(tmp_path)

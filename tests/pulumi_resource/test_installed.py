@@ -13,22 +13,19 @@ import pytest
 from components.version import VERSION
 from engine.cli.main import main as run_engine
 from tests.kn_lambda.cli_helpers import ROOT, write_files
+from tests.kn_lambda.installation import UV, build_wheel
 from tests.on_the_path import needs
 from tests.pulumi_resource.stacks import files_containing
 
 pytestmark = pytest.mark.long
 
-UV = Path(sys.executable).with_name("uv")
 PULUMI, ENGINE = ["pulumi"], ["kn-lambda", "env"]
 SIGNING_KEY = "signing-key-of-the-example"
 
 
 @pytest.fixture(scope="module")
 def wheel(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("dist")
-    build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", folder]
-    subprocess.run(build, cwd=ROOT, check=True, capture_output=True)
-    return next(folder.glob("*.whl"))
+    return build_wheel(tmp_path_factory.mktemp("dist"))
 
 
 def install(folder, *arguments):
@@ -104,6 +101,7 @@ def test_example_runs_with_both_command_lines(programs, home, kn, platform, caps
 
 
 @needs("pulumi")
+@pytest.mark.downloads
 def test_plugin_serves_schema_with_only_the_pulumi_extra(pulumi_extra, home):
     plugin = pulumi_extra / "pulumi-resource-kn-lambda"
 
