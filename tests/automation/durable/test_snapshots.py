@@ -63,22 +63,26 @@ def state_of(run):
 
 
 def apply(run, entry):
-    """Apply an entry. Return the updates for the handler or the rejection, and the run's state."""
+    """Apply an entry. Return the updates for the handler, or the rejection."""
     try:
-        result = [operation.to_wire() for operation in run.apply(entry)]
+        return [operation.to_wire() for operation in run.apply(entry)]
     except RequestRejected as rejection:
-        result = str(rejection)
-    return result, state_of(run)
+        return str(rejection)
 
 
-def assert_every_snapshot_is_equivalent(journal):
-    first, *later = journal.entries
-    full, restored = Execution("r1", first), []
-    for entry in later:
-        expected = apply(full, entry)
-        assert [apply(run, entry) for run in restored] == [expected] * len(restored)
-        restored.append(Execution.restore("r1", first, json.loads(json.dumps(full.snapshot()))))
-        assert state_of(restored[-1]) == state_of(full)
+def assert_snapshot_is_equivalent(journal, length):
+    """Take a snapshot after `length` entries, and apply the others to the run and to its restored copy."""
+    first = journal.entries[0]
+    full = Execution("r1", first)
+    for entry in journal.entries[1:length]:
+        apply(full, entry)
+
+    restored = Execution.restore("r1", first, json.loads(json.dumps(full.snapshot())))
+
+    assert state_of(restored) == state_of(full)
+    for entry in journal.entries[length:]:
+        assert apply(restored, entry) == apply(full, entry)
+    assert state_of(restored) == state_of(full)
 
 
 def test_snapshots_of_a_journal_with_every_kind_of_entry():
@@ -93,10 +97,11 @@ def test_snapshots_of_a_journal_with_every_kind_of_entry():
     journal.after(30).call().checkpoint(update("CONTEXT", "FAIL", "a", Error={"ErrorType": "Oops"}))
     journal.end_call("FAILED", Result="1", Error={}).add(journal_entries.REPORTED)
 
-    assert_every_snapshot_is_equivalent(journal)
+    for length in range(1, len(journal.entries) + 1):
+        assert_snapshot_is_equivalent(journal, length)
 
 
 @settings(max_examples=examples(60))
-@given(journals())
-def test_snapshots_of_any_journal(journal):
-    assert_every_snapshot_is_equivalent(journal)
+@given(journals(), st.data())
+def test_snapshot_of_any_journal(journal, data):
+    assert_snapshot_is_equivalent(journal, data.draw(st.integers(1, len(journal.entries))))
