@@ -225,7 +225,8 @@ class Invoker:
             action = self._on_stuck
         else:
             self._suspects.clear(task.slot)
-            task.late, task.due = threading.Event(), task.due + GRACE_SECONDS
+            # The grace period starts now. If the process was throttled, the deadline passed long ago.
+            task.late, task.due = threading.Event(), time.monotonic() + GRACE_SECONDS
             action = functools.partial(self._time_out, task, task.late)
         threading.Thread(target=action, name="late", daemon=True).start()
 

@@ -1,6 +1,9 @@
 """Tests Python-specific behavior: the main thread, child processes, signals and exit handlers."""
 
 import contextlib
+import os
+import signal
+import time
 
 import pytest
 
@@ -191,6 +194,27 @@ def test_handler_finishing_at_timeout_gets_response(run):
     calls = [function.send_later(0.19 + n / 2000) for n in range(40)]
     assert {call.result().status for call in calls} <= {200, 504}
     assert function.request("GET", "/readyz").status == 200
+
+
+PAUSES = """
+import os, signal, time
+
+def handler(event):
+    os.kill(os.getpid(), signal.SIGSTOP)
+    time.sleep(0.02)
+"""
+
+
+def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
+    """A throttled container notices a timeout late. The handler still gets its grace period."""
+    function = run(PAUSES, TIMEOUT_SECONDS="0.2")
+    call = function.send_later({})
+    os.waitid(os.P_PID, function.process.pid, os.WSTOPPED)
+    time.sleep(0.8)  # the length of the pause: more than the timeout and the grace period together
+    function.process.send_signal(signal.SIGCONT)
+
+    assert call.result().status in (200, 504)
+    assert function.stop() == 0
 
 
 def test_import_does_not_block_shutdown(functions):
