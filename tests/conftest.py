@@ -65,7 +65,7 @@ CRDS = (
 PING_SOURCE = Path(__file__).parent / "cluster" / "pingsources.yaml"
 """A CRD that is not in ../shared."""
 
-MARKED_FOLDERS = {Path(__file__).parent / mark: mark for mark in ("browser", "cluster", "node", "rabbitmq")}
+MARKED_FOLDERS = {Path(__file__).parent / mark: mark for mark in ("browser", "cluster", "knative", "node", "rabbitmq")}
 """Each test in one of these folders has the mark of its name."""
 
 

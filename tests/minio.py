@@ -20,12 +20,14 @@ _SECONDS: Final = 60
 
 
 @contextmanager
-def running(folder: Path, *buckets: str) -> Iterator[str]:
+def running(
+    folder: Path, *buckets: str, host: str = "127.0.0.1", program: str | None = None
+) -> Iterator[str]:
     """Start a server with these buckets, and return its address. Without the program the test is skipped."""
-    program = shutil.which("minio")
+    program = program or shutil.which("minio")
     if program is None:
         pytest.skip("no MinIO here: put `minio` on the PATH, such as from conda-forge's minio-server")
-    address = f"127.0.0.1:{_free_port()}"
+    address = f"{host}:{_free_port()}"
     # Disable the console and the update check.
     options = {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
     environment = {**os.environ, **options, "MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": SECRET}

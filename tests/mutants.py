@@ -30,7 +30,7 @@ from typing import NamedTuple
 import pytest
 
 ROOT = Path(__file__).parents[1]
-MARKER_EXPRESSION = "not cluster and not node and not rabbitmq and not browser and not long"
+MARKER_EXPRESSION = "not cluster and not knative and not node and not rabbitmq and not browser and not long"
 PAIRS = (
     (ast.Lt, ast.LtE),
     (ast.Gt, ast.GtE),

@@ -4,6 +4,7 @@ import json
 import secrets
 import socket
 import ssl
+import urllib.error
 import urllib.request
 
 from tests.infrastructure import debian, kubernetes_binaries
@@ -74,8 +75,12 @@ def get(layout: Layout, path: str) -> bytes:
         urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
     )
     headers = {"Authorization": f"Bearer {layout.token_file.read_text()}"}
-    with opener.open(urllib.request.Request(API_URL + path, headers=headers), timeout=5) as response:
-        return bytes(response.read())
+    try:
+        with opener.open(urllib.request.Request(API_URL + path, headers=headers), timeout=5) as response:
+            return bytes(response.read())
+    except urllib.error.HTTPError as error:
+        error.close()
+        raise
 
 
 def is_port_in_use() -> bool:

@@ -1,4 +1,4 @@
-"""Imports a static program into the node's containerd as an image."""
+"""Imports images into the node's containerd."""
 
 import hashlib
 import io
@@ -6,7 +6,7 @@ import json
 import platform
 import tarfile
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from tests.infrastructure.commands import run
@@ -14,11 +14,17 @@ from tests.infrastructure.layout import Layout
 
 _MEDIA_TYPE = "application/vnd.oci.image"
 _ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
+_PATH = "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _USER = "65532:65532"  # pods with runAsNonRoot need a numeric user
 
 
 def import_program(layout: Layout, image: str, program: Path) -> None:
     """Import an image that contains only the program, which is also its entry point."""
+    import_layers(layout, image, [create_archive({"program": program.read_bytes()})], "/program")
+
+
+def import_layers(layout: Layout, image: str, archives: Sequence[bytes], entry_point: str) -> None:
+    """Import an image whose layers are uncompressed tar archives."""
     blobs: dict[str, bytes] = {}
 
     def add_blob(data: bytes, kind: str) -> dict[str, object]:
@@ -26,25 +32,25 @@ def import_program(layout: Layout, image: str, program: Path) -> None:
         blobs[f"blobs/sha256/{digest}"] = data
         return {"mediaType": f"{_MEDIA_TYPE}.{kind}", "digest": f"sha256:{digest}", "size": len(data)}
 
-    layer = add_blob(_create_archive({program.name: program.read_bytes()}), "layer.v1.tar")
+    layers = [add_blob(archive, "layer.v1.tar") for archive in archives]
     config = {
         "architecture": _ARCHITECTURES.get(platform.machine(), platform.machine()),
         "os": "linux",
-        "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]},
-        "config": {"Entrypoint": [f"/{program.name}"], "User": _USER},
+        "rootfs": {"type": "layers", "diff_ids": [layer["digest"] for layer in layers]},
+        "config": {"Entrypoint": [entry_point], "User": _USER, "Env": [_PATH]},
     }
     manifest = {
         "schemaVersion": 2,
         "mediaType": f"{_MEDIA_TYPE}.manifest.v1+json",
         "config": add_blob(json.dumps(config).encode(), "config.v1+json"),
-        "layers": [layer],
+        "layers": layers,
     }
     descriptor = add_blob(json.dumps(manifest).encode(), "manifest.v1+json")
     descriptor["annotations"] = {"io.containerd.image.name": image}
     index = json.dumps({"schemaVersion": 2, "manifests": [descriptor]}).encode()
     files = {"oci-layout": b'{"imageLayoutVersion":"1.0.0"}', "index.json": index, **blobs}
     with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
-        archive.write(_create_archive(files))
+        archive.write(create_archive(files))
         archive.flush()
         _ctr(layout, "images", "import", archive.name)
 
@@ -57,7 +63,8 @@ def _ctr(layout: Layout, *arguments: str) -> str:
     return run("ctr", "--address", layout.containerd_socket, "--namespace", "k8s.io", *arguments)
 
 
-def _create_archive(files: Mapping[str, bytes]) -> bytes:
+def create_archive(files: Mapping[str, bytes]) -> bytes:
+    """Return a tar archive of executable files."""
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         for name, data in files.items():

@@ -9,6 +9,8 @@ from tests.infrastructure import go
 from tests.infrastructure.commands import SetupError, report, run
 from tests.infrastructure.layout import KUBERNETES_VERSION, Layout
 
+_PACKAGES = {"kubelet": "kubernetes-node", "kube-proxy": "kubernetes-node", "kubectl": "kubernetes-client"}
+
 
 def provide(layout: Layout, names: Sequence[str]) -> None:
     """Put the missing programs into the layout's bin folder."""
@@ -27,9 +29,7 @@ def provide(layout: Layout, names: Sequence[str]) -> None:
 
 
 def _install(layout: Layout, names: Sequence[str]) -> None:
-    packages = {
-        "kubernetes-node" if name in ("kubelet", "kube-proxy") else "kubernetes-server" for name in names
-    }
+    packages = {_PACKAGES.get(name, "kubernetes-server") for name in names}
     pinned = [f"{package}={KUBERNETES_VERSION}" for package in sorted(packages)]
     report(f"downloading {' and '.join(pinned)} from conda-forge (cached for later runs)")
     with tempfile.TemporaryDirectory(dir=layout.home) as folder:

@@ -67,10 +67,10 @@ class Environment:
         with urllib.request.urlopen(request, timeout=40) as response:
             return json.load(response)
 
-    def read(self, path: str, method: str = "GET") -> dict[str, Any]:
-        """Call the REST API with the token, and return the JSON response."""
+    def read(self, path: str, method: str = "GET", token: str = TOKEN) -> dict[str, Any]:
+        """Call the REST API with a token, and return the JSON response."""
         request = urllib.request.Request(
-            self.relay.target + path, headers={"Authorization": f"Bearer {TOKEN}"}, method=method
+            self.relay.target + path, headers={"Authorization": f"Bearer {token}"}, method=method
         )
         with urllib.request.urlopen(request, timeout=40) as response:
             return json.load(response)

@@ -8,6 +8,7 @@ import subprocess
 import urllib.error
 import urllib.request
 import uuid
+import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -66,10 +67,11 @@ class Images:
 
 
 class Builder:
-    """buildah, with a store of its own in a folder."""
+    """buildah, with a store of its own in a folder. `cache` keeps the Debian base between runs."""
 
-    def __init__(self, folder: Path, registry: str) -> None:
+    def __init__(self, folder: Path, registry: str, cache: Path | None = None) -> None:
         self._folder, self._registry = folder, registry
+        self._cache = cache or folder
         self._references: list[str] = []
 
     def build_all(self) -> Images:
@@ -80,6 +82,15 @@ class Builder:
             executor = self._executor()
             scanner = self._program("scanner", _SCANNER, "executor.py", "scanner.py", trivy=_TRIVY)
             return Images(base, self._nodejs() or base, platform, executor, scanner)
+        finally:
+            self._clear()
+
+    def build_for_python(self) -> Images:
+        """Build and push only the images that Python functions need, without a scanner."""
+        try:
+            base = self._push("tests/python", self._base())
+            platform = self._push("tests/knative-lambda", self._build(ROOT, base="tests/python"))
+            return Images(base, base, platform, self._program("executor", _EXECUTOR, "executor.py"), "none")
         finally:
             self._clear()
 
@@ -140,9 +151,14 @@ class Builder:
 
     def _base(self) -> str:
         """Return the id of a Debian image with Python and this machine's CA certificates."""
-        archive = self._folder / "base.tar"
-        command = ["mmdebstrap", "--quiet", "--variant=essential", f"--include={_PACKAGES}", SUITE, archive]
-        subprocess.run(command, check=True, env={**os.environ, "SOURCE_DATE_EPOCH": "0"})
+        archive = self._cache / f"python-{SUITE}-{zlib.crc32(_PACKAGES.encode()):x}.tar"
+        if not archive.exists():
+            self._cache.mkdir(parents=True, exist_ok=True)
+            partial = archive.with_suffix(".partial.tar")
+            options = ["--quiet", "--variant=essential", f"--include={_PACKAGES}"]
+            variables = {**os.environ, "SOURCE_DATE_EPOCH": "0"}
+            subprocess.run(["mmdebstrap", *options, SUITE, partial], check=True, env=variables)
+            partial.replace(archive)
         container = self._run("from", "scratch")
         self._run("add", container, archive, "/")
         trusted = os.environ.get("SSL_CERT_FILE") or ssl.get_default_verify_paths().openssl_cafile
