@@ -3,8 +3,10 @@
 import json
 import shutil
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 
+from tests.cluster.server import eventually
 from tests.infrastructure import images, kubernetes_binaries
 from tests.infrastructure.commands import SetupError, run
 from tests.infrastructure.layout import Layout
@@ -44,8 +46,18 @@ class Installer:
         for stage in filter(None, stages):
             self.kubectl("apply", "--server-side", "--force-conflicts", "--filename=-", stdin=_as_list(stage))
             if definitions := manifests.select(stage, "CustomResourceDefinition"):
-                condition = ("--for=condition=Established", "--timeout=120s")
-                self.kubectl("wait", *condition, "--filename=-", stdin=_as_list(definitions))
+                eventually(partial(self._are_established, definitions), seconds=120)
+
+    def _are_established(self, definitions: list[Manifest]) -> bool:
+        # `kubectl wait` fails on a new CRD, whose conditions are null.
+        found = json.loads(self.kubectl("get", "--output=json", "--filename=-", stdin=_as_list(definitions)))
+        return all(
+            any(
+                (condition["type"], condition["status"]) == ("Established", "True")
+                for condition in definition["status"].get("conditions") or ()
+            )
+            for definition in found.get("items", [found])  # one object is not wrapped in a list
+        )
 
     def wait_for_deployments(self, namespace: str, seconds: int = 600) -> None:
         """Wait until all Deployments of a namespace are rolled out. A failure lists the pods and warnings."""
