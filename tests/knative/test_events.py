@@ -20,6 +20,8 @@ def test_an_event_invokes_its_subscriber_whose_response_invokes_the_next(create_
 
     environment.post(environment.relay.target, "paid", "17", {"order": 17}, prefix="order")
 
-    runs = eventually(mailing.list_runs, SECONDS)
+    # An invocation is listed shortly before its result is stored.
+    eventually(lambda: any(run["result"] for run in mailing.list_runs()), SECONDS)
+    runs = mailing.list_runs()
     assert [(run["state"], run["result"]) for run in runs] == [("succeeded", "mailed 12 for order 17")]
     assert environment.read("/api/dlq/letters")["letters"] == []
