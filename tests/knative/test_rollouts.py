@@ -35,7 +35,7 @@ def test_crashing_revision_is_rolled_back(create_function):
     function = create_function("crashing")
     function.deploy(OLD)
 
-    function.submit("import there_is_no_such_module\n")
+    function.submit(f"import there_is_no_such_module\n{NEW}")
     function.wait_for_revision(3)
 
     revisions = function.describe()["revisions"]
