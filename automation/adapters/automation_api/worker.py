@@ -286,8 +286,12 @@ def main(descriptor: int) -> None:
 
 # Pool of worker processes. Each concurrent request has a worker, which is reused until it fails.
 
-MAX_IDLE: Final = 8
-"""Maximum number of idle workers. Each keeps its imported SDKs in memory (about 100 MB)."""
+MAX_WORKERS: Final = 4
+"""Maximum number of workers. Further requests wait.
+
+A busy worker needs about 135 MiB with its CLI and plugin, so this many fit into the smallest default memory
+limit of a replica. More would not be faster, because four already use up the largest default CPU limit.
+"""
 _SHUTDOWN_TIMEOUT_SECONDS: Final = 10.0
 
 
@@ -301,6 +305,7 @@ class Workers:
         self.command = command
         self._idle: list[_Process] = []
         self._lock = threading.Lock()
+        self._slots = threading.Semaphore(MAX_WORKERS)
 
     def __call__(self, order: WorkerRequest, on_event: EventSink, cancellation: Cancellation) -> None:
         """Run the request in a worker. Raises CommandError, or EngineError if the worker failed.
@@ -308,13 +313,15 @@ class Workers:
         A worker is not reused after a failure, because the SDK leaks threads and event loops.
         """
         payload = serialize(order)
-        process = self._acquire()
-        try:
-            process.run((payload, self.command), on_event, cancellation)
-        except BaseException:
-            process.shut_down()
-            raise
-        self._release(process)
+        with self._slots:
+            process = self._acquire()
+            try:
+                process.run((payload, self.command), on_event, cancellation)
+            except BaseException:
+                process.shut_down()
+                raise
+            with self._lock:
+                self._idle.append(process)
 
     def close(self) -> None:
         """Stop the idle workers."""
@@ -328,13 +335,6 @@ class Workers:
             if self._idle:
                 return self._idle.pop()
         return _Process()
-
-    def _release(self, process: "_Process") -> None:
-        with self._lock:
-            if len(self._idle) < MAX_IDLE:
-                self._idle.append(process)
-                return
-        process.shut_down()
 
 
 class _Process:
