@@ -37,7 +37,7 @@ ROUNDS_SECONDS = 150
 """The control plane's 30-second loops, retries and function restarts are not sped up."""
 
 pytestmark = [
-    pytest.mark.skipif(not SPEED, reason="the watch of alerts takes 40 minutes: make test-alerts"),
+    pytest.mark.skipif(not SPEED, reason="takes 40 minutes; run `make test-alerts`"),
     pytest.mark.timeout(2400),
 ]
 
@@ -59,7 +59,7 @@ def environment(
 ) -> Iterator[Environment]:
     """An environment with a continuously invoked function, `sound`, and one to break, `mail`."""
     if missing := [name for name in ("kubectl", "go", "micromamba") if not shutil.which(name)]:
-        pytest.skip(f"the watch needs {' and '.join(missing)} on the PATH")
+        pytest.skip(f"not on the PATH: {', '.join(missing)}")
     folder, namespace = tmp_path_factory.mktemp("watch"), f"watch-{uuid.uuid4().hex[:6]}-around"
     dependencies.install(folder / "programs")
     with contextlib.ExitStack() as stack:

@@ -19,7 +19,7 @@ from tests.node.environment import Environment
 REUSE_MESSAGE = "with the new code; no build is needed"
 
 
-@pytest.mark.skipif(not REAL_EXECUTOR, reason="layers are compared with Kaniko's: name one in KANIKO_IMAGE")
+@pytest.mark.skipif(not REAL_EXECUTOR, reason="KANIKO_IMAGE is not set")
 def test_code_only_image_equals_full_build(make: Make) -> None:
     name = "reused"
     with make(buildReuse="job") as environment:
