@@ -31,10 +31,11 @@ def pytest_xdist_auto_num_workers() -> int | None:
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    groups = {item: _group_of(item) for item in items}
+    """Put each test into a group, unless it names one itself."""
+    groups = {item: _group_of(item) for item in items if not item.get_closest_marker("xdist_group")}
     for item, group in groups.items():
         item.add_marker(pytest.mark.xdist_group(group))
-    items.sort(key=lambda item: _FIRST.index(groups[item]) if groups[item] in _FIRST else len(_FIRST))
+    items.sort(key=lambda item: _FIRST.index(groups[item]) if groups.get(item) in _FIRST else len(_FIRST))
 
 
 def _group_of(item: pytest.Item) -> str:

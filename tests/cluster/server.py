@@ -9,12 +9,16 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from engine import Engine, FileBackend, StackRef
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 
 Manifest = dict[str, Any]
+
+USES_DEV_NAMESPACES = pytest.mark.xdist_group("dev-namespaces")
+"""Marks tests that use the default namespaces of the environment `dev`. They run one at a time."""
 
 
 def declared_objects(backend: Path, stack: StackRef) -> list[Manifest]:

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.server import Server
+from tests.cluster.server import USES_DEV_NAMESPACES, Server
 from tests.on_the_path import needs
 from tests.pulumi_host import environment_with_host
 
@@ -23,7 +23,7 @@ ROOT = Path(__file__).parents[2]
 GOLDEN = ROOT / "tests" / "components" / "golden" / "dev.txt"
 NAMESPACE = "/api/v1/namespaces/knative-lambda-dev"
 
-pytestmark = [needs("pulumi", "pulumi-resource-kubernetes"), pytest.mark.timeout(1200)]
+pytestmark = [needs("pulumi", "pulumi-resource-kubernetes"), USES_DEV_NAMESPACES]
 
 CLI = ("pulumi", "--non-interactive", "--color", "never")
 OURS = (sys.executable, "-m", "engine", "--non-interactive", "--color", "never")
@@ -52,8 +52,7 @@ def checkout(
     tmp_path: Path, real_kubeconfig: str, every_definition: None, server: Server
 ) -> Iterator[Checkout]:
     """A project with an empty stack `dev` and a secret in its file; destroyed afterwards."""
-    if server.exists(NAMESPACE):
-        pytest.skip("somebody else's environment `dev` is on this cluster")
+    assert not server.exists(NAMESPACE), "this cluster already has an environment `dev`; use an empty cluster"
     folder = tmp_path / "project"
     folder.mkdir()
     for name in ("Pulumi.yaml", "__main__.py"):

@@ -28,7 +28,7 @@ from tests.cluster.automations import create_automation
 from tests.cluster.server import Server, declared_objects, path_of
 from tests.on_the_path import needs
 
-pytestmark = [needs("pulumi", "pulumi-resource-kubernetes"), pytest.mark.timeout(1200)]
+pytestmark = needs("pulumi", "pulumi-resource-kubernetes")
 
 FUNCTION = FunctionId("shop", "cart")
 STACK = naming.stack_name("shop", "cart")

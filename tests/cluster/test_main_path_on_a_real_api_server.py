@@ -38,8 +38,10 @@ from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
-from tests.cluster.server import Server, declared_objects
+from tests.cluster.server import USES_DEV_NAMESPACES, Server, declared_objects
 from tests.on_the_path import needs
+
+pytestmark = USES_DEV_NAMESPACES
 
 ROOT = Path(__file__).parents[2]
 NAMESPACE = naming.namespace("dev")

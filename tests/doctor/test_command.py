@@ -19,6 +19,7 @@ from kn_common.state_storage import s3_contention
 from local.emulator.objectstore import ObjectStore
 from tests.automation.conftest import CODE, World
 from tests.automation.storage import s3_settings
+from tests.cluster.server import USES_DEV_NAMESPACES
 from tests.emulator.objectstore.conftest import serving
 from tests.tinyserver import Response, TinyServer
 
@@ -55,6 +56,7 @@ def test_help_shows_invoked_command_name(doctor):
 
 
 @pytest.mark.cluster
+@USES_DEV_NAMESPACES
 def test_reports_what_real_cluster_lacks(doctor, real_kubeconfig, crds, tmp_path):
     file = tmp_path / "Pulumi.dev.yaml"
     file.write_text('config:\n knative-lambda:environment: dev\n knative-lambda:awsAccountId: "123456789012"')
