@@ -17,6 +17,8 @@ SERVICE_CIDR: Final = "10.96.0.0/16"
 API_SERVICE_IP: Final = "10.96.0.1"
 DNS_IP: Final = "10.96.0.10"
 BRIDGE: Final = "cni0"
+CACHE: Final = Path("~/.cache/knative-test").expanduser()
+"""The folder of Debian base images and of the operators' programs."""
 
 
 @dataclass(frozen=True)

@@ -24,7 +24,6 @@ from tests.infrastructure.processes import Supervisor
 from tests.knative import cert_manager, gateway, rabbitmq, serving
 from tests.knative.functions import DOMAIN, Function
 from tests.knative.installer import Installer
-from tests.knative.programs import CACHE
 from tests.node import servers
 from tests.node.conftest import FUNCTIONS, is_reachable, registries, settings  # noqa: F401
 from tests.node.environment import DEPLOYER, TOKEN, Environment
@@ -58,7 +57,7 @@ def server(layout: Layout) -> Server:
 @pytest.fixture(scope="session")
 def images(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Images]:
     folder = tmp_path_factory.mktemp("images")
-    builder = Builder(folder, REGISTRY, CACHE)
+    builder = Builder(folder, REGISTRY)
     yield builder.build_for_python()
     builder.delete_pushed(FUNCTIONS, naming.cache_repository("dev"))
     shutil.rmtree(folder)

@@ -5,8 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.infrastructure import go
-
-CACHE = Path("~/.cache/knative-test").expanduser()
+from tests.infrastructure.layout import CACHE
 
 
 @dataclass(frozen=True)

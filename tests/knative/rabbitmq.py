@@ -2,11 +2,11 @@
 
 from tests.infrastructure import images
 from tests.infrastructure.commands import report, run
-from tests.infrastructure.layout import Layout
+from tests.infrastructure.layout import CACHE, Layout
 from tests.knative import manifests
 from tests.knative.installer import Installer
 from tests.knative.manifests import Manifest
-from tests.knative.programs import CACHE, CLUSTER_OPERATOR, TOPOLOGY_OPERATOR, Module
+from tests.knative.programs import CLUSTER_OPERATOR, TOPOLOGY_OPERATOR, Module
 
 NAMESPACE = "rabbitmq-system"
 _SUITE = "trixie"  # the first Debian release with RabbitMQ 4

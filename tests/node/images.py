@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from tests.infrastructure.layout import CACHE
 from tests.node import golang
 
 ROOT = Path(__file__).parents[2]
@@ -67,11 +68,10 @@ class Images:
 
 
 class Builder:
-    """buildah, with a store of its own in a folder. `cache` keeps the Debian base between runs."""
+    """buildah, with a store of its own in a folder. The Debian base is cached between runs."""
 
-    def __init__(self, folder: Path, registry: str, cache: Path | None = None) -> None:
+    def __init__(self, folder: Path, registry: str) -> None:
         self._folder, self._registry = folder, registry
-        self._cache = cache or folder
         self._references: list[str] = []
 
     def build_all(self) -> Images:
@@ -151,9 +151,9 @@ class Builder:
 
     def _base(self) -> str:
         """Return the id of a Debian image with Python and this machine's CA certificates."""
-        archive = self._cache / f"python-{SUITE}-{zlib.crc32(_PACKAGES.encode()):x}.tar"
+        archive = CACHE / f"python-{SUITE}-{zlib.crc32(_PACKAGES.encode()):x}.tar"
         if not archive.exists():
-            self._cache.mkdir(parents=True, exist_ok=True)
+            CACHE.mkdir(parents=True, exist_ok=True)
             partial = archive.with_suffix(".partial.tar")
             options = ["--quiet", "--variant=essential", f"--include={_PACKAGES}"]
             variables = {**os.environ, "SOURCE_DATE_EPOCH": "0"}
