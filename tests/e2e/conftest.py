@@ -159,6 +159,9 @@ async def objects(client, path, parser_id):
     return (await client.api("GET", f"{path}?labelSelector={selector(TENANT, parser_id)}"))["items"]
 
 
+OWN_BACKEND = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
+
+
 class FunctionFolder:
     """A test's function: its folder and its deployments."""
 
@@ -170,6 +173,13 @@ class FunctionFolder:
         (self.folder / "parser.py").write_text(code)
         (self.folder / "requirements.txt").write_text(requirements)
         return self
+
+    def write_endless_build(self, code: str) -> "FunctionFolder":
+        """Write the code with a dependency whose installation does not end."""
+        (self.folder / "endless").mkdir()
+        (self.folder / "endless/pyproject.toml").write_text(OWN_BACKEND)
+        (self.folder / "endless/backend.py").write_text("import time\ntime.sleep(600)\n")
+        return self.write(code, "./endless\n")
 
     def deployment(self, data: dict | None = None) -> Deployment:
         return Deployment(Example(self.folder, data or {}, {}), self._client, self._recorder, lambda _: None)

@@ -15,7 +15,6 @@ from tests.e2e.test_main_path import HELLO, post
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
 NO_PACKAGE = "this is no requirement"
-OWN_BACKEND = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
 
 
 class RestClient:
@@ -91,10 +90,7 @@ async def test_failed_build_log_outlives_pod(parser, client, reader, kn):
 
 
 async def test_cancelling_first_build_ends_log_stream(parser, client, http, session, reader, kn):
-    (parser.folder / "endless").mkdir()
-    (parser.folder / "endless/pyproject.toml").write_text(OWN_BACKEND)
-    (parser.folder / "endless/backend.py").write_text("import time\ntime.sleep(600)\n")
-    await client.put_code(parser.write(HELLO, "./endless\n").folder, parser.id)
+    await client.put_code(parser.write_endless_build(HELLO).folder, parser.id)
     build_id = (await post(http, session, "build.start", parser.id))[1]["build_id"]
     reading = asyncio.create_task(reader.log(build_id))
     assert '"code": "conflict"' in (await kn(f"invoke {parser.id} --async -o json", Exit.FAILED)).out

@@ -45,7 +45,7 @@ async def test_deploy_update_and_delete(parser, client, http, session):
     await first.call()
     assert first.result == {"hello": "Ada"}
 
-    await client.put_code(parser.write(HELLO.replace("hello", "superseded")).folder, parser.id)
+    await client.put_code(parser.write_endless_build(HELLO.replace("hello", "superseded")).folder, parser.id)
     _, superseded = await post(http, session, "build.start", parser.id)
     newer = parser.write(HELLO.replace("hello", "goodbye")).deployment({"name": "Ada"})
     await newer.deploy()
