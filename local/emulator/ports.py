@@ -1,13 +1,9 @@
 """TCP ports on loopback."""
 
 import contextlib
-import fcntl
-import os
 import random
 import socket
-import tempfile
 from dataclasses import dataclass
-from pathlib import Path
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -31,8 +27,8 @@ _FREE_RANGE = range(20_000, 32_000)
 """Below the ephemeral range, where an outgoing connection could take a port before the server."""
 
 
-_port_locks: dict[int, int] = {}
-"""Locks of the ports that this process has reserved, as file descriptors."""
+_reservations: dict[int, int] = {}
+"""The file descriptor of each port that this process has reserved."""
 
 
 def preferred_or_any(preferred: int) -> int:
@@ -60,20 +56,19 @@ def _is_free(port: int) -> bool:
 
 
 def _try_reserve(port: int) -> bool:
-    """Lock a port, and return whether no other process has reserved it.
+    """Reserve a port, and return whether no other process has reserved it.
 
-    Without the lock, two platforms that start concurrently could take the same port. The kernel releases the
-    locks when the process exits.
+    Otherwise, two platforms that start concurrently could take the same port. The reservation is the UDP port
+    with the same number. Unlike a lock file, it applies to all users and temporary folders, as the TCP port
+    does. The kernel releases it when the process exits.
     """
-    folder = Path(tempfile.gettempdir()) / f"knative-lambda-ports-{os.getuid()}"
-    folder.mkdir(mode=0o700, exist_ok=True)
-    if port in _port_locks:
+    if port in _reservations:
         return True
-    lock = os.open(folder / str(port), os.O_RDWR | os.O_CREAT, 0o600)
+    reservation = socket.socket(type=socket.SOCK_DGRAM)
     try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        os.close(lock)
+        reservation.bind(("127.0.0.1", port))
+    except OSError:
+        reservation.close()
         return False
-    _port_locks[port] = lock
+    _reservations[port] = reservation.detach()
     return True

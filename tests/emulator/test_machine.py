@@ -1,7 +1,10 @@
 """Tests how the local platform detects installed languages and reserves ports."""
 
+import os
 import runpy
 import socket
+import subprocess
+import sys
 
 from local.emulator import installed_languages, ports
 
@@ -32,3 +35,11 @@ def test_uses_requested_port_only_if_free():
     with socket.create_server(("127.0.0.1", 0)) as server:
         used = server.getsockname()[1]
         assert (ports.preferred_or_any(used), ports.free_port(used) in (0, used)) == (0, False)
+
+
+def test_reservation_applies_to_process_with_other_temporary_folder(tmp_path):
+    reserved = ports.free_port(0)
+    program = f"import runpy; print(runpy.run_path({ports.__file__!r})['preferred_or_any']({reserved}))"
+    variables = {**os.environ, "TMPDIR": str(tmp_path), "HOME": str(tmp_path)}
+
+    assert subprocess.check_output([sys.executable, "-c", program], env=variables, text=True) == "0\n"
