@@ -1,5 +1,6 @@
 """An emulated AWS for tests: moto's server, which serves all services at one address."""
 
+import logging
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -13,6 +14,7 @@ def running(host: str = "127.0.0.1") -> Iterator[str]:
     # For each request moto lists its own folder twice, a fifth of the time that the request takes.
     services = tuple(backends.list_of_moto_modules())
     backends.list_of_moto_modules = lambda: services
+    logging.getLogger("werkzeug").setLevel(logging.WARNING)  # A line per request would bury a failure.
     server = ThreadedMotoServer(ip_address=host, port=0, verbose=False)
     server.start()
     try:

@@ -32,11 +32,13 @@ for image in $IMAGES; do
   echo "{IMAGE}$image"
   if trivy image --format json --output report.json "$image" 2>error; then
     cat report.json
+    echo
   else
     grep . error | tail -n 1 | sed 's/^/{ERROR}/'
   fi
 done
 """
+"""Script for `sh -c`. `echo` ends a report's last line, so that the next `image` starts a line."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -124,11 +124,12 @@ def rejection_message(server: Server, manifest: Manifest, token: str = "") -> st
 
 
 def eventually(probe: Callable[[], Any], seconds: float = 60) -> Any:
-    """Poll until the result is truthy."""
-    deadline = time.monotonic() + seconds
+    """Poll until the result is truthy. Long waits poll less often, to leave the CPU to what they wait for."""
+    started_at = time.monotonic()
     while not (result := probe()):
-        assert time.monotonic() < deadline, "it never came true"
-        time.sleep(0.2)
+        elapsed = time.monotonic() - started_at
+        assert elapsed < seconds, f"the condition was not met within {seconds} s"
+        time.sleep(min(max(0.2, elapsed / 20), 1))
     return result
 
 

@@ -11,11 +11,11 @@ from tests.trials.side_effects import replay_code_with_side_effects
 
 def test_replay_has_no_network_or_file_effects(make: Make, names, tmp_path) -> None:
     with shop.bank(HOST) as bank, make() as environment, serving(environment):
-        kn, until = partial(environment.kn, tmp_path), partial(eventually, seconds=30)
+        kn = partial(environment.kn, tmp_path)
 
         replay_code_with_side_effects(
-            kn, tmp_path / "tried", bank.server_address, "/app/code/parser.py", until
+            kn, tmp_path / "tried", bank.server_address, "/app/code/parser.py", eventually
         )
 
         assert bank.asked == []
-        until(lambda: not environment.pods("trial"))
+        eventually(lambda: not environment.pods("trial"))

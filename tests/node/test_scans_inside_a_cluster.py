@@ -8,6 +8,7 @@ import pytest
 from tests.cluster.server import eventually
 from tests.node.conftest import FUNCTIONS, REGISTRY, Make
 from tests.node.environment import TOKEN, Environment
+from tests.node.fake_serving import serving
 from tests.node.images import Images
 
 CODE = "def handler(event):\n    return 1\n"
@@ -76,18 +77,19 @@ def test_scanner_ends_with_failed_build(scanning: Environment) -> None:
     eventually(lambda: not scanning.pods("build", "broken"), seconds=60)
 
 
-@pytest.mark.usefixtures("names")  # the control plane requests the function's health by its DNS name
+@pytest.fixture
+def served(scanning: Environment, names: None) -> Iterator[None]:
+    """Gives functions pods and DNS names. A revision is ready only after it passes a health check."""
+    with serving(scanning):
+        yield
+
+
+@pytest.mark.usefixtures("served")
 def test_finding_in_running_image_raises_alert(scanning: Environment) -> None:
     scanning.put_code("later", parser_py=f"{CODE}# found later\n")
-    path = f"{SERVING}/{scanning.send('build.start', 'later')['service_name']}".format(scanning.namespace)
-    eventually(lambda: scanning.exists(path), seconds=180)
-    status = {
-        "observedGeneration": scanning.get(path)["metadata"]["generation"],
-        "latestReadyRevisionName": "later-00001",
-        "conditions": [{"type": "Ready", "status": "True"}],
-    }
-    scanning.server.merge(f"{path}/status", {"status": status})  # as Knative does
-    eventually(lambda: scanning.read("/functions/tp/later")["revisions"][0]["ready_at"], seconds=60)
+    scanning.send("build.start", "later")
+    eventually(lambda: scanning.reported("build.complete", "later"), seconds=180)
+    eventually(lambda: scanning.read("/functions/tp/later")["revisions"][0]["ready_at"], seconds=120)
 
     scanning.server.delete(f"/api/v1/namespaces/{scanning.namespace}/configmaps/knative-lambda-scans")
     exposure = eventually(lambda: scanning.read("/functions/tp/later")["exposure"], seconds=240)

@@ -95,6 +95,12 @@ async def test_new_finding_alerts_once_until_resolved(world):
     assert world.alerts() == [("info", FIXED)]
 
 
+async def test_one_job_reports_each_image(world):
+    world.run(OTHER, "p2")
+    assert world.round() == 2
+    assert world.finish(OPENSSL) == both(FIXED) * 2
+
+
 @cases(({"ignore_unfixed": True}, [], []), ({"severity": ""}, [OPENSSL], both(FIXED)))
 async def test_findings_are_filtered_by_policy(scans, more, alerts, make_world):
     (world := make_world(ScannerHarness, **scans)).run()
