@@ -16,7 +16,7 @@
   network         Network: NetworkPolicies
   admission       Admission: ValidatingAdmissionPolicies
   gitops          Gitops: Flux's Receivers, alerts and service account
-  broker          Broker: the Broker and the automation service's Triggers
+  broker          Broker: the Broker and the control plane's Triggers
   observability   Observability: monitors, rules and dashboards
   function        FunctionComponent: a function's account, configuration, Service and Trigger
   build           BuildComponent: the Kaniko Job with its monitor

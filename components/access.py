@@ -16,11 +16,11 @@ class AccessArgs:
 
     namespace: pulumi.Input[str]
     engine: str = EMBEDDED
-    """Engine of the automation service, one of ENGINES."""
+    """Engine of the control plane, one of ENGINES."""
     build_role_arn: pulumi.Input[str] = ""
     """IAM role of build pods, which read build contexts and push images. Optional."""
     service_role_arn: pulumi.Input[str] = ""
-    """IAM role of the automation service. Optional."""
+    """IAM role of the control plane. Optional."""
     pull_secret: str = ""
     """Image pull Secret for the pods. Optional."""
     access_key_id: str = ""
@@ -35,12 +35,12 @@ class AccessArgs:
 
 
 class Access(BaseComponent):
-    """Service accounts of builds and the automation service, their Roles, and the Secret of storage keys."""
+    """Service accounts of builds and the control plane, their Roles, and the Secret of storage keys."""
 
     build_account: pulumi.Output[str]
     """Name of the build pods' service account."""
     service_account: pulumi.Output[str]
-    """Name of the automation service's account."""
+    """Name of the control plane's account."""
 
     def __init__(self, name: str, args: AccessArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Access", name, opts)

@@ -22,7 +22,7 @@ class AdmissionArgs:
 
 
 class Admission(BaseComponent):
-    """ValidatingAdmissionPolicies for functions' pods, builds' pods and the automation service's objects."""
+    """ValidatingAdmissionPolicies for functions' pods, builds' pods and the control plane's objects."""
 
     policies: pulumi.Output[list[str]]
     """Names of the policies and of their bindings, in order."""

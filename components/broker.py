@@ -1,4 +1,4 @@
-"""Broker: an environment's Knative Broker, and the automation service's Triggers."""
+"""Broker: an environment's Knative Broker, and the control plane's Triggers."""
 
 from dataclasses import dataclass
 from functools import partial
@@ -20,18 +20,18 @@ from components.naming import FOREIGN_EVENTS_TRIGGER, event_trigger_name
 
 @dataclass(frozen=True, kw_only=True)
 class BrokerArgs:
-    """The Broker, its RabbitMQ cluster, and the automation service's event types."""
+    """The Broker, its RabbitMQ cluster, and the control plane's event types."""
 
     broker_name: str
     namespace: pulumi.Input[str]
     rabbitmq_cluster: str
     rabbitmq_namespace: str
     event_types: tuple[str, ...]
-    """Event types for the automation service, one Trigger each."""
+    """Event types for the control plane, one Trigger each."""
     subscriber_uri: str = ""
-    """Event URL of the automation service. Defaults to the Service `subscriber_service`."""
+    """Event URL of the control plane. Defaults to the Service `subscriber_service`."""
     subscriber_service: str = "knative-lambda-builder"
-    """Name of the automation service's Service in this namespace. Used if no URL is set."""
+    """Name of the control plane's Service in this namespace. Used if no URL is set."""
     foreign_events_uri: str = ""
     """URL of the control plane for custom events.
 
@@ -45,7 +45,7 @@ class BrokerArgs:
 
 
 class Broker(BaseComponent):
-    """A Knative Broker of class RabbitMQBroker, its configuration, and the automation service's Triggers."""
+    """A Knative Broker of class RabbitMQBroker, its configuration, and the control plane's Triggers."""
 
     broker_name: pulumi.Output[str]
 

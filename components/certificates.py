@@ -1,4 +1,4 @@
-"""Certificates: an environment's CA, and the certificates of RabbitMQ and the automation service."""
+"""Certificates: an environment's CA, and the certificates of RabbitMQ and the control plane."""
 
 from dataclasses import dataclass
 
@@ -35,7 +35,7 @@ class CertificatesArgs:
 
 
 class Certificates(BaseComponent):
-    """Certificates of RabbitMQ, its clients and the automation service, and a CA unless one exists.
+    """Certificates of RabbitMQ, its clients and the control plane, and a CA unless one exists.
 
     cert-manager creates and renews the Secrets. No private key is stored in the stack.
     """
@@ -45,7 +45,7 @@ class Certificates(BaseComponent):
     rabbitmq_secret: pulumi.Output[str]
     """Name of RabbitMQ's server certificate Secret and of the platform's client certificate Secret."""
     service_secret: pulumi.Output[str]
-    """Secret with the automation service's certificate."""
+    """Secret with the control plane's certificate."""
 
     def __init__(self, name: str, args: CertificatesArgs, opts: pulumi.ResourceOptions | None = None) -> None:
         super().__init__("Certificates", name, opts)

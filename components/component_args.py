@@ -202,7 +202,7 @@ def _emitted_categories(args: PlatformSettings) -> tuple[str, ...]:
 
 
 def event_types(args: PlatformSettings) -> tuple[str, ...]:
-    """Return the event types for the automation service."""
+    """Return the event types for the control plane."""
     return (*EVENT_TYPES, *(RESPONSES if args.delivery.scheduler_uri else ()))
 
 

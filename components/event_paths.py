@@ -1,4 +1,4 @@
-"""Paths of the automation service that receive events."""
+"""Paths of the control plane that receive events."""
 
 from typing import Final
 

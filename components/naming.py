@@ -312,6 +312,6 @@ FOREIGN_EVENTS_TRIGGER: Final = "knative-lambda-foreign-events"
 
 
 def event_trigger_name(event_type: str) -> str:
-    """Return the name of the automation service's Trigger for an event type."""
+    """Return the name of the control plane's Trigger for an event type."""
     suffix = event_type.removeprefix("network.notifi.lambda.").removeprefix("io.knative.lambda.")
     return f"knative-lambda-builder-{sanitize(suffix, MAX_LABEL - len('knative-lambda-builder-'))}"

@@ -32,7 +32,7 @@ class Platform(BaseComponent):
     """The namespace, storage, registry, service accounts with permissions, and the Broker with its Triggers.
 
     All environments but `local` also have quotas, network policies and admission policies, the
-    automation service, Knative, RabbitMQ with its topology, certificates, and the dead letter handler.
+    control plane, Knative, RabbitMQ with its topology, certificates, and the dead letter handler.
     `local` emulates these services and would not enforce the policies.
     """
 

@@ -17,9 +17,9 @@ class QuotasArgs:
 
     namespace: pulumi.Input[str]
     capacity: Capacity
-    """Capacity for functions, builds and the automation service."""
+    """Capacity for functions, builds and the control plane."""
     triggers: int
-    """Number of the automation service's Triggers. Each has a dispatcher that runs permanently."""
+    """Number of the control plane's Triggers. Each has a dispatcher that runs permanently."""
     executor: Compute = EXECUTOR
     """Resources of a build's executor."""
     consumer: bool = False

@@ -29,7 +29,7 @@ class RolesArgs:
     places: manifests.Places
     """Buckets and repositories in the policies."""
     service_role_arn: str = ""
-    """Existing role of the automation service. If empty, one is created."""
+    """Existing role of the control plane. If empty, one is created."""
     build_role_arn: str = ""
     """Existing role of build pods. If empty, one is created."""
     oidc_provider_arn: str = ""

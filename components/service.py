@@ -1,4 +1,4 @@
-"""Service: the automation service's Deployment, Service, autoscaler and disruption budget."""
+"""Service: the control plane's Deployment, Service, autoscaler and disruption budget."""
 
 import asyncio
 import dataclasses
@@ -30,7 +30,7 @@ _SECRET_SYNC_SECONDS: Final = 90.0
 
 
 class Service(BaseComponent):
-    """The automation service's Deployment and Service.
+    """The control plane's Deployment and Service.
 
     With more than one replica, it also gets an autoscaler and a PodDisruptionBudget.
     """

@@ -5,7 +5,7 @@ the list is not empty, the API server rejects the object. Its message lists the 
 and the fix.
 
 The platform's labels identify function pods and build pods. The third policy enforces these labels on all
-objects that the automation service creates.
+objects that the control plane creates.
 """
 
 import json
@@ -112,7 +112,7 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
 
 
 def label_policy(name: str, namespace: str) -> Manifest:
-    """Return the policy that requires labels of functions or builds on the automation service's objects."""
+    """Return the policy that requires labels of functions or builds on the control plane's objects."""
     user = f"system:serviceaccount:{namespace}:{SERVICE_ACCOUNT}"
     label = f'object.spec.template.?metadata.?labels[?"{_COMPONENT}"].orValue("none")'
     # The pods of run Jobs and replay tests count as function pods, and the same rules apply.

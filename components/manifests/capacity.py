@@ -26,12 +26,12 @@ class Capacity:
     volume_claims: int
     """Number of PersistentVolumeClaims."""
     service_min_pods: int
-    """Minimum number of the automation service's pods."""
+    """Minimum number of the control plane's pods."""
     service_pods: int
-    """Maximum number of the automation service's pods."""
+    """Maximum number of the control plane's pods."""
     service_cpu_percent: int
-    """CPU usage of the automation service, in percent of its request, above which a pod is added."""
+    """CPU usage of the control plane, in percent of its request, above which a pod is added."""
     service: Compute
-    """Resources of one pod of the automation service."""
+    """Resources of one pod of the control plane."""
     dead_letter_pods: int
     """Number of the dead letter handler's pods."""

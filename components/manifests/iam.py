@@ -70,7 +70,7 @@ class Places:
     buckets: Buckets | None = None
     repositories: Repositories | None = None
     service_pushes: bool = False
-    """Whether the automation service may push functions' images."""
+    """Whether the control plane may push functions' images."""
 
     @property
     def is_empty(self) -> bool:
@@ -95,7 +95,7 @@ def trust(provider_arn: str, namespace: str, account: str) -> Manifest:
 
 
 def service_policy(places: Places) -> Manifest:
-    """Return the automation service's permissions: read code, store contexts and states, manage images."""
+    """Return the control plane's permissions: read code, store contexts and states, manage images."""
     cloud, statements = places.cloud, list[Manifest]()
     if buckets := places.buckets:
         source, context, state = map(cloud.bucket_arn, (buckets.source, buckets.context, buckets.state))

@@ -62,15 +62,15 @@ HTTPS: Final = 443
 _PLAIN_HTTP: Final = 80
 HTTP: Final = 8080
 DURABLE_HTTP: Final = 8081
-"""The automation service's port for durable functions. They cannot reach its other ports."""
+"""The control plane's port for durable functions. They cannot reach its other ports."""
 BROKER_HTTP: Final = 8082
-"""The automation service's port for all of the Broker's events, which can invoke any tenant's functions.
+"""The control plane's port for all of the Broker's events, which can invoke any tenant's functions.
 
 These events cannot be signed. The main port is reachable from Knative's namespace, including its gateway, so
 this port is reserved for the Broker's dispatchers.
 """
 SECURE_HTTP: Final = 8443
-"""HTTPS port of the automation service, the functions and the Broker's ingress."""
+"""HTTPS port of the control plane, the functions and the Broker's ingress."""
 
 _DISPATCHER_ROLES: Final = ["dispatcher", "dispatcher-dlq"]
 _AMQP: Final = 5672
@@ -128,21 +128,21 @@ class NetworkArgs:
     storage_endpoint: str = ""
     """URL of S3-compatible storage. If empty, AWS S3 is used."""
     pod_identity: bool = False
-    """Whether builds and the automation service get AWS credentials from EKS Pod Identity."""
+    """Whether builds and the control plane get AWS credentials from EKS Pod Identity."""
     allowed_registries: tuple[str, ...] = ()
-    """Allowed registries. Builds and the automation service may connect to their ports."""
+    """Allowed registries. Builds and the control plane may connect to their ports."""
     scan_database: str = ""
     """Repository of the vulnerability database. Builds may connect to its registry's port."""
     flux_namespace: str = ""
     """Namespace of Flux, whose Receivers get events. Empty if there are no Receivers."""
     otlp_endpoint: str = ""
-    """URL of the OpenTelemetry collector for the automation service and functions. Optional."""
+    """URL of the OpenTelemetry collector for the control plane and functions. Optional."""
     subscriber_uri: str = ""
-    """Event URL of the automation service, if it differs from the in-cluster Service."""
+    """Event URL of the control plane, if it differs from the in-cluster Service."""
     broker_uri: str = ""
     """URL of the Broker, if it is not the ingress in this namespace."""
     sink_uris: tuple[str, ...] = ()
-    """Other URLs that the automation service connects to."""
+    """Other URLs that the control plane connects to."""
     consumer: bool = False
     """Whether the platform's consumer replaces the Broker, its dispatchers and the source."""
     dead_letter_uri: str = ""
@@ -352,7 +352,7 @@ def _consumer_ingress(args: NetworkArgs) -> list[Manifest]:
 
 
 def _consumer_egress(args: NetworkArgs) -> list[Manifest]:
-    """Allow egress to RabbitMQ, the automation service or its override URL, and function gateways."""
+    """Allow egress to RabbitMQ, the control plane or its override URL, and function gateways."""
     return [
         _rabbitmq(args),
         _to([_local_peer(_component_selector("service"))], HTTP, BROKER_HTTP),

@@ -37,8 +37,8 @@ _FIXED_PODS: Final = _BROKER_PODS + 1
 def platform_compute(capacity: Capacity, triggers: int, *, consumer: bool = False) -> Compute:
     """Return the resources of the platform's own pods.
 
-    `triggers` is the number of the automation service's Triggers. Every function adds its Trigger's
-    dispatcher. A rolling update adds one pod each for the automation service and the dead letter handler. The
+    `triggers` is the number of the control plane's Triggers. Every function adds its Trigger's
+    dispatcher. A rolling update adds one pod each for the control plane and the dead letter handler. The
     RabbitmqSource's adapter is as large as a dispatcher. The dispatchers of the control plane's own Triggers
     are smaller, but are counted at full size. A consumer replaces Knative Eventing's pods, and has as many
     pods as the dead letter handler.

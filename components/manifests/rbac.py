@@ -8,7 +8,7 @@ from components.manifests.metadata import Manifest, manifest_of, platform_meta
 from components.manifests.rabbitmq_topology import KINDS
 
 SERVICE_ACCOUNT: Final = "knative-lambda-builder"
-"""Name of the automation service's account."""
+"""Name of the control plane's account."""
 BUILD_ACCOUNT: Final = kaniko.SERVICE_ACCOUNT
 
 _APPLY_VERBS: Final = ["get", "create", "patch", "delete", "watch"]
@@ -24,7 +24,7 @@ def build_rules() -> list[Manifest]:
 
 
 def service_rules(engine: str, *, public_functions: bool = False) -> list[Manifest]:
-    """Return the rules of the automation service.
+    """Return the rules of the control plane.
 
     It applies the objects of functions and builds. It reads Jobs, pods, their events and logs, and the
     state of rollouts. `engine` is one of ENGINES. With `public_functions` it also reads why cert-manager has

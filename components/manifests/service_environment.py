@@ -1,4 +1,4 @@
-"""The automation service's environment variables, which `service/settings.py` reads.
+"""The control plane's environment variables, which `service/settings.py` reads.
 
 Values with a default in the control plane are left out, so that each default is defined once.
 """
@@ -33,7 +33,7 @@ LOKI_FOLDER: Final = "/etc/knative-lambda/loki"
 
 @dataclass(frozen=True, kw_only=True)
 class ServiceArgs:
-    """The automation service's configuration.
+    """The control plane's configuration.
 
     `variables` carries the stack's options. Some options also have a field, for programs that use only the
     Service component.

@@ -32,7 +32,7 @@ EVENT_TYPES: Final = (
     "io.knative.lambda.invoke.retry",
     PING,
 )
-"""Event types that the Triggers deliver to the automation service."""
+"""Event types that the Triggers deliver to the control plane."""
 
 RESPONSES: Final = tuple(f"io.knative.lambda.response.{end}" for end in ("success", "error", "timeout"))
 """Additional event types when a scheduler waits for the results of functions."""

@@ -42,7 +42,7 @@ class Setting:
     derived: Derived | None = None
     """The default, where it follows from other values."""
     variable: str = ""
-    """Environment variable of the automation service for the value. Empty: none."""
+    """Environment variable of the control plane for the value. Empty: none."""
     lines: Reader | None = None
     """Validates one line of a secret. Raises BadLine. None: any content is allowed."""
 
@@ -71,7 +71,7 @@ class Group:
 
 
 def with_variable(group: Group | type[Group]) -> list[dataclasses.Field[Any]]:
-    """Return the fields whose values the automation service gets as environment variables."""
+    """Return the fields whose values the control plane gets as environment variables."""
     return [
         field
         for field in dataclasses.fields(group)

@@ -1,4 +1,4 @@
-"""The automation service: image, size, credentials and request limits."""
+"""The control plane: image, size, credentials and request limits."""
 
 import dataclasses
 from dataclasses import dataclass

@@ -220,7 +220,7 @@ class PlatformSettings(Group):
 
     @property
     def service_image(self) -> str:
-        """Image of the automation service and of the build monitor."""
+        """Image of the control plane and of the build monitor."""
         repository = f"{self.registry_address}/{self.registry.service_repository}"
         return self.service.image or f"{repository}:{self.environment}-latest"
 

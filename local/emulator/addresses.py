@@ -41,7 +41,7 @@ class Addresses:
     gateway: str
     """Gateway for Knative Services, which it selects by the Host header."""
     service: str
-    """URL of the automation service. Empty until it is running."""
+    """URL of the control plane. Empty until it is running."""
     dead_letter_api: str = ""
     """URL of the dead letter API. Empty if it is not running."""
     data: str

@@ -1,4 +1,4 @@
-"""Tests the declaration of the automation service and the settings that it reads."""
+"""Tests the declaration of the control plane and the settings that it reads."""
 
 from operator import attrgetter
 

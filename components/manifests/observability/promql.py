@@ -18,7 +18,7 @@ from typing import Final
 from components.manifests.rabbitmq_topology import FORWARDING_QUEUES
 
 SERVICE_JOB: Final = "knative-lambda-builder"
-"""The automation service's Service. Prometheus uses its name as `job`."""
+"""The control plane's Service. Prometheus uses its name as `job`."""
 
 DEAD_LETTERS_JOB: Final = "knative-lambda-dlq-handler"
 """The dead letter handler's Service."""
@@ -82,7 +82,7 @@ class Scope:
         return selector(metric, f'namespace="{self.namespace}"', *matchers)
 
     def service(self, metric: str, *matchers: str) -> str:
-        """Return a selector of the automation service's metrics.
+        """Return a selector of the control plane's metrics.
 
         The selector includes the job, because some of the metric names are generic.
         """

@@ -71,7 +71,7 @@ def of_function(
 
 
 def control_plane_tracing_variables(endpoint: str, trace_ratio: float) -> Mapping[str, str]:
-    """Return the automation service's variables for its functions' traces."""
+    """Return the control plane's variables for its functions' traces."""
     if not endpoint:
         return {}
     return {"FUNCTION_OTLP_ENDPOINT": over_http(endpoint), "FUNCTION_TRACE_RATIO": f"{trace_ratio:g}"}

@@ -1,4 +1,4 @@
-"""Alerts about the automation service: availability, errors, latency and queues."""
+"""Alerts about the control plane: availability, errors, latency and queues."""
 
 from collections.abc import Iterator
 from typing import Final
