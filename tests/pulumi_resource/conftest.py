@@ -77,6 +77,9 @@ def home(tmp_path, monkeypatch):
 def tenant(platform, home, monkeypatch):
     """The default tenant. The platform is found as it is after `make run`."""
     monkeypatch.setenv("KN_LAMBDA_THIRD_PARTY", name := f"t{uuid.uuid4().hex[:8]}")
+    # Otherwise a child process would prefer the platform that a developer started in this checkout.
+    (home / ".local").mkdir(exist_ok=True)
+    (home / ".local/run").symlink_to(platform / "run")
     with local_platforms.advertise(platform, state_folder(os.environ)):
         yield name
 
