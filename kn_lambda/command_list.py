@@ -61,7 +61,14 @@ COMMANDS = {
     "completion": ("print a shell completion script", "completion:completion"),
     "run": ("run the local platform until Ctrl-C", "env:run"),
     "demo": ("start the local platform, deploy every example, print the timings, and stop", "env:demo"),
-    "env": ("manage cluster environments: new, doctor, up, restore, destroy, config and more", "env:env"),
+    "env": (
+        "manage cluster environments: new, doctor, up, test, restore, destroy, config and more",
+        "env:env",
+    ),
+    "env test": (
+        "deploy a temporary function, invoke it directly and by an event, read its log, and delete it",
+        "env_test:run_smoke_test",
+    ),
     "env restore": (
         "restore all functions after the loss of a cluster, a namespace or images",
         "env_restore:restore",

@@ -352,6 +352,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         *_CHANGE_FLAGS,
     ),
     "console": (_positional("name", f"open the page of this function, {_NAME_FORMAT}", default=""),),
+    "env test": (
+        _tenant("the tenant of the temporary function (default: the context's tenant, or smoke-test)"),
+        _flag(
+            "--timeout", "how long to wait for each phase, such as 90s (default: 5m)", "TIME", default="5m"
+        ),
+        _switch("--keep", "do not delete the function, so that you can inspect it"),
+        _dry_run("upload the code and plan its deployment, without deploying it"),
+    ),
     "env restore": (
         _dry_run("show which functions can be restored, and how, without changing anything"),
         _YES,
@@ -473,3 +481,8 @@ def build_parser(command: str) -> Parser:
     for names, settings in COMMON:
         global_flags.add_argument(*names, **settings)
     return command_parser
+
+
+def default_flags(command: str, **values: Any) -> argparse.Namespace:
+    """Return the flags of a command without arguments, with some values replaced."""
+    return argparse.Namespace(**{**vars(build_parser(command).parse_args([])), **values})

@@ -14,6 +14,7 @@ NAME: Final = "kn-lambda"
 _COMMAND_PATTERN: Final = "|".join(sorted([*COMMANDS, *FORMER_COMMANDS, "--help"], key=len, reverse=True))
 _HINT: Final = re.compile(rf"(?<![\w/.-]){NAME} ({_COMMAND_PATTERN})(?![\w-])(?=(.*))")
 _OFFLINE_COMMANDS: Final = ("init", "dev", "run", "demo", "env", "context", "completion", "--help")
+_REMOTE_SUBCOMMANDS: Final = ("env restore", "env test")
 _PLATFORM_FLAGS: Final = ("--context", "--server")
 
 
@@ -29,7 +30,7 @@ def make_copyable(text: str) -> str:
 
     def rewrite(hint: re.Match[str]) -> str:
         command, arguments = hint.groups()
-        is_remote = command == "env restore" or command.split()[0] not in _OFFLINE_COMMANDS
+        is_remote = command in _REMOTE_SUBCOMMANDS or command.split()[0] not in _OFFLINE_COMMANDS
         needs_flags = is_remote and not any(flag in arguments for flag in _PLATFORM_FLAGS)
         return " ".join(
             [program_name(sys.argv[0]), command, *(_platform_flags(sys.argv[1:]) if needs_flags else ())]

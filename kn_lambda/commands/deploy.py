@@ -22,7 +22,7 @@ from kn_lambda.plans import print_reply, send_change
 
 AUTO: Final = "auto"
 """Flag value that restores the default."""
-_EVENT_TYPE: Final = "service.update"
+EVENT_TYPE: Final = "service.update"
 """This event type preserves settings that it does not specify. `function.deploy` would reset them."""
 
 
@@ -34,10 +34,10 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
     """
     deadline, started_at = rollout.deadline(args.timeout), time.monotonic()
     with contextlib.nullcontext(shared) if shared else connect_service(args) as service:
-        name, data, excluded = _prepare_deployment(args, service, output)
+        name, data, excluded = prepare_deployment(args, service, output)
         data |= git.commit_of(args)
         with rollout.explain_interrupt(name):
-            reply = send_change(service, _EVENT_TYPE, data, args, name)
+            reply = send_change(service, EVENT_TYPE, data, args, name)
         if reply["status"] in ("planned", "parked") or args.no_wait:
             status = print_reply(reply, output, [name], service)
             suggest_check(reply, args, name, output)
@@ -216,8 +216,8 @@ def plan(args: Namespace, output: Output) -> int:
     """Show the changes that a deployment would make."""
     vars(args).update(plan=True, plan_id="", id="", reason="")
     with connect_service(args) as service:
-        name, data, _ = _prepare_deployment(args, service, output)
-        reply = send_change(service, _EVENT_TYPE, data, args, name)
+        name, data, _ = prepare_deployment(args, service, output)
+        reply = send_change(service, EVENT_TYPE, data, args, name)
     print_reply(reply, output, [name])
     suggest_check(reply, args, name, output)
     has_changes = bool(reply["changes"] or reply.get("configuration"))
@@ -229,7 +229,7 @@ def plan(args: Namespace, output: Output) -> int:
     return Exit.CHANGES
 
 
-def _prepare_deployment(
+def prepare_deployment(
     args: Namespace, service: Service, output: Output
 ) -> tuple[str, dict[str, Any], Sequence[str]]:
     """Upload the code. Return the function's name, the event data and the excluded files."""

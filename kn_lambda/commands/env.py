@@ -24,6 +24,12 @@ from kn_lambda.settings import state_folder
 
 _ENGINE_VARIABLES: Final = {"ENGINE_COMMAND": "kn-lambda env"}
 """Sets the command name that the engine uses in messages."""
+_OWN_SUBCOMMANDS: Final = {
+    "new": "create an environment's project folder",
+    "doctor": "check that a cluster meets a stack's requirements",
+    "test": "test an environment with a temporary function",
+    "restore": "restore all functions after a loss",
+}
 _PYTHON: Final = (sys.executable, "-P", "-m")
 """Runs a module. -P keeps a module of the same name in the current folder from shadowing it."""
 _TOOL_INSTALLERS: Final = {"uv-receipt.toml": "uv tool install", "pipx_metadata.json": "pipx install --force"}
@@ -35,6 +41,8 @@ def env(argv: list[str]) -> int:
     if argv[:1] == ["new"]:
         return _create_project(argv[1:])
     _require_platform_extra("pulumi")
+    if argv in (["-h"], ["--help"]):
+        return _print_help()
     skips_project_check = any(word.startswith(("-C", "--cwd")) or word in ("-h", "--help") for word in argv)
     if argv and not skips_project_check and not has_program():
         raise CommandError(
@@ -45,6 +53,14 @@ def env(argv: list[str]) -> int:
         )
     command = argv if argv[:1] == ["doctor"] else ["engine", *argv]
     return _exec_module(command, **_ENGINE_VARIABLES)
+
+
+def _print_help() -> int:
+    """Print the engine's help, followed by the subcommands that the engine does not know."""
+    status = run_engine("--help")
+    listing = "".join(f"    {name:<20}{text}\n" for name, text in _OWN_SUBCOMMANDS.items())
+    sys.stdout.write(f"\nplatform commands:\n{listing}")
+    return status
 
 
 def has_program() -> bool:

@@ -21,7 +21,7 @@ from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
 from kn_lambda.commands.missing_secrets import require_secrets
 from kn_lambda.commands.secret import function_secret_name
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.flags import build_parser
+from kn_lambda.flags import default_flags
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, sanitize
 from kn_lambda.plans import other_user_flag, send_change, show_plan
@@ -167,7 +167,7 @@ class _MessageStream(io.StringIO):
 
 def _deploy_flags(**values: Any) -> Namespace:
     """Return the flags of `kn-lambda deploy --yes`, with some values replaced."""
-    return Namespace(**{**vars(build_parser("deploy").parse_args(["--yes"])), **values})
+    return default_flags("deploy", yes=True, **values)
 
 
 def _merge(base: Mapping[str, Any], overrides: Mapping[str, Any]) -> dict[str, Any]:

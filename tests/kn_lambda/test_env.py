@@ -45,9 +45,9 @@ def test_env_new_creates_working_project(home):
     assert "to create" in run_env("-C mine preview")
 
 
-def test_help_ignores_modules_in_current_folder(here):
+def test_help_lists_all_subcommands_and_ignores_modules_in_current_folder(here):
     write_files(here, {"engine.py": "print('theirs')"})
-    assert "usage: kn-lambda env" in run_env("--help")
+    assert run_env("--help") == Like("usage: kn-lambda env … up …commands:… new … doctor … test … restore …")
 
 
 def test_env_doctor_execs_doctor_module(cli, monkeypatch):

@@ -31,3 +31,11 @@ def test_deploy_invoke_and_delete(environment, server, tmp_path):
         eventually(lambda api=api, plural=plural: not function.list_objects(api, plural), SECONDS)
     eventually(lambda: not environment.pods("function", "hello"), SECONDS)
     assert kn("invoke", "hello", "{}")[0] != Exit.DONE
+
+
+def test_smoke_test_passes(environment, tmp_path):
+    status, output = environment.kn(tmp_path, "env", "test")
+
+    assert status == Exit.DONE, output
+    phases = [line.split()[1] for line in output.splitlines()]
+    assert phases == ["connect", "plan", "deploy", "invoke", "event", "logs", "delete"]
