@@ -17,6 +17,8 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, Self
 
+from tests.waiting import wait_for
+
 PATIENCE_SECONDS = 60.0
 EVENT = {
     "ce-specversion": "1.0",
@@ -176,6 +178,11 @@ class FunctionProcess:
         lines = self.request("GET", path).body.decode().splitlines()
         matches = [_SAMPLE.fullmatch(line) for line in lines if line[0] != "#"]
         return {f"{match[1]} {match[2]}".replace('"', "").strip(): float(match[3]) for match in matches}
+
+    def final_samples(self, path: str = "/metrics") -> dict[str, float]:
+        """Return the samples once no invocation is in flight. A web response can precede the end of one."""
+        wait_for(lambda: self.samples(path)["in_flight"] == 0)
+        return self.samples(path)
 
     def raw(self, data: bytes, *, ends: bool = True) -> bytes:
         """Send bytes, end this side of the connection if `ends`, and return all that comes until its end."""

@@ -144,7 +144,7 @@ def test_only_real_preflights_skip_authentication(application):
 
 def test_wrapper_handles_preflight_without_invocation(handler):
     def invocations():
-        return handler.samples(f"{OWN_PATHS}/metrics")["invocations_total status=success"]
+        return handler.final_samples(f"{OWN_PATHS}/metrics")["invocations_total status=success"]
 
     before, reply = invocations(), handler.request("OPTIONS", "/", None, PREFLIGHT)
     allowed = [reply.headers[f"access-control-allow-{name}"] for name in ("origin", "methods", "headers")]

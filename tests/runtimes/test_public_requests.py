@@ -85,7 +85,7 @@ def test_external_callers_need_token_or_signature(run):
     }
     assert {name: (sent, status(function, OUTSIDE | sent)) for name, (sent, _) in cases.items()} == cases
     assert function.request("GET", "/", None, OUTSIDE).headers["www-authenticate"] == "Bearer"
-    metrics = function.samples(f"{OWN_PATHS}/metrics")
+    metrics = function.final_samples(f"{OWN_PATHS}/metrics")
     assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (3, 0)
 
 

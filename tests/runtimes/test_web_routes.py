@@ -78,7 +78,7 @@ def test_requests_are_counted_and_logged(run, name):
     assert "a secret" in lines[2]["error"]
     assert raised.data == {"error": expected_error}
     assert logged(web, "/endless", 200)["error_code"] == "TIMEOUT_ERROR"
-    metrics = web.samples(f"{OWN_PATHS}/metrics")
+    metrics = web.final_samples(f"{OWN_PATHS}/metrics")
     assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (1, 3)
     assert web.stop() == 0
 
@@ -134,7 +134,7 @@ def test_custom_server_gets_requests_and_events(run):
     assert function.send({"a": 1}).data["result"]["body"][:3] == ["POST", "/", '{"a":1}']
     assert function.request("GET", "/fail").status == 502
     assert logged(function, "/fail", 502)["level"] == "error"
-    metrics = function.samples(f"{OWN_PATHS}/metrics")
+    metrics = function.final_samples(f"{OWN_PATHS}/metrics")
     assert (metrics["invocations_total status=success"], metrics["invocations_total status=error"]) == (2, 1)
     with contextlib.suppress(OSError):
         function.request("GET", "/exit")
