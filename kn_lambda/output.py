@@ -25,6 +25,7 @@ YAML: Final = "yaml"
 NAME: Final = "name"
 
 _COLOURS: Final = {"red": 31, "green": 32, "yellow": 33, "bold": 1, "dim": 2}
+_STATUS_LABELS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
 
 _CONTROLS: Final = {"Cc", "Cs", "Zl", "Zp"}
 """Unicode categories of control characters, lone surrogates and line separators.
@@ -79,6 +80,10 @@ class Output:
     def colorize(self, colour: str, text: str, stream: TextIO | None = None) -> str:
         """Colour the text if the stream supports colours."""
         return f"\x1b[{_COLOURS[colour]}m{text}\x1b[0m" if text and self.supports_color(stream) else text
+
+    def format_status(self, ok: bool | None) -> str:
+        """Format the result of a check for standard output. None is a note, which is not a failure."""
+        return self.colorize(*_STATUS_LABELS[ok], self.out)
 
     def supports_color(self, stream: TextIO | None = None) -> bool:
         """Return whether a stream supports colours."""

@@ -24,7 +24,6 @@ from kn_lambda.settings import config_file, permissions_warning
 CheckResult = tuple[str, bool | None, str, str]
 """Subject, success, details and remedy. If success is None, the result is a note, not a failure."""
 
-_STATUS_LABELS: Final = {True: ("green", "ok  "), False: ("red", "fail"), None: ("yellow", "note")}
 _LABELS: Final = {"service": "control plane", "rights": "permissions"}
 """Table labels of the checks whose name in JSON output is different."""
 _NEED_REBUILD: Final = ("RebuildNeeded", "WrapperOutdated")
@@ -44,11 +43,10 @@ def doctor(args: Namespace, output: Output) -> int:
             continue  # An earlier check has reported the cause.
         results.append(result)
         name, ok, details, remedy = result
-        status_label = output.colorize(*_STATUS_LABELS[ok], output.out)
         if output.format == "table":
             output.line(
                 None,
-                f"{status_label}  {_LABELS.get(name, name):<14} {sanitize_lines(details)}"
+                f"{output.format_status(ok)}  {_LABELS.get(name, name):<14} {sanitize_lines(details)}"
                 + ("" if ok else f"\n      {make_copyable(remedy)}"),
             )
     failed = [name for name, ok, _, _ in results if ok is False]

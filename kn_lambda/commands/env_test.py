@@ -4,15 +4,12 @@ import time
 from argparse import Namespace
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
-from typing import Final
 
 from kn_lambda.client import connect_service
 from kn_lambda.commands.smoke_test import SmokeTest
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import parse_duration
 from kn_lambda.output import TABLE, Output, sanitize
-
-_STATUS_LABELS: Final = {True: ("green", "ok  "), False: ("red", "fail")}
 
 
 @dataclass(frozen=True)
@@ -46,7 +43,7 @@ class _Report:
         )
         self.results.append(result)
         if self._output.format == TABLE:
-            label = self._output.colorize(*_STATUS_LABELS[result.ok], self._output.out)
+            label = self._output.format_status(result.ok)
             summary = f"  {sanitize(details)}" if result.ok else ""  # The error follows on standard error.
             self._output.line(None, f"{label}  {phase:<7} {result.seconds:>5.1f} s{summary}")
         return result.ok

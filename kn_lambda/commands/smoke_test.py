@@ -14,7 +14,7 @@ from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment, wait_for_d
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import default_flags
 from kn_lambda.output import Output
-from kn_lambda.plans import send_change
+from kn_lambda.plans import other_user_flag, send_change
 from kn_lambda.restoration import broker_problem
 
 DEFAULT_TENANT: Final = "smoke-test"
@@ -137,7 +137,8 @@ class SmokeTest:
         if reply["status"] == "parked":
             raise CommandError(
                 f"the change of {self.name} is pending approval ({', '.join(reply['gates'])})",
-                hint=f"as a different user, run: kn-lambda approve {reply['plan_id']}",
+                hint=f"as a different user, run: kn-lambda approve {reply['plan_id']}"
+                f"{other_user_flag(self._service)}",
             )
         return reply
 
