@@ -12,6 +12,11 @@ ARG PULUMI_IMAGE=docker.io/pulumi/pulumi-base:3.274.1
 
 FROM ${BASE_IMAGE} AS packages
 ENV PYTHONHASHSEED=0
+# For a package index other than PyPI. Build arguments are not stored in the final image.
+ARG PIP_INDEX_URL
+ARG PIP_TRUSTED_HOST
+ARG PIP_CONFIG_FILE
+ARG NETRC
 COPY requirements/service.txt /service.txt
 # The bytecode has no timestamps and is not checked against its source, because the image is read-only.
 RUN python -m pip install --no-cache-dir --no-compile --no-deps --require-hashes --target /packages -r /service.txt \

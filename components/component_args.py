@@ -4,7 +4,7 @@ There is one function per component. `arguments` copies each setting to the argu
 derived values are listed. No resources are created here.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 import pulumi
@@ -19,10 +19,12 @@ from components.dependencies import Dependencies, tls_secret
 from components.gitops import GitopsArgs
 from components.manifests import consumer as consumer_manifests
 from components.manifests import flux
+from components.manifests import stores as stores_manifests
 from components.manifests.capacity import Capacity
 from components.manifests.dead_letters import sink_url as dead_letters_url
 from components.manifests.external_secrets import REGISTRY, STATE, STORAGE
 from components.manifests.iam import Buckets, Places, Repositories
+from components.manifests.image_mirror import mirrored
 from components.manifests.knative import GATEWAY_LABELS
 from components.manifests.network_policies import amqp_port
 from components.manifests.observability import telemetry
@@ -30,6 +32,7 @@ from components.manifests.observability.promql import Scope
 from components.manifests.rabbitmq_cluster import MANAGEMENT, MANAGEMENT_TLS, amqp_host
 from components.manifests.service import NAME as SERVICE
 from components.manifests.service import foreign_events_url
+from components.manifests.service_image import BASE_IMAGE, ServiceImageArgs
 from components.network import NetworkArgs
 from components.observability import ObservabilityArgs
 from components.quotas import QuotasArgs
@@ -41,7 +44,9 @@ from components.settings.fields import arguments
 from components.settings.functions import SHORTEN
 from components.settings.registry import ECR
 from components.settings.storage import AWS
+from components.settings.stores import CLUSTER
 from components.storage import Storage, StorageArgs
+from components.stores import Stores, StoresArgs
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -74,7 +79,66 @@ def places(args: PlatformSettings) -> Places:
         buckets=buckets if storage.provider == AWS else None,
         repositories=repositories if registry.provider == ECR else None,
         service_pushes=args.builds.by_service,
+        builds_service_image=args.service.builds_image,
     )
+
+
+def stores(args: PlatformSettings) -> StoresArgs | None:
+    """Return the arguments of Stores, or None if the stack runs neither store."""
+    options, storage = args.stores, args.storage
+    namespace = stores_manifests.namespace_name(args.namespace)
+    has_registry = args.registry.push_address == stores_manifests.registry_address(namespace)
+    has_storage = storage.endpoint == stores_manifests.storage_url(namespace)
+    if options.stores != CLUSTER or not (has_registry or has_storage):
+        return None
+    return StoresArgs(
+        client_namespace=args.namespace,
+        buckets=(storage.source_bucket, storage.context_bucket, storage.state_bucket) if has_storage else (),
+        node_port=options.stores_node_port if has_registry else 0,
+        volume_gib=options.stores_volume_gib,
+        storage_class=options.stores_storage_class,
+        image_mirror=args.installation.image_mirror,
+    )
+
+
+def with_store_credentials(
+    args: PlatformSettings, stores_args: StoresArgs, stores: Stores
+) -> PlatformSettings:
+    """Return the configuration with the credentials that Stores has generated."""
+    if stores_args.node_port:
+        args = replace(args, registry=replace(args.registry, pull_config=stores.docker_config))
+    if stores_args.buckets:
+        storage = replace(
+            args.storage, access_key_id=stores_manifests.ACCOUNT, secret_access_key=stores.secret_access_key
+        )
+        args = replace(args, storage=storage)
+    return args
+
+
+def service_image(args: PlatformSettings, namespace: pulumi.Output[str]) -> ServiceImageArgs:
+    """Return the arguments of ServiceImage."""
+    builds, registry = args.builds, args.registry
+    has_push_secret = registry.push_config is not None or args.secrets.holds(REGISTRY)
+    return ServiceImageArgs(
+        namespace=namespace,
+        repository=f"{args.registry_address}/{registry.service_repository}",
+        target=args.engine,
+        base_image=_service_base_image(args),
+        executor_image=builds.executor_image,
+        push_registry=registry.push_address,
+        insecure_registry=registry.insecure,
+        push_secret=PUSH_SECRET if has_push_secret else _pull_secret(args),
+        packages_secret=builds.packages_secret,
+        python_index_url=builds.python_index_url,
+        region=args.aws.region if registry.provider == ECR else "",
+        architecture=args.functions.architecture,
+        executor=builds.executor,
+        deadline_seconds=builds.deadline_seconds,
+    )
+
+
+def _service_base_image(args: PlatformSettings) -> str:
+    return args.service.image_base or mirrored(BASE_IMAGE, args.installation.image_mirror)
 
 
 def storage(args: PlatformSettings) -> StorageArgs:
@@ -136,6 +200,7 @@ def service(
         environment=args.environment,
         capacity=capacity,
         image=args.service_image,
+        wait_for_ready=args.installation.wait_for_ready,
         broker_name=naming.broker_name(args.environment),
         registry=registry.address,
         pull_secret=_pull_secret(args) or registry.pull_secret,
@@ -271,6 +336,7 @@ def _amqp_program(
         "namespace_name": args.namespace,
         "environment": args.environment,
         "image": args.service_image,
+        "wait_for_ready": args.installation.wait_for_ready,
         "replicas": capacity.dead_letter_pods,
         "amqp_host": amqp_host(args.rabbitmq.cluster, args.rabbitmq.namespace),
         "amqp_port": amqp_port(args.tls.enabled),
@@ -324,6 +390,7 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         connections=functions.places,
         functions_https=functions.https,
         package_indexes=args.builds.package_indexes,
+        image_build_registry=_service_base_image(args).partition("/")[0] if args.service.builds_image else "",
     )
 
 

@@ -2,6 +2,7 @@
 
 import importlib.util
 from collections.abc import Mapping
+from dataclasses import replace
 
 import pulumi
 
@@ -21,11 +22,13 @@ from components.observability import Observability
 from components.quotas import Quotas
 from components.registry import Registry
 from components.service import Service
+from components.service_image import ServiceImage
 from components.settings import PlatformSettings, SettingsError
 from components.settings.fields import arguments
 from components.settings.registry import OCI
 from components.settings.storage import S3_COMPATIBLE
 from components.storage import Storage
+from components.stores import Stores
 
 
 class Platform(BaseComponent):
@@ -82,30 +85,38 @@ class Platform(BaseComponent):
         child, capacity, delivery = self._child(), args.capacity, args.delivery
         namespace_args = PlatformNamespaceArgs(namespace=args.namespace, mesh=args.joined_mesh)
         namespace = PlatformNamespace(f"{name}-space", namespace_args, child).namespace
+        stores: list[pulumi.Resource] = []
+        if stores_args := component_args.stores(args):
+            stores.append(in_cluster := Stores(f"{name}-stores", stores_args, child))
+            args = component_args.with_store_credentials(args, stores_args, in_cluster)
         storage = Storage(f"{name}-storage", component_args.storage(args), child)
         registry = Registry(f"{name}-registry", component_args.registry(args, namespace), child)
         roles = self._create_roles(f"{name}-roles", args)
         access = Access(f"{name}-access", component_args.access(args, namespace, roles), child)
         dependencies = sink = broker = flux = None
         if capacity:
-            Quotas(f"{name}-quotas", component_args.quotas(args, capacity, namespace), child)
-            Network(f"{name}-network", component_args.network(args, namespace), child)
+            quotas = Quotas(f"{name}-quotas", component_args.quotas(args, capacity, namespace), child)
+            network = Network(f"{name}-network", component_args.network(args, namespace), child)
+            image: pulumi.Input[str] = args.service_image
+            if args.service.builds_image:
+                after = self._child([*stores, registry, access, quotas, network])
+                image = ServiceImage(
+                    f"{name}-image", component_args.service_image(args, namespace), after
+                ).image
             Admission(f"{name}-admission", component_args.admission(args), child)
             dependencies = Dependencies(
                 f"{name}-backing", DependenciesArgs(settings=args, namespace=namespace), child
             )
             if not delivery.dead_letter_uri:
                 handler_args = component_args.dead_letters(args, capacity, namespace, dependencies)
-                sink = DeadLetters(f"{name}-dead-letters", handler_args, child)
+                sink = DeadLetters(f"{name}-dead-letters", replace(handler_args, image=image), child)
             if delivery.over_amqp:
-                Consumer(
-                    f"{name}-consumer",
-                    component_args.consumer(args, capacity, namespace, dependencies),
-                    child,
-                )
+                consumer_args = component_args.consumer(args, capacity, namespace, dependencies)
+                Consumer(f"{name}-consumer", replace(consumer_args, image=image), child)
             service = component_args.service(args, capacity, namespace, storage, registry, access)
             # Pods need their service account and the storage keys to start.
-            Service(f"{name}-service", service, self._child([access]))
+            needed = [access, *stores, *([dependencies] if args.installation.wait_for_ready else [])]
+            Service(f"{name}-service", replace(service, image=image), self._child(needed))
         if not delivery.over_amqp:
             after = self._child([dependencies] if dependencies else [])
             broker = Broker(f"{name}-eventing", component_args.broker(args, namespace), after)

@@ -59,7 +59,7 @@ class Service(BaseComponent):
         if reread := [version(secrets[role]) for role in _RELOADED_SECRETS if role in secrets]:
             metadata = workload["deployment"]["metadata"]
             mounted = pulumi.Output.all(*reread).apply(" ".join)
-            metadata["annotations"] = {**metadata["annotations"], _MOUNTED: mounted}
+            metadata["annotations"] = {**metadata.get("annotations", {}), _MOUNTED: mounted}
         hook = pulumi.ResourceHook(f"{name} secrets are mounted", _wait_until_mounted)
         self._add("deployment", workload.pop("deployment"), self._awaited, after_update=[hook])
         self._add_all(workload, self._awaited)

@@ -11,5 +11,6 @@ Modules, lowest layer first:
 - `kubernetes` and `event_sender` are HTTP clients.
 - `watcher` is the main loop.
 
-`trial` contains the programs that run in a replay test's pod.
+`trial` contains the programs that run in a replay test's pod. `job_annotation` runs in the build of the
+control plane's image.
 """

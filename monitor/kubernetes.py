@@ -1,5 +1,6 @@
-"""Reads the monitor's own pod and the log of a container through the Kubernetes API."""
+"""Requests to the Kubernetes API: the monitor's own pod, the log of a container, and a Job's annotations."""
 
+import contextlib
 import http.client
 import json
 import ssl
@@ -74,7 +75,7 @@ class PodReader:
 
     def _get(self, target: str) -> http.client.HTTPResponse:
         try:
-            self._connection.request("GET", target, headers=self._headers())
+            self._connection.request("GET", target, headers=_authorization(self._token_file))
             response = self._connection.getresponse()
         except (OSError, http.client.HTTPException) as error:
             self._connection.close()
@@ -86,10 +87,25 @@ class PodReader:
             raise PodGone
         raise ApiUnavailable(f"the API server returned {response.status} {response.reason}")
 
-    def _headers(self) -> dict[str, str]:
-        if not self._token_file:
-            return {}
-        return {"Authorization": f"Bearer {Path(self._token_file).read_text().strip()}"}
+
+def annotate_job(
+    api_url: str, annotations: dict[str, str], *, namespace: str, name: str, token_file: str, ca_file: str
+) -> None:
+    """Add annotations to a Job. Raises ApiUnavailable."""
+    path = f"/apis/batch/v1/namespaces/{namespace}/jobs/{name}"
+    headers = {**_authorization(token_file), "Content-Type": "application/merge-patch+json"}
+    with contextlib.closing(_connection(api_url, ca_file)) as connection:
+        try:
+            connection.request("PATCH", path, json.dumps({"metadata": {"annotations": annotations}}), headers)
+            response = connection.getresponse()
+        except (OSError, http.client.HTTPException) as error:
+            raise ApiUnavailable(f"{type(error).__name__}: {error}") from error
+        if response.status != 200:
+            raise ApiUnavailable(f"the API server returned {response.status} {response.reason}")
+
+
+def _authorization(token_file: str) -> dict[str, str]:
+    return {"Authorization": f"Bearer {Path(token_file).read_text().strip()}"} if token_file else {}
 
 
 def _connection(url: str, ca_file: str) -> http.client.HTTPConnection:

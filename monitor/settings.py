@@ -89,7 +89,7 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
         ),
         pod_name=reader.required("POD_NAME"),
         pod_namespace=reader.required("POD_NAMESPACE"),
-        api_url=reader.url("KUBERNETES_API_URL", _api_server_url(environ)),
+        api_url=reader.url("KUBERNETES_API_URL", api_server_url(environ)),
         token_file=environ.get("KUBE_TOKEN_FILE", ""),
         ca_file=environ.get("KUBE_CA_FILE", ""),
         broker_url=reader.url("BROKER_URL", ""),
@@ -124,7 +124,7 @@ def _build(reader: "_Reader") -> Build:
     )
 
 
-def _api_server_url(environ: Mapping[str, str]) -> str:
+def api_server_url(environ: Mapping[str, str]) -> str:
     """Return the API server's URL from the kubelet's variables, or "" if they are not set."""
     host, port = environ.get("KUBERNETES_SERVICE_HOST", ""), environ.get("KUBERNETES_SERVICE_PORT", "443")
     if not host:

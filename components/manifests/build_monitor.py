@@ -21,6 +21,8 @@ MONITOR_COMPUTE: Final = Compute(cpu_requests=100, memory_requests=128, cpu_limi
 """Resources of a build's monitor."""
 _API_VOLUME: Final = "api-access"
 _API_PATH: Final = "/var/run/secrets/knative-lambda/api"
+API_MOUNT: Final = read_only(_API_VOLUME, _API_PATH)
+API_VARIABLES: Final = {"KUBE_TOKEN_FILE": f"{_API_PATH}/token", "KUBE_CA_FILE": f"{_API_PATH}/ca.crt"}
 _TOKEN_SECONDS: Final = 3600
 _PULL_GRACE_SECONDS: Final = 120
 """Grace period for image pulls, in seconds.
@@ -48,7 +50,7 @@ def container(
         "env": _environment(args, watched, pushed_image, output),
         "resources": compute_resources(compute),
         "securityContext": restricted(USER),
-        "volumeMounts": [read_only(_API_VOLUME, _API_PATH), TMP, {**output, "readOnly": True}, *scan_mounts],
+        "volumeMounts": [API_MOUNT, TMP, {**output, "readOnly": True}, *scan_mounts],
     }
 
 
@@ -70,8 +72,7 @@ def _environment(args: BuildArgs, watched: str, pushed_image: str, output: Manif
         "BUILD_DEADLINE_SECONDS": str(args.deadline_seconds),
         "START_GRACE_SECONDS": str(args.start_grace_seconds),
         "IMAGE_PULL_GRACE_SECONDS": str(min(args.start_grace_seconds, _PULL_GRACE_SECONDS)),
-        "KUBE_TOKEN_FILE": f"{_API_PATH}/token",
-        "KUBE_CA_FILE": f"{_API_PATH}/ca.crt",
+        **API_VARIABLES,
         **(scan.monitor_variables(args.scan) if args.scan else {}),
     }
     pod_fields = [from_field("POD_NAME", "metadata.name"), from_field("POD_NAMESPACE", "metadata.namespace")]

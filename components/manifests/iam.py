@@ -71,6 +71,8 @@ class Places:
     repositories: Repositories | None = None
     service_pushes: bool = False
     """Whether the control plane may push functions' images."""
+    builds_service_image: bool = False
+    """Whether the control plane's image is built in the cluster, with the control plane's role."""
 
     @property
     def is_empty(self) -> bool:
@@ -115,11 +117,15 @@ def service_policy(places: Places) -> Manifest:
         managed = functions + _arns(cloud, repositories.cache)
         # Required to create an encrypted repository (ECR, "Encryption at rest").
         grants = ["kms:CreateGrant", "kms:DescribeKey", "kms:RetireGrant"]
+        pushed = [
+            *(functions if places.service_pushes else []),
+            *(_arns(cloud, repositories.service) if places.builds_service_image else []),
+        ]
         statements += [
             _allow("ReadImages", ["ecr:DescribeImages", "ecr:DescribeRepositories"], managed),
             _allow("MakeRepositories", ["ecr:CreateRepository", "ecr:PutLifecyclePolicy"], managed),
             *_allow_key_via(cloud.host("ecr"), "EncryptRepositories", grants, repositories),
-            *([_allow("PushImages", _PUSH, functions), _allow_ecr_login()] if places.service_pushes else []),
+            *([_allow("PushImages", _PUSH, pushed), _allow_ecr_login()] if pushed else []),
         ]
     return _policy(statements)
 

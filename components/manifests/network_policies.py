@@ -72,6 +72,9 @@ this port is reserved for the Broker's dispatchers.
 SECURE_HTTP: Final = 8443
 """HTTPS port of the control plane, the functions and the Broker's ingress."""
 
+IMAGE_BUILD: Final = "image-build"
+"""The component label of the pod that builds the control plane's image."""
+
 _DISPATCHER_ROLES: Final = ["dispatcher", "dispatcher-dlq"]
 _AMQP: Final = 5672
 _AMQPS: Final = 5671
@@ -155,6 +158,8 @@ class NetworkArgs:
     """Networks that all functions can reach on port 443, or INTERNET."""
     package_indexes: tuple[str, ...] = ()
     """URLs of package indexes. Builds may connect to their ports."""
+    image_build_registry: str = ""
+    """Registry of the base image, if the control plane's image is built in the cluster."""
 
 
 def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -> dict[str, Manifest]:
@@ -182,6 +187,8 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
         rules["broker-ingress"] = (_broker(args, ["ingress"]), _broker_ingress(args), [_rabbitmq(args)])
         rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), metrics_ingress, _dispatcher_egress(args))
         rules["source"] = (_source(args), metrics_ingress, [_rabbitmq(args), *_events(args)])
+    if args.image_build_registry:
+        rules[IMAGE_BUILD] = (_component_selector(IMAGE_BUILD), [], _image_build_egress(args))
     if args.gateway_labels:  # gateway labels are set only if the environment has public functions
         gateway = _namespace_peer(args.ingress_namespace, dict(args.gateway_labels))
         solvers = {"matchLabels": dict(acme_solver.LABELS)}
@@ -314,6 +321,13 @@ def _build_egress(args: NetworkArgs) -> list[Manifest]:
     ]
 
 
+def _image_build_egress(args: NetworkArgs) -> list[Manifest]:
+    """Allow egress to registries, package indexes and the API server."""
+    urls = [f"https://{registry}" for registry in (args.image_build_registry, *args.allowed_registries)]
+    destinations = {("", HTTPS), *_destinations([*urls, *args.package_indexes])}
+    return [*_to_destinations(destinations), *_pod_identity(args), *_api_server(args)]
+
+
 def _service_ingress(args: NetworkArgs) -> list[Manifest]:
     dispatchers = _component_selector("consumer") if args.consumer else _broker(args, _DISPATCHER_ROLES)
     # Requests through the gateway carry a token or a signature, so they use TLS. A gateway in Knative's
@@ -404,11 +418,11 @@ def _dispatcher_egress(args: NetworkArgs) -> list[Manifest]:
 
 def _storage_and_registries(args: NetworkArgs) -> list[Manifest]:
     """Return egress to port 443 everywhere, to other storage and registry ports, and to AWS credentials."""
-    agent = _to([{"ipBlock": {"cidr": cidr}} for cidr in POD_IDENTITY], 80)
-    return [
-        *_to_destinations(_storage_and_registry_destinations(args)),
-        *([agent] if args.pod_identity else []),
-    ]
+    return [*_to_destinations(_storage_and_registry_destinations(args)), *_pod_identity(args)]
+
+
+def _pod_identity(args: NetworkArgs) -> list[Manifest]:
+    return [_to([{"ipBlock": {"cidr": cidr}} for cidr in POD_IDENTITY], 80)] if args.pod_identity else []
 
 
 def _storage_and_registry_destinations(args: NetworkArgs) -> set[tuple[str, int]]:

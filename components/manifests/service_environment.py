@@ -45,7 +45,7 @@ class ServiceArgs:
     """dev, stg or prd."""
     capacity: Capacity
     """Number and size of the pods."""
-    image: str
+    image: "pulumi.Input[str]"
     """Image of the control plane and of the build monitor."""
     broker_name: str
     """Name of the Broker for functions' Triggers."""
@@ -116,6 +116,8 @@ class ServiceArgs:
     """Maximum number of events per second from one source, per pod. None means no limit."""
     source_burst: int | None = None
     """Maximum burst of events from one source, per pod. If None, the control plane's default applies."""
+    wait_for_ready: bool = False
+    """Whether `up` waits until the pods are ready."""
 
 
 def environment(args: ServiceArgs) -> list[Manifest]:

@@ -87,6 +87,11 @@ class BuildSettings(Group):
 
     Default: `public.ecr.aws/docker/library/alpine:3.23`.
     """
+    image_mirror: str = setting(values.registry_prefix, "", variable="BASE_IMAGE_MIRROR")
+    """Mirror of the default base images, which has each as `{buildImageMirror}/{original reference}`.
+
+    Default: the value of `imageMirror`.
+    """
     python_index_url: str = setting(_index_url, "", variable="PYTHON_INDEX_URL")
     """Package index for pip.
 

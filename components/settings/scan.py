@@ -17,6 +17,8 @@ SCANNER_IMAGE: Final = (
     "@sha256:62b1e65e8869bc4b4c6aa4fa2b21595256c7c2f6018a9d9ad61caf87187c1969"
 )
 """Trivy, by the digest of the image's index, as several public repositories pin it for this tag."""
+DATABASE: Final = "ghcr.io/aquasecurity/trivy-db:2"
+"""Trivy's vulnerability database, which a mirror must provide too."""
 
 _NO_SCANS: Final = "none"
 

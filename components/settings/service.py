@@ -33,7 +33,18 @@ class ServiceSettings(Group):
 
     Pin it by digest.
 
-    Default: the tag `{env}-latest` in `registryServiceRepository`.
+    Default: the result of `serviceImageBuild`, or the tag `{env}-latest` in `registryServiceRepository`.
+    """
+    image_build: bool = setting(values.flag, False)
+    """Whether a Kaniko Job builds the control plane's image in the cluster, unless `serviceImage` is set.
+
+    The Job builds the sources of this program, and runs again when they change. It uses the executor, package
+    index, resources and deadline of functions' builds.
+    """
+    image_base: str = setting(values.image, "")
+    """Base image for `serviceImageBuild`. It needs Python 3.11 or newer, pip and libstdc++.
+
+    Default: `public.ecr.aws/docker/library/python:3.13-slim`.
     """
     replicas: int | None = setting(values.count, None)
     """Minimum number of replicas.
@@ -111,6 +122,11 @@ class ServiceSettings(Group):
 
     Default: `100`.
     """
+
+    @property
+    def builds_image(self) -> bool:
+        """Whether the stack builds the control plane's image."""
+        return self.image_build and not self.image
 
     def applied(self, capacity: Capacity) -> Capacity:
         """Return the environment's capacity with these settings applied."""

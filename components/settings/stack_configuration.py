@@ -16,11 +16,12 @@ from pulumi.runtime.config import CONFIG, is_config_secret
 from components import naming
 from components.engines import EMBEDDED, ENGINES
 from components.manifests.capacity import Capacity
+from components.manifests.image_mirror import mirrored
 from components.manifests.mesh import MESHES, Mesh
 from components.settings import values
 from components.settings.approval_rules import GateSettings
 from components.settings.aws import AccessSettings, AwsSettings
-from components.settings.builds import BuildSettings
+from components.settings.builds import EXECUTOR_IMAGE, BuildSettings
 from components.settings.cluster import (
     KnativeSettings,
     NeighbourSettings,
@@ -35,12 +36,14 @@ from components.settings.fields import SECRET, SETTING, BadLine, Group, Setting,
 from components.settings.functions import FunctionSettings
 from components.settings.gitops import GitopsSettings
 from components.settings.identity import IdentitySettings
+from components.settings.installation import InstallationSettings
 from components.settings.observability import ObservabilitySettings
 from components.settings.quota import QuotaSettings
 from components.settings.registry import REGISTRIES, RegistrySettings
-from components.settings.scan import SCANNER_IMAGE, ScanSettings
+from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
 from components.settings.storage import StorageSettings
+from components.settings.stores import StoresSettings, derive_store_keys
 
 
 class SettingsError(pulumi.RunError, ValueError):
@@ -139,6 +142,7 @@ class PlatformSettings(Group):
     functions: FunctionSettings
     gitops: GitopsSettings
     identity: IdentitySettings = dataclasses.field(default_factory=IdentitySettings)  # release 0.1.0 had none
+    installation: InstallationSettings = dataclasses.field(default_factory=InstallationSettings)
     knative: KnativeSettings
     neighbours: NeighbourSettings
     observability: ObservabilitySettings
@@ -149,15 +153,31 @@ class PlatformSettings(Group):
     scan: ScanSettings
     secrets: SecretsSettings
     storage: StorageSettings
+    stores: StoresSettings = dataclasses.field(default_factory=StoresSettings)
     tls: TlsSettings
 
     def __post_init__(self) -> None:
         """Set the defaults that depend on several groups."""
+        mirror = self.installation.image_mirror
         if not self.allowed_registries:
-            object.__setattr__(self, "allowed_registries", (self.registry_address, *REGISTRIES))
+            registries = (self.registry_address, *(mirrored(prefix, mirror) for prefix in REGISTRIES))
+            object.__setattr__(self, "allowed_registries", registries)
+        if mirror:
+            self._use_mirror(mirror)
         if self.scan.image == SCANNER_IMAGE and not self.scan.builds and not self._allows(SCANNER_IMAGE):
             # Scans were not requested, and this environment does not allow the scanner's registry.
             object.__setattr__(self, "scan", replace(self.scan, image=""))
+
+    def _use_mirror(self, mirror: str) -> None:
+        """Replace the default images of builds and scans with their copies."""
+        builds, scan = replace(self.builds, image_mirror=self.builds.image_mirror or mirror), self.scan
+        if builds.executor_image == EXECUTOR_IMAGE:
+            builds = replace(builds, executor_image=mirrored(EXECUTOR_IMAGE, mirror))
+        if scan.image == SCANNER_IMAGE:
+            database = scan.database or mirrored(DATABASE, mirror)
+            scan = replace(scan, image=mirrored(SCANNER_IMAGE, mirror), database=database)
+        object.__setattr__(self, "builds", builds)
+        object.__setattr__(self, "scan", scan)
 
     def variables(self) -> dict[str, str]:
         """Return the control plane's environment variables for the options of all groups."""
@@ -261,6 +281,10 @@ class PlatformSettings(Group):
         ]
         if not texts.get("environment"):  # the only key without a default
             problems.append(f"environment is not set; set it to one of {', '.join(ENVIRONMENTS)}")
+        texts = {
+            **texts,
+            **{key: text for key, text in derive_store_keys(texts).items() if not texts.get(key)},
+        }
         parsed, invalid_groups = _read(texts, secrets or {}, problems)
         # Without a valid environment, groups are still checked for errors that do not depend on it.
         environment = parsed[""].get("environment", "")

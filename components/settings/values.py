@@ -171,6 +171,10 @@ label: Final = matching(
 )
 """The name of a Kubernetes object: a DNS-1123 label."""
 image: Final = accepted(is_image, "[registry/]repository[:tag][@sha256:digest]")
+registry_prefix: Final = accepted(
+    lambda value: _REGISTRY.fullmatch(value) and _has_valid_port(f"https://{value}"),
+    "host[:port][/prefix], without a scheme or a trailing slash",
+)
 registry_host: Final = accepted(
     lambda value: "/" not in value and _REGISTRY.fullmatch(value) and _has_valid_port(f"https://{value}"),
     "host[:port] without a path; put the path in the repository names",

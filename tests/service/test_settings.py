@@ -110,6 +110,7 @@ VARIABLES = [
     ("NODE_BASE_IMAGE", "build.nodejs_image", "", "node:20", None),
     ("GO_BASE_IMAGE", "build.go_image", "", "golang:1.24", None),
     ("GO_RUN_IMAGE", "build.go_run_image", "", "scratch", None),
+    ("BASE_IMAGE_MIRROR", "build.image_mirror", "", "mirror.test/copies", None),
     ("PYTHON_INDEX_URL", "build.python_index_url", "", "https://pypi.test/simple/", None),
     ("NPM_REGISTRY_URL", "build.npm_registry_url", "", "http://npm.test:4873", None),
     ("GO_PROXY", "build.go_proxy", "", "https://proxy.test,direct", None),

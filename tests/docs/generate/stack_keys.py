@@ -73,6 +73,12 @@ class Section:
 
 SECTIONS = (
     Section("Environment", "environment|namespace|engine"),
+    Section("Installation", "installer|imageMirror|waitForReady"),
+    Section(
+        "In-cluster registry and object storage",
+        "stores",
+        "See [In-cluster registry and storage](../operations/stores.md) for their limits.",
+    ),
     Section(
         "Network and admission policies",
         "allowedRegistries|mesh|apiServer|(serving|ingress|monitoring|notifi)Namespace",
@@ -195,6 +201,7 @@ TYPES_BY_PARSER: Mapping[object, str] = {
     values.region: "AWS region",
     values.registries: "list of `host[:port][/prefix]`",
     values.registry_host: "`host[:port]`",
+    values.registry_prefix: "`host[:port][/prefix]`",
     values.repository: "repository name",
     values.role_arn: "IAM role ARN",
     values.secret_arn: "secret ARN",
