@@ -35,6 +35,7 @@ from components.settings.fields import SECRET, SETTING, BadLine, Group, Setting,
 from components.settings.functions import FunctionSettings
 from components.settings.gitops import GitopsSettings
 from components.settings.identity import IdentitySettings
+from components.settings.installation import InstallationSettings
 from components.settings.observability import ObservabilitySettings
 from components.settings.quota import QuotaSettings
 from components.settings.registry import REGISTRIES, RegistrySettings
@@ -139,6 +140,7 @@ class PlatformSettings(Group):
     functions: FunctionSettings
     gitops: GitopsSettings
     identity: IdentitySettings = dataclasses.field(default_factory=IdentitySettings)  # release 0.1.0 had none
+    installation: InstallationSettings = dataclasses.field(default_factory=InstallationSettings)
     knative: KnativeSettings
     neighbours: NeighbourSettings
     observability: ObservabilitySettings
