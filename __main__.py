@@ -10,13 +10,16 @@ if find_spec("components") is None:  # Outside a checkout, the components are in
     add_to_import_path()
 
 from components.platform import Platform
+from components.required_operators import require_operators
 from components.settings import PlatformSettings
 
 
 def main() -> None:
     """Declare the environment of the current stack."""
     settings = PlatformSettings.from_config(pulumi.Config())
-    platform = Platform("platform", settings)
+    platform = Platform(
+        "platform", settings, pulumi.ResourceOptions(transformations=[require_operators(settings)])
+    )
     for output in Platform.__annotations__:
         pulumi.export(output, getattr(platform, output))
     pulumi.export("engine", settings.engine)

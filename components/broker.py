@@ -11,7 +11,7 @@ from components.kubernetes_objects import BaseComponent
 from components.manifests import broker as manifests
 from components.manifests.dead_letters import NAME as HANDLER
 from components.manifests.dead_letters import rejected_events_trigger
-from components.manifests.metadata import Manifest, platform_labels
+from components.manifests.metadata import Manifest, platform_labels, wait_for
 from components.manifests.schedule import PING, SCHEDULE_EXTENSION
 from components.manifests.service import foreign_events_url
 from components.manifests.trigger import IDLE_DISPATCHER, LONG_RETRY_DELIVERY, sink, trigger
@@ -42,6 +42,8 @@ class BrokerArgs:
     """URL for undeliverable events. Defaults to the dead letter handler in this namespace."""
     keeps_refused: bool = False
     """Whether the dead letter handler receives the events that functions reject permanently."""
+    wait_for_ready: bool = False
+    """Whether an update waits until the Broker is ready."""
 
 
 class Broker(BaseComponent):
@@ -57,6 +59,8 @@ class Broker(BaseComponent):
         )
         dead_letters = sink(namespace, uri=args.dead_letter_uri, service=HANDLER)
         manifest = manifests.broker(broker, namespace, config=broker, dead_letters=dead_letters)
+        if args.wait_for_ready:
+            manifest["metadata"]["annotations"] |= wait_for("Ready")
         resource = self._add("broker", manifest, [self._add("config", config, self._awaited)])
         self._add_all(_triggers(args), [resource])
         self._finish(broker_name=broker)

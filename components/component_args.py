@@ -225,6 +225,7 @@ def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:
     return arguments(
         BrokerArgs,
         args.delivery,
+        args.installation,
         broker_name=naming.broker_name(args.environment),
         namespace=namespace,
         rabbitmq_cluster=args.rabbitmq.cluster,

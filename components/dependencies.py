@@ -16,6 +16,8 @@ from components.manifests.network_policies import amqp_port
 from components.manifests.rabbitmq_cluster import SIZES, amqp_host
 from components.manifests.trigger import DISPATCHER, compute_annotations
 from components.namespace import PlatformNamespace, PlatformNamespaceArgs
+from components.operator_releases import EVENTING_RABBITMQ
+from components.operators import Operators
 from components.rabbitmq import Rabbitmq, RabbitmqArgs
 from components.settings import PlatformSettings
 from components.settings.fields import arguments
@@ -29,6 +31,8 @@ class DependenciesArgs:
     settings: PlatformSettings
     namespace: pulumi.Input[str]
     """Namespace of the platform, known after it is created."""
+    operators: Operators | None = None
+    """The operators that the stack installs, if any."""
 
 
 class Dependencies(BaseComponent):
@@ -55,16 +59,22 @@ class Dependencies(BaseComponent):
         settings, environment = args.settings, args.settings.environment
         rabbitmq, secrets, tls = settings.rabbitmq, settings.secrets, tls_secret(settings)
         host, port = amqp_host(rabbitmq.cluster, rabbitmq.namespace), amqp_port(settings.tls.enabled)
+        knative_components: list[pulumi.Resource] = []
         if settings.knative.managed:
             knative = arguments(
                 KnativeArgs,
                 settings.neighbours,
                 settings.knative,
+                settings.installation,
+                version=settings.operators.select_knative_version(settings),
+                wait_for_eventing=EVENTING_RABBITMQ in settings.operators.list_owned(settings),
                 replicas=REPLICAS[environment],
                 eventing=not settings.delivery.over_amqp,
                 node_selectors=bool(settings.functions.architecture),
             )
-            Knative(f"{name}-knative", knative, self._child())
+            knative_components.append(Knative(f"{name}-knative", knative, self._child()))
+        if args.operators:
+            args.operators.finish(knative_components)
         prerequisites = self._create_rabbitmq(name, settings, args.namespace)
         topology = TopologyArgs(
             namespace=args.namespace,
@@ -126,6 +136,7 @@ class Dependencies(BaseComponent):
                 RabbitmqArgs,
                 rabbitmq,
                 settings.neighbours,
+                settings.installation,
                 settings.tls,
                 namespace=rabbitmq_namespace,
                 namespace_name=rabbitmq.namespace,

@@ -40,5 +40,5 @@ class PlatformNamespace(BaseComponent):
         metadata: Manifest = {"name": args.namespace, "labels": labels}
         if args.mesh and args.mesh.annotations:
             metadata["annotations"] = dict(args.mesh.annotations)
-        resource = self._add("namespace", manifest_of("v1", "Namespace", metadata))
+        resource = self._add("namespace", manifest_of("v1", "Namespace", metadata), self._awaited)
         self._finish(namespace=metadata_of(resource).apply(lambda meta: str(meta["name"])))

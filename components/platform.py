@@ -18,6 +18,8 @@ from components.kubernetes_objects import BaseComponent
 from components.namespace import PlatformNamespace, PlatformNamespaceArgs
 from components.network import Network
 from components.observability import Observability
+from components.operator_releases import TOPOLOGY_OPERATOR
+from components.operators import Operators, register_removal_hooks
 from components.quotas import Quotas
 from components.registry import Registry
 from components.service import Service
@@ -81,7 +83,10 @@ class Platform(BaseComponent):
         _require_sdk(args)
         child, capacity, delivery = self._child(), args.capacity, args.delivery
         namespace_args = PlatformNamespaceArgs(namespace=args.namespace, mesh=args.joined_mesh)
-        namespace = PlatformNamespace(f"{name}-space", namespace_args, child).namespace
+        operators = self._create_operators(f"{name}-operators", args)
+        # The queues of functions have finalizers, so deleting the namespace needs their operator.
+        after_operator = self._child(operators.find_ready(TOPOLOGY_OPERATOR) if operators else None)
+        namespace = PlatformNamespace(f"{name}-space", namespace_args, after_operator).namespace
         storage = Storage(f"{name}-storage", component_args.storage(args), child)
         registry = Registry(f"{name}-registry", component_args.registry(args, namespace), child)
         roles = self._create_roles(f"{name}-roles", args)
@@ -92,7 +97,11 @@ class Platform(BaseComponent):
             Network(f"{name}-network", component_args.network(args, namespace), child)
             Admission(f"{name}-admission", component_args.admission(args), child)
             dependencies = Dependencies(
-                f"{name}-backing", DependenciesArgs(settings=args, namespace=namespace), child
+                f"{name}-backing",
+                DependenciesArgs(settings=args, namespace=namespace, operators=operators),
+                pulumi.ResourceOptions(
+                    parent=self, transformations=[operators.add_dependency] if operators else None
+                ),
             )
             if not delivery.dead_letter_uri:
                 handler_args = component_args.dead_letters(args, capacity, namespace, dependencies)
@@ -133,6 +142,13 @@ class Platform(BaseComponent):
             service_repository=registry.service_repository,
             base_images=registry.base_images,
         )
+
+    def _create_operators(self, name: str, args: PlatformSettings) -> Operators | None:
+        if args.operators.list_owned(args):
+            return Operators(name, args, self._child())
+        if args.capacity:
+            register_removal_hooks(name, args)
+        return None
 
     def _create_roles(self, name: str, args: PlatformSettings) -> RoleArns:
         """Create IAM roles if the environment uses AWS and has an OIDC provider."""

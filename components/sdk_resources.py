@@ -33,6 +33,15 @@ def create_resource(name: str, manifest: Manifest, opts: pulumi.ResourceOptions)
     return resource
 
 
+def create_patch(name: str, manifest: Manifest, opts: pulumi.ResourceOptions) -> pulumi.CustomResource:
+    """Create a resource that manages only the given `spec` fields of somebody else's built-in object."""
+    patch_class = _find_class(manifest["apiVersion"], f"{manifest['kind']}Patch")
+    patch: pulumi.CustomResource = patch_class(
+        name, metadata=manifest["metadata"], spec=manifest["spec"], opts=opts
+    )
+    return patch
+
+
 def read_service_spec(name: str, service_id: str, opts: pulumi.ResourceOptions) -> pulumi.Output[Manifest]:
     """Return the selector and ports of the Service `{namespace}/{name}`. Each update reads it again."""
     spec: pulumi.Output[Any] = _find_class("v1", "Service").get(name, service_id, opts).spec

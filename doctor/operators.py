@@ -1,9 +1,4 @@
-"""Detects the operators that an environment requires, and provides their install commands.
-
-`tried` means that functions were built and invoked on a real cluster with this release, or with a source
-build a few commits later. For the other operators, only the API versions in use were checked against their
-CRDs.
-"""
+"""Checks the operators that an environment requires, and provides their install commands."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -11,12 +6,12 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.functions.pod_status import last_termination
+from components.operator_releases import OPERATORS, Operator
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import find_function_domain
 from engine.kubernetes.objects.kinds import group_of, is_builtin
 
-_GITHUB: Final = "https://github.com/{}/releases/download/{}/{}"
 _APP: Final = "app.kubernetes.io/name"
 
 RequiredKinds = frozenset[tuple[str, str]]
@@ -43,185 +38,6 @@ KNATIVE_FIRST: Final = "python -m engine up " + " ".join(
 
 eventing-rabbitmq is installed into the Knative Eventing namespace, which must exist first.
 """
-
-
-@dataclass(frozen=True, kw_only=True)
-class Operator:
-    """An operator and its recommended release."""
-
-    name: str
-    kinds: str
-    """Regular expression that matches its kinds, as `group/Kind`."""
-    deployment: str
-    """Regular expression that matches its Deployment, as `namespace/name image`."""
-    release: str
-    tried: bool = False
-    install: str
-    after: tuple[str, ...] = ()
-    """Operators that must be installed first."""
-    made_by: str = ""
-    """Kind of the stack's object that installs this operator."""
-    oldest: tuple[int, ...] = ()
-    """Oldest release that has all required features. Empty if any release works."""
-    otherwise: str = ""
-    """Describes what older releases lack."""
-    unless: str = ""
-    """Setting that makes the stack use the cluster's existing installation instead."""
-    kubernetes: int = 0
-    """Minimum minor version of Kubernetes 1.x, or 0 if none is documented."""
-
-    def serves(self, group: str, kind: str) -> bool:
-        """Return whether the operator serves a kind."""
-        return re.fullmatch(self.kinds, f"{group}/{kind}") is not None
-
-
-def _apply_command(repository: str, release: str, *files: str, command: str = "kubectl apply") -> str:
-    urls = (_GITHUB.format(repository, release, file) for file in files)
-    return " && ".join(f"{command} -f {url}" for url in urls)
-
-
-_SERVER_SIDE_APPLY: Final = "kubectl apply --server-side"
-"""Server-side apply: these definitions are too long for the annotation of client-side apply."""
-
-_KNATIVE: Final = "knative-v1.23.0"
-_EVENTING: Final = "knative-v1.22.2"
-_RABBITMQ_BROKER: Final = "knative-v1.22.1"
-_KAFKA: Final = "knative-v1.23.0"
-_GITHUB_SOURCE: Final = "knative-v1.21.0"
-_MONITORING: Final = (
-    "kube-prometheus-stack oci://ghcr.io/prometheus-community/charts/kube-prometheus-stack --version 88.5.3"
-)
-"""The Helm chart that contains the prometheus-operator release listed below."""
-
-OPERATORS: Final[Sequence[Operator]] = (
-    Operator(
-        name="cert-manager",
-        kinds=r"(acme\.)?cert-manager\.io/.*",
-        deployment=r"/cert-manager |cert-manager-controller",
-        release="v1.21.1",
-        # Other operators' Certificates are rejected until the webhook responds.
-        install=_apply_command("cert-manager/cert-manager", "v1.21.1", "cert-manager.yaml")
-        + " && kubectl -n cert-manager rollout status deployment/cert-manager-webhook",
-    ),
-    Operator(
-        name="Knative's operator",
-        unless="knativeManaged: false",
-        kinds=r"operator\.knative\.dev/.*",
-        deployment=r"/knative-operator |knative\.dev/operator/cmd/operator",
-        release=_KNATIVE,
-        install=_apply_command("knative/operator", _KNATIVE, "operator.yaml"),
-        kubernetes=34,
-    ),
-    Operator(
-        name="Knative Serving",
-        kinds=r"serving\.knative\.dev/.*",
-        deployment=r"knative-serving/controller |knative\.dev/serving/cmd/controller",
-        release=_KNATIVE,
-        tried=True,
-        install=_apply_command("knative/serving", _KNATIVE, "serving-crds.yaml", "serving-core.yaml")
-        + " && "
-        + _apply_command("knative-extensions/net-kourier", _KNATIVE, "kourier.yaml")
-        + " && kubectl -n knative-serving patch configmap config-network --type merge"
-        """ -p '{"data":{"ingress-class":"kourier.ingress.networking.knative.dev"}}'""",
-        made_by="KnativeServing",
-        kubernetes=34,
-    ),
-    Operator(
-        name="Knative Eventing",
-        kinds=r"eventing\.knative\.dev/(Broker|Trigger)",
-        deployment=r"/eventing-controller |knative\.dev/eventing/cmd/controller",
-        release=_EVENTING,
-        install=_apply_command("knative/eventing", _EVENTING, "eventing-crds.yaml", "eventing-core.yaml"),
-        made_by="KnativeEventing",
-        kubernetes=34,
-    ),
-    Operator(
-        name="RabbitMQ cluster operator",
-        kinds=r"rabbitmq\.com/RabbitmqCluster",
-        deployment=r"rabbitmq\S*cluster-operator",
-        release="v2.22.3",
-        tried=True,
-        install=_apply_command("rabbitmq/cluster-operator", "v2.22.3", "cluster-operator.yml"),
-        after=("cert-manager",),
-    ),
-    Operator(
-        name="RabbitMQ messaging topology operator",
-        kinds=r"rabbitmq\.com/(?!RabbitmqCluster$).*",
-        deployment=r"messaging-topology-operator",
-        release="v1.20.1",
-        oldest=(1, 20),  # rabbitmq/messaging-topology-operator, commit 06e23c0
-        otherwise="this version does not restore exchanges, queues and users after RabbitMQ is recreated",
-        tried=True,
-        install=_apply_command(
-            "rabbitmq/messaging-topology-operator",
-            "v1.20.1",
-            "messaging-topology-operator-with-certmanager.yaml",
-        ),
-        after=("cert-manager", "RabbitMQ cluster operator"),
-    ),
-    Operator(
-        name="eventing-rabbitmq",
-        kinds=r"(eventing|sources)\.knative\.dev/Rabbitmq.*",
-        deployment=r"/rabbitmq-broker-controller |eventing-rabbitmq/cmd/controller/broker",
-        release=_RABBITMQ_BROKER,
-        tried=True,
-        install=_apply_command(
-            "knative-extensions/eventing-rabbitmq",
-            _RABBITMQ_BROKER,
-            "rabbitmq-broker.yaml",
-            "rabbitmq-source.yaml",
-        ),
-        after=("Knative Eventing",),
-        kubernetes=34,
-    ),
-    Operator(
-        name="Knative's source for Kafka",
-        kinds=r"sources\.knative\.dev/KafkaSource",
-        deployment=r"/kafka-controller |eventing-kafka-broker/control-plane/cmd/",
-        release=_KAFKA,
-        install=_apply_command(
-            "knative-extensions/eventing-kafka-broker",
-            _KAFKA,
-            "eventing-kafka-controller.yaml",
-            "eventing-kafka-source.yaml",
-        ),
-        after=("Knative Eventing",),
-    ),
-    Operator(
-        name="Knative's source for GitHub",
-        kinds=r"sources\.knative\.dev/GitHubSource",
-        deployment=r"/github-controller-manager |eventing-github/cmd/controller",
-        release=_GITHUB_SOURCE,
-        install=_apply_command("knative-extensions/eventing-github", _GITHUB_SOURCE, "github.yaml"),
-        after=("Knative Eventing",),
-    ),
-    Operator(
-        name="prometheus-operator",
-        kinds=r"monitoring\.coreos\.com/.*",
-        deployment=r"prometheus-operator[:@ ]",
-        release="v0.93.1",
-        # The operator alone scrapes nothing. The upstream chart also installs Prometheus and Grafana.
-        install=f"helm upgrade --install {_MONITORING} --namespace monitoring --create-namespace"
-        " --values stacks/monitoring.yaml",
-    ),
-    Operator(
-        name="External Secrets",
-        kinds=r"external-secrets\.io/.*",
-        deployment=r"/external-secrets[:@ ]",
-        release="v2.9.0",
-        install=_apply_command(
-            "external-secrets/external-secrets", "v2.9.0", "external-secrets.yaml", command=_SERVER_SIDE_APPLY
-        ),
-    ),
-    Operator(
-        name="Flux",
-        kinds=r"(notification|image)\.toolkit\.fluxcd\.io/.*",
-        deployment=r"/notification-controller[:@ ]",
-        release="v2.9.4",
-        install=_apply_command("fluxcd/flux2", "v2.9.4", "install.yaml"),
-    ),
-)
-"""In installation order."""
 
 
 def required_kinds(manifests: Sequence[Manifest]) -> RequiredKinds:
@@ -274,11 +90,7 @@ class _OperatorStatus:
         unserved = [
             f"{version} {kind}" for version, kind in operator_kinds if cluster.kind(version, kind) is None
         ]
-        deployments = (
-            deployment
-            for deployment in cluster.deployments
-            if re.search(operator.deployment, _deployment_identity(deployment))
-        )
+        deployments = filter(operator.runs_as, cluster.deployments)
         return cls(operator, next(deployments, None), [version for version, _ in operator_kinds], unserved)
 
     def is_missing(self, stack_kinds: set[str]) -> bool:
@@ -361,12 +173,6 @@ def _find_crashes(cluster: Cluster, deployment: Manifest) -> Iterator[tuple[str,
             if exit_code and container["restartCount"] and not container["ready"]:
                 logs = f"kubectl -n {namespace} logs {metadata['name']} -c {container['name']} --previous"
                 yield f"its pod {metadata['name']} is crashing with exit code {exit_code}", logs
-
-
-def _deployment_identity(deployment: Manifest) -> str:
-    """Return `namespace/name image`, which identifies a Deployment."""
-    meta = deployment["metadata"]
-    return f"{meta['namespace']}/{meta['name']} {_image(deployment)}"
 
 
 def _image(deployment: Manifest) -> str:

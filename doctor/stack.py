@@ -4,6 +4,7 @@ import tempfile
 from dataclasses import dataclass
 from functools import cached_property
 
+from components.cluster_checks import INSPECTION_KEY
 from doctor.cluster import Manifest
 from engine import Engine, FileBackend
 from engine.cli import configuration, providers
@@ -43,6 +44,9 @@ class Stack:
         # With an empty temporary state, the preview creates every object.
         with tempfile.TemporaryDirectory() as state, program.isolated():
             planned = Engine(FileBackend(state), providers.factories()).preview(
-                self.session.stack, program, config=config.plain, secret_config=config.secret
+                self.session.stack,
+                program,
+                config={**config.plain, INSPECTION_KEY: "true"},
+                secret_config=config.secret,
             )
         return [unwrap(step.new_inputs) for step in planned.steps if "apiVersion" in step.new_inputs]

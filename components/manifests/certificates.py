@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta
+from components.manifests.metadata import Manifest, manifest_of, platform_labels, platform_meta, wait_for
 
 LIFETIME: Final = "2160h0m0s"
 RENEW_BEFORE: Final = "720h0m0s"
@@ -66,7 +66,7 @@ def placeholder(name: str, namespace: Any, *, issuer: str) -> Manifest:
         "privateKey": {"algorithm": "ECDSA", "size": 256, "rotationPolicy": "Always"},
         "issuerRef": {"group": "cert-manager.io", "kind": "Issuer", "name": issuer},
     }
-    metadata = platform_meta(name, namespace, "tls", {"pulumi.com/waitFor": "condition=Ready"})
+    metadata = platform_meta(name, namespace, "tls", wait_for("Ready"))
     return manifest_of(_API, "Certificate", metadata, spec=spec)
 
 

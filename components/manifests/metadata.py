@@ -53,6 +53,12 @@ def secret(name: str, namespace: Any, component: str, texts: dict[str, Any]) -> 
 NO_WAIT: Final = {"pulumi.com/skipAwait": "true"}
 """Annotations of objects that `up` does not wait for: their pods need objects that are created later."""
 
+
+def wait_for(condition: str) -> dict[str, str]:
+    """Return the annotations of an object that `up` waits for until it has this condition."""
+    return {"pulumi.com/waitFor": f"condition={condition}"}
+
+
 NO_EVICTION: Final = {
     "karpenter.sh/do-not-disrupt": "true",
     "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",

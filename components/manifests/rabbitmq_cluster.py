@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from components.manifests.containers import resources, spread
-from components.manifests.metadata import Manifest, manifest_of, platform_meta
+from components.manifests.metadata import Manifest, manifest_of, platform_meta, wait_for
 
 if TYPE_CHECKING:
     import pulumi
@@ -103,11 +103,15 @@ class RabbitmqArgs:
     """Whether the ports without TLS are closed. RabbitMQ's topology operator must then trust `ca.crt`."""
     client_certificates: bool = False
     """Whether AMQP clients need a certificate from the CA in addition to their password."""
+    wait_for_ready: bool = False
+    """Whether an update waits until all nodes are ready."""
 
 
 def cluster(args: RabbitmqArgs) -> Manifest:
     """Return the RabbitmqCluster. The platform's namespace may declare exchanges and queues in it."""
     annotations = {"rabbitmq.com/topology-allowed-namespaces": args.client_namespace}
+    if args.wait_for_ready:
+        annotations |= wait_for("AllReplicasReady")
     if args.tls_secret and not args.tls_only:
         # Otherwise the topology operator uses port 15671, whose certificate it does not trust by default.
         host = f"{args.cluster}.{args.namespace_name}.svc"

@@ -16,6 +16,38 @@ class _Functions(Protocol):
     def domain(self) -> str: ...
 
 
+class _Installation(Protocol):
+    @property
+    def image_mirror(self) -> str: ...
+
+
+class _Knative(Protocol):
+    @property
+    def managed(self) -> bool: ...
+
+    @property
+    def issuer(self) -> str: ...
+
+    @property
+    def eventing_namespace(self) -> str: ...
+
+
+class _Rabbitmq(Protocol):
+    @property
+    def managed(self) -> bool: ...
+
+    @property
+    def operator_namespace(self) -> str: ...
+
+
+class _Tls(Protocol):
+    @property
+    def enabled(self) -> bool: ...
+
+    @property
+    def authority_namespace(self) -> str: ...
+
+
 class _Service(Protocol):
     @property
     def console(self) -> bool: ...
@@ -23,6 +55,26 @@ class _Service(Protocol):
 
 class SharedSettings(Protocol):
     """The part of PlatformSettings that validation across groups reads."""
+
+    @property
+    def environment(self) -> str:
+        """The kind of environment."""
+
+    @property
+    def installation(self) -> _Installation:
+        """The installation settings."""
+
+    @property
+    def knative(self) -> _Knative:
+        """The Knative settings."""
+
+    @property
+    def rabbitmq(self) -> _Rabbitmq:
+        """The RabbitMQ settings."""
+
+    @property
+    def tls(self) -> _Tls:
+        """The certificate settings."""
 
     @property
     def delivery(self) -> _Delivery:

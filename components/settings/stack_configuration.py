@@ -37,6 +37,7 @@ from components.settings.gitops import GitopsSettings
 from components.settings.identity import IdentitySettings
 from components.settings.installation import InstallationSettings
 from components.settings.observability import ObservabilitySettings
+from components.settings.operators import OperatorSettings
 from components.settings.quota import QuotaSettings
 from components.settings.registry import REGISTRIES, RegistrySettings
 from components.settings.scan import SCANNER_IMAGE, ScanSettings
@@ -144,6 +145,7 @@ class PlatformSettings(Group):
     knative: KnativeSettings
     neighbours: NeighbourSettings
     observability: ObservabilitySettings
+    operators: OperatorSettings = dataclasses.field(default_factory=OperatorSettings)
     quota: QuotaSettings
     rabbitmq: RabbitmqSettings
     registry: RegistrySettings

@@ -94,7 +94,7 @@ class Deployment:
     def destroy(self) -> Exit:
         """Preview, ask for a confirmation, and delete the stack's resources."""
         engine, stack, args = self._session.engine, self._session.stack, self._args
-        program = self._load_program() if args.run_program else None
+        program = self._load_program() if args.run_program or self._has_hooks("BeforeDelete") else None
         expect = self._read_state_version()
 
         def run_destroy(call: Call) -> object:
@@ -150,11 +150,13 @@ class Deployment:
         self._session.adopt_salt()
         return self._exit_code(board, verb.name)
 
+    def _has_hooks(self, when: str) -> bool:
+        deployment = self._session.engine.export(self._session.stack)["deployment"]
+        return any((item.get("resourceHooks") or {}).get(when) for item in deployment.get("resources") or ())
+
     def _check_update_hooks(self, verb: Verb) -> None:
         """Run a silent preview, so that hooks can reject the update before it changes anything."""
-        deployment = self._session.engine.export(self._session.stack)["deployment"]
-        hooks = (resource.get("resourceHooks") or {} for resource in deployment.get("resources") or ())
-        if not self._program or not any(resource_hooks.get("BeforeUpdate") for resource_hooks in hooks):
+        if not self._program or not self._has_hooks("BeforeUpdate"):
             return
         with signals.interruptible(self._show_notice) as cancellation:
             silent_call = Call(self._options(cancellation, preview=True), lambda event: None)

@@ -1,0 +1,55 @@
+"""Resource hooks that read the live cluster, so that a preview can reject a step."""
+
+import asyncio
+import contextlib
+import functools
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+import pulumi
+
+if TYPE_CHECKING:
+    from kn_common.kubernetes_client.rest import Client
+
+INSPECTION_KEY: Final = "knative-lambda-doctor:inspection"
+"""Configuration key of a preview that only lists the stack's objects. It has no checks or side effects."""
+
+Check = Callable[["Client", pulumi.ResourceHookArgs], str]
+"""Returns the reason to reject a step, or "" to allow it."""
+
+_TIMEOUT_SECONDS: Final = 10.0
+
+
+def is_inspection() -> bool:
+    """Return whether the program runs only to list the stack's objects."""
+    return bool(pulumi.runtime.get_config(INSPECTION_KEY))
+
+
+def create_check_hook(name: str, check: Check, *, is_guard: bool = True) -> pulumi.ResourceHook:
+    """Return a hook that runs a check against the default provider's cluster, also in previews.
+
+    A preview does not need a cluster, so it skips a check that cannot be made. An update fails instead if
+    the check is a guard, which protects objects from damage.
+    """
+    config = pulumi.Config("kubernetes")
+    location = [config.get(key) or "" for key in ("kubeconfig", "context", "cluster")]
+    is_offline = is_inspection() or bool(config.get("renderYamlToDirectory"))
+    is_required = is_guard and not pulumi.runtime.is_dry_run()
+
+    def find_problem(args: pulumi.ResourceHookArgs) -> str:
+        # Imported lazily: most updates run no check.
+        from kn_common.kubernetes_client.kubeconfig import ConfigError, Source, connect
+        from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
+
+        source = Source(location[0], location[1], location[2], _TIMEOUT_SECONDS)
+        try:
+            with contextlib.closing(Client(functools.partial(connect, source))) as client:
+                return check(client, args)
+        except (ApiError, ConfigError, Unreachable) as error:
+            return f"cannot check the cluster: {error}; fix this and try again" if is_required else ""
+
+    async def run(args: pulumi.ResourceHookArgs) -> None:
+        if not is_offline and (problem := await asyncio.to_thread(find_problem, args)):
+            raise ValueError(problem)
+
+    return pulumi.ResourceHook(name, run, pulumi.ResourceHookOptions(on_dry_run=True))

@@ -1,0 +1,119 @@
+"""Settings for the operators that a stack installs, and for Knative's version."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from components.knative_versions import PINNED_VERSION, load_releases
+from components.manifests.knative import EVENTING
+from components.operator_releases import (
+    CERT_MANAGER,
+    CLUSTER_OPERATOR,
+    EVENTING_RABBITMQ,
+    INSTALLABLE,
+    KNATIVE_OPERATOR,
+    RABBITMQ_NAMESPACE,
+    TOPOLOGY_OPERATOR,
+)
+from components.settings import values
+from components.settings.fields import Group, setting
+from components.settings.shared_settings import SharedSettings
+
+ALL: Final = "all"
+
+
+def _read_mirror(value: str) -> str:
+    return values.url(value) if "://" in value else value
+
+
+@dataclass(frozen=True, kw_only=True)
+class OperatorSettings(Group):
+    """Operators that the stack installs, upgrades and removes."""
+
+    operators: tuple[str, ...] = setting(values.choices(ALL, *INSTALLABLE), ())
+    """Operators that this stack owns. `all` stands for those that the configuration needs.
+
+    List only operators that the cluster does not have yet.
+
+    Default: none; the stack uses the cluster's operators.
+    """
+    operators_mirror: str = setting(_read_mirror, "")
+    """Folder or URL with the operators' release files.
+
+    It has GitHub's layout: `{owner}/{repo}/releases/download/{release}/{file}`.
+
+    Default: `https://github.com`.
+    """
+    knative_version: str = setting(
+        values.matching(r"1\.(0|[1-9]\d*)", f"a quoted minor version such as '{PINNED_VERSION}'"), ""
+    )
+    """Minor version of Knative Serving and Eventing, in quotes. Change it by one minor version at a time.
+
+    Default: the pinned version if the stack owns `knative-operator` or sets `imageMirror`; otherwise the
+    newest version that the cluster's operator contains.
+    """
+
+    def list_needed(self, settings: SharedSettings) -> tuple[str, ...]:
+        """Return the keys of the operators that the environment needs, in installation order."""
+        if settings.environment == "local":
+            return ()
+        listed = {ALL, CLUSTER_OPERATOR, TOPOLOGY_OPERATOR}.intersection(self.operators)
+        is_needed = {
+            # The webhooks of RabbitMQ's operators get their certificates from cert-manager.
+            CERT_MANAGER: bool(settings.tls.enabled or settings.functions.domain or settings.knative.issuer)
+            or bool(listed),
+            KNATIVE_OPERATOR: settings.knative.managed,
+            CLUSTER_OPERATOR: settings.rabbitmq.managed,
+            TOPOLOGY_OPERATOR: True,
+            EVENTING_RABBITMQ: not settings.delivery.over_amqp,
+        }
+        return tuple(key for key in INSTALLABLE if is_needed[key])
+
+    def list_owned(self, settings: SharedSettings) -> tuple[str, ...]:
+        """Return the keys of the operators that the stack installs, in installation order."""
+        owned = {*self.operators, *(self.list_needed(settings) if ALL in self.operators else ())}
+        return tuple(key for key in INSTALLABLE if key in owned)
+
+    def select_knative_version(self, settings: SharedSettings) -> str:
+        """Return Knative's minor version, or "" if the operator chooses it."""
+        return self.knative_version or (PINNED_VERSION if self._needs_known_version(settings) else "")
+
+    def _needs_known_version(self, settings: SharedSettings) -> bool:
+        """Return whether the version must be one of the pinned operator's, whose images are known."""
+        return KNATIVE_OPERATOR in self.list_owned(settings) or bool(settings.installation.image_mirror)
+
+    def conflicts(self, settings: SharedSettings) -> list[str]:
+        """Reject settings that the pinned release files cannot satisfy."""
+        if self.operators and settings.environment == "local":
+            return ["operators is set, but the environment local emulates the operators; remove operators"]
+        return [*self._check_version(settings), *self._check_namespaces(settings)]
+
+    def _check_version(self, settings: SharedSettings) -> list[str]:
+        version = self.knative_version
+        if version and not settings.knative.managed:
+            return [f"knativeVersion is '{version}', but knativeManaged is false; remove knativeVersion"]
+        if version and self._needs_known_version(settings) and version not in load_releases():
+            return [
+                f"knativeVersion is '{version}', which the pinned Knative Operator does not contain; set it "
+                f"to one of {', '.join(load_releases())}, in quotes"
+            ]
+        return []
+
+    def _check_namespaces(self, settings: SharedSettings) -> list[str]:
+        rabbitmq = ("rabbitmqOperatorNamespace", settings.rabbitmq.operator_namespace, RABBITMQ_NAMESPACE)
+        namespaces = {
+            CERT_MANAGER: (
+                "tlsAuthorityNamespace",
+                settings.tls.authority_namespace,
+                INSTALLABLE[CERT_MANAGER].namespace,
+            ),
+            CLUSTER_OPERATOR: rabbitmq,
+            TOPOLOGY_OPERATOR: rabbitmq,
+            EVENTING_RABBITMQ: ("knativeEventingNamespace", settings.knative.eventing_namespace, EVENTING),
+        }
+        owned = self.list_owned(settings)
+        return [
+            f"{key} is '{value}', but this stack installs {operator}, whose release uses the namespace "
+            f"{required}; remove {key}, or install {operator} yourself"
+            for operator, (key, value, required) in namespaces.items()
+            if operator in owned and value != required
+        ]
