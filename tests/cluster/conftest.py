@@ -3,6 +3,7 @@
 import contextlib
 import uuid
 from collections.abc import Iterator
+from pathlib import Path
 
 import pulumi
 import pytest
@@ -14,12 +15,27 @@ from components.manifests.mesh import Mesh
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.pods import REGISTRIES, build_objects, changed, function_objects, relabelled
+from tests.cluster.private_cluster import run_private_cluster
+from tests.cluster.release_mirror import write_mirror
 from tests.cluster.server import Server, eventually, rejection_message
 
 
 @pytest.fixture(scope="session")
 def server(real_kubeconfig: str, crds: None) -> Server:
     return Server(real_kubeconfig)
+
+
+@pytest.fixture
+def empty_cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    """An empty API server of this test's own, with stand-ins for a node and for the operators."""
+    with run_private_cluster(tmp_path_factory.mktemp("cluster")) as server:
+        yield server
+
+
+@pytest.fixture
+def operators_mirror(tmp_path: Path) -> Path:
+    """A folder for `operatorsMirror`, with small release files of all operators."""
+    return write_mirror(tmp_path / "mirror")
 
 
 @pytest.fixture(scope="session")

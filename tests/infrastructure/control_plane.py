@@ -9,11 +9,10 @@ import urllib.request
 
 from tests.infrastructure import debian, kubernetes_binaries
 from tests.infrastructure.commands import run
-from tests.infrastructure.layout import API_PORT, API_URL, HOST_IP, SERVICE_CIDR, Layout
+from tests.infrastructure.layout import API_PORT, HOST_IP, SERVICE_CIDR, Layout
 from tests.infrastructure.processes import Supervisor
 
 COMPONENTS = ("etcd", "kube-apiserver", "kube-controller-manager")
-_ETCD_URL, _ETCD_PEER_URL = "http://127.0.0.1:23790", "http://127.0.0.1:23800"
 
 
 def prepare(layout: Layout) -> None:
@@ -23,30 +22,31 @@ def prepare(layout: Layout) -> None:
     kubernetes_binaries.provide(layout, ["kube-apiserver", "kube-controller-manager"])
 
 
-def start(layout: Layout, supervisor: Supervisor) -> None:
+def start(layout: Layout, supervisor: Supervisor, *controller_flags: str) -> None:
     """Start the components that are not running, and wait until they are ready."""
     if not layout.kubeconfig.exists():
         _create_credentials(layout)
+    etcd_url, peer_url = (f"http://127.0.0.1:{port}" for port in layout.etcd_ports)
     supervisor.start(
         "etcd",
         "etcd",
         f"--data-dir={layout.home / 'etcd'}",
-        f"--listen-client-urls={_ETCD_URL}",
-        f"--advertise-client-urls={_ETCD_URL}",
-        f"--listen-peer-urls={_ETCD_PEER_URL}",
+        f"--listen-client-urls={etcd_url}",
+        f"--advertise-client-urls={etcd_url}",
+        f"--listen-peer-urls={peer_url}",
     )
     supervisor.start(
         "kube-apiserver",
         layout.bin / "kube-apiserver",
-        f"--etcd-servers={_ETCD_URL}",
+        f"--etcd-servers={etcd_url}",
         f"--cert-dir={layout.pki}",
         f"--service-account-key-file={layout.pki / 'sa.key'}",
         f"--service-account-signing-key-file={layout.pki / 'sa.key'}",
         "--service-account-issuer=https://kubernetes.default.svc",
         f"--token-auth-file={layout.pki / 'tokens.csv'}",
         "--authorization-mode=Node,RBAC",
-        f"--secure-port={API_PORT}",
-        "--bind-address=0.0.0.0",  # pods connect to HOST_IP, which exists only after a node is added
+        f"--secure-port={layout.api_port}",
+        f"--bind-address={layout.bind_address}",
         f"--advertise-address={HOST_IP}",
         f"--service-cluster-ip-range={SERVICE_CIDR}",
         "--allow-privileged=true",
@@ -61,6 +61,7 @@ def start(layout: Layout, supervisor: Supervisor) -> None:
         f"--root-ca-file={layout.pki / 'apiserver.crt'}",
         "--leader-elect=false",
         "--secure-port=0",
+        *controller_flags,
     )
     default_account = "/api/v1/namespaces/default/serviceaccounts/default"
     supervisor.wait_until("kube-controller-manager", lambda: get(layout, default_account))
@@ -76,7 +77,9 @@ def get(layout: Layout, path: str) -> bytes:
     )
     headers = {"Authorization": f"Bearer {layout.token_file.read_text()}"}
     try:
-        with opener.open(urllib.request.Request(API_URL + path, headers=headers), timeout=5) as response:
+        with opener.open(
+            urllib.request.Request(layout.api_url + path, headers=headers), timeout=5
+        ) as response:
             return bytes(response.read())
     except urllib.error.HTTPError as error:
         error.close()
@@ -99,7 +102,7 @@ def _create_credentials(layout: Layout) -> None:
         "kind": "Config",
         "current-context": "testcluster",
         "clusters": [
-            {"name": "testcluster", "cluster": {"server": API_URL, "insecure-skip-tls-verify": True}}
+            {"name": "testcluster", "cluster": {"server": layout.api_url, "insecure-skip-tls-verify": True}}
         ],
         "users": [{"name": "admin", "user": {"token": token}}],
         "contexts": [{"name": "testcluster", "context": {"cluster": "testcluster", "user": "admin"}}],

@@ -10,7 +10,6 @@ NODE_NAME: Final = "node1"
 HOST_IP: Final = "10.200.0.1"
 """The address at which pods reach this machine."""
 API_PORT: Final = 6443
-API_URL: Final = f"https://127.0.0.1:{API_PORT}"
 REGISTRY: Final = f"{HOST_IP}:5000"
 POD_CIDR: Final = "10.244.0.0/24"
 SERVICE_CIDR: Final = "10.96.0.0/16"
@@ -26,11 +25,20 @@ class Layout:
     """The folder with one cluster's cached programs and its state."""
 
     home: Path
+    api_port: int = API_PORT
+    etcd_ports: tuple[int, int] = (23790, 23800)
+    """Ports for etcd's clients and peers."""
+    bind_address: str = "0.0.0.0"
+    """Address of the API server. Pods connect to HOST_IP, which exists only after a node is added."""
 
     @classmethod
     def from_environment(cls) -> "Layout":
         home = os.environ.get("KUBE_TESTCLUSTER_HOME") or "~/.cache/kube-testcluster"
         return cls(Path(home).expanduser().resolve())
+
+    @property
+    def api_url(self) -> str:
+        return f"https://127.0.0.1:{self.api_port}"
 
     @property
     def bin(self) -> Path:

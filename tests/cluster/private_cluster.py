@@ -1,0 +1,52 @@
+"""An empty API server for one test, for tests that install operators or other cluster-wide objects."""
+
+import contextlib
+import functools
+import os
+import socket
+from collections.abc import Iterator
+from pathlib import Path
+
+from kn_common.kubernetes_client.kubeconfig import Source, connect
+from kn_common.kubernetes_client.rest import Client
+from tests.cluster.server import Server
+from tests.cluster.stand_ins import run_stand_ins
+from tests.infrastructure import control_plane
+from tests.infrastructure.layout import Layout
+from tests.infrastructure.processes import Supervisor
+
+_CONTROLLER_FLAGS = (
+    "--controllers=*,-node-lifecycle-controller",  # The stand-in node sends no heartbeats.
+    "--kube-api-qps=1000",  # Deleting a namespace takes a request for each kind.
+    "--kube-api-burst=1000",
+)
+
+
+@contextlib.contextmanager
+def run_private_cluster(folder: Path) -> Iterator[Server]:
+    """Run etcd, an API server, the controller manager and the stand-ins on free loopback ports.
+
+    It shares only the cached programs with the test cluster.
+    """
+    shared = Layout.from_environment()
+    control_plane.prepare(shared)
+    api_port, etcd_port, peer_port = _find_free_ports(3)
+    layout = Layout(folder, api_port, (etcd_port, peer_port), "127.0.0.1")
+    layout.bin.symlink_to(shared.bin)
+    supervisor = Supervisor(layout.run)
+    try:
+        control_plane.start(layout, supervisor, *_CONTROLLER_FLAGS)
+        source = Source(kubeconfig=str(layout.kubeconfig))
+        with contextlib.closing(Client(functools.partial(connect, source))) as client, run_stand_ins(client):
+            yield Server(str(layout.kubeconfig))
+    finally:
+        for name in reversed(control_plane.COMPONENTS):
+            if process := supervisor.find(name):
+                process.stop(grace_seconds=0)
+                os.waitpid(process.pid, 0)
+
+
+def _find_free_ports(count: int) -> list[int]:
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [listener.getsockname()[1] for listener in sockets]
