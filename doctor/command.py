@@ -75,7 +75,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     if args.json:
         console.echo(json.dumps([dataclasses.asdict(finding) for finding in findings], indent=2))
     else:
-        for line in _format_findings(findings):
+        for line in format_findings(findings):
             console.echo(line)
     return int(any(finding.state == State.MISSING for finding in findings))
 
@@ -102,7 +102,8 @@ def run_checks(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) ->
             )
 
 
-def _format_findings(findings: Sequence[Finding]) -> Iterator[Text]:
+def format_findings(findings: Sequence[Finding]) -> Iterator[Text]:
+    """Yield the lines of the findings' table."""
     labels = [_LABELS.get(finding.name, finding.name) for finding in findings]
     width = max(map(len, labels)) + 2
     for label, finding in zip(labels, findings, strict=True):

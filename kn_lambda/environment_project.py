@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+from collections.abc import Mapping
 from importlib.metadata import Distribution, distribution
 from pathlib import Path
 from typing import Final
@@ -11,6 +12,10 @@ from kn_lambda import platform_code
 
 PROJECT_FILE: Final = "Pulumi.yaml"
 DISTRIBUTION: Final = "knative-lambda"
+DEFAULT_FOLDER: Final = "platform"
+STATE_FOLDER: Final = ".state"
+PASSPHRASE_FILE: Final = ".passphrase"  # noqa: S105 - a file's name
+"""The state backend and the passphrase that `env up` creates in a project that has none."""
 
 _PIN: Final = re.compile(r"^(\w\S*==[^\\\n]*?) *\\?$", re.MULTILINE)
 """A pinned package with its environment marker, without the hashes on the following lines."""
@@ -28,6 +33,18 @@ def write_project(folder: Path) -> None:
         shutil.copy(platform_code.ROOT / name, folder)
     (folder / "requirements.txt").write_text(_render_requirements())
     (folder / ".gitignore").write_text(".venv/\n__pycache__/\n")
+
+
+def find_passphrase_variable(folder: Path, env: Mapping[str, str]) -> dict[str, str]:
+    """Return the variable that selects the generated passphrase of a folder's project, if it has one.
+
+    A passphrase in the environment takes precedence.
+    """
+    project = next((path for path in (folder, *folder.parents) if (path / PROJECT_FILE).is_file()), folder)
+    if env.keys() & {"PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"}:
+        return {}
+    path = project / PASSPHRASE_FILE
+    return {"PULUMI_CONFIG_PASSPHRASE_FILE": str(path)} if path.is_file() else {}
 
 
 def read_origin(package: Distribution) -> str:

@@ -5,12 +5,15 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
+from importlib.util import find_spec
 from typing import Final
 
+from kn_lambda import platform_code
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.errors import CommandError, Exit, UnreachableError
 
@@ -25,17 +28,28 @@ _KLOG_PREFIX: Final = re.compile(r"[EIW]\d{4} ")
 """Prefix of kubectl's internal log lines."""
 
 
+def _find_program() -> list[str]:
+    """Return the command that runs kubectl, or its replacement in the `platform` extra."""
+    if shutil.which("kubectl"):
+        return ["kubectl"]
+    if find_spec("kubernetes") is None:
+        raise CommandError(
+            "kubectl is not installed; it is required to connect to the cluster", Exit.UNREACHABLE
+        )
+    script = (
+        f"import runpy, sys; sys.path.insert(0, {str(platform_code.ROOT)!r}); "
+        "runpy.run_module('installer.port_forward', run_name='__main__')"
+    )
+    return [sys.executable, "-P", "-c", script]
+
+
 class Tunnel:
     """Runs `kubectl port-forward`, and restarts it when the target pod is terminated."""
 
     def __init__(self, kube: Mapping[str, str], notify: Callable[[str], None]) -> None:
         """Start the tunnel and wait until it accepts connections. Raises CommandError on failure."""
-        if not shutil.which("kubectl"):
-            raise CommandError(
-                "kubectl is not installed; it is required to connect to the cluster", Exit.UNREACHABLE
-            )
         flags = [f"--{name}={kube[name]}" for name in ("context", "namespace") if kube.get(name)]
-        self._command = ["kubectl", *flags, "port-forward", _SERVICE]
+        self._command = [*_find_program(), *flags, "port-forward", _SERVICE]
         self._notify = notify
         self._lock = threading.Lock()
         self._closed = threading.Event()

@@ -3,7 +3,7 @@
 import argparse
 import contextlib
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -54,7 +54,16 @@ class Verb:
 class Deployment:
     """One operation on one stack, configured by the flags. Raises StackNotFound."""
 
-    def __init__(self, session: Session, args: argparse.Namespace) -> None:
+    def __init__(
+        self,
+        session: Session,
+        args: argparse.Namespace,
+        *,
+        create_view: Callable[[Board, str], View] | None = None,
+        overrides: Mapping[str, str] | None = None,
+    ) -> None:
+        """`create_view` replaces the display. `overrides` is configuration that is used, but not saved."""
+        self._create_view = create_view
         self._session = session
         self._args = args
         self._terminal = session.terminal
@@ -63,7 +72,7 @@ class Deployment:
         self._board: Board | None = None
         stack = session.existing
         store(session, args.config or [], path=args.config_path)
-        declared, stack_config = session.project.config, session.file.config
+        declared, stack_config = session.project.config, {**session.file.config, **(overrides or {})}
         self._configuration = configuration.resolve(
             stack.name, session.project.name, declared, stack_config, session.decrypt
         )
@@ -214,6 +223,8 @@ class Deployment:
             return JsonView(board, self._terminal)
         if self._args.show_config:
             self._print(summary.configuration(self._configuration.masked_values()))
+        if self._create_view:
+            return self._create_view(board, title)
         view_class = LiveView if is_live(self._terminal) else LineView
         outputs = not self._args.suppress_outputs
         return view_class(board, self._terminal, self._display_options, title, outputs=outputs)

@@ -121,6 +121,11 @@ def connect(source: Source) -> Connection:
     )
 
 
+def active_context(source: Source) -> str:
+    """Return the name of the selected context. It is empty without a kubeconfig, as in a pod."""
+    return source.context or str(_merge(source.read() or "").get("current-context") or "")
+
+
 def active_cluster(source: Source) -> dict[str, Any] | None:
     """Return the selected `cluster` entry (server, certificate authority, ...), or None."""
     text = source.read()

@@ -9,14 +9,22 @@ import os
 import shlex
 import subprocess
 import sys
-from argparse import Namespace
+from argparse import ArgumentParser, Namespace
+from collections.abc import Sequence
 from importlib.metadata import Distribution, distribution
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from kn_lambda import platform_code
-from kn_lambda.environment_project import DISTRIBUTION, PROJECT_FILE, read_origin, write_project
+from kn_lambda.environment_project import (
+    DEFAULT_FOLDER,
+    DISTRIBUTION,
+    PROJECT_FILE,
+    find_passphrase_variable,
+    read_origin,
+    write_project,
+)
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.hints import program_name
 from kn_lambda.output import Output
@@ -25,6 +33,8 @@ from kn_lambda.settings import state_folder
 _ENGINE_VARIABLES: Final = {"ENGINE_COMMAND": "kn-lambda env"}
 """Sets the command name that the engine uses in messages."""
 _OWN_SUBCOMMANDS: Final = {
+    "up": "also installs a new environment, with all that the cluster lacks",
+    "bundle": "write the files and the image list for a site without internet access",
     "new": "create an environment's project folder",
     "doctor": "check that a cluster meets a stack's requirements",
     "test": "test an environment with a temporary function",
@@ -37,12 +47,14 @@ _TOOL_INSTALLERS: Final = {"uv-receipt.toml": "uv tool install", "pipx_metadata.
 
 
 def env(argv: list[str]) -> int:
-    """Run the engine's CLI with the platform's program. `new` and `doctor` are handled separately."""
+    """Run the engine's CLI with the platform's program. Other programs run the platform's commands."""
     if argv[:1] == ["new"]:
         return _create_project(argv[1:])
     _require_platform_extra("pulumi")
     if argv in (["-h"], ["--help"]):
         return _print_help()
+    if argv[:1] in (["up"], ["bundle"]):
+        return _exec_module(["installer", *argv], **_ENGINE_VARIABLES)
     skips_project_check = any(word.startswith(("-C", "--cwd")) or word in ("-h", "--help") for word in argv)
     if argv and not skips_project_check and not has_program():
         raise CommandError(
@@ -52,7 +64,15 @@ def env(argv: list[str]) -> int:
             "env new",
         )
     command = argv if argv[:1] == ["doctor"] else ["engine", *argv]
-    return _exec_module(command, **_ENGINE_VARIABLES)
+    return _exec_module(command, **_engine_variables(argv))
+
+
+def _engine_variables(argv: Sequence[str] = ()) -> dict[str, str]:
+    """Return the variables of a command in the project that the arguments select."""
+    parser = ArgumentParser(add_help=False, allow_abbrev=False)
+    parser.add_argument("-C", "--cwd", nargs="?")
+    folder = Path(parser.parse_known_args(argv)[0].cwd or ".").expanduser().absolute()
+    return {**_ENGINE_VARIABLES, **find_passphrase_variable(folder, os.environ)}
 
 
 def _print_help() -> int:
@@ -83,7 +103,7 @@ def load_offline_restore_plans() -> list[dict[str, Any]] | None:
 def _run(module: str, *words: str, stdout: int | None = None) -> "subprocess.CompletedProcess[bytes]":
     _require_platform_extra("pulumi")
     return subprocess.run(
-        [*_PYTHON, module, *words], env=_environment(**_ENGINE_VARIABLES), stdout=stdout, check=False
+        [*_PYTHON, module, *words], env=_environment(**_engine_variables(words)), stdout=stdout, check=False
     )
 
 
@@ -91,7 +111,7 @@ def _create_project(argv: list[str]) -> int:
     """Create a project folder with the platform's program and stack configuration files."""
     if len(argv) > 1 or (argv and argv[0].startswith("-")):
         raise CommandError("usage: kn-lambda env new [FOLDER]", Exit.USAGE_ERROR)
-    folder = Path(*argv or ["platform"])
+    folder = Path(*argv or [DEFAULT_FOLDER])
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise CommandError(
             f"{folder} exists and is not empty", Exit.USAGE_ERROR, "choose another folder name"

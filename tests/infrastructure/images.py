@@ -23,7 +23,9 @@ def import_program(layout: Layout, image: str, program: Path) -> None:
     import_layers(layout, image, [create_archive({"program": program.read_bytes()})], "/program")
 
 
-def import_layers(layout: Layout, image: str, archives: Sequence[bytes], entry_point: str) -> None:
+def import_layers(
+    layout: Layout, image: str, archives: Sequence[bytes], entry_point: str, variables: Sequence[str] = ()
+) -> None:
     """Import an image whose layers are uncompressed tar archives."""
     blobs: dict[str, bytes] = {}
 
@@ -37,7 +39,7 @@ def import_layers(layout: Layout, image: str, archives: Sequence[bytes], entry_p
         "architecture": _ARCHITECTURES.get(platform.machine(), platform.machine()),
         "os": "linux",
         "rootfs": {"type": "layers", "diff_ids": [layer["digest"] for layer in layers]},
-        "config": {"Entrypoint": [entry_point], "User": _USER, "Env": [_PATH]},
+        "config": {"Entrypoint": [entry_point], "User": _USER, "Env": [_PATH, *variables]},
     }
     manifest = {
         "schemaVersion": 2,

@@ -22,8 +22,12 @@ _KINDS = {
 """Knative's controller requires all of these."""
 
 
+def define_kinds() -> list[Manifest]:
+    return [_define(kind, group) for kind, group in _KINDS.items()]
+
+
 def install(installer: Installer) -> None:
-    installer.apply(_define(kind, group) for kind, group in _KINDS.items())
+    installer.apply(define_kinds())
     issuer = {"kind": "ClusterIssuer", "metadata": {"name": ISSUER}, "spec": {"selfSigned": {}}}
     installer.apply([{"apiVersion": "cert-manager.io/v1", **issuer}])
 

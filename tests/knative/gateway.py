@@ -24,6 +24,10 @@ _LABELS = dict(GATEWAY_LABELS["kourier"])
 
 
 def install(installer: Installer, python_image: str) -> None:
+    installer.apply(define_objects(python_image))
+
+
+def define_objects(python_image: str) -> list[Manifest]:
     container = {
         "name": "gateway",
         "image": python_image,
@@ -46,7 +50,7 @@ def install(installer: Installer, python_image: str) -> None:
         },
     }
     external = _define_service(EXTERNAL_SERVICE, {80: HTTP_PORT, 443: HTTPS_PORT})
-    installer.apply([deployment, external, _define_service(INTERNAL_SERVICE, {80: INTERNAL_PORT})])
+    return [deployment, external, _define_service(INTERNAL_SERVICE, {80: INTERNAL_PORT})]
 
 
 def get_from_outside(

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
 
+from components.manifests.image_mirror import mirrored
 from tests.cluster.server import eventually
 from tests.infrastructure import images, kubernetes_binaries
 from tests.infrastructure.commands import SetupError, run
@@ -17,8 +18,9 @@ from tests.knative.manifests import Manifest
 class Installer:
     """The steps that every operator needs. Each can be repeated on the same cluster."""
 
-    def __init__(self, layout: Layout) -> None:
-        self.layout = layout
+    def __init__(self, layout: Layout, mirror: str = "") -> None:
+        """With an image mirror, the node has each image only under its name in that mirror."""
+        self.layout, self.mirror = layout, mirror
         if not (installed := shutil.which("kubectl")):
             kubernetes_binaries.provide(layout, ["kubectl"])
         self._kubectl = installed or layout.bin / "kubectl"
@@ -30,8 +32,8 @@ class Installer:
     def provide_image(self, module: programs.Module, package: str, name: str) -> str:
         """Build a program, import it into the node, and return the image reference."""
         image = f"localhost/{name}:{module.version}"
-        if image not in images.list_images(self.layout):
-            images.import_program(self.layout, image, programs.build(module, package, name))
+        if (imported := mirrored(image, self.mirror)) not in images.list_images(self.layout):
+            images.import_program(self.layout, imported, programs.build(module, package, name))
         return image
 
     def kustomize(self, folder: Path) -> list[Manifest]:

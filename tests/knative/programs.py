@@ -29,6 +29,7 @@ class Module:
 
 
 SERVING = Module("knative.dev/serving", "v0.50.0")
+OPERATOR = Module("knative.dev/operator", "v0.50.0")
 _RABBITMQ_LIBRARIES = (
     "github.com/rabbitmq/cluster-operator/v2 v2.20.0",
     "sigs.k8s.io/controller-runtime v0.23.3",

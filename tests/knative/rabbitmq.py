@@ -23,10 +23,17 @@ exec "/usr/lib/rabbitmq/bin/${0##*/}" "$@"
 
 
 def install(installer: Installer) -> None:
-    _provide_server_image(installer.layout)
-    installer.apply(_read(installer, CLUSTER_OPERATOR, "cluster-operator", DEFAULT_RABBITMQ_IMAGE=_IMAGE))
+    provide_server_image(installer.layout, _IMAGE)
+    for objects in read_operators(installer, DEFAULT_RABBITMQ_IMAGE=_IMAGE):
+        installer.apply(objects)
+
+
+def read_operators(installer: Installer, **variables: str) -> tuple[list[Manifest], list[Manifest]]:
+    """Return the objects of the cluster operator, which gets the variables, and of the topology operator."""
     topology = _read(installer, TOPOLOGY_OPERATOR, "messaging-topology-operator", ENABLE_WEBHOOKS="false")
-    installer.apply(_without_certificates(topology))
+    return _read(installer, CLUSTER_OPERATOR, "cluster-operator", **variables), _without_certificates(
+        topology
+    )
 
 
 def _read(installer: Installer, module: Module, name: str, **variables: str) -> list[Manifest]:
@@ -50,8 +57,8 @@ def _without_certificates(objects: list[Manifest]) -> list[Manifest]:
     return [manifest for manifest in objects if not manifest["kind"].endswith("WebhookConfiguration")]
 
 
-def _provide_server_image(layout: Layout) -> None:
-    if _IMAGE in images.list_images(layout):
+def provide_server_image(layout: Layout, image: str) -> None:
+    if image in images.list_images(layout):
         return
     archive = CACHE / f"rabbitmq-{_SUITE}.tar"
     if not archive.exists():
@@ -61,4 +68,4 @@ def _provide_server_image(layout: Layout) -> None:
         run("mmdebstrap", "--variant=essential", "--include=rabbitmq-server", "--format=tar", _SUITE, partial)
         partial.replace(archive)
     wrappers = images.create_archive({f"usr/local/bin/rabbitmq{suffix}": _WRAPPER for suffix in _COMMANDS})
-    images.import_layers(layout, _IMAGE, [archive.read_bytes(), wrappers], "/usr/local/bin/rabbitmq-server")
+    images.import_layers(layout, image, [archive.read_bytes(), wrappers], "/usr/local/bin/rabbitmq-server")

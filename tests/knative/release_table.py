@@ -10,9 +10,7 @@ from typing import Any
 from components.knative_versions import RELEASES_FILE
 from components.manifests.knative import INGRESSES
 from engine.kubernetes.yaml.manifests import decode
-from tests.knative.programs import Module
-
-OPERATOR = Module("knative.dev/operator", "v0.50.0")
+from tests.knative.programs import OPERATOR
 
 
 def describe(folder: Path) -> dict[str, Any]:

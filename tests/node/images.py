@@ -94,6 +94,14 @@ class Builder:
         finally:
             self._clear()
 
+    def push_base(self, name: str, *tags: str) -> str:
+        """Push the base image under a name with several tags, and return its reference."""
+        try:
+            image = self._base()
+            return [self._push(name, image, tag) for tag in tags][-1]
+        finally:
+            self._clear()
+
     def functions(self, contexts: Mapping[str, Path]) -> dict[str, str]:
         """Build and push images of build contexts, by name; `localhost/tests/{language}` are their bases."""
         try:
@@ -169,12 +177,12 @@ class Builder:
         build_args = ["--build-arg", f"BASE_IMAGE=localhost/{base}"] if base else []
         return self._run("build", "--timestamp", "0", "--isolation", "chroot", *build_args, context)
 
-    def _push(self, name: str, image: str) -> str:
+    def _push(self, name: str, image: str, tag: str = "1") -> str:
         reference = f"{self._registry}/{RUN_PREFIX}/{name}"
         self._run("tag", image, f"localhost/{name}")
         digest = self._folder / "digest"
         options = ("--tls-verify=false", "--compression-level=1", f"--digestfile={digest}")
-        self._run("push", *options, image, f"docker://{reference}:1")
+        self._run("push", *options, image, f"docker://{reference}:{tag}")
         self._references.append(f"{reference}@{digest.read_text()}")
         return self._references[-1]
 

@@ -21,9 +21,14 @@ def mirror_dependencies(registries: Registries, project: Path, folder: Path) -> 
 
 
 def _python(project: Path, folder: Path, _: str) -> dict[str, bytes]:
+    return download_wheels(project / "requirements.txt", folder)
+
+
+def download_wheels(requirements: Path, folder: Path, *options: str) -> dict[str, bytes]:
+    """Return the files of a package index that has the requirements, by path."""
     version = ("--python-version=3.13", "--only-binary=:all:")  # that of the functions' image
     command = (sys.executable, "-m", "pip", "download", "--quiet", *version, f"--dest={folder}")
-    _run(*command, "--requirement", project / "requirements.txt")
+    _run(*command, *options, "--requirement", requirements)
     files = {}
     for wheel in folder.iterdir():
         page = f"/simple/{re.sub('[-_.]+', '-', wheel.name.partition('-')[0])}/"

@@ -1,0 +1,83 @@
+"""Chooses the configuration of a new stack from what the cluster has. Keys that the user set are kept."""
+
+import itertools
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from components.manifests.metadata import platform_labels
+from components.manifests.stores import FORWARDER, NODE_PORT_ANNOTATION
+from components.settings.installation import ENV_UP
+from components.settings.stores import CLUSTER, REGISTRY_KEYS, STORAGE_KEYS, StoresSettings
+from doctor.cluster import Cluster
+from doctor.survey import survey_cluster
+from kn_common.kubernetes_client.selectors import selector_text
+
+_KINDS: Final = ("dev", "stg", "prd")
+_MAX_SUFFIX: Final = 32
+
+
+@dataclass(frozen=True)
+class Choice:
+    """A stack key, its value and the reason for it."""
+
+    key: str
+    value: str
+    reason: str
+
+
+def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Cluster) -> list[Choice]:
+    """Return the keys that `configured` lacks for a complete installation. Raises ApiError."""
+    environment = configured.get("environment") or (stack if stack in _KINDS else _KINDS[0])
+    choices = [
+        Choice("installer", ENV_UP, "marks the stack as created by this command"),
+        Choice("environment", environment, "selects the default sizes and quotas"),
+        *_choose_namespaces(stack, environment),
+        *_choose_operators(configured, cluster),
+        *_choose_stores(environment, configured, cluster),
+        *(
+            []
+            if configured.get("serviceImage")
+            else [Choice("serviceImageBuild", "true", "serviceImage is not set")]
+        ),
+        Choice("waitForReady", "true", "the update ends when the environment is ready"),
+        Choice("serviceConsole", "true", "enables the web console"),
+    ]
+    return [choice for choice in choices if not configured.get(choice.key)]
+
+
+def _choose_namespaces(stack: str, environment: str) -> Iterator[Choice]:
+    if stack != environment:
+        suffix = re.sub("[^a-z0-9]+", "-", stack.lower())[:_MAX_SUFFIX].strip("-")
+        reason = "each environment of a cluster needs its own"
+        yield Choice("namespace", f"knative-lambda-{suffix}", reason)
+        yield Choice("rabbitmqNamespace", f"rabbitmq-{suffix}", reason)
+
+
+def _choose_operators(configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
+    survey = survey_cluster(cluster, over_amqp=configured.get("eventingDelivery", "").lower() == "amqp")
+    if survey.missing_operators:
+        yield Choice("operators", ",".join(survey.missing_operators), "the cluster does not have them")
+    if survey.has_knative:
+        yield Choice("knativeManaged", "false", "the cluster has Knative already")
+    if not survey.has_prometheus:
+        yield Choice("observabilityEnabled", "false", "the cluster has no prometheus-operator")
+
+
+def _choose_stores(environment: str, configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
+    has_registry, has_storage = (any(map(configured.get, keys)) for keys in (REGISTRY_KEYS, STORAGE_KEYS))
+    if environment == "prd" or configured.get("awsAccountId") or (has_registry and has_storage):
+        return
+    missing = " or ".join(
+        [*([] if has_registry else ["registry"]), *([] if has_storage else ["object storage"])]
+    )
+    yield Choice("stores", CLUSTER, f"no {missing} is configured")
+    forwarders = cluster.client.pages(
+        "/apis/apps/v1/daemonsets", labels=selector_text(platform_labels(FORWARDER))
+    )
+    taken = {item["metadata"].get("annotations", {}).get(NODE_PORT_ANNOTATION) for item in forwarders}
+    default = StoresSettings.stores_node_port
+    port = next(port for port in itertools.count(default) if str(port) not in taken)
+    if port != default and not has_registry:
+        yield Choice("storesNodePort", str(port), f"another environment uses port {default}")

@@ -1,0 +1,97 @@
+"""Forwards a local port to a Service's pod, for machines without kubectl.
+
+It accepts the arguments that `kn_lambda.port_forwarding` passes to kubectl, and prints the same first line.
+Like kubectl, it exits when the pod is gone.
+"""
+
+import argparse
+import contextlib
+import selectors
+import socket
+import sys
+import threading
+from collections.abc import Callable
+from typing import Any, Final
+
+import websocket
+from kubernetes import client, config, stream
+from urllib3.exceptions import HTTPError
+
+from kn_common.kubernetes_client.selectors import selector_text
+
+_CHUNK_BYTES: Final = 64 * 1024
+_TIMEOUT_SECONDS: Final = 30
+_ERRORS: Final = (
+    OSError,
+    HTTPError,
+    client.ApiException,
+    config.ConfigException,
+    websocket.WebSocketException,
+)
+
+
+def main() -> str:
+    """Forward connections until the pod is gone. Return the error message."""
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--context")
+    parser.add_argument("--namespace", default="default")
+    for name in ("verb", "service", "ports"):
+        parser.add_argument(name)
+    args = parser.parse_args()
+    local_port, _, service_port = args.ports.partition(":")
+    try:
+        api = client.CoreV1Api(config.new_client_from_config(context=args.context))  # type: ignore[no-untyped-call]
+        target = _find_pod(api, args.namespace, args.service.partition("/")[2], int(service_port))
+        if target is None:
+            return "error: unable to forward port because pod is not running"
+        pod, port = target
+        with socket.create_server(("127.0.0.1", int(local_port or 0))) as listener:
+            sys.stdout.write(f"Forwarding from 127.0.0.1:{listener.getsockname()[1]} -> {port}\n")
+            sys.stdout.flush()
+            while True:
+                local, _ = listener.accept()
+                forward = stream.portforward(
+                    api.connect_get_namespaced_pod_portforward, pod, args.namespace, ports=str(port)
+                )
+                threading.Thread(
+                    target=_relay, args=(local, forward.socket(port), forward.close), daemon=True
+                ).start()
+    except _ERRORS as error:
+        return f"error: {error.reason if isinstance(error, client.ApiException) else error}"
+
+
+def _find_pod(api: Any, namespace: str, name: str, service_port: int) -> tuple[str, int] | None:
+    """Return a running pod of a Service and its port. A ready pod is preferred."""
+    spec = api.read_namespaced_service(name, namespace, _request_timeout=_TIMEOUT_SECONDS).spec
+    target = next(port.target_port for port in spec.ports if port.port == service_port)
+    pods = api.list_namespaced_pod(
+        namespace, label_selector=selector_text(spec.selector), _request_timeout=_TIMEOUT_SECONDS
+    ).items
+    running = [pod for pod in pods if pod.status.phase == "Running" and not pod.metadata.deletion_timestamp]
+    if not running:
+        return None
+    pod = max(running, key=lambda pod: all(status.ready for status in pod.status.container_statuses or ()))
+    named = {
+        port.name: port.container_port for container in pod.spec.containers for port in container.ports or ()
+    }
+    return pod.metadata.name, named.get(target, target)
+
+
+def _relay(local: socket.socket, remote: Any, close: Callable[[], None]) -> None:
+    """Copy data in both directions until either side closes."""
+    with local, selectors.DefaultSelector() as selector, contextlib.suppress(OSError):
+        selector.register(local, selectors.EVENT_READ, (local, remote))
+        selector.register(remote, selectors.EVENT_READ, (remote, local))
+        while all(_copy(*key.data) for key, _ in selector.select()):
+            pass
+    close()
+
+
+def _copy(source: socket.socket, destination: socket.socket) -> bool:
+    data = source.recv(_CHUNK_BYTES)
+    destination.sendall(data)
+    return bool(data)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,88 @@
+"""Finds or creates the Pulumi project, its state backend and its passphrase."""
+
+import os
+import secrets
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from engine.cli import yaml_file
+from engine.cli.backend import named_backend
+from engine.cli.exit_codes import usage_error
+from engine.cli.project import FILE_NAMES, Project
+from engine.cli.session import Session
+from engine.cli.stack_file import StackFile
+from kn_common import textfiles
+from kn_lambda.environment_project import DEFAULT_FOLDER, PASSPHRASE_FILE, STATE_FOLDER, write_project
+
+PROJECT_NAME: Final = "knative-lambda"
+
+
+def has_project(folder: Path) -> bool:
+    """Return whether the folder or one of its parents is a Pulumi project."""
+    return any((parent / name).is_file() for parent in (folder, *folder.parents) for name in FILE_NAMES)
+
+
+def choose_folder(cwd: str) -> Path:
+    """Return the folder in which the project is, or in which it will be created."""
+    folder = Path(cwd).expanduser().absolute()
+    return folder if cwd or has_project(folder) else folder / DEFAULT_FOLDER
+
+
+def create_project(folder: Path) -> None:
+    """Write a project into a missing or empty folder. An interruption leaves no partial project."""
+    if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
+        raise usage_error(f"{folder} is not empty and has no Pulumi.yaml; select another folder with --cwd")
+    partial = folder.with_name(f".{folder.name}.partial")
+    write_project(partial)
+    if not folder.exists():
+        partial.rename(folder)
+        return
+    # The folder is not replaced, because it may be a shell's working directory.
+    for path in partial.iterdir():
+        path.rename(folder / path.name)
+    partial.rmdir()
+
+
+def list_initialized_stacks(project: Project) -> list[Path]:
+    """Return the stack files that belong to a stack in some backend."""
+    files = sorted(project.stack_file("*").parent.glob("Pulumi.*.yaml"))
+    return [path for path in files if StackFile(path).salt]
+
+
+def provide_backend(project: Project, flag: str, env: Mapping[str, str]) -> Path | None:
+    """Make a folder in the project its state backend, unless it has one. Return that folder."""
+    url = named_backend(flag, env, project)
+    is_explicit = bool(flag or env.get("PULUMI_BACKEND_URL") or project.backend_url)
+    # A login to Pulumi Cloud is for other projects, because the built-in engine cannot use it.
+    if url and (
+        is_explicit or not url.startswith(("http://", "https://")) or list_initialized_stacks(project)
+    ):
+        return None
+    folder, text = project.folder / STATE_FOLDER, textfiles.read(project.path)
+    folder.mkdir(mode=0o700, exist_ok=True)
+    _ignore_in_git(project, f"{STATE_FOLDER}/")
+    document = {**yaml_file.load(text, str(project.path)), "backend": {"url": f"file://{folder}"}}
+    project.path.write_text(yaml_file.update_document(text, document), encoding="utf-8")
+    return folder
+
+
+def provide_passphrase(session: Session) -> Path | None:
+    """Generate a passphrase and return its file, unless one is set or other stacks have their own."""
+    has_passphrase = not session.env.keys().isdisjoint(
+        {"PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"}
+    )
+    if has_passphrase or list_initialized_stacks(session.project):
+        return None
+    path = session.project.folder / PASSPHRASE_FILE
+    _ignore_in_git(session.project, PASSPHRASE_FILE)
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w", encoding="utf-8") as file:
+        file.write(f"{secrets.token_urlsafe(32)}\n")
+    return path
+
+
+def _ignore_in_git(project: Project, pattern: str) -> None:
+    path = project.folder / ".gitignore"
+    text = textfiles.read(path) if path.exists() else ""
+    if pattern not in text.splitlines():
+        path.write_text(f"{text.rstrip()}\n{pattern}\n".lstrip(), encoding="utf-8")

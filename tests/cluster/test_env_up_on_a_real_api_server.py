@@ -1,0 +1,111 @@
+"""`kn-lambda env up` on an empty API server. No pod runs, so the function test is in tests/knative_install."""
+
+import signal
+import stat
+import subprocess
+import sys
+
+import pytest
+import yaml
+
+from kn_common.kubernetes_client.kubeconfig import Source, active_context
+from tests.cluster.server import eventually
+from tests.cluster.stand_ins import IMAGE_DIGEST
+from tests.components.pulumi_mocks import ROOT
+
+pytestmark = pytest.mark.cluster
+
+
+NAMESPACE = "knative-lambda-dev"
+
+
+class Workstation:
+    """A home folder and a kubeconfig."""
+
+    def __init__(self, home, server, mirror):
+        self.home, self.project = home, home / "platform"
+        self._env = {"HOME": str(home), "PYTHONPATH": str(ROOT), "KUBECONFIG": server.kubeconfig}
+        context = active_context(Source(server.kubeconfig))
+        self.first_flags = (f"--kube-context={context}", f"--config=operatorsMirror={mirror}")
+
+    def start(self, *arguments):
+        command = [sys.executable, "-m", "kn_lambda", "env", *arguments]
+        streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        return subprocess.Popen(command, cwd=self.home, env=self._env, text=True, **streams)
+
+    def run(self, *arguments, status=0):
+        with self.start(*arguments) as process:
+            output, _ = process.communicate()
+        assert process.returncode == status, output
+        return output
+
+    def up(self, *arguments, status=0):
+        return self.run("up", "--yes", "--skip-test", *arguments, status=status)
+
+    def read_keys(self, stack):
+        config = yaml.safe_load((self.project / "stacks" / f"Pulumi.{stack}.yaml").read_text())["config"]
+        return {key.removeprefix("knative-lambda:"): value for key, value in config.items()}
+
+    def read_contexts(self):
+        return yaml.safe_load((self.home / ".config" / "kn-lambda" / "config.yaml").read_text())
+
+
+@pytest.fixture
+def workstation(empty_cluster, operators_mirror, tmp_path):
+    (tmp_path / "home").mkdir()
+    return Workstation(tmp_path / "home", empty_cluster, operators_mirror)
+
+
+def list_names(server, path):
+    return sorted(item["metadata"]["name"] for item in server.call(path)["items"])
+
+
+def read_secret(server, name):
+    return server.call(f"/api/v1/namespaces/{NAMESPACE}-stores/secrets/{name}")["data"]
+
+
+def test_installation_continues_after_interruptions_and_shares_the_cluster(workstation, empty_cluster):
+    for signal_number, namespace in ((signal.SIGKILL, "cert-manager"), (signal.SIGINT, NAMESPACE)):
+        with workstation.start("up", "--yes", "--skip-test", *workstation.first_flags) as process:
+            eventually(
+                lambda name=namespace: process.poll() is not None or empty_cluster.exists(f"/api/v1/namespaces/{name}"),
+                seconds=180,
+            )
+            process.send_signal(signal_number)
+            output, _ = process.communicate()
+        assert process.returncode in (-signal.SIGKILL, 1), output
+    assert "update canceled; run the command again to continue" in output
+
+    assert "The environment is ready" in workstation.up()
+
+    control_plane = empty_cluster.call(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder")
+    assert control_plane["spec"]["template"]["spec"]["containers"][0]["image"].endswith(f"@{IMAGE_DIGEST}")
+    assert workstation.read_keys("dev")["stores"] == "cluster"
+    assert stat.S_IMODE((workstation.project / ".passphrase").stat().st_mode) == 0o600
+    tokens = workstation.run("config", "get", "serviceApiTokens", "--cwd=platform")
+    assert tokens.startswith(f"{workstation.read_contexts()['contexts']['dev']['token']} name=admin ")
+    workstation.up("--expect-no-changes")
+
+    workstation.up("--stack=team-b", *workstation.first_flags, "--config=eventingDelivery=amqp")
+
+    keys = workstation.read_keys("team-b")
+    assert (keys["knativeManaged"], keys["storesNodePort"], keys.get("operators")) == ("false", "5002", None)
+    contexts = workstation.read_contexts()
+    assert (contexts["current"], [*contexts["contexts"]]) == ("dev", ["dev", "team-b"])
+    assert "belongs to the context" in workstation.up("--kube-context=another", status=2)
+
+
+def test_reinstallation_adopts_the_retained_volumes(workstation, empty_cluster):
+    flags = (*workstation.first_flags, "--config=eventingDelivery=amqp", "--config=tlsEnabled=false")
+    workstation.up(*flags)
+    claims = f"/api/v1/namespaces/{NAMESPACE}-stores/persistentvolumeclaims"
+    volumes = [claim["spec"]["volumeName"] for claim in empty_cluster.call(claims)["items"]]
+    password = read_secret(empty_cluster, "storage")
+
+    workstation.run("destroy", "--yes", "--cwd=platform")
+    assert list_names(empty_cluster, claims) == ["registry", "storage"]
+    assert not empty_cluster.exists(f"/api/v1/namespaces/{NAMESPACE}")
+
+    workstation.up()
+    assert [claim["spec"]["volumeName"] for claim in empty_cluster.call(claims)["items"]] == volumes
+    assert read_secret(empty_cluster, "storage") != password
