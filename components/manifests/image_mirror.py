@@ -1,12 +1,21 @@
-"""Points image references to a registry that mirrors them."""
+"""Image references in a mirror, which has each image below its original registry's name."""
+
+from typing import Final
+
+_DOCKER_HUB: Final = "docker.io"
 
 
 def mirrored(image: str, mirror: str) -> str:
-    """Return the image's reference in the mirror, which replaces its registry. An empty mirror keeps it."""
-    if not mirror:
-        return image
-    host, separator, path = image.partition("/")
+    """Return the reference of an image in a mirror. It is unchanged if `mirror` is empty.
+
+    The registry's name stays in the path, so that images of different registries cannot collide.
+    """
+    return f"{mirror}/{_qualify(image)}" if mirror else image
+
+
+def _qualify(image: str) -> str:
+    """Add Docker Hub's name to a reference that has no registry."""
+    first, separator, _ = image.partition("/")
     if not separator:
-        return f"{mirror}/library/{image}"
-    has_registry = "." in host or ":" in host or host == "localhost"
-    return f"{mirror}/{path if has_registry else image}"
+        return f"{_DOCKER_HUB}/library/{image}"
+    return image if "." in first or ":" in first or first == "localhost" else f"{_DOCKER_HUB}/{image}"

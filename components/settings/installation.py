@@ -1,23 +1,32 @@
-"""Settings for how an environment is installed."""
+"""How an environment is installed: by which command, from which mirror, and what `up` waits for."""
 
 from dataclasses import dataclass
+from typing import Final
 
 from components.settings import values
 from components.settings.fields import Group, setting
 
-
-def _read_mirror(value: str) -> str:
-    mirror, *others = values.registries(value)
-    if others:
-        raise ValueError("expected one registry as host[:port][/prefix]")
-    return mirror
+ENV_UP: Final = "env-up"
+"""The value of `installer` in the stacks that `kn-lambda env up` has created."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class InstallationSettings(Group):
-    """How an environment is installed."""
+    """The installer, the image mirror and readiness."""
 
-    image_mirror: str = setting(_read_mirror, "")
-    """Registry with copies of the images of the operators, Knative and RabbitMQ, as host[:port][/prefix]."""
+    installer: str = setting(values.choice(ENV_UP), "")
+    """Marks a stack that `kn-lambda env up` has created.
+
+    For such a stack, the command also checks the cluster, configures the CLI and tests the environment.
+    """
+    image_mirror: str = setting(values.registry_prefix, "")
+    """Registry that has a copy of each third-party image, as `{imageMirror}/{original reference}`.
+
+    It applies to the operators, Knative, RabbitMQ, the in-cluster stores, Kaniko, the scanner and the default
+    base images. Images that other keys name are used as written.
+    """
     wait_for_ready: bool = setting(values.flag, False)
-    """Whether an update waits until Knative, RabbitMQ and the Broker are ready."""
+    """Whether `up` waits until Knative, RabbitMQ, the Broker and the platform's pods are ready.
+
+    The control plane's image must exist by then. Set `serviceImageBuild` or `serviceImage`.
+    """
