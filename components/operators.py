@@ -59,7 +59,7 @@ class Operators(BaseComponent):
             if key in args.operators.list_owned(args)
         }
         self._removal_hooks = register_removal_hooks(name, args)
-        self._retained = retained_options(f"{name}-retained", self)
+        self._retained = retained_options(name, self)
         self._parents = {key: self._create_parent(INSTALLABLE[key]) for key in self._objects}
         self._namespaces = self._create_namespaces()
         self._records: dict[str, pulumi.Resource] = {}

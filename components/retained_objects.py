@@ -25,6 +25,7 @@ def retained_options(name: str, parent: pulumi.Resource) -> pulumi.ResourceOptio
     provider = Provider(
         f"{name}-retained",
         **cluster,
+        render_yaml_to_directory=config.get("renderYamlToDirectory"),
         upsert_existing_objects=True,
         opts=pulumi.ResourceOptions(parent=parent),
     )

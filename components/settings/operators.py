@@ -21,10 +21,6 @@ from components.settings.shared_settings import SharedSettings
 ALL: Final = "all"
 
 
-def _read_mirror(value: str) -> str:
-    return values.url(value) if "://" in value else value
-
-
 @dataclass(frozen=True, kw_only=True)
 class OperatorSettings(Group):
     """Operators that the stack installs, upgrades and removes."""
@@ -36,11 +32,12 @@ class OperatorSettings(Group):
 
     Default: none; the stack uses the cluster's operators.
     """
-    operators_mirror: str = setting(_read_mirror, "")
+    operators_mirror: str = setting(values.text, "")
     """Folder or URL with the operators' release files.
 
     It has GitHub's layout: `{owner}/{repo}/releases/download/{release}/{file}`.
 
+    Type: folder or URL.
     Default: `https://github.com`.
     """
     knative_version: str = setting(
@@ -48,6 +45,7 @@ class OperatorSettings(Group):
     )
     """Minor version of Knative Serving and Eventing, in quotes. Change it by one minor version at a time.
 
+    Type: minor version.
     Default: the pinned version if the stack owns `knative-operator` or sets `imageMirror`; otherwise the
     newest version that the cluster's operator contains.
     """
@@ -80,6 +78,13 @@ class OperatorSettings(Group):
     def _needs_known_version(self, settings: SharedSettings) -> bool:
         """Return whether the version must be one of the pinned operator's, whose images are known."""
         return KNATIVE_OPERATOR in self.list_owned(settings) or bool(settings.installation.image_mirror)
+
+    def problems(self, environment: str) -> list[str]:
+        """Reject a mirror with a scheme other than HTTP(S)."""
+        mirror = self.operators_mirror
+        if "://" in mirror and not mirror.startswith(("http://", "https://")):
+            return [f"operatorsMirror is {mirror!r}: expected a folder, or an absolute http or https URL"]
+        return []
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
         """Reject settings that the pinned release files cannot satisfy."""

@@ -75,6 +75,9 @@ SECTIONS = (
     Section("Environment", "environment|namespace|engine"),
     Section("Installation", "installer|imageMirror|waitForReady"),
     Section(
+        "Operators", "operators", "See [Operators](../operations/operators.md) for upgrades and removal."
+    ),
+    Section(
         "In-cluster registry and object storage",
         "stores",
         "See [In-cluster registry and storage](../operations/stores.md) for their limits.",
@@ -139,7 +142,7 @@ SECTIONS = (
     Section(
         "RabbitMQ",
         "rabbitmq",
-        "The RabbitMQ operators must already be installed in the cluster.",
+        "The RabbitMQ operators must be installed in the cluster, or listed in `operators`.",
         "With `rabbitmqManaged: false`, the existing RabbitmqCluster must meet these requirements:\n\n"
         "- It serves only this environment.\n"
         "- It has the annotation `rabbitmq.com/topology-allowed-namespaces: knative-lambda-{env}`.\n"
