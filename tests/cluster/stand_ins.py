@@ -12,10 +12,14 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from components.knative_versions import PINNED_VERSION
+from components.manifests.network_policies import IMAGE_BUILD
+from components.manifests.service_image import DIGEST_ANNOTATION
 from components.operator_releases import OPERATORS, find_operator
 from kn_common.kubernetes_client.rest import AlreadyExists, ApiError, Client, NotFound
 from tests.cluster.release_mirror import RBAC, make_definition, make_deployment, make_object
 from tests.cluster.server import Manifest, collection_of, path_of, plural_of
+
+IMAGE_DIGEST: Final = f"sha256:{'a' * 64}"
 
 _FINALIZER: Final = "stand-in.test/operator"
 _READY_CONDITIONS: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
@@ -67,9 +71,17 @@ def _start_pods(client: Client) -> None:
         status = {"phase": "Running", "podIP": "10.244.0.2", "conditions": _make_conditions("Ready")}
         if pod["spec"]["restartPolicy"] != "Always":
             status = {"phase": "Succeeded"}
+            _record_digest(client, pod["metadata"])
         client.patch(
             f"{path_of({**pod, 'apiVersion': 'v1', 'kind': 'Pod'})}/status", {"status": status}, "merge"
         )
+
+
+def _record_digest(client: Client, pod: Manifest) -> None:
+    """Annotate the Job, as the pod that builds the control plane's image does."""
+    if pod.get("labels", {}).get("app.kubernetes.io/component") == IMAGE_BUILD:
+        path = f"/apis/batch/v1/namespaces/{pod['namespace']}/jobs/{pod['ownerReferences'][0]['name']}"
+        client.patch(path, {"metadata": {"annotations": {DIGEST_ANNOTATION: IMAGE_DIGEST}}}, "merge")
 
 
 def _bind_claims(client: Client) -> None:
