@@ -62,7 +62,7 @@ COMMANDS = {
     "run": ("run the local platform until Ctrl-C", "env:run"),
     "demo": ("start the local platform, deploy every example, print the timings, and stop", "env:demo"),
     "env": (
-        "manage cluster environments: new, doctor, up, test, restore, destroy, config and more",
+        "manage cluster environments: up, new, doctor, test, restore, destroy, config and more",
         "env:env",
     ),
     "env test": (

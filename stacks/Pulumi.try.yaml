@@ -1,4 +1,4 @@
-# An evaluation setup for a single-node cluster such as kind, k3d or minikube. See docs/get-started/install.md.
+# An evaluation setup for a single-node cluster, kept for existing stacks. For a new one, run `kn-lambda env up`.
 config:
   knative-lambda:environment: dev
   knative-lambda:namespace: knative-lambda-try

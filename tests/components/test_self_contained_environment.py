@@ -1,0 +1,100 @@
+"""The in-cluster stores, the build of the control plane's image, and the image mirror."""
+
+import io
+import re
+import tarfile
+
+import bcrypt
+import pytest
+
+from components import component_args, service_sources
+from components.manifests import iam, stores
+from components.manifests.image_mirror import mirrored
+from components.settings import PlatformSettings, SettingsError
+from components.stores import _render_htpasswd
+from tests.components.pulumi_mocks import ROOT, parse
+
+
+def parse_without_aws(**keys):
+    return PlatformSettings.parse({"environment": "dev", "stores": "cluster", **keys})
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [
+        ({}, (5001, 3)),
+        ({"storesNodePort": "5002"}, (5002, 3)),
+        ({"registryAddress": "registry.test"}, (0, 3)),
+        ({"storageEndpoint": "http://storage.test"}, (5001, 0)),
+    ],
+)
+def test_only_the_missing_stores_run_in_the_cluster(keys, expected):
+    settings = parse_without_aws(**keys)
+    args = component_args.stores(settings)
+
+    assert (args.node_port, len(args.buckets)) == expected
+    assert settings.registry_address == keys.get("registryAddress", f"localhost:{args.node_port}")
+
+
+def test_production_rejects_in_cluster_stores():
+    with pytest.raises(SettingsError, match="stores is 'cluster', which prd does not allow"):
+        parse_without_aws(environment="prd")
+
+
+def test_functions_cannot_connect_to_the_storage():
+    policy = stores.network_policy(stores.STORAGE, component_args.stores(parse_without_aws()))
+    ((peer,),) = (rule["from"] for rule in policy["spec"]["ingress"])
+    assert peer["podSelector"]["matchExpressions"][0]["values"] == ["build", "service"]
+
+
+def test_registry_password_hash_is_valid_and_stable():
+    line = _render_htpasswd("password")
+    assert bcrypt.checkpw(b"password", line.strip().partition(":")[2].encode())
+    assert line == _render_htpasswd("password")
+
+
+def test_sources_are_what_the_dockerfile_copies():
+    copied = set(re.findall(r"^COPY (?!--)(\S+)", (ROOT / "Dockerfile").read_text(), re.M))
+    assert copied == {*service_sources.FILES, *service_sources.FOLDERS} - {"Dockerfile"}
+    assert not [name for name in service_sources.read_sources() if "__pycache__" in name or "/tests/" in name]
+
+
+def test_sources_survive_packing_and_change_the_hash():
+    sources = {"a/b.py": b"1", "c": b""}
+    with tarfile.open(fileobj=io.BytesIO(service_sources.pack_sources(sources))) as archive:
+        assert {entry.name: archive.extractfile(entry).read() for entry in archive} == sources
+    variants = [(sources,), (sources, "arm64"), ({"a/b.py": b"", "c": b"1"},)]
+    assert len({service_sources.hash_sources(*variant) for variant in variants}) == 3
+
+
+def test_only_the_control_planes_role_may_push_its_image():
+    def may_push(policy, **keys):
+        statements = policy(component_args.places(parse(**keys)))["Statement"]
+        pushed = [arn for item in statements if "ecr:PutImage" in item["Action"] for arn in item["Resource"]]
+        return any(arn.endswith("knative-lambda-builder-dev") for arn in pushed)
+
+    assert may_push(iam.service_policy, serviceImageBuild="true")
+    assert not may_push(iam.service_policy)
+    assert not may_push(iam.build_policy, serviceImageBuild="true")
+
+
+@pytest.mark.parametrize(
+    ("image", "path"),
+    [
+        ("python:3", "docker.io/library/python:3"),
+        ("alpine/socat", "docker.io/alpine/socat"),
+        ("ghcr.io/a/b@sha256:1", "ghcr.io/a/b@sha256:1"),
+    ],
+)
+def test_mirror_keeps_the_original_registry_in_the_path(image, path):
+    assert (mirrored(image, "mirror.test"), mirrored(image, "")) == (f"mirror.test/{path}", image)
+
+
+def test_mirror_replaces_default_images_only():
+    settings = parse(imageMirror="mirror.test/copies")
+    images = (settings.builds.executor_image, settings.scan.image, settings.scan.database)
+
+    assert all(image.startswith("mirror.test/copies/ghcr.io/") for image in images)
+    assert settings.variables()["BASE_IMAGE_MIRROR"] == "mirror.test/copies"
+    own = f"{settings.registry_address}/kaniko"
+    assert parse(imageMirror="mirror.test", buildExecutorImage=own).builds.executor_image == own

@@ -1,0 +1,131 @@
+"""What `env up` does before it needs a cluster. The kubeconfig names a closed loopback port."""
+
+import json
+import os
+import socket
+
+import pytest
+import yaml
+
+from engine.cli.main import main as run_engine
+from installer import bundle, command
+from kn_lambda.environment_project import write_project
+from tests.cluster.release_mirror import write_mirror
+
+
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
+    for name in [name for name in os.environ if name.startswith(("PULUMI_", "XDG_"))]:
+        monkeypatch.delenv(name)
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        kubeconfig = {
+            "current-context": "test",
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "clusters": [
+                {"name": "test", "cluster": {"server": f"http://127.0.0.1:{closed.getsockname()[1]}"}}
+            ],
+            "users": [{"name": "test", "user": {"token": "test"}}],
+        }
+        (tmp_path / "kubeconfig").write_text(json.dumps(kubeconfig))
+        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
+        monkeypatch.setenv("HOME", str(tmp_path))
+        monkeypatch.chdir(tmp_path)
+        yield tmp_path
+
+
+@pytest.fixture
+def project(home, monkeypatch):
+    """A project with the stack `dev`, created without `env up`. Its program declares nothing."""
+    folder = home / "existing"
+    write_project(folder)
+    (folder / "__main__.py").write_text("")
+    monkeypatch.chdir(folder)
+    monkeypatch.setenv("PULUMI_BACKEND_URL", f"file://{home}")
+    monkeypatch.setenv("PULUMI_CONFIG_PASSPHRASE", "test")
+    assert run_engine(["stack", "init", "dev"]) == 0
+    return folder
+
+
+def read_files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def test_first_installation_without_a_terminal_needs_a_named_cluster(home, capsys):
+    assert command.main(["--yes"]) == 2
+    assert "--kube-context NAME" in capsys.readouterr().err
+    assert not (home / "platform").exists()
+
+
+def test_existing_stack_gets_the_engines_up(project, home, capsys):
+    files = read_files(project)
+
+    assert command.main(["--yes"]) == 0
+
+    assert "Updating (dev):" in capsys.readouterr().out
+    assert read_files(project) == files
+    assert not (home / ".config").exists()
+
+
+@pytest.mark.parametrize(
+    ("arguments", "code", "message"),
+    [
+        (["--kube-context=test"], 2, "--kube-context cannot be used, because this command did not create"),
+        (["--stack=dve"], 6, "no stack named 'dve' found"),
+        (["--stack=dev", "--backend=file://."], 6, "no stack named 'dev' found"),
+        (["--yess"], 2, "did you mean --yes?"),
+    ],
+)
+def test_mistakes_in_an_existing_project_create_nothing(project, capsys, arguments, code, message):
+    files = read_files(project)
+
+    assert command.main(["--yes", *arguments]) == code
+
+    assert message in capsys.readouterr().err
+    assert read_files(project) == files
+
+
+@pytest.mark.parametrize("context", ["test", "mistyped"])
+def test_unusable_cluster_leaves_no_stack(home, capsys, context):
+    for _ in range(2):
+        assert command.main(["--yes", f"--kube-context={context}"]) == 1
+        assert "cannot use the cluster" in capsys.readouterr().err
+
+    stack = yaml.safe_load((home / "platform" / "stacks" / "Pulumi.dev.yaml").read_text())
+    assert "encryptionsalt" not in stack
+    assert "kubernetes:context" not in stack["config"]
+    assert {".state/", ".passphrase"} <= set((home / "platform" / ".gitignore").read_text().split())
+
+
+def test_folder_with_other_files_is_not_used(home, capsys):
+    (home / "platform").mkdir()
+    (home / "platform" / "notes.txt").write_text("mine")
+
+    assert command.main(["--yes", "--kube-context=test"]) == 2
+
+    assert "select another folder with --cwd" in capsys.readouterr().err
+    assert os.listdir(home / "platform") == ["notes.txt"]
+
+
+def test_bundle_has_the_release_files_and_all_images(home):
+    mirror = write_mirror(home / "mirror")
+
+    assert bundle.main(["bundle", f"--mirror={mirror}"]) == 0
+
+    for path, content in read_files(mirror).items():
+        assert (home / "bundle" / path.relative_to(mirror)).read_bytes() == content
+    images = (home / "bundle" / "images.txt").read_text()
+    for name in (
+        "cert-manager-controller",
+        "serving/cmd/queue",
+        "rabbitmq:",
+        "kaniko",
+        "socat",
+        "python:3.13",
+    ):
+        assert name in images
+
+
+def test_bundle_reports_a_missing_file(home, capsys):
+    assert bundle.main(["bundle", f"--mirror={home}/missing"]) == 1
+    assert "error: cannot read" in capsys.readouterr().err
