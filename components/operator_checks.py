@@ -4,20 +4,22 @@ Each function returns the reason to reject the step, or "" to allow it.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from components.knative_versions import parse_minor
 from components.manifests.metadata import Manifest
 from components.manifests.operator_objects import OPERATOR, OWNER, read_annotation
 from components.operator_releases import KNATIVE_OPERATOR, Operator
-from kn_common.kubernetes_client.rest import Client, NotFound
+
+if TYPE_CHECKING:
+    from kn_common.kubernetes_client.rest import Client
 
 _CRDS: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 _GUIDE: Final = "docs/operations/operators.md"
 _MAX_SHOWN: Final = 5
 
 
-def check_not_installed(client: Client, operator: Operator, *, owner: str | None = None) -> str:
+def check_not_installed(client: "Client", operator: Operator, *, owner: str | None = None) -> str:
     """Reject an operator that runs already, unless `owner` installed it."""
     for deployment in filter(operator.runs_as, client.pages("/apis/apps/v1/deployments")):
         if read_annotation(deployment, OWNER) != owner:
@@ -30,7 +32,7 @@ def check_not_installed(client: Client, operator: Operator, *, owner: str | None
     return ""
 
 
-def check_definition(client: Client, operator: Operator, definition: Manifest) -> str:
+def check_definition(client: "Client", operator: Operator, definition: Manifest) -> str:
     """Reject a CRD that no stack installed, or whose new form drops a version that is in storage."""
     name = definition["metadata"]["name"]
     live = _get(client, f"{_CRDS}/{name}")
@@ -51,7 +53,7 @@ def check_definition(client: Client, operator: Operator, definition: Manifest) -
     return ""
 
 
-def check_unused(client: Client, operator: Operator, is_own: Callable[[Manifest], bool]) -> str:
+def check_unused(client: "Client", operator: Operator, is_own: Callable[[Manifest], bool]) -> str:
     """Reject the removal of an operator while objects of its kinds exist that are not the stack's own."""
     users = sorted(
         f"{kind} {'/'.join(filter(None, (item['metadata'].get('namespace'), item['metadata']['name'])))}"
@@ -69,7 +71,7 @@ def check_unused(client: Client, operator: Operator, is_own: Callable[[Manifest]
 
 
 def check_served(
-    client: Client, operator: Operator, api_version: str, kind: str, owned: Sequence[str]
+    client: "Client", operator: Operator, api_version: str, kind: str, owned: Sequence[str]
 ) -> str:
     """Reject an object whose kind the cluster does not serve."""
     resources = (_get(client, f"/apis/{api_version}") or {}).get("resources", ())
@@ -85,7 +87,7 @@ def check_served(
     return f"the cluster lacks {operator.name}, which serves {api_version} {kind}; {', or '.join(remedies)}"
 
 
-def check_knative_step(client: Client, api_version: str, kind: str, object_id: str, target: str) -> str:
+def check_knative_step(client: "Client", api_version: str, kind: str, object_id: str, target: str) -> str:
     """Reject a step of more than one minor version, which Knative's operator would not perform."""
     namespace, _, name = object_id.partition("/")
     live = _get(client, f"/apis/{api_version}/namespaces/{namespace}/{kind.lower()}s/{name}") or {}
@@ -103,14 +105,16 @@ def check_knative_step(client: Client, api_version: str, kind: str, object_id: s
     )
 
 
-def _get(client: Client, path: str) -> Manifest | None:
+def _get(client: "Client", path: str) -> Manifest | None:
+    from kn_common.kubernetes_client.rest import NotFound  # Imported lazily: most updates run no check.
+
     try:
         return client.get(path)
     except NotFound:
         return None
 
 
-def _list_custom_objects(client: Client, operator: Operator) -> Iterator[tuple[str, Manifest]]:
+def _list_custom_objects(client: "Client", operator: Operator) -> Iterator[tuple[str, Manifest]]:
     """Yield the kind and content of all objects whose CRDs were installed with the operator."""
     for definition in client.pages(_CRDS):
         if read_annotation(definition, OPERATOR) == operator.key:

@@ -8,9 +8,7 @@ CRDs.
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
-
-from components.manifests.metadata import Manifest
+from typing import Any, Final
 
 GITHUB: Final = "https://github.com"
 
@@ -74,7 +72,7 @@ class Operator:
         apply = " && ".join(f"kubectl apply -f {GITHUB}/{path}" for path in self.paths)
         return self.command.replace("{apply}", apply)
 
-    def runs_as(self, deployment: Manifest) -> bool:
+    def runs_as(self, deployment: Mapping[str, Any]) -> bool:
         """Return whether a Deployment is this operator's controller."""
         metadata = deployment["metadata"]
         image = deployment["spec"]["template"]["spec"]["containers"][0]["image"]

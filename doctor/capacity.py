@@ -1,14 +1,18 @@
 """Compares the permanent resource requests of an environment with the free capacity of the nodes."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Final
 
+from components.knative_versions import PINNED_VERSION, load_releases, parse_minor
 from components.manifests.build_args import EXECUTOR_COMPUTE
 from components.manifests.build_monitor import MONITOR_COMPUTE
+from components.manifests.operator_objects import OPERATOR, read_annotation
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
+from doctor.network import read_service_variable
+from doctor.operators import list_absent
 from kn_common.kubernetes_client.rest import NotFound
 
 DISPATCHER_PODS: Final[Mapping[str, int]] = {"Broker": 2, "Trigger": 1, "RabbitmqSource": 1}
@@ -67,6 +71,54 @@ def _pods(manifest: Manifest, min_replicas: Mapping[str, int]) -> Iterator[Resou
             name: annotations.get(f"{_DISPATCHER}/{name}-request", "0") for name in ("cpu", "memory")
         }
         yield from [_parse_resources(quantities)] * DISPATCHER_PODS[kind]
+
+
+def pending_requests(cluster: Cluster, manifests: Sequence[Manifest]) -> list[Resources]:
+    """Return the requests of the pods of Knative and of the operators that do not run yet."""
+    available = {
+        (deployment["metadata"]["namespace"], deployment["metadata"]["name"])
+        for deployment in cluster.deployments
+        if deployment.get("status", {}).get("availableReplicas")
+    }
+    owned = [
+        manifest
+        for manifest in manifests
+        if read_annotation(manifest, OPERATOR)
+        and (manifest["metadata"].get("namespace"), manifest["metadata"]["name"]) not in available
+    ]
+    unowned = [
+        _parse_resources({"cpu": cpu, "memory": memory})
+        for operator in list_absent(cluster, manifests)
+        for cpu, memory in operator.pods
+    ]
+    knative = [pod for manifest in manifests for pod in _knative_pods(manifest, available)]
+    return [*pod_requests(owned), *unowned, *knative]
+
+
+def _knative_pods(manifest: Manifest, available: Set[tuple[str, str]]) -> Iterator[Resources]:
+    """Yield the pods that the operator will add for a KnativeServing or KnativeEventing."""
+    if manifest["kind"] not in ("KnativeServing", "KnativeEventing"):
+        return
+    spec, namespace, releases = manifest["spec"], manifest["metadata"]["namespace"], load_releases()
+    release = releases.get(f"1.{parse_minor(spec.get('version', PINNED_VERSION))}", releases[PINNED_VERSION])
+    ingresses = [name for name, ingress in spec.get("ingress", {}).items() if ingress["enabled"]]
+    for part in (manifest["kind"].removeprefix("Knative").lower(), *ingresses):
+        for workload, requests in release[part].pods.items():
+            kind, _, name = workload.partition("/")
+            # The only StatefulSet requests nothing.
+            if kind == "Deployment" and (namespace, name) not in available:
+                yield from [_parse_resources(requests)] * spec["high-availability"]["replicas"]
+
+
+def _build_requests(manifests: Sequence[Manifest]) -> Resources:
+    millicores = (
+        read_service_variable(manifests, "BUILD_REQUESTS_MILLICORES") or EXECUTOR_COMPUTE.cpu_requests
+    )
+    mib = read_service_variable(manifests, "BUILD_REQUESTS_MIB") or EXECUTOR_COMPUTE.memory_requests
+    return Resources(
+        (int(millicores) + MONITOR_COMPUTE.cpu_requests) / 1000,
+        (int(mib) + MONITOR_COMPUTE.memory_requests) / 1024,
+    )
 
 
 def _requests(containers: Iterable[Manifest]) -> Resources:
@@ -136,14 +188,14 @@ def _has_node_autoscaler(cluster: Cluster) -> bool:
 
 
 def check_capacity(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check whether the environment's pods and one build fit on the nodes."""
-    requests = pod_requests(manifests)
+    """Check whether the pods of the environment, Knative, the operators and one build fit on the nodes."""
+    environment = [manifest for manifest in manifests if not read_annotation(manifest, OPERATOR)]
+    requests = [*pod_requests(environment), *pending_requests(cluster, manifests)]
     own_namespaces = frozenset(
-        manifest["metadata"].get("namespace", "") for manifest in manifests if pod_requests([manifest])
+        manifest["metadata"].get("namespace", "") for manifest in environment if pod_requests([manifest])
     )
     nodes = free_capacity(cluster.nodes, cluster.pods, own_namespaces)
-    pod = EXECUTOR_COMPUTE + MONITOR_COMPUTE
-    build = Resources(pod.cpu_requests / 1000, pod.memory_requests / 1024)
+    build = _build_requests(manifests)
     summary = (
         f"{len(requests)} pods request {sum(requests, ZERO)}; free: {sum(nodes, ZERO)} (nodes: {len(nodes)})"
     )

@@ -19,6 +19,7 @@ from doctor import (
     network,
     object_storage,
     operators,
+    other_environments,
     outdated_wrappers,
     public_addresses,
     secrets_at_rest,
@@ -37,11 +38,13 @@ _STYLES: Final[Mapping[State, str]] = {State.OK: "green", State.NOTE: "yellow", 
 _LABELS: Final = {"rights": "permissions", "room": "capacity", "Knative's operator": "Knative Operator"}
 """Table labels of the checks whose name in JSON output is different."""
 
-_CHECKS: Final[Mapping[str, Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]]] = {
+_Check = Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]
+
+_CHECKS: Final[Mapping[str, _Check]] = {
     "Kubernetes": cluster.check_version,
     "rights": cluster.check_permissions,
     "operators": lambda target, manifests: operators.check_operators(
-        target, operators.required_kinds(manifests)
+        target, operators.required_kinds(manifests), operators.find_owned(manifests)
     ),
     "room": capacity.check_capacity,
     "storage class": cluster.check_storage_class,
@@ -67,7 +70,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         with contextlib.closing(Client(functools.partial(connect, stack.cluster()))) as client:
             findings = [
                 dataclasses.replace(finding, remedy=finding.remedy.replace(MODULE, program))
-                for finding in run_checks(Cluster(client), stack.manifests)
+                for finding in run_checks(Cluster(client), stack.manifests, stack.list_new_objects)
             ]
     # Top level of the program: every error becomes a message and an exit status.
     except (Exception, KeyboardInterrupt) as error:
@@ -80,8 +83,15 @@ def main(argv: Sequence[str] | None = None) -> int:
     return int(any(finding.state == State.MISSING for finding in findings))
 
 
-def run_checks(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) -> Iterator[Finding]:
-    """Yield all findings. Stop after the first one if the API server does not respond."""
+def run_checks(
+    cluster: Cluster,
+    manifests: Callable[[], Sequence[Manifest]],
+    new_objects: Callable[[], Sequence[Manifest]] = list,
+) -> Iterator[Finding]:
+    """Yield all findings. Stop after the first one if the API server does not respond.
+
+    `new_objects` returns the objects that the stack has not created yet.
+    """
     try:
         url = cluster.client.connection.url
         _ = cluster.version
@@ -90,7 +100,10 @@ def run_checks(cluster: Cluster, manifests: Callable[[], Sequence[Manifest]]) ->
         return
     yield Finding("cluster", State.OK, url)
     declared = manifests()
-    for name, check in _CHECKS.items():
+    check_collisions = functools.partial(other_environments.check_collisions, new_objects=new_objects())
+    # First, because its remedies change what the stack needs.
+    checks: Mapping[str, _Check] = {other_environments.SUBJECT: check_collisions, **_CHECKS}
+    for name, check in checks.items():
         try:
             yield from check(cluster, declared)
         except ApiError as error:

@@ -16,7 +16,7 @@ _MAX_SHOWN: Final = 5
 
 def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Report objects that are missing or not ready. Nothing is reported before the first `up`."""
-    live = _LiveObjects(cluster)
+    live = LiveObjects(cluster)
     missing, not_ready = list[str](), list[tuple[str, str]]()
     for manifest in manifests:
         if (
@@ -44,7 +44,7 @@ def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
     yield Finding(_SUBJECT, State.MISSING, "; ".join(problems[:_MAX_SHOWN]) + more, remedy)
 
 
-class _LiveObjects:
+class LiveObjects:
     """The cluster's objects, loaded with one request per kind and namespace."""
 
     def __init__(self, cluster: Cluster) -> None:
@@ -52,6 +52,7 @@ class _LiveObjects:
         self._lists: dict[str, dict[str, Manifest]] = {}
 
     def find(self, manifest: Manifest) -> Manifest | None:
+        """Return the live object of a manifest whose kind the cluster serves."""
         kind = self._cluster.kind(manifest["apiVersion"], manifest["kind"])
         assert kind is not None
         metadata = manifest["metadata"]

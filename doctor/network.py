@@ -121,11 +121,14 @@ def _read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
 
 def find_function_domain(manifests: Sequence[Manifest]) -> str:
     """Return the stack's `functionDomain`, or an empty string if it is not set."""
+    return read_service_variable(manifests, "FUNCTION_DOMAIN")
+
+
+def read_service_variable(manifests: Sequence[Manifest], name: str) -> str:
+    """Return an environment variable of the control plane, or an empty string if it is not set."""
     service = find_manifest(manifests, "Deployment", SERVICE)
     variables = service["spec"]["template"]["spec"]["containers"][0]["env"] if service else ()
-    return next(
-        (variable.get("value", "") for variable in variables if variable["name"] == "FUNCTION_DOMAIN"), ""
-    )
+    return next((variable.get("value", "") for variable in variables if variable["name"] == name), "")
 
 
 def find_manifest(manifests: Sequence[Manifest], kind: str, name: str) -> Manifest | None:

@@ -1,13 +1,15 @@
 """Checks the operators that an environment requires, and provides their install commands."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from automation.functions.pod_status import last_termination
+from components.manifests.operator_objects import OPERATOR, OWNER, installation_record, read_annotation
 from components.operator_releases import OPERATORS, Operator
 from doctor.cluster import Cluster, Manifest
+from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
 from doctor.network import find_function_domain
 from engine.kubernetes.objects.kinds import group_of, is_builtin
@@ -36,7 +38,7 @@ KNATIVE_FIRST: Final = "python -m engine up " + " ".join(
 )
 """Command that creates only the stack's Knative resources.
 
-eventing-rabbitmq is installed into the Knative Eventing namespace, which must exist first.
+A manual installation of eventing-rabbitmq needs Knative Eventing first.
 """
 
 
@@ -53,20 +55,47 @@ def required_kinds(manifests: Sequence[Manifest]) -> RequiredKinds:
     return frozenset({kind for kind in declared if not is_builtin(kind[0])} | {FUNCTION_KIND})
 
 
-def check_operators(cluster: Cluster, kinds: RequiredKinds) -> Iterator[Finding]:
-    """Yield the state of each operator that is installed or required, in installation order."""
+def find_owned(manifests: Sequence[Manifest]) -> dict[str, str]:
+    """Return the owner annotation of each operator that the stack installs, by the operator's key."""
+    return {
+        key: read_annotation(manifest, OWNER)
+        for manifest in manifests
+        if (key := read_annotation(manifest, OPERATOR))
+    }
+
+
+def list_absent(cluster: Cluster, manifests: Sequence[Manifest]) -> list[Operator]:
+    """Return the required operators that have no Deployment, and that the stack does not install."""
+    kinds, owned = required_kinds(manifests), find_owned(manifests)
     statuses = [_OperatorStatus.of(operator, cluster, kinds) for operator in OPERATORS]
+    absent = [status for status in statuses if not status.deployment and status.operator.key not in owned]
+    prerequisites = {name for status in absent if status.kinds for name in status.operator.after}
+    return [status.operator for status in absent if status.kinds or status.operator.name in prerequisites]
+
+
+def check_operators(
+    cluster: Cluster, kinds: RequiredKinds, owned: Mapping[str, str] | None = None
+) -> Iterator[Finding]:
+    """Yield the state of each operator that is installed or required, in installation order.
+
+    `owned` is the result of `find_owned`.
+    """
+    statuses, owned = [_OperatorStatus.of(operator, cluster, kinds) for operator in OPERATORS], owned or {}
     stack_kinds = {kind for _, kind in kinds}
-    prerequisites = {
-        name for status in statuses if status.is_missing(stack_kinds) for name in status.operator.after
+    missing = [status.operator for status in statuses if status.is_missing(stack_kinds)]
+    prerequisites = {name for operator in missing for name in operator.after}
+    manual_prerequisites = {
+        name for operator in missing if operator.key not in owned for name in operator.after
     }
     installed = [
         status.operator.name for status in statuses if status.works and status.operator.made_by in stack_kinds
     ]
     for status in statuses:
         is_prerequisite = status.operator.name in prerequisites
-        if status.operator.made_by in stack_kinds and not status.works:
-            yield status.stack_managed_finding(is_prerequisite=is_prerequisite)
+        if status.operator.key in owned:
+            yield status.owned_finding(cluster, owned[status.operator.key])
+        elif status.operator.made_by in stack_kinds and not status.works:
+            yield status.stack_managed_finding(is_prerequisite=status.operator.name in manual_prerequisites)
         elif status.kinds or status.deployment or is_prerequisite:
             finding = status.finding(cluster)
             if installed and status.operator.unless and finding.state == State.MISSING:
@@ -101,6 +130,24 @@ class _OperatorStatus:
     def works(self) -> bool:
         """Whether the operator is installed and serves all required kinds."""
         return self.deployment is not None and not self.unserved
+
+    def owned_finding(self, cluster: Cluster, owner: str) -> Finding:
+        """Return the finding for an operator in the stack key `operators`."""
+        operator = self.operator
+        if self.deployment and read_annotation(self.deployment, OWNER) != owner:
+            problem = f"operators includes {operator.key}, but this stack did not install the one that runs"
+            return Finding(operator.name, State.MISSING, problem, "set operators to a list without it")
+        if cluster.minor < operator.kubernetes:
+            problem = (
+                f"this stack installs {operator.release}, which requires Kubernetes 1.{operator.kubernetes}"
+            )
+            remedy = (
+                f"upgrade Kubernetes, or remove {operator.key} from operators and install an older release"
+            )
+            return Finding(operator.name, State.MISSING, problem, remedy)
+        if self.works and _has_record(cluster, operator, owner):
+            return self.finding(cluster)
+        return Finding(operator.name, State.OK, f"{operator.release} will be installed by this stack")
 
     def stack_managed_finding(self, *, is_prerequisite: bool) -> Finding:
         """Return the finding for an operator that the stack itself installs.
@@ -150,6 +197,11 @@ class _OperatorStatus:
                 f"install a release older than {self.operator.release}, which requires Kubernetes 1.{oldest}"
             )
         return self.operator.install
+
+
+def _has_record(cluster: Cluster, operator: Operator, owner: str) -> bool:
+    """Return whether an update has finished installing the operator."""
+    return LiveObjects(cluster).find(installation_record(operator, owner)) is not None
 
 
 def _find_crashes(cluster: Cluster, deployment: Manifest) -> Iterator[tuple[str, str]]:

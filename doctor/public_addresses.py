@@ -6,11 +6,14 @@ import functools
 import json
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from automation.functions.address_status import find_problem
 from components.manifests import public_address
 from components.manifests.knative import (
+    CALLER_ADDRESS_CONFIG,
+    CALLER_ADDRESS_SERVICE,
     DEFAULT_CERTIFICATE,
     DOMAIN_MAPPING_CONFIG,
     INGRESSES,
@@ -18,9 +21,12 @@ from components.manifests.knative import (
 )
 from components.manifests.service import NAME as SERVICE
 from components.naming import MAX_CERTIFICATE_HOST
+from components.operator_releases import CERT_MANAGER
 from doctor.cluster import Cluster, Manifest
+from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
 from doctor.network import FUNCTIONS_POLICY, allowed_peers, find_function_domain, find_manifest
+from doctor.operators import find_owned
 from engine.kubernetes.readiness.rules import condition
 from kn_common.kubernetes_client.rest import ApiError, NotFound
 
@@ -46,7 +52,11 @@ def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> I
     serving = allowed_peers(policy)[0][0]
     config = managed_serving["spec"]["config"] if managed_serving else _read_knative_config(cluster, serving)
     yield from _check_network_settings(config, serving)
-    yield from _check_issuer(cluster, config, serving)
+    # A ClusterIssuer can be created only after the update that installs cert-manager.
+    is_too_early = CERT_MANAGER in find_owned(manifests) and not LiveObjects(cluster).find(service)
+    for finding in _check_issuer(cluster, config, serving):
+        yield replace(finding, state=State.NOTE) if is_too_early else finding
+    yield from _check_caller_address(cluster, config, serving)
     yield from _check_gateway(cluster, domain, is_managed=managed_serving is not None)
     yield from _check_mappings(cluster, service["metadata"]["namespace"])
 
@@ -125,9 +135,36 @@ def _check_http01(cluster: Cluster, config: Manifest, namespace: str, issuer: st
     yield Finding(_SUBJECT, State.NOTE, message, "use a DNS-01 solver in production")
 
 
-def _lacks_default_certificate(cluster: Cluster, config: Manifest) -> bool:
+def _check_caller_address(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Finding]:
+    """Report the settings without which Kourier does not pass a caller's address to functions."""
+    if not _uses_kourier(config):
+        return
+    kourier = config.get("kourier", {})
+    # A proxy in front of the gateway needs more than one trusted hop.
+    if kourier.get("use-remote-address") != "true" or kourier.get("trusted-hops-count", "0") == "0":
+        keys = " and ".join(CALLER_ADDRESS_CONFIG)
+        problem = f"functions do not get the caller's address: config-kourier needs {keys}"
+        yield Finding(
+            _SUBJECT, State.NOTE, problem, _patch_command(namespace, "kourier", CALLER_ADDRESS_CONFIG)
+        )
+    for service in cluster.client.pages("/api/v1/services"):
+        metadata = service["metadata"]
+        if metadata["name"] == "kourier" and service["spec"].get("externalTrafficPolicy") == "Cluster":
+            problem = (
+                "functions get a node's address as the caller's: Kourier needs externalTrafficPolicy Local"
+            )
+            patch = json.dumps({"spec": CALLER_ADDRESS_SERVICE})
+            remedy = f"kubectl -n {metadata['namespace']} patch service kourier -p '{patch}'"
+            yield Finding(_SUBJECT, State.NOTE, problem, remedy)
+
+
+def _uses_kourier(config: Manifest) -> bool:
     network = config.get("network", {})
-    if network.get("ingress-class", network.get("ingress.class")) != INGRESSES["kourier"]:
+    return bool(network.get("ingress-class", network.get("ingress.class")) == INGRESSES["kourier"])
+
+
+def _lacks_default_certificate(cluster: Cluster, config: Manifest) -> bool:
+    if not _uses_kourier(config):
         return False
     overrides = (
         variable["name"]

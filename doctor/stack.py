@@ -1,17 +1,23 @@
 """Determines a stack's Kubernetes objects with a preview, without access to the cluster or the cloud."""
 
+import re
 import tempfile
 from dataclasses import dataclass
 from functools import cached_property
+from typing import Final
 
 from components.cluster_checks import INSPECTION_KEY
 from doctor.cluster import Manifest
-from engine import Engine, FileBackend
+from engine import Engine, EngineError, FileBackend, StackNotFound
 from engine.cli import configuration, providers
+from engine.cli.exit_codes import CliError
 from engine.cli.program import ProjectProgram
 from engine.cli.session import Session
 from engine.values.model import unwrap
 from kn_common.kubernetes_client.kubeconfig import Source
+
+_ADOPTING_COMPONENTS: Final = re.compile(r"components:(Operators|Stores)\$")
+"""Matches the URNs below the components that adopt what an earlier installation has retained."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +44,29 @@ class Stack:
 
     def manifests(self) -> list[Manifest]:
         """Return all Kubernetes objects that the stack's program declares. Raises EngineError."""
+        return [*self._manifests_by_urn.values()]
+
+    def list_new_objects(self) -> list[Manifest]:
+        """Return the objects that the next update would create, and that therefore must not exist.
+
+        The list is empty if the state cannot be read, because the other checks do not need it.
+        """
+        try:
+            deployment = self.session.stacks.export(self.session.stack)["deployment"]
+        except StackNotFound:
+            deployment = {}
+        except (CliError, EngineError):
+            return []
+        pending = [operation["resource"] for operation in deployment.get("pending_operations") or ()]
+        recorded = {resource["urn"] for resource in (*(deployment.get("resources") or ()), *pending)}
+        return [
+            manifest
+            for urn, manifest in self._manifests_by_urn.items()
+            if urn not in recorded and not _ADOPTING_COMPONENTS.search(urn)
+        ]
+
+    @cached_property
+    def _manifests_by_urn(self) -> dict[str, Manifest]:
         project = self.session.project
         program = ProjectProgram(project.folder / project.main)
         config = self._configuration
@@ -49,4 +78,6 @@ class Stack:
                 config={**config.plain, INSPECTION_KEY: "true"},
                 secret_config=config.secret,
             )
-        return [unwrap(step.new_inputs) for step in planned.steps if "apiVersion" in step.new_inputs]
+        return {
+            step.urn: unwrap(step.new_inputs) for step in planned.steps if "apiVersion" in step.new_inputs
+        }

@@ -52,6 +52,8 @@ def test_kourier_waits_for_default_certificate():
         one for one in find("Certificate", **PUBLIC) if one["metadata"]["name"] == DEFAULT_CERTIFICATE
     )
     assert serving["spec"]["config"]["kourier"] == {
+        "use-remote-address": "true",
+        "trusted-hops-count": "1",
         "certs-secret-name": certificate["spec"]["secretName"],
         "certs-secret-namespace": certificate["metadata"]["namespace"],
     }

@@ -2,7 +2,13 @@
 
 import datetime
 
-from components.manifests.knative import DOMAIN_MAPPING_CONFIG, INGRESSES, KnativeArgs, serving
+from components.manifests.knative import (
+    CALLER_ADDRESS_CONFIG,
+    DOMAIN_MAPPING_CONFIG,
+    INGRESSES,
+    KnativeArgs,
+    serving,
+)
 from doctor import operators, public_addresses
 from doctor.command import _CHECKS
 from tests.automation.tables import cases
@@ -64,7 +70,19 @@ def acme(solver):
 
 def gateway(ingress="kourier", **kourier):
     maps = configs(DOMAIN_MAPPING_CONFIG | {"ingress-class": INGRESSES[ingress]})["configmaps"]
-    return {"configmaps": [*maps, make_object("/config-kourier") | {"data": kourier}]}
+    return {"configmaps": [*maps, make_object("/config-kourier") | {"data": CALLER_ADDRESS_CONFIG | kourier}]}
+
+
+@cases(
+    ({}, "Local", ""),
+    ({"trusted-hops-count": "2"}, "Local", ""),
+    ({"trusted-hops-count": "0"}, "Local", "note: …use-remote-address and trusted-hops-count → kubectl…"),
+    ({"use-remote-address": "false"}, "Local", "note: …use-remote-address and trusted-hops-count → kubectl…"),
+    ({}, "Cluster", "note: …externalTrafficPolicy Local → kubectl -n knative-serving patch service kourier…"),
+)
+def test_names_settings_for_caller_address(config, policy, expected):
+    services = [PUBLIC["services"][0] | {"spec": {"externalTrafficPolicy": policy}}]
+    assert check(services=services, **gateway(**config)) == Like(expected)
 
 
 def kourier_controller(variable):

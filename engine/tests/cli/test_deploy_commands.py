@@ -102,6 +102,23 @@ Thing("second", size=size, opts=pulumi.ResourceOptions(hooks=binding, depends_on
     assert "Previewing" not in dev.ok("up", "--yes", "--skip-preview", "-c", "size=1")
 
 
+def test_destroy_runs_program_for_delete_hooks(dev: SampleProject) -> None:
+    dev.write(
+        "__main__.py",
+        """
+import pulumi
+from engine.tests.fake import Thing
+
+hook = pulumi.ResourceHook("announce", lambda args: pulumi.log.warn(f"deleting {args.name}"))
+Thing("first", size=1, opts=pulumi.ResourceOptions(hooks=pulumi.ResourceHookBinding(before_delete=[hook])))
+""",
+    )
+    dev.ok("up", "--yes", "--skip-preview")
+
+    assert "deleting first" in dev.ok("destroy", "--yes")
+    assert not dev.world.resources
+
+
 def test_project_can_enable_automatic_refresh(deployed: SampleProject) -> None:
     next(iter(deployed.world.resources.values()))["size"] = 5
     unseen = deployed.ok("preview")
