@@ -201,6 +201,8 @@ class Registrar:
             # This stack never deletes it, regardless of the program's current options.
             self._journal.carry_forward([old.state.urn])
             return RegistrationResult(old.state)
+        if self._targets.limited:
+            self._keep_dependencies(new)  # An untargeted component has not been recorded.
         return RegistrationResult(self._steps.same(dataclasses.replace(new, inputs=old.state.inputs), old))
 
     def _leave_unchanged(self, new: ResourceState, old: Entry | None) -> RegistrationResult:

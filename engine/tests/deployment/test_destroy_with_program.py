@@ -106,6 +106,18 @@ def test_targets_limit_deletions(engine: Engine, stack: StackRef, world: World) 
     assert world.names("delete") == ["a"]
 
 
+def test_excluded_component_keeps_its_children(engine: Engine, stack: StackRef, world: World) -> None:
+    def with_sibling() -> None:
+        program(1)()
+        Thing("sibling")
+
+    engine.up(stack, with_sibling)
+
+    engine.destroy(stack, program=with_sibling, options=Options(excludes=("**Group**",)))
+
+    assert world.names("delete") == ["sibling"]
+
+
 def test_delete_hooks_require_program(engine: Engine, stack: StackRef, world: World) -> None:
     called: list[str] = []
 
