@@ -8,6 +8,7 @@ import botocore.session
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+from components.manifests import stores
 from components.manifests.service import NAME
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -26,6 +27,10 @@ def check_conditional_writes(cluster: Cluster, manifests: Sequence[Manifest]) ->
     """
     env = service_environment(manifests)
     if not (endpoint := env.get("S3_ENDPOINT")):
+        return
+    namespaces = (manifest["metadata"]["name"] for manifest in manifests if manifest["kind"] == "Namespace")
+    if endpoint in map(stores.storage_url, namespaces):
+        yield Finding(_SUBJECT, State.OK, "this stack runs it inside the cluster")
         return
     try:
         violations = find_broken_conditions(_create_client(env), env["S3_TMP_BUCKET"], "durable/doctor-")
@@ -78,10 +83,13 @@ def _create_client(env: dict[str, str]) -> S3Client:
 
 
 def service_environment(manifests: Sequence[Manifest]) -> dict[str, str]:
-    """Return the control plane's environment, including values from the stack's own Secrets."""
+    """Return the control plane's environment, including values from the stack's own Secrets.
+
+    A preview does not know generated passwords, so their Secrets have no data.
+    """
     secret = {
         manifest["metadata"]["name"]: {
-            key: b64decode(text).decode() for key, text in manifest["data"].items()
+            key: b64decode(text).decode() for key, text in manifest.get("data", {}).items()
         }
         for manifest in manifests
         if manifest["kind"] == "Secret"
