@@ -45,7 +45,7 @@ class PodWatcher:
             first, last = event.get("firstTimestamp"), event.get("lastTimestamp")
             if event.get("reason") in _REASONS and first and last and _age(last) < _GRACE <= _age(first):
                 subject = event["involvedObject"]
-                yield f"{subject['kind'].lower()} {namespace}/{subject['name']}: {_shorten(event['message'])}"
+                yield f"{subject['kind'].lower()} {namespace}/{subject['name']}: {shorten(event['message'])}"
 
 
 def describe_problems(pod: dict[str, Any]) -> Iterator[str]:
@@ -53,20 +53,21 @@ def describe_problems(pod: dict[str, Any]) -> Iterator[str]:
     status = pod.get("status", {})
     for condition in status.get("conditions", ()):
         if condition.get("reason") == "Unschedulable":
-            yield f"cannot be scheduled: {_shorten(condition.get('message', ''))}"
+            yield f"cannot be scheduled: {shorten(condition.get('message', ''))}"
     for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
         waiting = container.get("state", {}).get("waiting", {})
         if waiting.get("reason") == "CrashLoopBackOff":
             code = container.get("lastState", {}).get("terminated", {}).get("exitCode")
             yield f"container {container['name']} keeps exiting with code {code}"
         elif waiting.get("reason") not in _NORMAL_WAITS:
-            yield f"{waiting['reason']}: {_shorten(waiting.get('message', ''))}"
+            yield f"{waiting['reason']}: {shorten(waiting.get('message', ''))}"
 
 
 def _age(timestamp: str) -> datetime.timedelta:
     return datetime.datetime.now(datetime.UTC) - datetime.datetime.fromisoformat(timestamp)
 
 
-def _shorten(message: str) -> str:
+def shorten(message: str) -> str:
+    """Return a message from the cluster as one short line without control characters."""
     text = "".join(character for character in " ".join(message.split()) if character.isprintable())
     return text if len(text) <= _MAX_MESSAGE else f"{text[:_MAX_MESSAGE]}…"

@@ -12,7 +12,7 @@ from engine.cli.display import summary
 from engine.cli.display.rows import Board, Row
 from engine.cli.display.tree import DisplayOptions
 from engine.reporting.events import Op
-from installer.pod_watcher import PodWatcher
+from installer.pod_watcher import PodWatcher, shorten
 
 _COMPONENT: Final = "knative-lambda:components:"
 _PARTS: Final[Mapping[str, str]] = {
@@ -35,8 +35,10 @@ _PARTS: Final[Mapping[str, str]] = {
 """Parts by the type of a resource's nearest listed ancestor."""
 _OTHER: Final = "namespaces and policies"
 _COLUMNS: Final = (Op.CREATE, Op.UPDATE, Op.REPLACE, Op.DELETE, Op.SAME)
-_INTERVAL_SECONDS: Final = 3.0
+_INTERVAL_SECONDS: Final = 5.0
 """Seconds between checks. A step that ends sooner is not reported as a wait."""
+_EXPLAIN_AFTER_SECONDS: Final = 60.0
+"""Seconds until a wait's reason is printed. Earlier reasons are mostly the normal steps of a start."""
 
 
 class PartsView:
@@ -108,6 +110,9 @@ class PartsView:
             if row.running and is_slow and _read_metadata(row):
                 self._awaited.add(row.urn)
                 self._print_once(f"{self._find_part(row)}: waiting for {_describe(row)}")
+                reasons = [message.text for message in row.messages if message.ephemeral]
+                if reasons and time.monotonic() - (row.began or 0) >= _EXPLAIN_AFTER_SECONDS:
+                    self._print_once(f"{self._find_part(row)}: {_describe(row)}: {shorten(reasons[-1])}")
             elif row.ended is not None and row.urn in self._awaited:
                 outcome = (
                     "failed" if row.failed else "is deleted" if row.op.startswith(Op.DELETE) else "is ready"
