@@ -116,15 +116,19 @@ class Platform(BaseComponent):
                     parent=self, transformations=[operators.add_dependency] if operators else None
                 ),
             )
+            # The handler mounts a Secret of the control plane, so both wait for the same resources.
+            running = [dependencies] if args.installation.wait_for_ready else []
             if not delivery.dead_letter_uri:
                 handler_args = component_args.dead_letters(args, capacity, namespace, dependencies)
-                sink = DeadLetters(f"{name}-dead-letters", replace(handler_args, image=image), child)
+                sink = DeadLetters(
+                    f"{name}-dead-letters", replace(handler_args, image=image), self._child(running)
+                )
             if delivery.over_amqp:
                 consumer_args = component_args.consumer(args, capacity, namespace, dependencies)
                 Consumer(f"{name}-consumer", replace(consumer_args, image=image), child)
             service = component_args.service(args, capacity, namespace, storage, registry, access)
             # Pods need their service account and the storage keys to start.
-            needed = [access, *stores, *([dependencies] if args.installation.wait_for_ready else [])]
+            needed = [access, *stores, *running]
             Service(f"{name}-service", replace(service, image=image), self._child(needed))
         if not delivery.over_amqp:
             after = self._child([dependencies] if dependencies else [])

@@ -32,6 +32,7 @@ from tests.knative.programs import OPERATOR, SERVING, Module
 KANIKO = Module("github.com/osscontainertools/kaniko", "v1.28.3")
 VERSITYGW = Module("github.com/versity/versitygw", "v1.8.0")
 
+_PLACEHOLDER_ACCOUNT = "knative-operator-fake"
 _KANIKO_VARIABLES = ("HOME=/root", "DOCKER_CONFIG=/kaniko/.docker/")
 _REGISTRY_FILES = {
     "etc/registry.yml": b"version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/registry}}\n",
@@ -129,7 +130,10 @@ def _read_knative_operator(installer: Installer, python_image: str) -> list[Mani
         ),
     }
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "knative-operator"}}
-    return [namespace, *manifests.adapt(installer.kustomize(source / "config" / "default"), references)]
+    # This kustomization binds the aggregated roles to a placeholder. The release file binds the operator.
+    objects = installer.kustomize(source / "config" / "default")
+    real = [item for item in objects if item["metadata"]["name"] != _PLACEHOLDER_ACCOUNT]
+    return [namespace, *manifests.adapt(real, {**references, _PLACEHOLDER_ACCOUNT: "knative-operator"})]
 
 
 def _dump(objects: list[Manifest]) -> bytes:
