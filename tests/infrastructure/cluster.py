@@ -9,7 +9,7 @@ import contextlib
 import fcntl
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from tests.infrastructure import containers, control_plane, host, node, policies
 from tests.infrastructure.commands import SetupError, report, require_root
@@ -22,6 +22,7 @@ COMPONENTS = (*control_plane.COMPONENTS, *node.COMPONENTS, policies.COMPONENT)
 
 def up(layout: Layout, *, with_node: bool = False, with_policies: bool = False) -> None:
     """Add the missing components to a healthy cluster, or else start an empty one."""
+    parts: list[tuple[Callable[[Layout], None], Callable[[Layout, Supervisor], None]]]
     parts = [(control_plane.prepare, control_plane.start)]
     if with_node or with_policies:
         require_root("run a node")
