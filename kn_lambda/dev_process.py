@@ -1,6 +1,7 @@
 """Runs a folder's function as a local process, with the same runtime wrapper as its image."""
 
 import contextlib
+import functools
 import json
 import os
 import re
@@ -14,6 +15,7 @@ import urllib.error
 import urllib.request
 import uuid
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -25,7 +27,7 @@ from automation.events.configuration import (
 from automation.events.field_readers import Fields
 from automation.events.function_spec.settings import http_settings
 from automation.logs.lines import parse_message
-from automation.source import go, language_versions, languages, monorepos, nodejs, python
+from automation.source import go, language_versions, languages, monorepos, nodejs, python, web_builds
 from automation.source.code import in_memory
 from automation.source.go import GO_FOLDER, GO_MAIN, HandlerLocation
 from automation.source.handler_analysis import reads_envelope
@@ -193,7 +195,10 @@ def _prepare_command(
                 Exit.USAGE_ERROR,
             )
         generators: dict[str, Callable[..., tuple[str, Mapping[str, bytes]]]]
-        generators = {languages.GO.name: go.generate_files, languages.NODEJS.name: nodejs.generate_files}
+        generators = {
+            languages.GO.name: go.generate_files,
+            languages.NODEJS.name: functools.partial(nodejs.generate_files, web=detected.web),
+        }
         # Unlike a slim image, this machine may have the tools needed to install packages from repositories.
         image = language_versions.IMAGES[language].removesuffix("-slim")
         if detected.language is languages.NODEJS:
@@ -219,6 +224,7 @@ def _prepare_command(
         if reads_envelope(function_code, detected.entry, handler)
         else NEW_FUNCTION_CONFIGURATION
     )
+    defaults = replace(defaults, env=(*defaults.env, *web_builds.start_variables(detected.web).items()))
     wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
     if language == languages.GO.name:
         report(f"compiling {folder.name}")

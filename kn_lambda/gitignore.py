@@ -226,7 +226,7 @@ def referenced_files(folder: Path, files: Mapping[str, Path], ignored: Set[str],
     from automation.source.language_versions import VERSION_FILES
     from automation.source.limits import parent_folders
 
-    module = handler.rpartition(".")[0]
+    module = handler.rpartition(":" if ":" in handler else ".")[0]
     names = {module, module.replace(".", "/")} - {""}
     # Version manager files are often ignored, but they select the runtime version.
     directories = {"", *parent_folders(files.keys() - ignored)}

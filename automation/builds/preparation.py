@@ -24,16 +24,21 @@ from automation.settings import AutomationSettings
 from automation.source import (
     archives,
     build_context,
+    existing_functions,
     handler_analysis,
     language_versions,
     languages,
     monorepos,
     python,
+    web_builds,
 )
 from automation.source.code import Code, in_memory
+from automation.source.entry_points import DETECTION_VERSION, AmbiguousEntryPoint, UnknownLanguage
+from automation.source.existing_functions import Detection
 from automation.source.handler_files import read_package_json, read_text
 from automation.source.image_layers import COMPILED_HASH_PREFIX
 from automation.source.languages import GO, LANGUAGES, NODEJS, PYTHON, DetectedHandler, Language
+from automation.source.limits import SourceLimits, invalid_source_error, problems
 from components import naming
 
 # Locates the code of a build.
@@ -369,14 +374,11 @@ def prepare(
             if repeated
             else name_entry_file(unpacked, event.language)
         )
+        all_files, (detected, is_kept) = _detect(all_files, request, limits)
         folder = monorepos.function_folder(all_files)
         code = monorepos.files_under(all_files, folder)
-        handler = request.handler
-        if handler is None:
-            handler = languages.infer_configured_handler(code, event.language, request.running)
-        detected = build_context.detect(code, event.language, limits, handler)
         _reject_empty_handler(code, detected, source)
-        notes, reads_envelope = [], False
+        notes, reads_envelope, is_aws_lambda = [], False, False
         if detected.language is languages.DOCKERFILE:
             context, resolved_event = build_context.from_dockerfile_folder(code, limits), event
             cleanup.callback(context.archive.close)
@@ -394,14 +396,45 @@ def prepare(
             cleanup.callback(context.archive.close)
             handler_analysis.validate_signature(code, detected.entry, context.handler)
             reads_envelope = handler_analysis.reads_envelope(code, detected.entry, context.handler)
+            is_aws_lambda = handler_analysis.is_aws_lambda_code(code, detected.entry, context.handler)
             # The resolved runtime is recorded for retries, and shown in the reply.
             resolved_event = replace(event, runtime=tools.runtime or None)
-            notes = [*_warnings(code, detected, requested, tools.runtime)]
+            notes = [
+                *_warnings(code, detected, requested, tools.runtime),
+                *web_builds.notes(code, detected.web),
+            ]
         location = "" if repeated or inline_code is not None else f"s3://{source.bucket}/{source.key}"
         build = _describe_build(resolved_event, context, settings, destination, location)
         cleanup.pop_all()
-    build = replace(build, named=detected.named, notes=tuple(notes), reads_envelope=reads_envelope)
+    build = replace(
+        build,
+        named=detected.named,
+        notes=tuple(notes),
+        reads_envelope=reads_envelope,
+        is_aws_lambda=is_aws_lambda,
+        serves=f"{detected.reason} (in {folder})" if detected.reason and folder else detected.reason,
+        detection_version=None if is_kept else DETECTION_VERSION,
+    )
     return PreparedContext(build, context.archive)
+
+
+def _detect(files: Code, request: CodeRequest, limits: SourceLimits) -> tuple[Code, Detection]:
+    """Return the files, which may now name a workspace member, and the entry point. Raises InvalidEvent."""
+    language, handler, folder = request.event.language, request.handler, monorepos.function_folder(files)
+    code = monorepos.files_under(files, folder)
+    if handler is None:
+        handler = languages.infer_configured_handler(code, language, request.running)
+    try:
+        if request.kept and not handler:
+            is_legacy = request.kept.detection_version is None
+            return files, existing_functions.detect(code, language, request.kept.handler, is_legacy=is_legacy)
+        return files, Detection(languages.detect(code, language, handler))
+    except UnknownLanguage as error:
+        if not (folder or handler or isinstance(error, AmbiguousEntryPoint)):
+            workspace = monorepos.with_only_web_member(files, language)
+            if workspace is not files:
+                return _detect(workspace, request, limits)
+        raise invalid_source_error([*problems(code.sizes, limits), str(error)]) from error
 
 
 def _warnings(code: Code, detected: DetectedHandler, requested: str, runtime: str) -> Iterator[str]:

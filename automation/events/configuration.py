@@ -107,6 +107,8 @@ class Configuration:
     max_scale: int | None = None
     target_concurrency: int | None = None
     container_concurrency: int | None = None
+    default_concurrency: int | None = None
+    """The default for `container_concurrency`. A new function's code sets it, and events cannot."""
     scale_down_delay_seconds: int | None = None
     cpu_request: str = ""
     memory_request: str = ""
@@ -144,6 +146,11 @@ class Configuration:
 
     None means the environment's default.
     """
+
+    @property
+    def concurrency_limit(self) -> int | None:
+        """Maximum number of concurrent invocations per instance. None means the platform's default."""
+        return self.default_concurrency if self.container_concurrency is None else self.container_concurrency
 
     @property
     def variables(self) -> frozenset[str]:
@@ -187,6 +194,8 @@ class Configuration:
         """
         overrides = {name: getattr(other, name) for name in names}
         result = other if names == ALL_FIELDS else replace(self, **overrides)
+        if self.default_concurrency:
+            result = replace(result, default_concurrency=self.default_concurrency)
         if HANDLER_EVENT in result.variables:
             return result
         handler_event = [variable for variable in self.env if variable[0] == HANDLER_EVENT]
@@ -211,8 +220,8 @@ SCALE_FIELDS: Final = (
 )
 """Names of the autoscaling fields."""
 
-ALL_FIELDS: Final = frozenset(field.name for field in fields(Configuration))
-"""Names of all fields of a configuration."""
+ALL_FIELDS: Final = frozenset(field.name for field in fields(Configuration)) - {"default_concurrency"}
+"""Names of all fields that events can set."""
 
 
 @dataclass(frozen=True, kw_only=True)

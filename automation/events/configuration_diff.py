@@ -20,7 +20,7 @@ _LABELS_AND_DEFAULTS: Final[Mapping[str, tuple[str, object]]] = {
     "min_scale": ("minimum replicas", FunctionArgs.min_scale),
     "max_scale": ("maximum replicas", FunctionArgs.max_scale),
     "target_concurrency": ("target concurrency", FunctionArgs.target_concurrency),
-    "container_concurrency": ("concurrency limit", FunctionArgs.container_concurrency),
+    "concurrency_limit": ("concurrency limit", FunctionArgs.container_concurrency),
     "scale_down_delay_seconds": ("scale-down delay in seconds", FunctionArgs.scale_down_delay_seconds),
     "cpu_request": ("CPU request", FunctionArgs.requests[0]),
     "memory_request": ("memory request", FunctionArgs.requests[1]),

@@ -39,7 +39,7 @@ def describe_settings(configuration: Mapping[str, Any]) -> Iterator[tuple[str, s
             "Replicas",
             f"minimum {min_scale or 0}" + (f", maximum {max_scale}" if max_scale is not None else ""),
         )
-    if limit := configuration.get("container_concurrency"):
+    if limit := configuration.get("container_concurrency", configuration.get("default_concurrency")):
         yield "Concurrency limit", f"{limit} per replica"
     sizes = [
         configuration.get("cpu_limit") or configuration.get("cpu_request"),

@@ -66,8 +66,28 @@ def code_request(transition: Transition) -> CodeRequest | None:
     if rejection and not (state.build and state.build.is_queued):
         raise Saturated(rejection)
     running = state.deployment.handler if state.deployment else ""
-    code = CodeRequest(event=event, handler=handler_of(event, state), running=running, last=state.build)
+    code = CodeRequest(
+        event=event,
+        handler=handler_of(event, state),
+        running=running,
+        kept=_deployment_to_keep(event, state),
+        last=state.build,
+    )
     return _retry_code_request(code, event, state) if isinstance(event, BuildStart) and event.retry else code
+
+
+def _deployment_to_keep(event: BuildRequest, state: FunctionState) -> Deployment | None:
+    """Return the deployment whose entry point stays: a detected one that has started."""
+    deployment, has_failed = state.serving, state.rollout is not None and state.rollout.has_failed
+    is_reset = bool(state.handler) or _resets_handler(event, state)
+    return deployment if deployment and deployment.content_hash and not (has_failed or is_reset) else None
+
+
+def _resets_handler(event: BuildRequest, state: FunctionState) -> bool:
+    """Return whether the event unsets the handler: by `--handler auto`, or in function.yaml."""
+    layers = event.layers if isinstance(event, FunctionDeploy) else None
+    removed = setting_layers.apply_layers(state, state.configuration, layers).gone if layers else frozenset()
+    return setting_layers.HANDLER in removed
 
 
 def start_build(transition: Transition) -> Decision:
@@ -266,6 +286,8 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
         context_key=prepared.context_key,
         image=prepared.image,
         handler=prepared.handler,
+        serves=prepared.serves,
+        detection_version=prepared.detection_version,
         correlation_id=meta.correlation_id,
         traceparent=meta.traceparent or "",
         tracestate=meta.tracestate,
@@ -437,6 +459,8 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         content_hash=build.content_hash,
         build_id=build.build_id,
         handler=build.handler,
+        serves=build.serves,
+        detection_version=build.detection_version,
         deployed_at=transition.now,
         configuration=transition.state.configuration,
         origin=_origin(build, transition.state.reuse),
@@ -541,8 +565,11 @@ def apply_configuration(transition: Transition, event: BuildRequest) -> Function
     """
     state = transition.state
     configuration, build = base_configuration(state), transition.request.build
-    if configuration is NEW_FUNCTION_CONFIGURATION and build and build.reads_envelope:
-        configuration = MIXED_EVENT_CONFIGURATION
+    if configuration is NEW_FUNCTION_CONFIGURATION and build:
+        configuration = MIXED_EVENT_CONFIGURATION if build.reads_envelope else configuration
+        configuration = (
+            replace(configuration, default_concurrency=1) if build.is_aws_lambda else configuration
+        )
     if isinstance(event, FunctionDeploy) and event.layers:
         layered = setting_layers.apply_layers(state, configuration, event.layers)
         if event.tries or transition.request.differing_calls is not None:
@@ -572,7 +599,9 @@ def apply_configuration(transition: Transition, event: BuildRequest) -> Function
 def handler_of(event: BuildRequest, state: FunctionState) -> str | None:
     """Return the handler that the event names, or else the previously named handler."""
     event_handler = event.handler if isinstance(event, FunctionDeploy) else None
-    return state.handler if event_handler is None else event_handler
+    if event_handler is None:
+        return "" if _resets_handler(event, state) else state.handler
+    return event_handler
 
 
 def reconfigure(
@@ -588,6 +617,8 @@ def reconfigure(
     """
     configuration = configuration or state.configuration
     desired = replace(running, configuration=configuration, handler=handler or running.handler, restored=0)
+    if desired.handler != running.handler:
+        desired = replace(desired, serves="")
     if desired == replace(running, restored=0):
         return transition.commit(state, replies.already_runs(state))
     if desired.runs_as(running):  # Schedules and rollout options apply without a new revision.

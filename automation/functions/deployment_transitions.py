@@ -38,7 +38,10 @@ def _resolve_handler(event: FunctionDeploy, current: Deployment | Build | None) 
 
     If it names the current web application, the handler remains a web application.
     """
-    return current.handler if current and current.handler == f"{WEB}{event.handler}" else event.handler or ""
+    handler = event.handler or ""
+    if current and current.handler in (WEB + handler, WEB + handler.replace(":", ".")):
+        return current.handler
+    return WEB + handler if ":" in handler else handler
 
 
 def _deploy_image(transition: Transition, event: FunctionDeploy) -> Decision:
@@ -59,7 +62,7 @@ def _deploy_configuration(transition: Transition, event: FunctionDeploy) -> Deci
     state, running = apply_configuration(transition, event), transition.state.deployment
     build = state.build
     if build and build.is_live and event.handler:
-        build = replace(build, handler=_resolve_handler(event, build))
+        build = replace(build, handler=_resolve_handler(event, build), serves="")
         state = replace(state, build=build)
     if running and build and build.is_live and state.build_needs_replay_test:
         # The settings that came with the build wait for its replay test. Only this event's settings apply

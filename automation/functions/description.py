@@ -94,6 +94,7 @@ def _revision(deployment: Deployment, state: FunctionState) -> dict[str, Any]:
         "content_hash": deployment.content_hash or None,
         "build_id": deployment.build_id or None,
         "handler": deployment.handler,
+        **({"serves": deployment.serves} if deployment.serves else {}),
         "deployed_at": _format_time(deployment.deployed_at),
         "event_id": deployment.cause or None,
         "restored": state.original_number(deployment) if deployment.restored else None,

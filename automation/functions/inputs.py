@@ -19,6 +19,7 @@ from automation.functions.replay_verdicts import Verdict
 from automation.functions.state import (
     Build,
     BuiltImage,
+    Deployment,
 )
 from components.settings.scan import ScanSettings
 
@@ -33,6 +34,8 @@ class CodeRequest:
     """Name of the handler in the code, as in FunctionState."""
     running: str = ""
     """Handler of the running deployment, if any. It is used if no handler is recorded."""
+    kept: Deployment | None = None
+    """The deployment whose detected entry point applies to the new code, if any."""
     last: Build | None = None
     """The function's last build, or None if there was none."""
     repeated: Build | None = None
@@ -69,6 +72,11 @@ class PreparedBuild:
     """Notes on the code, for the reply."""
     reads_envelope: bool = False
     """Whether the handler reads the event's attributes from its first argument."""
+    is_aws_lambda: bool = False
+    """Whether the handler was recognisably written for AWS Lambda."""
+    serves: str = ""
+    """This field and the next are as in Deployment."""
+    detection_version: int | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -65,6 +65,9 @@ def summarize_plan(
         )
         baseline = old.configuration if old else defaults
         lines += _code_lines(old, new, code, rebuilt=decided is not after_build)
+        if new.serves and not (old and old.serves == new.serves):
+            is_changed = old is not None and old.handler != new.handler
+            lines.append(SummaryLine(about="serves", text=new.serves, attention=is_changed))
         if decided.reuse and decided is not after_build:
             lines.append(
                 SummaryLine(about="build", text="not needed: an earlier image is reused with the new code")

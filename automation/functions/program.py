@@ -305,6 +305,7 @@ def _public_address(
 def _scale_args(configuration: Configuration) -> dict[str, Any]:
     """Return the configured scaling options. The component has defaults for the others."""
     options = {name: getattr(configuration, name) for name in SCALE_FIELDS}
+    options["container_concurrency"] = configuration.concurrency_limit
     return {name: value for name, value in options.items() if value is not None}
 
 

@@ -157,7 +157,12 @@ def queued(function: FunctionId, build: Build, joined: bool = False, reuses: boo
 
 def with_notes(reply: Reply, build: PreparedBuild, configuration: Configuration, *, is_new: bool) -> Reply:
     """Add notes on what was inferred from the code rather than set by the sender."""
-    notes = [*build.notes]
+    notes = [*([f"it serves {build.serves}"] if build.serves else []), *build.notes]
+    if is_new and configuration.default_concurrency and configuration.container_concurrency is None:
+        notes.append(
+            "the code was written for AWS Lambda, so each instance handles one invocation at a time "
+            "(to change that, set scaling.containerConcurrency)"
+        )
     if is_new and build.reads_envelope and MIXED_EVENT_CONFIGURATION.env[0] in configuration.env:
         notes.append(
             f"the handler reads event attributes, so {HANDLER_EVENT} is set to "

@@ -65,6 +65,9 @@ class Build:
     """Name of the image to push, with its tag."""
     handler: str
     """Handler that the function's wrapper calls."""
+    serves: str = ""
+    """This field and the next are as in Deployment."""
+    detection_version: int | None = None
     correlation_id: str
     traceparent: str = ""
     tracestate: str = ""
@@ -220,6 +223,10 @@ class Deployment:
     """SHA-256 of the build context. Empty for a prebuilt image."""
     build_id: str = ""
     handler: str
+    serves: str = ""
+    """What the handler is and why it was chosen. Empty for a plain event handler, or if it is unknown."""
+    detection_version: int | None = None
+    """Version of the rules that chose the handler. None if an earlier release chose it."""
     deployed_at: datetime.datetime
     number: int = 0
     """Number of the deployment, starting at 1. It is 0 if an older version recorded it."""

@@ -21,7 +21,16 @@ from typing import IO, Final, cast
 from isal import isal_zlib
 
 from automation.errors import DependencyUnavailable
-from automation.source import go, handler_files, image_layers, languages, monorepos, nodejs, python
+from automation.source import (
+    go,
+    handler_files,
+    image_layers,
+    languages,
+    monorepos,
+    nodejs,
+    python,
+    web_builds,
+)
 from automation.source.code import CHUNK_BYTES, Code
 from automation.source.language_versions import HANDLER, Toolchain
 from automation.source.languages import DOCKERFILE, GO, NODEJS, DetectedHandler
@@ -103,10 +112,14 @@ def assemble(
         handler, generated = _generated_files(code, runtime.tools, detected, folder)
     except handler_files.InvalidManifest as error:
         raise invalid_source_error([str(error)]) from error
+    dockerfile = web_builds.extend_dockerfile(
+        generated["Dockerfile"].decode(), monorepos.files_under(code, folder), detected.web, folder
+    )
+    generated = {**generated, "Dockerfile": dockerfile.encode()}
     wrapper = tuple((f"wrapper/{path}", data) for path, data in sorted(runtime.wrapper.items()))
     executable = {f"code/{path}" for path, member in code.members.items() if member.executable}
     digest, archive = pack(_all_files(generated, code), executable, wrapper)
-    base_digest = image_layers.base_layers_hash(generated["Dockerfile"].decode(), runtime.wrapper, code)
+    base_digest = image_layers.base_layers_hash(dockerfile, runtime.wrapper, code)
     return BuildContext(
         content_hash=digest,
         archive=archive,
@@ -155,7 +168,7 @@ def _generated_files(
     if detected.language is GO:
         return go.generate_files(repository, tools, posixpath.join(folder, entry), function_name, folder)
     if detected.language is NODEJS:
-        return nodejs.generate_files(code, tools, entry, function_name, repository, folder)
+        return nodejs.generate_files(code, tools, entry, function_name, repository, folder, detected.web)
     if not folder:
         return python.generate_files(code, tools, entry, function_name)
     project_root = monorepos.find_project_root(repository, folder, *python.MANIFESTS) or ""

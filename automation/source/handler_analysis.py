@@ -1,26 +1,23 @@
-"""Static analysis of handler code: web applications and handler arguments.
+"""Static analysis of handler code: Go handlers, signatures, and what a handler expects of its events.
 
-Code is treated as a web application only if the wrappers would find no event handler. A file that may have
-one remains an event handler, unless the specification sets `http`. The wrappers detect the interface from the
-object that they load. The module has no side effects.
+The module has no side effects.
 """
 
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from automation.source import handler_files
+from automation.source import handler_files, nodejs_modules, python_applications
 from automation.source.code import CHUNK_BYTES, Code
 from automation.source.handler_files import (
     DEFAULT_HANDLER,
     GO_NAMES,
     GO_STRINGS_AND_COMMENTS,
-    SCRIPTS,
     strip_python_literals,
 )
 from automation.source.limits import invalid_source_error
-from components.manifests.function import OWN_SERVER, WEB
+from components.manifests.function import WEB
 
 GO_LISTEN_CALL: Final = re.compile(
     r"\bhttp\.ListenAndServe(?=\()|\b(?P<server>\w+(?:\.\w+){0,4})\.ListenAndServe\(\)"
@@ -29,61 +26,6 @@ GO_LISTEN_CALL: Final = re.compile(
 GO_PROGRAM: Final = "main"
 """Application name for such a program."""
 
-_STEMS: Final = ("app", "main", "server", "index", "application", "api", "wsgi", "asgi")
-_FOLDERS: Final = ("", "src/", "app/", "api/")
-_PYTHON_SERVER_COMMAND: Final = re.compile(
-    r"\b(?:gunicorn|[uh]\w+corn|waitress-serve)\b.*?\s['\"]?([a-zA-Z_][\w.]*)(?::\w|\.[aw]sgi\b)"
-)
-"""Matches the module in the command of a Python server."""
-_SCRIPT_PATH: Final = re.compile(r"(?:^|\s)(?:\./)?([\w/.-]+\.(?:py|[cm]?[jt]s))\b")
-_NODE_COMMAND: Final = re.compile(r"(?:^|\s)(?:node|np[mx]|yarn|pnpm)\s")
-_PACKAGE: Final = "package.json"
-_PYTHON_MANIFESTS: Final = ("requirements.txt", "pyproject.toml")
-_FRAMEWORK_ENTRY: Final = re.compile(r"\w+/wsgi\.py|\w+/asgi\.py|cmd/[\w-]+/main\.go")
-
-_HANDLERS: Final = "handler|main|parse|lambda_handler|handle"
-_PYTHON_HANDLER: Final = re.compile(
-    rf"""^[ \t]*(?:async[ \t]+)?def[ \t]+(?:{_HANDLERS}|__getattr__)[ \t]*\(\s*(?!self\b|cls\b)[\w*]
-    | ^(?:{_HANDLERS}|[ \t]+(?:lambda_)?handler)[ \t]*(?::[^=\n]+)?=
-        (?![ \t]*(?:logging\.|\w*(?:Stream|File)Handler\(|Blueprint\())
-    | ^[ \t]*from[ \t]+(?!flask\b|bottle\b|urllib\b)[\w.]+[ \t]+import[ \t]*
-        (?:\*|(?:\([^)]{{0,4000}}|[^\n]*)\b(?:{_HANDLERS})\b)
-    | \bglobals\(""",
-    re.MULTILINE | re.VERBOSE,
-)
-"""Matches where a handler may be defined, assigned or imported, but not similar framework names."""
-_PYTHON_APP: Final = re.compile(
-    r"""^(\w+)[ \t]*(?::[^=\n]+)?=[ \t]*(?:\w+\.)*
-        (?:FastAPI|Flask|Starlette|Quart|Litestar|Bottle|get_[aw]sgi_application|(?<=falcon\.)App|(?<=asgi\.)App)\(
-    | ^def[ \t]+(\w+)\(\s*\w[^,()]*+,\s*start_response\b
-    | ^async[ \t]+def[ \t]+(\w+)\(\s*scope\b[^,()]*,\s*receive\b""",
-    re.MULTILINE | re.VERBOSE,
-)
-_PYTHON_FACTORY_APP: Final = re.compile(
-    r"^(app|application)[ \t]*(?::[^=\n]+)?=[ \t]*(?:\w+\.)*\w+_app\(", re.MULTILINE
-)
-"""An application that a factory returns, such as `create_app`."""
-
-_SCRIPT_HANDLERS: Final = ("handler", "main", "parse", "lambdaHandler")
-_SCRIPT_COMMENT: Final = re.compile(r"^[ \t]*(?://[^\n]*|/\*(?s:.*?)(?:\*/|\Z))", re.MULTILINE)
-_SCRIPT_APP_CONSTRUCTOR: Final = (
-    r"(?:express\(|require\(['\"]express['\"]\)\(|new[ \t]+(?:\w*Hono|Koa)\b|(?:http\.)?createServer\()"
-)
-_SCRIPT_APP: Final = re.compile(
-    rf"\b(?:const|let|var)[ \t]+(\w+)[ \t]*(?::[^=\n]{{1,80}})?=\s*{_SCRIPT_APP_CONSTRUCTOR}"
-)
-_MAX_APPLICATIONS: Final = 10
-"""Maximum number of applications checked per file. Each needs a search of the whole file."""
-_DEFAULT_EXPORT: Final = re.compile(r"\b(?:export[ \t]+default\b|module\.exports[ \t]*=)\s*")
-_METHOD: Final = "fetch|GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS"
-_KEY: Final = r"[{{,]\s*(?:async\s+)?({})\s*[,:}}(]"
-_INDIRECT_EXPORT: Final = re.compile(
-    rf"\bas[ \t]+(?:{'|'.join(_SCRIPT_HANDLERS)}|default)\b|\bexport[ \t]*\*"
-    r"|\bthis\.handler\b|\bexports(?:\[|\.default\b)"
-)
-"""Exports that may be a handler, and that `exports_name` does not find."""
-_SCRIPT_LISTEN_CALL: Final = re.compile(r"\.listen\(|^serve\(", re.MULTILINE)
-
 _GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
         | \)[ \t]*\*?(?:http|mux|chi|gin|echo)\.[A-Z]\w*[ \t]*\{{)
     | ^var[ \t]+{0}[ \t]*(?:=[ \t]*)?\*?(?:http|mux|chi|gin|echo)\.
@@ -91,142 +33,19 @@ _GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
 """Matches a name that is an http.Handler, has its parameters, or returns one."""
 
 
-class Application(NamedTuple):
-    """A web application in a project."""
-
-    language: str
-    entry: str
-    """Path of its file."""
-    name: str
-    """Its name in that file."""
-
-
-def is_application(code: Code, entry: str, name: str) -> bool:
-    """Return whether a configured handler is a web application."""
-    text = code.text(entry)
-    if entry.endswith(".go"):
-        return _go_application(code, entry, name) != ""
-    matches = (
-        _PYTHON_APP.finditer(strip_python_literals(text))
-        if entry.endswith(".py")
-        else _SCRIPT_APP.finditer(text)
+def has_go_event_handler(code: Code, entry: str) -> bool:
+    """Return whether the package of a Go file has a handler for events."""
+    return not go_application(code, entry) and any(
+        handler_files.defines(code, path, DEFAULT_HANDLER) for path in _go_package_files(code, entry)
     )
-    return any(name in match.groups() for match in matches)
-
-
-def find_application(code: Code, entries: list[str], languages: list[str]) -> Application | None:
-    """Return a project's application in one of these languages, or else its custom server.
-
-    `entries` are the files that could contain a handler.
-    """
-    if any(_may_have_handler(code, entry) for entry in entries):
-        return None
-    for path in dict.fromkeys((*_started_files(code), *entries, *_conventional_files(code))):
-        language = {"py": "python", "go": "go"}.get(path.rpartition(".")[2], "nodejs")
-        if path in code and language in languages and (name := _application_name(code, path)):
-            return Application(language, path, name)
-    # In a Go project, a `start` script belongs to a tool.
-    return None if any(entry.endswith(".go") for entry in entries) else find_custom_server(code, languages)
-
-
-def find_custom_server(code: Code, languages: list[str]) -> Application | None:
-    """Return the server that a project command starts. Its entry is the file with that command."""
-    file, command = next(_start_commands(code), ("", ""))
-    has_python = any(path.endswith(".py") or path in _PYTHON_MANIFESTS for path in code)
-    is_node = (
-        file == _PACKAGE or _NODE_COMMAND.search(command[:1000]) or (_PACKAGE in code and not has_python)
-    )
-    language = "nodejs" if is_node else "python" if has_python else ""
-    return Application(language, file, OWN_SERVER) if file and language in languages else None
-
-
-def _start_commands(code: Code) -> Iterator[tuple[str, str]]:
-    """Yield (file, command) for the Procfile's `web` command and the `start` script."""
-    if match := re.search(r"(?m)^\ufeff?web:[ \t]*(\S.*)", code.text("Procfile")):
-        yield "Procfile", match[1]
-    scripts = handler_files.read_package_json(code).get("scripts")
-    if isinstance(scripts, dict) and scripts.get("start"):
-        yield _PACKAGE, str(scripts["start"])
-
-
-def _started_files(code: Code) -> Iterator[str]:
-    """Yield the files that the project's own commands start."""
-    for _, command in _start_commands(code):
-        if module := _PYTHON_SERVER_COMMAND.search(command[:1000]):
-            yield handler_files.find_handler_file(code, "python", f"{module[1]}.app")
-        yield from _SCRIPT_PATH.findall(command[:1000])
-
-
-def _conventional_files(code: Code) -> Iterator[str]:
-    """Yield the conventional locations of application files."""
-    endings = (".py", *SCRIPTS, ".go")
-    yield from (f"{folder}{stem}{end}" for folder in _FOLDERS for stem in _STEMS for end in endings)
-    yield from sorted(filter(_FRAMEWORK_ENTRY.fullmatch, code), key=lambda path: ("asgi" in path, path))
-
-
-def _may_have_handler(code: Code, entry: str) -> bool:
-    """Return whether a wrapper may find an event handler through this file."""
-    if entry not in code:  # the project's build will generate it from a source file with the same name
-        stem = posixpath.basename(entry).partition(".")[0]
-        sources = [
-            path for folder in ("src/", "") if (path := handler_files.resolve_script(code, f"{folder}{stem}"))
-        ]
-        return not sources or not _application_name(code, sources[0])
-    if code.members[entry].size > CHUNK_BYTES:
-        return True
-    text = code.text(entry)
-    if entry.endswith(".py"):
-        return _PYTHON_HANDLER.search(strip_python_literals(text)) is not None
-    if _application_name(code, entry):
-        return False
-    if entry.endswith(".go"):
-        return any(
-            handler_files.defines(code, path, DEFAULT_HANDLER) for path in _go_package_files(code, entry)
-        )
-    return handler_files.may_export(text)
-
-
-def _application_name(code: Code, path: str) -> str:
-    """Return the name of the application in a file, or "" if it has none."""
-    if path.endswith(".go"):
-        return _go_application(code, path)
-    if not path.endswith(".py"):
-        return _script_application(code, path)
-    text = strip_python_literals(code.text(path))
-    names = [
-        name
-        for pattern in (_PYTHON_APP, _PYTHON_FACTORY_APP)
-        for match in pattern.finditer(text)
-        for name in match.groups()
-    ]
-    return next((name for name in ("app", "application", *names) if name and name in names), "")
-
-
-def _script_application(code: Code, path: str) -> str:
-    text = _SCRIPT_COMMENT.sub("", code.text(path))
-    if _INDIRECT_EXPORT.search(text) or any(
-        handler_files.exports_name(text, name) for name in _SCRIPT_HANDLERS
-    ):
-        return ""
-    applications = _SCRIPT_APP.findall(text)[:_MAX_APPLICATIONS]
-    if default := _DEFAULT_EXPORT.search(text):
-        rest = text[default.end() :]
-        if rest.startswith("{") and not re.search(_KEY.format("|".join(_SCRIPT_HANDLERS)), rest):
-            key = re.search(_KEY.format("|".join((_METHOD, *applications))), rest)
-            return key[1] if key else ""
-        word = re.match(r"(\w+)[ \t]*;?[ \t\r]*$", rest[:200], re.MULTILINE)
-        is_app = word and (word[1] in applications or f"{word[1]}.listen(" in text)
-        return "default" if is_app or re.match(_SCRIPT_APP_CONSTRUCTOR, rest) else ""
-    names = (name for name in (*applications, *_METHOD.split("|")) if handler_files.exports_name(text, name))
-    listens = _SCRIPT_LISTEN_CALL.search(text) and not re.search(r"\bexports?\b", text)
-    return next(names, "app" if listens else "")
 
 
 def _go_package_files(code: Code, entry: str) -> list[str]:
     return handler_files.sources(code, entry.removesuffix(posixpath.basename(entry)), (".go",))
 
 
-def _go_application(code: Code, entry: str, handler_name: str = "") -> str:
+def go_application(code: Code, entry: str, handler_name: str = "") -> str:
+    """Return the name of the web application in the package of a Go file, or "" if it has none."""
     text = "\n".join(code.text(path) for path in _go_package_files(code, entry))
     if (
         handler_name in ("", GO_PROGRAM)
@@ -253,9 +72,8 @@ def _go_application(code: Code, entry: str, handler_name: str = "") -> str:
 # The wrappers inspect the loaded function and are authoritative. This check rejects only what is certain from
 # the text of the handler's file: a name that occurs once, with plain parameters.
 
-PYTHON_HANDLER_NAMES: Final = ("handler", "main", "parse", "lambda_handler", "handle")
-NODEJS_HANDLER_NAMES: Final = ("handler", "main", "parse", "default", "lambdaHandler")
-"""Functions that the wrappers fall back to if the configured one is missing, in order."""
+PYTHON_HANDLER_NAMES: Final = python_applications.HANDLER_NAMES
+NODEJS_HANDLER_NAMES: Final = nodejs_modules.HANDLER_NAMES
 _PYTHON_HINT: Final = "define `def handler(event):` or `def handler(event, context):`"
 _NODEJS_HINT: Final = "export `function handler(event)` or `function handler(event, context)`"
 _GO_HINT: Final = "define `func Handler(ctx context.Context, event map[string]any) (map[string]any, error)`"
@@ -378,6 +196,8 @@ def _parse_arguments(text: str, start: int) -> _Arguments | None:
 _ATTRIBUTES: Final = "envelope|id|source|type|subject|time|data"
 _ENVELOPE_PREFILTER: Final = re.compile(rf"source|envelope|\.(?:{_ATTRIBUTES})\b")
 _UNTYPED: Final = r"(?:[ \t]*:[ \t]*(?:dict|Dict|Mapping|Any|any|unknown|object)\b[^,)=]*)?"
+_WITHOUT_DEFAULT: Final = r"(?![ \t]*(?:\?\?|\|\||or\b))"
+"""Every event has a source, so code that supplies a default for it reads a field of the data."""
 _SLASH_COMMENT: Final = re.compile(r"(?<![:\\])//[^\n]*")
 _COMMENT: Final = re.compile(rf"/\*(?:.*?\*/|(?P<unclosed>.*))|{_SLASH_COMMENT.pattern}", re.DOTALL)
 """Also matches a `/*` that is never closed, as in a glob, so that the search takes linear time."""
@@ -423,9 +243,8 @@ def _nodejs_reads_envelope(text: str, name: str) -> bool:
     )
     if not match or _is_reassigned(text, event := match[1]):
         return False
-    return bool(
-        re.search(rf"(?<![\w.]){event}\s*\??\.\s*(?:envelope|source)\b", text) or _reads_source(text, event)
-    )
+    attribute = rf"(?<![\w.]){event}\s*\??\.\s*(?:envelope\b|source\b{_WITHOUT_DEFAULT})"
+    return bool(re.search(attribute, text) or _reads_source(text, event))
 
 
 def _is_reassigned(text: str, event: str) -> bool:
@@ -434,4 +253,29 @@ def _is_reassigned(text: str, event: str) -> bool:
 
 
 def _reads_source(text: str, event: str) -> bool:
-    return re.search(rf"""(?<![\w.]){event}(?:\[|\.get\()\s*(['"])source\1""", text) is not None
+    access = rf"""(?<![\w.]){event}(?:\[|\.get\()\s*(['"])source\1\s*[\])]{_WITHOUT_DEFAULT}"""
+    return re.search(access, text) is not None
+
+
+# Detects code that was written for AWS Lambda, where an instance handles one invocation at a time.
+
+_AWS_NAMES: Final = re.compile(
+    r"\b(?:lambda_handler|lambdaHandler|aws_lambda_powertools|aws_lambda_typing|mangum|awsgi|serverless_wsgi"
+    r"|apig_wsgi|awslambda|aws_request_id|awsRequestId|invoked_function_arn|invokedFunctionArn"
+    r"|get_remaining_time_in_millis|getRemainingTimeInMillis|callbackWaitsForEmptyEventLoop)\b"
+)
+_AWS_PACKAGES: Final = re.compile(
+    r"aws-lambda|serverless-http|hono/aws-lambda|@aws-lambda-powertools/.*|@middy/.*|.*serverless-express"
+    r"|@fastify/aws-lambda"
+)
+
+
+def is_aws_lambda_code(code: Code, entry: str, handler: str) -> bool:
+    """Return whether an event handler's file uses the names or libraries of AWS Lambda."""
+    if handler.startswith(WEB) or entry not in code or entry.endswith(".go"):
+        return False
+    if entry.endswith(".py"):
+        text = strip_python_literals(code.text(entry))
+        return posixpath.basename(entry) == "lambda_function.py" or bool(_AWS_NAMES.search(text))
+    script = nodejs_modules.Script(code, entry)
+    return bool(_AWS_NAMES.search(script.text)) or any(map(_AWS_PACKAGES.fullmatch, script.specifiers))

@@ -28,6 +28,7 @@ from pathlib import PurePosixPath
 from typing import Any, Final
 
 from automation.source.code import CHUNK_BYTES, Code
+from automation.source.entry_points import MAIN
 
 # Reads the text and JSON of package managers' files.
 
@@ -242,7 +243,7 @@ def lacks_function(code: Code, entry: str, function: str) -> bool:
 
     Never true for Go, where a package has many files.
     """
-    if function == DEFAULT_HANDLER or entry.endswith(".go") or entry not in code:
+    if function in (DEFAULT_HANDLER, MAIN) or entry.endswith(".go") or entry not in code:
         return False
     if code.members[entry].size > CHUNK_BYTES:
         return False
@@ -259,11 +260,18 @@ def has_handler(code: Code, entry: str) -> bool:
     return entry in code and (PurePosixPath(entry).stem == "parser" or defines(code, entry, DEFAULT_HANDLER))
 
 
+def dotted_handler(handler: str) -> str:
+    """Return `module:object`, `module:object.attribute` or `module:factory()` as `module.name`."""
+    module, colon, name = handler.partition(":")
+    return f"{module}.{re.split(r'[.(]', name)[0]}" if colon else handler
+
+
 def find_handler_file(code: Code, language: str, handler_name: str) -> str:
     """Return the file of a module-qualified handler, or "" if there is none."""
     module, _, function = handler_name.rpartition(".")
     if language == "nodejs":
-        return resolve_script(code, module) or resolve_script(code, module.replace(".", "/"))
+        executable = module if function == MAIN and module in code else ""  # such as bin/www
+        return resolve_script(code, module) or resolve_script(code, module.replace(".", "/")) or executable
     if language == "go":
         return _go_file(code, module, function)
     stem = module.replace(".", "/")
@@ -279,7 +287,7 @@ def wrapper_handler_name(paths: Collection[str], entry: str, handler_name: str =
     function = handler_name.rpartition(".")[2] or DEFAULT_HANDLER
     if entry.endswith(".go"):
         return handler_name
-    stem = entry[: -len(PurePosixPath(entry).suffix)]
+    stem = entry.removesuffix(PurePosixPath(entry).suffix)
     if not entry.endswith(".py"):
         return f"{stem}.{function}"
     # Modules under src/ are imported without that prefix, unless src is a package itself.

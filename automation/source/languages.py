@@ -11,8 +11,11 @@ from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import handler_analysis, handler_files, language_versions, nodejs_project
+from automation.source import handler_files, language_versions, nodejs_project
 from automation.source.code import Code, in_memory
+from automation.source.entry_points import MAIN, Application
+from automation.source.entry_points import UnknownLanguage as UnknownLanguage  # noqa: PLC0414
+from automation.source.web_detection import Detector
 from components.manifests.function import OWN_SERVER, WEB
 
 
@@ -104,6 +107,10 @@ _SUFFIXES: Final = (
     *handler_files.TYPESCRIPT,
 )
 _MAX_LISTED_FILES: Final = 10
+_WEB_HINT: Final = (
+    "; for a web application, add a Procfile with the line `web: COMMAND` or a `start` script, or name it "
+    "with `--handler module:object`"
+)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -115,23 +122,29 @@ class DetectedHandler:
     """Path of the file. The project's own build may still have to generate it."""
     named: str = ""
     """The handler that the user configured. Empty if it was detected."""
-    application: str = ""
-    """Name of the web application that is the handler. Empty if the handler is a function."""
+    web: Application | None = None
+    """The web application that is the handler. None if the handler is a function."""
+    reason: str = ""
+    """What is served and why. Empty for an event handler that is the project's only entry point."""
+
+    @property
+    def application(self) -> str:
+        """Name of the web application. Empty if the handler is a function."""
+        return self.web.name if self.web else ""
 
     def name_for_wrapper(self, paths: Collection[str]) -> str:
         """Return the handler's name for the wrapper, or "" if the language's build supplies it."""
         if self.application == OWN_SERVER:
             return OWN_SERVER
-        name = self.named or ("" if self.language is GO else self.application)
+        if self.web and self.web.is_object:
+            module = handler_files.wrapper_handler_name(paths, self.entry).rpartition(".")[0]
+            return f"{module}:{self.application}"
+        name = handler_files.dotted_handler(self.named) or ("" if self.language is GO else self.application)
         return handler_files.wrapper_handler_name(paths, self.entry, name) if name else ""
 
     def with_web_prefix(self, handler: str) -> str:
         """Return a handler as builds and revisions record it, with a prefix for a web application."""
         return f"{WEB}{handler}" if self.application else handler
-
-
-class UnknownLanguage(Exception):
-    """The files do not identify a language. The message explains how to fix this."""
 
 
 def detect(paths: Collection[str], language: str | None = None, named: str = "") -> DetectedHandler:
@@ -140,69 +153,73 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     A configured handler is in the file that its name specifies. Otherwise it is in the entry file, the
     project's main file, the only source file, or the only file with a `handler` function. If several
     languages match, the one whose entry file is named `parser` wins, then one with a top-level entry file. A
-    Dockerfile is used if no language is specified and there is no handler. If there is neither, detection
-    looks for a web application, and finally for a command that starts a server. Raises UnknownLanguage.
+    Dockerfile is used if no language is specified and there is no handler. `web_detection` decides between a
+    handler, the start command and a web application. Raises UnknownLanguage.
     """
     if language is not None and language not in LANGUAGES:
         raise UnknownLanguage(f"language {language!r} is not supported; allowed: {', '.join(LANGUAGES)}")
     code = paths if isinstance(paths, Code) else in_memory(dict.fromkeys(paths, b""))
     candidates = [LANGUAGES[language]] if language else list(LANGUAGES.values())
+    detector = Detector(code, [candidate.name for candidate in candidates])
     if named == OWN_SERVER:
-        return _detect_custom_server(code, candidates)
-    matches = _find_candidates(code, candidates, named)
+        return _detect_custom_server(detector)
+    matches = find_candidates(code, candidates, handler_files.dotted_handler(named))
     has_dockerfile = language is None and DOCKERFILE.manifest in code
     if has_dockerfile and not any(
         match.named or handler_files.has_handler(code, match.entry) for match in matches
     ):
         return DetectedHandler(language=DOCKERFILE, entry=DOCKERFILE.manifest)
-    if not named and (web := _detect_application(code, matches, candidates)):
-        return web
-    if len(matches) == 1:
-        (only,) = matches
-        if named and handler_files.lacks_function(code, only.entry, function := named.rpartition(".")[2]):
-            raise UnknownLanguage(
-                f"the handler is set to {named}, but {only.entry} does not define {function}; add it there"
-            )
-        name = named.rpartition(".")[2]
-        is_web = name and handler_analysis.is_application(code, only.entry, name)
-        return replace(only, application=name) if is_web else only
-    if matches:
+    if not named and (web := detector.find([match.entry for match in matches])):
+        is_detected_script = web.language == NODEJS.name and web.name != OWN_SERVER and web.target is None
+        entry = (
+            _runnable_entry(code, web.entry, "")
+            if is_detected_script and web.entry.endswith(handler_files.TYPESCRIPT)
+            else web.entry
+        )
+        return DetectedHandler(language=LANGUAGES[web.language], entry=entry, web=web, reason=web.reason)
+    if len(matches) > 1:
         raise UnknownLanguage(_ambiguous_language_message(matches))
-    raise UnknownLanguage(
-        _handler_not_found_message(code, candidates, named)
-        if named
-        else _no_handler_message(code, candidates)
-    )
+    if not matches:
+        raise UnknownLanguage(
+            _handler_not_found_message(code, candidates, named)
+            if named
+            else f"{_no_handler_message(code, candidates)}{_WEB_HINT if code else ''}"
+        )
+    (only,) = matches
+    if named:
+        return _detect_configured(code, detector, replace(only, named=named))
+    note = "" if only.language is GO else detector.unused_command_note()
+    return replace(only, reason=note and f"the event handler in {only.entry}{note}")
 
 
-def _detect_application(
-    code: Code, matches: list[DetectedHandler], candidates: list[Language]
-) -> DetectedHandler | None:
-    """Return the project's web application, unless one of the matched files may have a handler."""
-    application = handler_analysis.find_application(
-        code, [candidate.entry for candidate in matches], [candidate.name for candidate in candidates]
-    )
-    if application is None:
-        return None
-    language = LANGUAGES[application.language]
-    entry = (
-        _runnable_entry(code, application.entry, "")
-        if language is NODEJS and application.name != OWN_SERVER
-        else application.entry
-    )
-    return DetectedHandler(language=language, entry=entry, application=application.name)
+def _detect_configured(code: Code, detector: Detector, match: DetectedHandler) -> DetectedHandler:
+    """Return a configured handler with its kind. Raises UnknownLanguage if its file lacks it."""
+    name = handler_files.dotted_handler(match.named).rpartition(".")[2]
+    expression = match.named.partition(":")[2] if match.language is PYTHON else ""
+    web = detector.named(match.entry, expression or name, is_object=bool(expression))
+    if (not web or web.is_object) and handler_files.lacks_function(code, match.entry, name):
+        raise UnknownLanguage(
+            f"the handler is set to {match.named}, but {match.entry} does not define {name}; add it there"
+        )
+    kind = "server" if name == MAIN else "application"
+    reason = f"the {kind} {match.named}, which spec.runtime.handler names" if web else ""
+    return replace(match, web=web, reason=reason)
 
 
-def _detect_custom_server(code: Code, candidates: list[Language]) -> DetectedHandler:
+def _detect_custom_server(detector: Detector) -> DetectedHandler:
     """Return the project's custom server, regardless of other handlers. Raises UnknownLanguage."""
-    server = handler_analysis.find_custom_server(code, [candidate.name for candidate in candidates])
+    server = detector.custom_server()
     if server is None:
         raise UnknownLanguage(
             f"the handler is set to {OWN_SERVER}, but no start command for a Python or JavaScript server "
             "was found; add a Procfile with the line `web: COMMAND`, or a `start` script"
         )
     return DetectedHandler(
-        language=LANGUAGES[server.language], entry=server.entry, named=OWN_SERVER, application=server.name
+        language=LANGUAGES[server.language],
+        entry=server.entry,
+        named=OWN_SERVER,
+        web=server,
+        reason=server.reason,
     )
 
 
@@ -220,7 +237,9 @@ def is_folder_significant(code: Code, folder: str, handler: str) -> bool:
             return bool(detect(code, None, handler))
         except UnknownLanguage:
             return False
-    return "." not in handler and handler_files.needs_parent_package(code, f"{folder}{entry}")
+    return "." not in handler_files.dotted_handler(handler) and handler_files.needs_parent_package(
+        code, f"{folder}{entry}"
+    )
 
 
 def infer_configured_handler(code: Code, language: str | None, running: str) -> str:
@@ -254,7 +273,7 @@ def object_name(key: str) -> str:
     return name if name.endswith(_SUFFIXES) else DEFAULT_OBJECT_NAME
 
 
-def _find_candidates(code: Code, candidates: list[Language], handler: str) -> list[DetectedHandler]:
+def find_candidates(code: Code, candidates: list[Language], handler: str) -> list[DetectedHandler]:
     """Return the possible languages and entry files. Unambiguous files give one result."""
     function = handler or handler_files.DEFAULT_HANDLER
     entries = {

@@ -11,6 +11,7 @@ on the developer's machine, so `kn-lambda dev` runs such projects.
 The module has no side effects.
 """
 
+import contextlib
 import posixpath
 import re
 from collections.abc import Collection, Iterator, Mapping
@@ -27,7 +28,7 @@ from automation.source.handler_files import (
     read_json,
     resolve_reference,
 )
-from automation.source.languages import NODEJS, PYTHON, Language
+from automation.source.languages import NODEJS, PYTHON, Language, UnknownLanguage, detect
 from automation.source.nodejs_project import TYPE_IMPORT
 
 FOLDER_FILE: Final = ".funcfolder"
@@ -43,6 +44,12 @@ _CONDITIONS: Final = frozenset(("optional", "markers", "marker", "python", "plat
 """Keys of packages that are not always installed."""
 _DEPENDENCY: Final = re.compile(r"(?:(?:file|link|portal):)?(\.\.?/.*)")
 """A path in package.json."""
+_MEMBER_FILE: Final = re.compile(
+    r"(?:(?!node_modules/|examples?/|tests?/|docs?/|\.)[^/]+/){1,2}"
+    r"(?:package\.json|pyproject\.toml|requirements\.txt|manage\.py)"
+)
+"""A file that marks its folder as a project of its own."""
+_MAX_MEMBERS: Final = 20
 _MAX_SEARCH_BYTES: Final = 4 * 1024 * 1024
 
 
@@ -58,6 +65,26 @@ def function_folder(code: Code) -> str:
             "whose path contains only letters, digits, / and @.+-_: rename it"
         )
     return folder
+
+
+def with_only_web_member(code: Code, language: str | None) -> Code:
+    """Return a workspace with its only web application as the function's folder, or else unchanged.
+
+    Raises InvalidEvent if several members are web applications.
+    """
+    folders = sorted(
+        {posixpath.dirname(path) for path in code if _MEMBER_FILE.fullmatch(path)},
+    )[:_MAX_MEMBERS]
+    members = []
+    for folder in filter(_FOLDER.fullmatch, folders):
+        with contextlib.suppress(UnknownLanguage):
+            members += [folder] if detect(files_under(code, folder), language).web else []
+    if len(members) > 1:
+        raise InvalidEvent(
+            f"the directories {', '.join(members)} each contain a web application; deploy one of them, as "
+            f"in `kn-lambda deploy {members[0]}`"
+        )
+    return code.with_file(FOLDER_FILE, members[0].encode()) if members else code
 
 
 def files_under(code: Code, folder: str) -> Code:

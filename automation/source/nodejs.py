@@ -26,6 +26,7 @@ from typing import Final, NamedTuple
 
 from automation.source import monorepos
 from automation.source.code import Code
+from automation.source.entry_points import Application
 from automation.source.handler_files import TYPESCRIPT, InvalidManifest, read_package_json
 from automation.source.language_versions import IMAGE, Toolchain, final_instructions, require_match
 from automation.source.nodejs_project import (
@@ -34,13 +35,15 @@ from automation.source.nodejs_project import (
     TYPESCRIPT_COMPILER,
     Packages,
     build_script_name,
-    has_build,
     imports_build_output,
     lacks_compiler,
     needs_decorator_metadata,
     read_packages,
     runs_without_compiling,
+    server_build_script,
+    uses_development_packages,
 )
+from automation.source.start_commands import find_start_command
 from components.manifests.function import OWN_SERVER
 from components.settings.builds import INDEX_URL
 
@@ -78,15 +81,21 @@ def generate_files(
     named: str = "",
     repository: Mapping[str, bytes] = MappingProxyType({}),
     folder: str = "",
+    web: Application | None = None,
 ) -> tuple[str, dict[str, bytes]]:
     """Return the handler's name and the generated files for an entry file.
 
     `named` is the handler in the event, if any. `repository` is the code of a monorepo, and `folder` is the
-    function's folder in it. Raises InvalidManifest.
+    function's folder in it. `web` is the application, if the function is one. Raises InvalidManifest.
     """
     is_generated = entry not in code
     is_server = named == OWN_SERVER
-    needs_build = has_build(code) if is_server else is_generated or imports_build_output(code, entry)
+    is_declared = web is not None and web.runs_build
+    script = server_build_script(code) if is_declared else build_script_name(code)
+    needs_build = (
+        bool(script) if is_server or is_declared else is_generated or imports_build_output(code, entry)
+    )
+    command = find_start_command(code) if is_server and is_declared and isinstance(code, Code) else None
     # Packages outside the function's folder are imported by name, which a source search cannot follow.
     has_shared_typescript = any(
         path.endswith(TYPESCRIPT) and not path.startswith(f"{folder}/") for path in repository if folder
@@ -107,7 +116,9 @@ def generate_files(
             return replace(project_packages or Packages(), manifests=(), place=root.place, linked=root.linked)
         return replace(project_packages, member=root.member) if project_packages else None
 
-    packages = project_packages_for()
+    packages = project_packages_for(
+        development=bool(command and uses_development_packages(code, command.text))
+    )
     manifests = {}
     if packages:
         manifests = {f"manifests/unprepared/{path}": data for path, data in packages.unprepared.items()}
@@ -125,7 +136,7 @@ def generate_files(
                 f"it; run "
                 "`npm install --save-dev typescript`"
             )
-        build_stage = _build_script_stage(tools, entry, dev_packages, folder, build_script_name(code))
+        build_stage = _build_script_stage(tools, entry, dev_packages, folder, script)
     text = dockerfile(tools, handler, packages, build_stage, folder)
     return handler, {**manifests, "Dockerfile": text.encode()}
 

@@ -451,6 +451,23 @@ def build_script_name(code: Mapping[str, bytes]) -> str:
     return next(by_output, "") or next(by_name, "")
 
 
+def server_build_script(code: Mapping[str, bytes]) -> str:
+    """Return the name of the script that builds a web application, as buildpacks choose it, or ""."""
+    scripts = read_package_json(code).get("scripts")
+    names = ("heroku-postbuild", "gcp-build") if isinstance(scripts, dict) else ()
+    return next((name for name in names if scripts and scripts.get(name)), "") or build_script_name(code)
+
+
+def uses_development_packages(code: Mapping[str, bytes], command: str) -> bool:
+    """Return whether a command names a package that is only a development dependency."""
+    package = read_package_json(code)
+    production, development = (package.get(group) or {} for group in ("dependencies", "devDependencies"))
+    if not (isinstance(production, dict) and isinstance(development, dict)):
+        return False
+    words = {word.partition("/")[0] for word in command.split()}
+    return bool(words & (development.keys() - production.keys()))
+
+
 def _build_script(code: Mapping[str, bytes]) -> str:
     """Return the project's build script, or "" if it has none."""
     name = build_script_name(code)

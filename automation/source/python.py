@@ -308,6 +308,7 @@ def _get_table(document: Any, name: str) -> dict[str, Any]:
     return table if isinstance(table, dict) else {}
 
 
+_HANDLER: Final = re.compile(rf"{HANDLER.pattern}(?::[\w.]{{1,128}}(?:\(\))?)?", re.ASCII)
 _INSTALLER: Final = "wrapper/install_packages.py"
 _PIP: Final = "pip install --no-cache-dir --disable-pip-version-check"
 _COPY_WRAPPER: Final = (
@@ -343,7 +344,7 @@ def generate_files(
     `named` is the handler in the event, if any. Raises InvalidManifest.
     """
     handler = named or wrapper_handler_name(code, entry)
-    if not HANDLER.fullmatch(handler):
+    if not _HANDLER.fullmatch(handler):
         raise InvalidManifest(
             f"{entry} is not a valid module path (letters, digits, - and _); rename it or shorten its path"
         )
@@ -381,7 +382,7 @@ def dockerfile(
         "ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PORT=8080\n"
         "WORKDIR /app\n"
         f"{_COPY_WRAPPER}{steps}"
-        f'ENV HANDLER="{require_match("handler", handler, HANDLER)}"\n'
+        f'ENV HANDLER="{require_match("handler", handler, _HANDLER)}"\n'
         f"{final_instructions([python, '/app/wrapper'], working_directory)}"
     )
 

@@ -126,6 +126,7 @@ def _format_summary(name: str, function: Mapping[str, Any], status: Mapping[str,
             ),
             "ended": ended and f"{output.format_time(ended['at'])}: {ended['why']}",
             "kind": newest and describe_handler(newest),
+            "serves": newest and newest.get("serves"),
             "url": function.get("url"),
             "public url": function.get("public_url"),
             "revision": newest

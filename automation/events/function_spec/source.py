@@ -15,8 +15,10 @@ _UNSUPPORTED_SOURCES: Final = {
 
 HANDLER_NAME: Final = matching(
     r"(?=.{1,128}\Z)"
-    r"((?:[A-Za-z0-9_][A-Za-z0-9_.-]*/)*(?:[A-Za-z0-9_][A-Za-z0-9_-]*\.)+)?[A-Za-z_][A-Za-z0-9_-]*",
-    "a function name or `module.function`, where the module is a dotted name or a path",
+    r"(?:((?:[A-Za-z0-9_][A-Za-z0-9_.-]*/)*(?:[A-Za-z0-9_][A-Za-z0-9_-]*\.)+)?[A-Za-z_][A-Za-z0-9_-]*"
+    r"|[A-Za-z0-9_][A-Za-z0-9_./-]*:[A-Za-z_][A-Za-z0-9_.]*(?:\(\))?)",
+    "a function name or `module.function`, or an application as `module:object` or `module:factory()`, "
+    "where the module is a dotted name or a path",
 )
 _TAG: Final = matching(
     r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}",

@@ -9,14 +9,19 @@ const { once } = require('node:events');
 const http = require('node:http');
 const { duplexPair } = require('node:stream');
 const { buffer } = require('node:stream/consumers');
+const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
 const fetchHandlers = require('./fetch_handlers');
 const { isText } = require('./function_urls');
+const { expectsAssignedPort } = require('./listening_ports');
 const { quote } = require('./replies');
 
 const NODE_LISTENER_SIGNATURE = /^[^(]*\(\s*_?req(?:uest)?\b[^,)]*,\s*res(?:ponse)?\b/; // the arguments of a listener
 const ATTRIBUTES = ['specversion', 'id', 'source', 'type', 'subject', 'time'];
 const MAX_ERROR_BODY_BYTES = 200;
 const LISTEN_SECONDS = 30; // how long a module may take to have its server listen
+const SETTLE_MILLISECONDS = 500; // how long a module that ignores $PORT may take to start a second server
+const IDLE_CHECKS = 3;
+const LOOPBACK = /^(?:localhost|127\..*|::1)$/;
 
 /** A node:http request and response, with the body that the server has already read. */
 class Exchange {
@@ -38,33 +43,44 @@ class EventRefused extends Error {
   }
 }
 
-/**
- * Intercepts `listen` while a module loads, because the wrapper owns the port. Servers still emit `listening`, and the
- * first one receives the requests.
- */
+/** Intercepts `listen` while a module loads, because the wrapper owns the port. Servers still emit `listening`. */
 class ListenInterceptor {
-  first;
-  #onListen = () => {};
+  #calls = [];
+  #port = Number(process.env.PORT ?? 8080);
 
   constructor() {
     const interceptor = this;
     http.Server.prototype.listen = function listen(...args) {
       if (typeof args.at(-1) === 'function') this.once('listening', args.at(-1));
-      this.address = () => ({ address: '0.0.0.0', family: 'IPv4', port: Number(process.env.PORT ?? 8080) });
+      const { port, host } = typeof args[0] === 'object' && args[0] ? args[0] : { port: args[0], host: args[1] };
+      this.address = () => ({ address: '0.0.0.0', family: 'IPv4', port: interceptor.#port });
+      Object.defineProperty(this, 'listening', { value: true, configurable: true });
       process.nextTick(() => this.emit('listening'));
-      interceptor.first ??= this;
-      interceptor.#onListen();
+      interceptor.#calls.push({ server: this, port: Number(port), isLocal: typeof host === 'string' && LOOPBACK.test(host) });
       return this;
     };
   }
 
-  /** Wait for the first server, which may listen only after connecting to a database. Undefined on timeout. */
-  async waitForServer() {
-    if (this.first) return this.first;
-    let timer;
-    await new Promise((resolve) => (timer = setTimeout((this.#onListen = resolve), LISTEN_SECONDS * 1000)));
-    clearTimeout(timer);
-    return this.first;
+  /**
+   * Wait for the server on $PORT, which may listen only after connecting to a database. Without one, return the
+   * other servers with their ports. `mayGiveUp` says whether to stop waiting once the module has no work left.
+   */
+  async waitForServers(mayGiveUp) {
+    let [deadline, idleChecks, hasSearched] = [Date.now() + LISTEN_SECONDS * 1000, 0, false];
+    for (;;) {
+      const assigned = this.#calls.find(({ port }) => port === this.#port);
+      if (assigned) return [assigned];
+      if (Date.now() > deadline || (idleChecks >= IDLE_CHECKS && (mayGiveUp || this.#calls.length))) break;
+      if (this.#calls.length && !hasSearched && idleChecks === 0) {
+        hasSearched = true;
+        if (!expectsAssignedPort()) deadline = Date.now() + SETTLE_MILLISECONDS;
+      }
+      await sleep(5);
+      await nextTurn(); // until then, the timer may count as pending work
+      idleChecks = isIdle() ? idleChecks + 1 : 0;
+    }
+    const reachable = this.#calls.filter(({ isLocal }) => !isLocal);
+    return reachable.length ? reachable : this.#calls;
   }
 
   /** Restore `listen`. */
@@ -73,11 +89,18 @@ class ListenInterceptor {
   }
 }
 
+/** Return whether nothing is pending but the standard streams. */
+function isIdle() {
+  return process.getActiveResourcesInfo().every((name) => ['PipeWrap', 'TTYWrap', 'Immediate'].includes(name));
+}
+
 /** Return the listener of the exported application, or undefined if there is none or the name is a plain handler. */
 function findExportedListener(exported, name) {
   const named = exported?.[name] ?? exported?.default?.[name];
   const isFetchExport = name === 'fetch' || fetchHandlers.METHODS.includes(name);
   if (typeof named === 'function' && !isFetchExport) return listenerOf(named);
+  const defaultExport = exported?.default ?? exported;
+  if (name === 'fetch' && !named && typeof defaultExport === 'function') return fetchHandlers.listenerOf({ fetch: defaultExport });
   for (const candidate of [isFetchExport ? undefined : named, exported?.default, exported, exported?.app]) {
     const listener = listenerOf(candidate);
     if (listener) return listener;

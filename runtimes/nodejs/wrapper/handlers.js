@@ -11,14 +11,16 @@
 // 4. It is called with the event's data and the context, and may declare fewer parameters. It may be async. It must
 //    not be a class or a generator, or take a callback.
 // 5. In a web function, the module may provide an application instead. See applications.js.
+// 6. The function name `__main__` runs the module as `node FILE` does, and serves the server that it starts.
 
 const fs = require('node:fs');
 const path = require('node:path');
-const { createRequire } = require('node:module');
+const Module = require('node:module');
 const { pathToFileURL } = require('node:url');
 const { hintForError } = require('./call_failures');
 const logs = require('./logs');
 
+const MAIN = '__main__';
 const CONVENTIONAL = ['parser', 'main', 'handler', 'index'];
 const FALLBACKS = ['handler', 'main', 'parse', 'default', 'lambdaHandler'];
 const EXTENSIONS = ['.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'];
@@ -42,15 +44,23 @@ async function loadForWeb(wanted, code) {
   try {
     const module = await importModule(wanted, code);
     const listener = findExportedListener(module.exported, module.functionName);
-    if (listener) return adaptApplication(wanted, listener);
+    const isMain = module.functionName === MAIN;
+    if (listener && !isMain) return adaptApplication(wanted, listener);
+    let problem = new HandlerError('it must call `listen` on the port in $PORT');
     try {
-      return handlerOf(wanted, module);
+      if (!isMain) return handlerOf(wanted, module);
     } catch (error) {
-      const server = await interceptor.waitForServer();
-      if (server) return adaptApplication(wanted, listenerOf(server));
-      const reason = `${module.moduleName} exports no application and did not start a server within ${LISTEN_SECONDS} s`;
-      throw new HandlerError(`${reason}; ${error.message}`, { cause: error }); // the next start may be quicker
+      problem = error;
     }
+    const servers = await interceptor.waitForServers(Boolean(listener));
+    // Functions of earlier releases have another name than MAIN, and rely on the first server being served.
+    if (isMain && servers.length > 1) {
+      const ports = servers.map(({ port }) => port).join(', ');
+      throw new HandlerError(`${module.moduleName} listens on several ports (${ports}); the application must listen on the port in $PORT`);
+    }
+    if (servers.length || listener) return adaptApplication(wanted, servers.length ? listenerOf(servers[0].server) : listener);
+    const reason = `${module.moduleName} exports no application and did not start a server within ${LISTEN_SECONDS} s`;
+    throw new HandlerError(`${reason}; ${problem.message}`, { cause: problem }); // the next start may be quicker
   } finally {
     interceptor.release();
   }
@@ -59,8 +69,12 @@ async function loadForWeb(wanted, code) {
 async function importModule(wanted, code) {
   const dot = wanted.lastIndexOf('.');
   const [wantedModule, functionName] = [wanted.slice(0, Math.max(dot, 0)), wanted.slice(dot + 1)];
-  const { name: moduleName, file } = findModule(wantedModule, code);
-  return { moduleName, exported: await importFile(moduleName, file), functionName };
+  const isMain = functionName === MAIN;
+  const executable = path.join(code, wantedModule); // such as bin/www
+  const isExecutable = isMain && fs.statSync(executable, { throwIfNoEntry: false })?.isFile();
+  const { name: moduleName, file } = isExecutable ? { name: wantedModule, file: executable } : findModule(wantedModule, code);
+  if (isMain) process.argv[1] = file;
+  return { moduleName, exported: await importFile(moduleName, file, isMain), functionName };
 }
 
 function handlerOf(wanted, { moduleName, exported, functionName }) {
@@ -102,7 +116,7 @@ function listFolder(folder) {
   }
 }
 
-async function importFile(name, file) {
+async function importFile(name, file, isMain) {
   if (/ts$/.test(file) && !process.features.typescript) {
     throw new HandlerError(
       `${path.basename(file)} is TypeScript, which requires Node.js 22.18 or later, but this is ${process.version}; ` +
@@ -117,7 +131,7 @@ async function importFile(name, file) {
     );
   };
   try {
-    return isEsm(file) ? await import(pathToFileURL(file).href) : await requireFile(file);
+    return isEsm(file) ? await import(pathToFileURL(file).href) : await requireFile(file, isMain);
   } catch (error) {
     if (error instanceof HandlerError) throw error;
     throw new HandlerError(`${name} cannot be imported: ${importProblem(error, file)}`, { cause: error });
@@ -127,13 +141,21 @@ async function importFile(name, file) {
 }
 
 /** Node.js detects an untyped ES module by itself, but one with top-level await needs import(). */
-async function requireFile(file) {
+async function requireFile(file, isMain) {
   try {
-    return createRequire(file)(file);
+    return isMain ? requireAsMain(file) : Module.createRequire(file)(file);
   } catch (error) {
     if (!/^ERR_REQUIRE_(?:ESM|ASYNC_MODULE)$/.test(error?.code)) throw error;
     return import(pathToFileURL(file).href);
   }
+}
+
+/** Load a module so that `require.main === module` holds. Module.runMain would hide its errors and exports. */
+function requireAsMain(file) {
+  const resolved = Module.createRequire(file).resolve(file);
+  process.mainModule = require.cache[resolved] = new Module(resolved);
+  process.mainModule.load(resolved);
+  return process.mainModule.exports;
 }
 
 /** require() is ten milliseconds faster than import(), so only what needs import() gets it. */

@@ -1,7 +1,8 @@
 'use strict';
 // Runs a project's own server (the Procfile's `web` command or the `start` script) and proxies requests to it.
 //
-// The server gets a different PORT from the wrapper's, so that its requests are ordinary invocations.
+// The server gets a different PORT from the wrapper's, so that its requests are ordinary invocations. A server that
+// ignores $PORT gets the requests if it listens on only one port.
 
 const { spawn } = require('node:child_process');
 const { once } = require('node:events');
@@ -14,10 +15,13 @@ const { pipeline } = require('node:stream/promises');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { adaptApplication } = require('./applications');
 const { HandlerError } = require('./handlers');
+const { expectsAssignedPort, portsOfSession } = require('./listening_ports');
 const logs = require('./logs');
 
 const NAME = 'Procfile';
 const LISTEN_SECONDS = 60;
+const SETTLE_MILLISECONDS = 1000; // how long a server that ignores $PORT may take to open a second port
+const SEARCH_MILLISECONDS = 250;
 const HOP_BY_HOP_HEADERS = /^(?:connection|expect|keep-alive|transfer-encoding|upgrade)$/i;
 // The shell waits for the command, and kills it when the wrapper's pipe closes.
 const SHELL_PREFIX = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 0) & trap : TERM; ';
@@ -27,14 +31,14 @@ const exit = process.exit.bind(process);
 async function startServer(settings) {
   const command = readCommand();
   const probe = await reservePort('127.0.0.1', 0);
-  const { port } = probe.address();
+  const assignedPort = probe.address().port;
   await once(probe.close(), 'close');
   // Reserve the wrapper's port. A server that bound it would be reachable without authentication.
   const reservation = await reservePort(settings.host, settings.port);
-  const PATH = [process.env.PATH, path.dirname(process.execPath)].join(path.delimiter);
-  const env = { ...process.env, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: port }; // Next.js listens on HOSTNAME
+  const PATH = [process.env.PATH, ...workspaceBinFolders(), path.dirname(process.execPath)].join(path.delimiter);
+  const env = { ...process.env, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: assignedPort }; // Next.js listens on HOSTNAME
   const child = spawn('/bin/sh', ['-c', SHELL_PREFIX + command], { env, stdio: ['pipe', 'inherit', 'inherit'], detached: true });
-  const reason = await waitUntilListening(child, port);
+  const { port, reason } = await waitUntilListening(child, assignedPort, command);
   if (reason) throw new HandlerError(`\`${command}\` ${reason}; it must listen on the port in $PORT`, { cause: new Error(reason) });
   await once(reservation.close(), 'close');
   child.once('exit', exitWithServer);
@@ -45,7 +49,15 @@ async function startServer(settings) {
   return { ...adaptApplication(NAME, (incoming, outgoing) => proxyRequest(port, incoming, outgoing)), end };
 }
 
+/** A workspace installs its members' programs in a parent folder. */
+function workspaceBinFolders() {
+  const folders = ['..', '../..', '../../..'].map((parent) => path.resolve(parent, 'node_modules', '.bin'));
+  return folders.filter((folder) => fs.existsSync(folder));
+}
+
 function readCommand() {
+  // The variable is set if the command has `pre` scripts, or steps that the build has already run.
+  if (process.env.KNATIVE_LAMBDA_START) return decodeURIComponent(process.env.KNATIVE_LAMBDA_START);
   const text = (name) => (fs.existsSync(name) ? fs.readFileSync(name, 'utf8').replace(/^\uFEFF/, '') : '');
   const command = /^web:[ \t]*(\S.*)/m.exec(text(NAME))?.[1] ?? JSON.parse(text('package.json') || '{}').scripts?.start;
   if (command) return command;
@@ -58,17 +70,23 @@ async function reservePort(host, port) {
   return server;
 }
 
-/** Wait until the server listens. Return '' on success, or the reason for the failure. */
-async function waitUntilListening(child, port) {
-  for (const deadline = Date.now() + LISTEN_SECONDS * 1000; Date.now() < deadline; await sleep(20)) {
+/** Wait until the server listens. Return its port, or the reason for the failure. */
+async function waitUntilListening(child, port, command) {
+  let nextSearch = Date.now() + SEARCH_MILLISECONDS;
+  for (let deadline = Date.now() + LISTEN_SECONDS * 1000; Date.now() < deadline; await sleep(20)) {
     const status = child.exitCode ?? child.signalCode;
-    if (status !== null) return `exited with status ${status}`;
+    if (status !== null) return { reason: `exited with status ${status}` };
     const socket = net.connect(port, 'localhost');
     const listens = await once(socket, 'connect').catch(() => false);
     socket.destroy();
-    if (listens) return '';
+    if (listens) return { port };
+    if (Date.now() < nextSearch) continue;
+    nextSearch = portsOfSession(child.pid).length ? Infinity : Date.now() + SEARCH_MILLISECONDS;
+    if (nextSearch === Infinity && !expectsAssignedPort(command)) deadline = Date.now() + SETTLE_MILLISECONDS;
   }
-  return `is not responding after ${LISTEN_SECONDS} s`;
+  const ports = portsOfSession(child.pid);
+  if (ports.includes(port) || ports.length === 1) return { port: ports.includes(port) ? port : ports[0] };
+  return { reason: ports.length ? `listens on several ports (${ports.join(', ')})` : `is not responding after ${LISTEN_SECONDS} s` };
 }
 
 function exitWithServer(status, signal) {
@@ -85,6 +103,7 @@ async function proxyRequest(port, incoming, outgoing) {
   const [response] = await once(request.on('error', () => {}).end(body), 'response');
   outgoing.statusCode = response.statusCode;
   for (const [name, values] of Object.entries(response.headersDistinct)) if (!HOP_BY_HOP_HEADERS.test(name)) outgoing.setHeader(name, values);
+  if (!response.headers['content-length']) outgoing.flushHeaders(); // the head of a stream must not wait for its first chunk
   await pipeline(response, outgoing);
 }
 

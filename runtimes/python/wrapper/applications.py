@@ -67,16 +67,21 @@ def adapt_application(name: str, function: Callable[..., Any]) -> Application | 
         parameters = inspect.signature(function).parameters
     except (ValueError, TypeError):
         return None
-    if "environ" in parameters or "start_response" in parameters:
+    required = sum(
+        parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD)
+        and parameter.default is parameter.empty
+        for parameter in parameters.values()
+    )
+    is_wsgi, is_asgi = "environ" in parameters or "start_response" in parameters, required == 3
+    if ":" in name and not (
+        is_wsgi or is_asgi
+    ):  # It is known to be an application, but middleware hides which.
+        is_variadic = any(parameter.kind is parameter.VAR_POSITIONAL for parameter in parameters.values())
+        is_async = any(map(inspect.iscoroutinefunction, (function, type(function).__call__)))
+        is_wsgi, is_asgi = not is_async and (required == 2 or is_variadic), is_async and is_variadic
+    if is_wsgi:
         return Application(name, functools.partial(wsgi.serve, function), True)
-    required = [parameter for parameter in parameters.values() if parameter.default is parameter.empty]
-    if (
-        sum(
-            parameter.kind in (parameter.POSITIONAL_ONLY, parameter.POSITIONAL_OR_KEYWORD)
-            for parameter in required
-        )
-        != 3
-    ):
+    if not is_asgi:
         return None
     from .asgi import Asgi  # Imported lazily, because it loads asyncio.
 

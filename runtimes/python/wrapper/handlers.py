@@ -11,6 +11,7 @@ The rules are:
   if the second parameter is required, is named `context` or `ctx`, or is `*args`. The function may be async,
   but not a generator or a class. Missing or null data becomes an empty dict, so that `event.get(...)` works.
 - An HTTP function's handler may be an application instead. See `applications.py`.
+- `module:object` and `module:factory()` name an application, as for Python's servers. They have no fallbacks.
 
 Importing the module must not exit the process. A script that exits during import is rejected with an
 explanation, as is a module that cannot be imported.
@@ -62,11 +63,20 @@ class Handler(NamedTuple):
 
 
 ApplicationAdapter = Callable[[str, Callable[..., Any]], Handler | None]
-"""Wraps a web application as a handler with the given name. Returns None for other callables."""
+"""Wraps a web application as a handler with the given name.
+
+Returns None for other callables, unless the name has the form `module:object`.
+"""
 
 
 def load(configured: str, code: str, as_application: ApplicationAdapter | None = None) -> Handler:
     """Import the module from the code folder and find its function. Raises HandlerError."""
+    if as_application and ":" in configured:
+        if application := as_application(configured, _load_object(configured, code)):
+            return application
+        raise HandlerError(
+            f"{configured} is not a WSGI or ASGI application; name one, or a factory with `()`"
+        )
     module_name, _, function_name = configured.rpartition(".")
     module_path, folder = _find_module(module_name, code)
     name, function = _find_function(_import(module_path, folder), function_name)
@@ -79,6 +89,23 @@ def load(configured: str, code: str, as_application: ApplicationAdapter | None =
     if as_application and (application := as_application(full_name, function)):
         return application
     return Handler(full_name, function, _takes_context(function, full_name))
+
+
+def _load_object(configured: str, code: str) -> Any:
+    """Return the value of `module:object`, or the result of `module:factory()`."""
+    module_name, _, expression = configured.partition(":")
+    found, folder = _find_module(module_name, code)
+    if found != module_name:
+        raise HandlerError(f"no module {module_name} in the code folder; {_HANDLER_FLAG_HINT}")
+    value: Any = _import(module_name, folder)
+    for name in expression.removesuffix("()").split("."):
+        if not hasattr(value, name):
+            raise HandlerError(f"{module_name} does not define {expression}; {_HANDLER_FLAG_HINT}")
+        value = getattr(value, name)
+    try:
+        return value() if expression.endswith("()") else value
+    except Exception as error:  # Report anything that the function's code raises.
+        raise HandlerError(f"{configured} failed: {_import_problem(error)}") from error
 
 
 def _find_module(configured: str, code: str) -> tuple[str, str | None]:

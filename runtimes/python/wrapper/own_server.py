@@ -1,6 +1,7 @@
 """Runs the `web` command of a Procfile, and proxies requests to it.
 
-The server gets a different PORT than the wrapper, so its requests are handled like any other invocation.
+The server gets a different PORT than the wrapper, so its requests are handled like any other invocation. A
+server that ignores $PORT gets the requests if it listens on only one port.
 """
 
 import contextlib
@@ -9,14 +10,16 @@ import http.client
 import logging
 import os
 import re
+import select
 import signal
 import socket
 import subprocess
 import sys
 import threading
 import time
+from urllib.parse import unquote
 
-from . import logs
+from . import listening_ports, logs
 from .applications import Application
 from .context import current
 from .exchanges import Exchange
@@ -26,7 +29,11 @@ from .settings import Settings
 
 NAME = "Procfile"
 _LISTEN_SECONDS = 60
+_SETTLE_SECONDS = 1
+"""How long a server that ignores $PORT may take to open a second port."""
+_POLL_SECONDS = 0.25
 _CHUNK_BYTES = 64 * 1024
+_PORT_VARIABLES = ("PORT", "UVICORN_PORT", "FLASK_RUN_PORT")
 _HOP_BY_HOP_HEADERS = frozenset({"connection", "content-length", "expect", "transfer-encoding", "upgrade"})
 _SHELL_PREFIX = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 0) & trap : TERM; '
 """Makes the shell wait for the command, and kill it when the wrapper's pipe closes."""
@@ -45,12 +52,18 @@ def start_server(settings: Settings) -> Application:
         process = subprocess.Popen(
             ["/bin/sh", "-c", _SHELL_PREFIX + command],
             stdin=subprocess.PIPE,
-            env={**os.environ, "PATH": path, "HOST": "127.0.0.1", "PORT": str(port)},
+            env={
+                **os.environ,
+                "PATH": path,
+                "HOST": "127.0.0.1",
+                **dict.fromkeys(_PORT_VARIABLES, str(port)),
+            },
             start_new_session=True,
         )
-        if reason := _wait_until_listening(process, port):
-            cause = ChildProcessError(reason)  # The cause marks the failure as temporary.
-            raise HandlerError(f"`{command}` {reason}; it must listen on the port in $PORT") from cause
+        try:
+            port = _wait_until_listening(process, port, command)
+        except ChildProcessError as error:  # The cause marks the failure as temporary.
+            raise HandlerError(f"`{command}` {error}; it must listen on the port in $PORT") from error
     is_stopping = threading.Event()
     threading.Thread(target=_exit_with_server, args=(process, is_stopping), daemon=True).start()
     application = Application(NAME, functools.partial(_proxy, port), True)
@@ -59,22 +72,36 @@ def start_server(settings: Settings) -> Application:
 
 
 def _read_command() -> str:
+    if command := os.environ.get("KNATIVE_LAMBDA_START"):  # Set if the build has already run some steps.
+        return unquote(command)
     with contextlib.suppress(FileNotFoundError), open(NAME, encoding="utf-8-sig") as file:
         if match := re.search(r"(?m)^web:[ \t]*(\S.*)", file.read()):
             return match[1]
     raise HandlerError("no start command found; add a Procfile with the line `web: COMMAND`")
 
 
-def _wait_until_listening(process: "subprocess.Popen[bytes]", port: int) -> str:
-    """Wait until the server listens. Return the reason if it does not."""
-    deadline = time.monotonic() + _LISTEN_SECONDS
+def _wait_until_listening(process: "subprocess.Popen[bytes]", port: int, command: str) -> int:
+    """Wait until the server listens, and return its port. Raises ChildProcessError with the reason."""
+    deadline, is_searching = time.monotonic() + _LISTEN_SECONDS, True
+    next_search = time.monotonic() + _POLL_SECONDS
     while process.poll() is None and time.monotonic() < deadline:
         with contextlib.suppress(OSError), socket.create_connection(("localhost", port), timeout=1):
-            return ""
+            return port
+        if is_searching and time.monotonic() > next_search:
+            next_search = time.monotonic() + _POLL_SECONDS
+            is_searching = not listening_ports.ports_of_session(process.pid)
+            if not is_searching and not listening_ports.expects_assigned_port(command):
+                deadline = time.monotonic() + _SETTLE_SECONDS
         time.sleep(0.02)
-    if process.returncode is None:
-        return f"is not responding after {_LISTEN_SECONDS} s"
-    return f"exited with status {process.returncode}"
+    if process.returncode is not None:
+        raise ChildProcessError(f"exited with status {process.returncode}")
+    ports = listening_ports.ports_of_session(process.pid)
+    if port in ports or len(ports) == 1:
+        return port if port in ports else ports[0]
+    listed = ", ".join(map(str, ports))
+    raise ChildProcessError(
+        f"listens on several ports ({listed})" if ports else f"is not responding after {_LISTEN_SECONDS} s"
+    )
 
 
 def _exit_with_server(process: "subprocess.Popen[bytes]", is_stopping: threading.Event) -> None:
@@ -101,8 +128,15 @@ def _proxy(port: int, exchange: Exchange) -> None:
     with contextlib.closing(connection):
         connection.request(request.method, target, request.body or None, headers)
         sock = connection.sock
+        while not select.select([sock], [], [], _POLL_SECONDS)[0]:
+            if exchange.is_gone():  # Closing the connection lets the server cancel its work.
+                return
+            if context.remaining_seconds() <= 0:
+                raise TimeoutError("the server did not respond in time")
         with connection.getresponse() as response:
             exchange.start(response.status, response.getheaders())
+            if response.length is None:  # The head of a stream must not wait for its first chunk.
+                exchange.write(b"")
             while not response.isclosed() and not exchange.broken:
                 sock.settimeout(context.remaining_seconds() + 0.1)
                 if not (chunk := response.read1(_CHUNK_BYTES)):

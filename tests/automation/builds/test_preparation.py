@@ -290,3 +290,25 @@ def test_reads_wrappers_and_reports_missing_folder(tmp_path):
     assert not [name for name in read_wrappers(Path(runtimes.__file__).parent)["python"] if ".pyc" in name]
     with expect_error("set RUNTIMES_FOLDER", FileNotFoundError):
         read_wrappers(tmp_path)
+
+
+def test_new_function_with_aws_lambda_code_handles_one_invocation_at_a_time(world):
+    def deploy(code, **settings):
+        reply = world.specify(code={"a.py": code}, handler=None, configuration=Configuration(**settings))
+        world.complete(reply)
+        return template(world)["spec"]["containerConcurrency"], "one invocation at a time" in reply.message
+
+    code = b"def lambda_handler(event, context): ...\n"
+    assert deploy(code) == (1, True)
+    assert deploy(code + b"\n") == (1, False)
+    assert deploy(code + b"\n\n", container_concurrency=5) == (5, False)
+
+
+def test_existing_function_keeps_kind_and_concurrency(world):
+    handler, application = b"def lambda_handler(event, context): ...\n", b"app = Flask(__name__)\n"
+    world.complete(world.specify(code={"main.py": CODE}, handler=None))
+    world.ready()
+    reply = world.specify(code={"main.py": application + handler}, handler=None)
+    world.complete(reply)
+    assert "it serves main.handler, as in earlier revisions" in reply.message
+    assert template(world)["spec"]["containerConcurrency"] == 10

@@ -1,0 +1,49 @@
+"""Adds a web application's own steps to its Dockerfile: `collectstatic`, and its start command."""
+
+import posixpath
+import re
+from collections.abc import Iterator
+from typing import Final
+from urllib.parse import quote
+
+from automation.source.code import Code
+from automation.source.entry_points import Application
+from automation.source.start_commands import procfile_command
+
+_MANAGE: Final = "manage.py"
+_SETTINGS_FILE: Final = re.compile(r"(?:[^/]+/){0,2}settings(?:/\w+|\w*)\.py")
+_MAX_SETTINGS_FILES: Final = 8
+
+
+def start_variables(web: Application | None) -> dict[str, str]:
+    """Return the variables that give the wrapper a start command. Percent-encoding makes it safe to embed."""
+    return {"KNATIVE_LAMBDA_START": quote(web.command, safe="")} if web and web.command else {}
+
+
+def extend_dockerfile(dockerfile: str, code: Code, web: Application | None, folder: str) -> str:
+    """Return a Dockerfile with the application's steps. `folder` is the function's folder in a monorepo."""
+    steps = [f'ENV {name}="{value}"\n' for name, value in start_variables(web).items()]
+    if web and (arguments := _collectstatic_arguments(code, web)):
+        python = "venv/bin/python" if "/app/venv/bin/python" in dockerfile else "python"
+        mode = "required" if web.collectstatic else "optional"
+        directory = posixpath.join("code", folder).rstrip("/")
+        steps.append(f"RUN {python} wrapper/collect_static.py {mode} {directory} {' '.join(arguments)}\n")
+    return re.sub(r"(?m)^ENV HANDLER=.*\n", lambda match: match[0] + "".join(steps), dockerfile)
+
+
+def notes(code: Code, web: Application | None) -> Iterator[str]:
+    """Yield what the sender should know about an application's other steps."""
+    if web and _collectstatic_arguments(code, web):
+        yield "the build runs Django's collectstatic"
+    if web and procfile_command(code, "release"):
+        yield "the Procfile's release command is not run; run it yourself, or add it to the web command"
+
+
+def _collectstatic_arguments(code: Code, web: Application) -> tuple[str, ...]:
+    if web.collectstatic or web.language != "python" or _MANAGE not in code:
+        return web.collectstatic
+    settings = sorted(filter(_SETTINGS_FILE.fullmatch, code))[:_MAX_SETTINGS_FILES]
+    has_root = any(
+        re.search(r"\bSTATIC_ROOT\b|\bdjango_(?:on_)?heroku\b", code.text(path)) for path in settings
+    )
+    return (_MANAGE, "collectstatic") if has_root else ()

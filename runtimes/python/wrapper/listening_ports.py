@@ -1,0 +1,48 @@
+"""Finds the ports of a server that ignores $PORT."""
+
+import contextlib
+import glob
+import os
+import re
+
+_READS_PORT = re.compile(rb"""['"]PORT['"]|\$\{?PORT\b|\benv\.PORT\b""")
+_DEFAULTS_TO_PORT = re.compile(r"\b(?:gunicorn|uvicorn|flask)\b")
+_FIXED_PORT = re.compile(r"(?::|\bPORT=|--port[= ]|-p ?)\d{2,5}\b")
+_SKIPPED_FOLDERS = ("node_modules", "test", "tests", "site-packages")
+_MAX_FILES = 2000
+_LISTEN_STATE = "0A"
+
+
+def expects_assigned_port(command: str) -> bool:
+    """Return whether the command or the project reads $PORT. No other port is then the application's."""
+    if _READS_PORT.search(command.encode()):
+        return True
+    if _FIXED_PORT.search(command):
+        return False
+    if _DEFAULTS_TO_PORT.search(command):
+        return True
+    remaining = _MAX_FILES
+    for folder, folders, names in os.walk("."):
+        folders[:] = [name for name in folders if name[0] != "." and name not in _SKIPPED_FOLDERS]
+        for name in (name for name in names if name.endswith((".py", ".sh"))):
+            remaining -= 1
+            with contextlib.suppress(OSError), open(os.path.join(folder, name), "rb") as file:
+                if remaining < 0 or _READS_PORT.search(file.read()):
+                    return True
+    return False
+
+
+def ports_of_session(session: int) -> list[int]:
+    """Return the TCP ports on which the processes of a session listen. Empty without Linux's /proc."""
+    sockets = set()
+    for process in glob.glob("/proc/[0-9]*"):
+        with contextlib.suppress(OSError):
+            if os.getsid(int(os.path.basename(process))) == session:
+                sockets |= {os.readlink(link) for link in glob.glob(f"{process}/fd/*")}
+    ports = set()
+    for table in ("/proc/net/tcp", "/proc/net/tcp6"):
+        with contextlib.suppress(OSError), open(table, encoding="ascii") as file:
+            for row in map(str.split, file):
+                if row[3] == _LISTEN_STATE and f"socket:[{row[9]}]" in sockets:
+                    ports.add(int(row[1].rpartition(":")[2], 16))
+    return sorted(ports)
