@@ -91,7 +91,9 @@ _CLUSTER = (
     _flag("--kube-context", "the kubeconfig context of the cluster", "NAME"),
     _flag("--namespace", "the functions' namespace (default: as reported by the control plane)", "NAME"),
 )
-_HANDLER = _flag("--handler", "the handler, such as app.main or wsgi:application; auto detects it from the code")
+_HANDLER = _flag(
+    "--handler", "the handler, such as app.main or wsgi:application; auto detects it from the code"
+)
 _CHANGE_FLAGS = (
     _dry_run("show the plan, including permissions and cost, without changing anything"),
     _flag("--plan-id", "apply the change only if it still matches this plan", "ID"),

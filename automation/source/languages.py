@@ -107,6 +107,7 @@ _SUFFIXES: Final = (
     *handler_files.TYPESCRIPT,
 )
 _MAX_LISTED_FILES: Final = 10
+_AWS_FILE: Final = "lambda_function.py"
 _WEB_HINT: Final = (
     "; for a web application, add a Procfile with the line `web: COMMAND` or a `start` script, or name it "
     "with `--handler module:object`"
@@ -170,13 +171,10 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     ):
         return DetectedHandler(language=DOCKERFILE, entry=DOCKERFILE.manifest)
     if not named and (web := detector.find([match.entry for match in matches])):
-        is_detected_script = web.language == NODEJS.name and web.name != OWN_SERVER and web.target is None
-        entry = (
-            _runnable_entry(code, web.entry, "")
-            if is_detected_script and web.entry.endswith(handler_files.TYPESCRIPT)
-            else web.entry
-        )
+        entry = _compiled_entry(code, web)
         return DetectedHandler(language=LANGUAGES[web.language], entry=entry, web=web, reason=web.reason)
+    if not (matches or named) and PYTHON in candidates and _AWS_FILE in code:
+        matches = [DetectedHandler(language=PYTHON, entry=_AWS_FILE)]
     if len(matches) > 1:
         raise UnknownLanguage(_ambiguous_language_message(matches))
     if not matches:
@@ -190,6 +188,13 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
         return _detect_configured(code, detector, replace(only, named=named))
     note = "" if only.language is GO else detector.unused_command_note()
     return replace(only, reason=note and f"the event handler in {only.entry}{note}")
+
+
+def _compiled_entry(code: Code, web: Application) -> str:
+    """Return the JavaScript file that the project builds from a detected application, or else its source."""
+    is_detected_source = web.target is None and web.entry.endswith(handler_files.TYPESCRIPT)
+    entry = _runnable_entry(code, web.entry, "") if is_detected_source else web.entry
+    return web.entry if entry.endswith(handler_files.TYPESCRIPT) else entry
 
 
 def _detect_configured(code: Code, detector: Detector, match: DetectedHandler) -> DetectedHandler:

@@ -46,7 +46,7 @@ _DEPENDENCY: Final = re.compile(r"(?:(?:file|link|portal):)?(\.\.?/.*)")
 """A path in package.json."""
 _MEMBER_FILE: Final = re.compile(
     r"(?:(?!node_modules/|examples?/|tests?/|docs?/|\.)[^/]+/){1,2}"
-    r"(?:package\.json|pyproject\.toml|requirements\.txt|manage\.py)"
+    r"(?:package\.json|pyproject\.toml|requirements\.txt|(?:manage|app|main)\.py)"
 )
 """A file that marks its folder as a project of its own."""
 _MAX_MEMBERS: Final = 20
@@ -79,6 +79,7 @@ def with_only_web_member(code: Code, language: str | None) -> Code:
     for folder in filter(_FOLDER.fullmatch, folders):
         with contextlib.suppress(UnknownLanguage):
             members += [folder] if detect(files_under(code, folder), language).web else []
+    members = [folder for folder in members if not folder.startswith(tuple(f"{other}/" for other in members))]
     if len(members) > 1:
         raise InvalidEvent(
             f"the directories {', '.join(members)} each contain a web application; deploy one of them, as "

@@ -325,12 +325,23 @@ class Detector:
         if "python" not in self._languages:
             return []
         conventional, others = python_applications.candidate_files(list(self._code))
+        conventional = [path for path in conventional if not self._is_in_own_project(path)]
         if not searches_all:
             conventional, others = [path for path in conventional if "/" not in path], []
         preferred = [*conventional, *(entry for entry in entries if entry.endswith(".py"))]
         found = self._python.applications(list(dict.fromkeys((*preferred, *others))))
         found = [item for item in found if searches_all or not item.is_factory]
         return [item for item in found if item.path in preferred] or found
+
+    def _is_in_own_project(self, path: str) -> bool:
+        """Return whether a file's folder is not a package but a project, which `monorepos` finds."""
+        folder = posixpath.dirname(path)
+        manifests = (*_PYTHON_MANIFESTS, "manage.py") if path.endswith(".py") else (PACKAGE,)
+        if folder in ("", "src") or (f"{folder}/__init__.py" in self._code and path.endswith(".py")):
+            return False
+        module = self._python.modules.get(path) if path.endswith(".py") else None
+        siblings = {f"{folder}/{item.module}.py" for item in module.imports()} if module else set()
+        return any(name in self._code for name in (*siblings, *(f"{folder}/{name}" for name in manifests)))
 
     def _detected_python_application(self, found: Found) -> Application:
         application = self._python_object(found.path, found.name + "()" * found.is_factory)
@@ -375,7 +386,8 @@ class Detector:
             resolve_script(self._code, package_main(self._code) or "/") or package_main(self._code)
         )
         paths = [self.source_of(entry) for entry in entries if entry.endswith(SCRIPTS)]
-        paths += [path for path in (main, "bin/www", *stems) if path in self._code]
+        paths += [path for path in (main, "bin/www") if path in self._code]
+        paths += [path for path in stems if path in self._code and not self._is_in_own_project(path)]
         scripts = [script for path in dict.fromkeys(paths) if path and (script := self._script(path))]
         servers = [script for script in scripts if script.listens or script.exported_application()]
         imported = {path for script in servers for path in script.imported_files()}

@@ -4,6 +4,8 @@ from urllib.parse import quote
 
 import pytest
 
+from local.emulator.ports import free_port
+
 PYTHON_APPLICATIONS = """
 def inner(environ, start_response):
     start_response("200 OK", [])
@@ -93,3 +95,14 @@ def test_start_command_may_use_only_one_other_port(functions, language):
     )
     assert one.started().request("GET", "/").body == b"shop"
     assert "listens on several ports" in two.fatal_error()[1]
+
+
+@pytest.mark.parametrize("language", OWN_SERVERS)
+def test_start_command_may_name_port_of_wrapper(functions, language):
+    port = str(free_port(0))
+    command = {"python": "python -m http.server -b 127.0.0.1 $PORT", "nodejs": "node a.js"}[language]
+    files = {
+        "a.js": f"{SERVE}serve('shop').listen(process.env.PORT)",
+        "Procfile": f"web: PORT={port}; {command}",
+    }
+    assert functions.run(language, files, HANDLER="web:Procfile", PORT=port).request("GET", "/").status == 200

@@ -22,6 +22,7 @@ const NAME = 'Procfile';
 const LISTEN_SECONDS = 60;
 const SETTLE_MILLISECONDS = 1000; // how long a server that ignores $PORT may take to open a second port
 const SEARCH_MILLISECONDS = 250;
+const PORT_OPTION = /(\bPORT=|--port[= ]|-p ?|(?:[\s=]|0\.0\.0\.0):)(\d+)\b/g; // the wrapper's own port is replaced there
 const HOP_BY_HOP_HEADERS = /^(?:connection|expect|keep-alive|transfer-encoding|upgrade)$/i;
 // The shell waits for the command, and kills it when the wrapper's pipe closes.
 const SHELL_PREFIX = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 0) & trap : TERM; ';
@@ -29,10 +30,10 @@ const exit = process.exit.bind(process);
 
 /** Start the server and return it once it listens. Its `end` stops it. Rejects with HandlerError. */
 async function startServer(settings) {
-  const command = readCommand();
   const probe = await reservePort('127.0.0.1', 0);
   const assignedPort = probe.address().port;
   await once(probe.close(), 'close');
+  const command = readCommand().replace(PORT_OPTION, (option, name, port) => (Number(port) === settings.port ? name + assignedPort : option));
   // Reserve the wrapper's port. A server that bound it would be reachable without authentication.
   const reservation = await reservePort(settings.host, settings.port);
   const PATH = [process.env.PATH, ...workspaceBinFolders(), path.dirname(process.execPath)].join(path.delimiter);

@@ -71,6 +71,8 @@ Returns None for other callables, unless the name has the form `module:object`.
 
 def load(configured: str, code: str, as_application: ApplicationAdapter | None = None) -> Handler:
     """Import the module from the code folder and find its function. Raises HandlerError."""
+    if as_application and configured.endswith(("wsgi.application", "wsgi:application")):
+        sys.argv.append(configured)  # Django settings often read sys.argv[1], which every server has.
     if as_application and ":" in configured:
         if application := as_application(configured, _load_object(configured, code)):
             return application

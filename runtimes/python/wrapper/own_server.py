@@ -33,6 +33,8 @@ _SETTLE_SECONDS = 1
 """How long a server that ignores $PORT may take to open a second port."""
 _POLL_SECONDS = 0.25
 _CHUNK_BYTES = 64 * 1024
+_PORT_OPTION = r"((?:\bPORT=|--port[= ]|-p ?|(?:[\s=]|0\.0\.0\.0):))"
+"""Precedes a port in a command. The wrapper's own port is replaced there."""
 _PORT_VARIABLES = ("PORT", "UVICORN_PORT", "FLASK_RUN_PORT")
 _HOP_BY_HOP_HEADERS = frozenset({"connection", "content-length", "expect", "transfer-encoding", "upgrade"})
 _SHELL_PREFIX = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 0) & trap : TERM; '
@@ -45,6 +47,9 @@ def start_server(settings: Settings) -> Application:
     command = _read_command()
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
+    command = re.sub(rf"{_PORT_OPTION}{settings.port}\b", rf"\g<1>{port}", command)
+    # gunicorn prefers this variable to the address in its configuration file.
+    defaults = {"GUNICORN_CMD_ARGS": f"--bind=127.0.0.1:{port}"}
     path = os.pathsep.join((os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)))
     with bind(settings.host, settings.port) as reserved:
         # Reserve the wrapper's port. A server that bound it would be reachable without authentication.
@@ -53,6 +58,7 @@ def start_server(settings: Settings) -> Application:
             ["/bin/sh", "-c", _SHELL_PREFIX + command],
             stdin=subprocess.PIPE,
             env={
+                **defaults,
                 **os.environ,
                 "PATH": path,
                 "HOST": "127.0.0.1",

@@ -93,6 +93,11 @@ def test_start_command_decides(files, handler):
     ({"shop/__init__.py": FACTORY, "run.py": "import shop\nsite = shop.create_app()"}, "web:run.site"),
     ({"app.py": f"{FLASK}app.run()"}, SERVER),
     (GUARDED, "web:wsgi:application"),
+    (
+        {"src/index.ts": LISTENS, "package.json": '{"main": "index.ts", "scripts": {"build": "x"}}'},
+        "web:src/index.__main__",
+    ),
+    ({"lambda_function.py": "def lambda_handler(event, context): ...", "a.py": ""}, "lambda_function.py"),
     (GENERATED, "web:bin/www.__main__"),
     ({"index.js": f"{LISTENS}app.get('/export', send); // module.exports"}, "web:index.__main__"),
     ({"app.js": f"const {{ parse }} = require('csv');\n{EXPRESS}module.exports = app"}, "web:app.default"),
@@ -170,6 +175,18 @@ def test_existing_function_keeps_entry_point_unless_command_names_another(files,
     assert handler_of(detected, files) == handler
     assert reason in detected.reason
     assert is_kept == ("as in earlier revisions" in detected.reason)
+
+
+@cases(
+    {"backend/requirements.txt": "flask", "backend/app.py": FLASK},
+    {"requirements.txt": "flask", "backend/app.py": f"import models\n{FLASK}", "backend/models.py": ""},
+    {"backend/manage.py": "", "backend/shop/wsgi.py": "application = get_wsgi_application()"},
+    {"backend/pyproject.toml": "", "backend/app/main.py": FLASK},
+)
+def test_subfolder_with_own_project_becomes_function_folder(files):
+    with expect_error("for a web application, add a Procfile", UnknownLanguage):
+        detect(code(files))
+    assert monorepos.function_folder(monorepos.with_only_web_member(code(files), None)) == "backend"
 
 
 def test_workspace_serves_its_only_web_member():
