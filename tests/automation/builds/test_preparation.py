@@ -9,7 +9,7 @@ from pathlib import Path
 import runtimes
 from automation.builds.preparation import prepare, read_wrappers, source_locations
 from automation.errors import ReplicaOutdated, SourceNotFound
-from automation.events.configuration import Configuration, Durable
+from automation.events.configuration import Configuration, Durable, Layers
 from automation.functions.inputs import CodeRequest
 from components.manifests.function import METRICS_PATH
 from components.settings.builds import BuildSettings
@@ -21,6 +21,7 @@ from tests.automation.memory_stores import MemoryStore
 from tests.automation.tables import cases, expect_error
 
 SHARED, OWN = "global/parser/parser1/", "third-party/tp1/parser/parser1/"
+AUTO = frozenset({"handler"})
 
 
 def environment(**build):
@@ -312,3 +313,24 @@ def test_existing_function_keeps_kind_and_concurrency(world):
     world.complete(reply)
     assert "it serves main.handler, as in earlier revisions" in reply.message
     assert template(world)["spec"]["containerConcurrency"] == 10
+    detected = world.specify(
+        code={"main.py": application, "other.py": handler}, handler=None, layers=Layers(unset=AUTO)
+    )
+    assert "it serves main:app" in detected.message
+
+
+def test_entry_point_of_earlier_release_stays_until_handler_is_reset(world, monkeypatch):
+    def deploy(files, **fields):
+        reply = world.specify(code=files, handler=None, **fields)
+        world.complete(reply)
+        world.ready()
+        return reply.message
+
+    application = {"app.py": b"app = Flask(__name__)\n"}
+    wrapped = application | {"wsgi.py": b"from app import app\napplication = guarded(app)\n"}
+    with monkeypatch.context() as earlier_release:
+        earlier_release.setattr("automation.builds.preparation.DETECTION_VERSION", None)
+        deploy(application)
+    for change in (b"1", b"2"):
+        assert "it serves app.app, as in earlier revisions" in deploy(wrapped | {"a.txt": change})
+    assert "it serves wsgi:application" in deploy(wrapped, layers=Layers(unset=AUTO))
