@@ -25,9 +25,10 @@ from automation.events.configuration import (
 from automation.events.field_readers import Fields
 from automation.events.function_spec.settings import http_settings
 from automation.logs.lines import parse_message
-from automation.source import go, language_versions, languages, monorepos, nodejs, python
+from automation.source import go, go_programs, language_versions, languages, monorepos, nodejs, python
 from automation.source.code import in_memory
-from automation.source.go import GO_FOLDER, GO_MAIN, HandlerLocation
+from automation.source.go import GO_FOLDER, GO_MAIN
+from automation.source.go_files import HandlerLocation, locate_handler
 from automation.source.handler_analysis import reads_envelope
 from automation.source.handler_files import InvalidManifest
 from automation.source.language_versions import Toolchain
@@ -222,11 +223,9 @@ def _prepare_command(
     wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
     if language == languages.GO.name:
         report(f"compiling {folder.name}")
-        return (
-            [_compile_go(files, work_dir, wrapper, go.locate_handler(code, entry), build)],
-            handler,
-            defaults,
-        )
+        start = go_programs.plan_start(code, entry, handler_name, monorepos.function_folder(code))
+        layout = locate_handler(code, entry)
+        return _compile_go(files, work_dir, wrapper, layout, build, start), handler, defaults
     if not (work_dir / "wrapper").exists():  # The wrapper loads the code from its own folder.
         shutil.copytree(wrapper, work_dir / "wrapper")
         (work_dir / "code").symlink_to(folder)
@@ -262,22 +261,26 @@ def _compile_go(
     wrapper: Path,
     layout: HandlerLocation,
     generated: Mapping[str, bytes],
-) -> str:
-    """Compile a Go function the same way as its image build, and return the executable's path."""
+    start: go_programs.Start | None,
+) -> list[str]:
+    """Compile a Go function the same way as its image build, and return its command."""
     build = work_dir / "build"
     shutil.rmtree(build, ignore_errors=True)
     _copy_files(files, build)
-    module = build / layout.module
+    module, target = build / layout.module, str(work_dir / "program")
+    if start:
+        compile_to = ["sh", str(wrapper / go.PATCHED_GO), "build", "-o"]
+        child_processes.run([*compile_to, target, f"./{go.GO_PROXY_PACKAGE}"], wrapper)
+        for name, package in start.packages.items():
+            child_processes.run([*compile_to, str(work_dir / "bin" / name), "."], build / package)
+        return [target, *start.arguments]
     shutil.copytree(wrapper, module / GO_FOLDER, ignore=shutil.ignore_patterns("go.mod"))
     main = generated[f"generated/{GO_MAIN}"]
     package = layout.package if b"\tparser " not in main else f"{GO_FOLDER}/function"
     (module / package).mkdir(exist_ok=True)
-    for name, data in generated.items():
-        if name.startswith("generated/"):
-            (module / package / name.removeprefix("generated/")).write_bytes(data)
-    target = work_dir / "program"
-    child_processes.run(["go", "build", "-o", str(target), f"./{package}"], module)
-    return str(target)
+    (module / package / GO_MAIN).write_bytes(main)
+    child_processes.run(["go", "build", "-o", target, f"./{package}"], module)
+    return [target]
 
 
 def _spec_variables(spec: Mapping[str, Any], defaults: Configuration) -> dict[str, str]:

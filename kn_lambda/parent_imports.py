@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
-from automation.source.go import imports_of, module_path
+from automation.source.go_files import imports_of, module_path
 from automation.source.handler_files import InvalidManifest, is_support_file
 from automation.source.nodejs_project import IMPORT, TYPE_IMPORT
 from kn_common import textfiles

@@ -496,7 +496,7 @@ def _base_layers_hash(context: build_context.BuildContext, settings: AutomationS
 
 # Reads the runtime wrappers as files. They are copied into images and never imported.
 
-_SUFFIXES = {".py", ".json", ".mod", ".go", ".js", ".mjs"}
+_SUFFIXES = {".py", ".json", ".mod", ".go", ".js", ".mjs", ".sh"}
 
 
 def read_wrappers(folder: Path) -> dict[str, dict[str, bytes]]:

@@ -22,13 +22,6 @@ from automation.source.handler_files import (
 from automation.source.limits import invalid_source_error
 from components.manifests.function import OWN_SERVER, WEB
 
-GO_LISTEN_CALL: Final = re.compile(
-    r"\bhttp\.ListenAndServe(?=\()|\b(?P<server>\w+(?:\.\w+){0,4})\.ListenAndServe\(\)"
-)
-"""Matches the call that starts a Go server: `http.ListenAndServe`, or a server's method."""
-GO_PROGRAM: Final = "main"
-"""Application name for such a program."""
-
 _STEMS: Final = ("app", "main", "server", "index", "application", "api", "wsgi", "asgi")
 _FOLDERS: Final = ("", "src/", "app/", "api/")
 _PYTHON_SERVER_COMMAND: Final = re.compile(
@@ -119,7 +112,7 @@ def find_application(code: Code, entries: list[str], languages: list[str]) -> Ap
 
     `entries` are the files that could contain a handler.
     """
-    if any(_may_have_handler(code, entry) for entry in entries):
+    if any(may_have_handler(code, entry) for entry in entries):
         return None
     for path in dict.fromkeys((*_started_files(code), *entries, *_conventional_files(code))):
         language = {"py": "python", "go": "go"}.get(path.rpartition(".")[2], "nodejs")
@@ -164,7 +157,7 @@ def _conventional_files(code: Code) -> Iterator[str]:
     yield from sorted(filter(_FRAMEWORK_ENTRY.fullmatch, code), key=lambda path: ("asgi" in path, path))
 
 
-def _may_have_handler(code: Code, entry: str) -> bool:
+def may_have_handler(code: Code, entry: str) -> bool:
     """Return whether a wrapper may find an event handler through this file."""
     if entry not in code:  # the project's build will generate it from a source file with the same name
         stem = posixpath.basename(entry).partition(".")[0]
@@ -228,12 +221,6 @@ def _go_package_files(code: Code, entry: str) -> list[str]:
 
 def _go_application(code: Code, entry: str, handler_name: str = "") -> str:
     text = "\n".join(code.text(path) for path in _go_package_files(code, entry))
-    if (
-        handler_name in ("", GO_PROGRAM)
-        and re.search(r"(?m)^func main\(", code.text(entry))
-        and GO_LISTEN_CALL.search(text)
-    ):
-        return GO_PROGRAM
     names = (handler_name, handler_name[0].upper() + handler_name[1:]) if handler_name else GO_NAMES
     name = next(
         (

@@ -11,7 +11,7 @@ from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import handler_analysis, handler_files, language_versions, nodejs_project
+from automation.source import go_programs, handler_analysis, handler_files, language_versions, nodejs_project
 from automation.source.code import Code, in_memory
 from components.manifests.function import OWN_SERVER, WEB
 
@@ -148,6 +148,8 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     code = paths if isinstance(paths, Code) else in_memory(dict.fromkeys(paths, b""))
     candidates = [LANGUAGES[language]] if language else list(LANGUAGES.values())
     if named == OWN_SERVER:
+        if GO in candidates and (program := _detect_go_program(code, named)):
+            return program
         return _detect_custom_server(code, candidates)
     matches = _find_candidates(code, candidates, named)
     has_dockerfile = language is None and DOCKERFILE.manifest in code
@@ -155,7 +157,15 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
         match.named or handler_files.has_handler(code, match.entry) for match in matches
     ):
         return DetectedHandler(language=DOCKERFILE, entry=DOCKERFILE.manifest)
-    if not named and (web := _detect_application(code, matches, candidates)):
+    web = None if named else _detect_application(code, matches, candidates)
+    go_entry = next((match.entry for match in matches if match.language is GO), "")
+    others = [match.entry for match in matches if match.language is not GO]
+    may_be_go = (
+        web is None or web.language is GO or web.application == OWN_SERVER or (go_entry and not others)
+    )
+    if GO in candidates and may_be_go and not any(handler_analysis.may_have_handler(code, e) for e in others):
+        web = _detect_go_program(code, named, go_entry) or web
+    if web:
         return web
     if len(matches) == 1:
         (only,) = matches
@@ -173,6 +183,17 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
         if named
         else _no_handler_message(code, candidates)
     )
+
+
+def _detect_go_program(code: Code, named: str, entry: str = "") -> DetectedHandler | None:
+    """Return the Go program that serves requests, if there is one. Raises UnknownLanguage."""
+    try:
+        program = go_programs.find_program(code, named, entry)
+    except handler_files.InvalidManifest as error:
+        raise UnknownLanguage(str(error)) from error
+    if program is None:
+        return None
+    return DetectedHandler(language=GO, entry=program.entry, named=named, application=go_programs.MAIN)
 
 
 def _detect_application(
@@ -198,7 +219,7 @@ def _detect_custom_server(code: Code, candidates: list[Language]) -> DetectedHan
     server = handler_analysis.find_custom_server(code, [candidate.name for candidate in candidates])
     if server is None:
         raise UnknownLanguage(
-            f"the handler is set to {OWN_SERVER}, but no start command for a Python or JavaScript server "
+            f"the handler is set to {OWN_SERVER}, but no start command for a Python, JavaScript or Go server "
             "was found; add a Procfile with the line `web: COMMAND`, or a `start` script"
         )
     return DetectedHandler(

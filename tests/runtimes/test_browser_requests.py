@@ -6,13 +6,14 @@ from urllib.parse import quote
 import pytest
 
 from components.manifests.function import OWN_PATHS
+from tests.runtimes.conftest import LANGUAGES
 from tests.runtimes.process import JSON
 from tests.runtimes.test_public_requests import BEARER, GUARDS, OUTSIDE, PUBLIC
 from tests.runtimes.test_web_routes import INTERFACES
 
 APPLICATIONS = {
     **{name: (language, "web", f"web:parser.{handler}") for name, (language, handler) in INTERFACES.items()},
-    **{f"own {language}": (language, "own_server", "web:Procfile") for language in ("python", "nodejs")},
+    **{f"own {language}": (language, "own_server", "web:Procfile") for language in LANGUAGES},
 }
 PREFLIGHT = OUTSIDE | {
     "origin": "https://shop.example",

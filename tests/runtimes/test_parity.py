@@ -76,3 +76,20 @@ def test_languages_differ_as_documented(shared, kind, body, outcomes):
     functions = [shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES]
     replies = [function.request("POST", "/", body, EVENT | {"content-type": kind}) for function in functions]
     assert [reply.result if reply.status == 200 else reply.failure[1] for reply in replies] == outcomes
+
+
+@pytest.mark.parametrize(
+    ("sent", "statuses"),
+    [
+        (b"\r\nGET /health HTTP/1.1\r\nHost: f\r\n\r\n", [200, 200, 400]),
+        (
+            b"GET /health HTTP/1.1\r\nHost: f\r\nTransfer-Encoding: chunked\r\nContent-Length: 5\r\n\r\n"
+            b"0\r\n\r\n",
+            [400, 400, 200],
+        ),
+    ],
+    ids=["an empty line first", "a length with chunks"],
+)
+def test_rare_framing_differs_as_documented(shared, sent, statuses):
+    functions = [shared(language, "whole", REPORT_REFUSED="true") for language in LANGUAGES]
+    assert [parse_response(function.raw(sent)).status for function in functions] == statuses

@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.runtimes.conftest import only
 from tests.runtimes.process import EVENT, JSON
 from tests.runtimes.test_public_requests import BEARER, GUARDS, OWN, PUBLIC, WEB
 
@@ -124,7 +123,6 @@ def test_public_host_always_requires_token(common):
         assert_all(expected, function, requests, headers)
 
 
-@only("python", "nodejs")
 def test_custom_server_is_guarded(run):
     function = run("own_server", HANDLER="web:Procfile", **PUBLIC | GUARDS)
     assert_all(401, function, mapped(PUBLIC_HOST), {})

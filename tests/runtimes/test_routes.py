@@ -68,7 +68,7 @@ def test_sends_100_continue(plain):
 
 
 @pytest.mark.long
-@side_by_side()
+@side_by_side(languages=["python", "nodejs"])  # net/http closes the connection without a response
 def test_incomplete_head_times_out(run):
     with run("plain").connect() as peer, peer.makefile("rb") as responses:
         peer.sendall(HEAD + BODY + b"GET /health HTTP/1.1\r\nHost: f\r\n")

@@ -123,7 +123,7 @@ CUSTOM_SERVER = {"HANDLER": WEB + OWN_SERVER}
 """Starts a project's custom server by its command. Its requests count as invocations."""
 
 
-@side_by_side(languages=BOTH)
+@side_by_side()
 def test_custom_server_gets_requests_and_events(run):
     function = run("own_server", **CUSTOM_SERVER)
     with function.http() as connection:
@@ -142,7 +142,7 @@ def test_custom_server_gets_requests_and_events(run):
     assert any("server exited with status 3" in line for line in function.lines)
 
 
-@side_by_side(languages=BOTH)
+@side_by_side()
 def test_custom_server_streams_and_shutdown(run):
     function = run("own_server", **CUSTOM_SERVER, TIMEOUT_SECONDS="1")
     with function.http() as connection:
@@ -155,7 +155,7 @@ def test_custom_server_streams_and_shutdown(run):
     assert "the server has cleaned up" in function.lines
 
 
-@side_by_side(languages=BOTH)
+@side_by_side()
 def test_custom_server_dies_with_killed_function(run):
     function = run("own_server", **CUSTOM_SERVER)
     server = psutil.Process(int(next(line for line in function.lines if line.startswith("pid "))[4:]))

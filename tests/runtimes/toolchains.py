@@ -1,5 +1,6 @@
 """Starts a function from a folder in each of the three runtimes."""
 
+import contextlib
 import fcntl
 import functools
 import os
@@ -8,11 +9,12 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from automation.source import go
+from automation.source import go, go_programs
+from automation.source.code import in_memory
 from automation.source.languages import detect
 from tests.runtimes import versions
 from tests.runtimes.process import FunctionProcess
@@ -26,17 +28,24 @@ GO_SETTINGS = {
     "GOCACHE": str(Path(tempfile.gettempdir()) / "knative-lambda-go-cache"),
 }
 """The Go settings of our images, plus a build cache that persists between test runs."""
-GO_PROGRAMS = {"web": "web/main.go", "plain": "plain/parser.go"}
+GO_PROGRAMS = {"web": "web/parser.go", "plain": "plain/parser.go"}
 """The suite's parsers that are programs; `several` stands for all others. Benchmarks measure `plain`."""
 
 
-@functools.cache
-def fill_go_cache() -> None:
-    """Compile the standard library once. Otherwise each process would spend half a minute on it."""
+@contextlib.contextmanager
+def go_cache_lock() -> Iterator[None]:
+    """Let one process at a time fill the cache. Otherwise each would spend half a minute on it."""
     cache = Path(GO_SETTINGS["GOCACHE"])
     cache.mkdir(exist_ok=True)
     with (cache / "tests.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+@functools.cache
+def fill_go_cache() -> None:
+    """Compile the standard library once."""
+    with go_cache_lock():
         environ = {**os.environ, **GO_SETTINGS}
         subprocess.run(["go", "build", "."], cwd=GO_WRAPPER, env=environ, capture_output=True, check=True)
 
@@ -99,6 +108,8 @@ class Compiled:
 
     def start(self, parser: str, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of that name."""
+        if parser == "own_server":
+            return self.start_folder(PARSERS / "go" / parser, env)
         folder = self.work / f"go-parser-{parser if parser in GO_PROGRAMS else 'several'}"
         if not folder.exists():
             self._build(PARSERS / "go", GO_PROGRAMS.get(parser, "several/parser.go"), folder)
@@ -107,9 +118,25 @@ class Compiled:
     def start_folder(self, source: Path, env: Mapping[str, str]) -> FunctionProcess:
         """Start the parser of a folder that is a module."""
         folder = self.work / f"go-{source.name}"
+        paths = [path for path in source.rglob("*") if path.is_file()]
+        code = in_memory({str(path.relative_to(source)): path.read_bytes() for path in paths})
+        entry = detect(code).entry
+        start = go_programs.plan_start(code, entry)
         if not folder.exists():
-            self._build(source, detect([path.name for path in source.iterdir()]).entry, folder)
-        return FunctionProcess([str(folder / "bin/function")], folder / "code", env)
+            self._build_programs(source, start, folder) if start else self._build(source, entry, folder)
+        command = [str(folder / "proxy"), *start.arguments] if start else [str(folder / "bin/function")]
+        return FunctionProcess(command, folder / "code", env)
+
+    def _build_programs(self, source: Path, start: go_programs.Start, folder: Path) -> None:
+        """Build the proxy, and the programs into `bin` next to it."""
+        code, proxy = shutil.copytree(source, folder / "code"), self.work / "go-proxy"
+        patched_go = ["sh", str(GO_WRAPPER / go.PATCHED_GO)]
+        if not proxy.exists():
+            with go_cache_lock():
+                self._compile(patched_go, GO_WRAPPER / go.GO_PROXY_PACKAGE, proxy)
+        os.link(proxy, folder / "proxy")
+        for name, package in start.packages.items():
+            self._compile(patched_go, code / package, folder / "bin" / name)
 
     def _build(self, source: Path, entry: str, folder: Path) -> None:
         """Build a module's function into `bin` of a folder, as the image's first stage does."""
@@ -119,10 +146,12 @@ class Compiled:
         program = go.program(files, entry)
         package = (code / entry).parent if program.in_code else code / go.GO_FOLDER / "function"
         package.mkdir(exist_ok=True)
-        for file, data in program.generated.items():
-            (package / file).write_bytes(data)
+        (package / go.GO_MAIN).write_text(program.main)
         fill_go_cache()
-        command = ["go", "build", "-ldflags=-s", "-o", f"{folder}/bin/function", "."]
+        self._compile(["go"], package, folder / "bin/function")
+
+    def _compile(self, compiler: list[str], package: Path, target: Path) -> None:
+        command = [*compiler, "build", "-ldflags=-s", "-o", str(target), "."]
         environ = {**os.environ, **GO_SETTINGS, "GOTOOLCHAIN": self.toolchain}
         done = subprocess.run(command, cwd=package, env=environ, capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr

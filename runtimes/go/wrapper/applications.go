@@ -6,9 +6,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"reflect"
 	"strconv"
 	"strings"
@@ -19,6 +21,8 @@ import (
 // response becomes the invocation's result.
 
 const maxErrorBodyBytes = 200
+
+var errAborted = errors.New("the application aborted its response; its log may have the reason")
 
 // eventRefused reports that an application responded to an event with an error status.
 type eventRefused struct {
@@ -33,16 +37,6 @@ func (e *eventRefused) Error() string {
 
 func (e *eventRefused) Retryable() bool {
 	return e.status == http.StatusRequestTimeout || e.status == http.StatusTooManyRequests || e.status >= 500
-}
-
-// ListenAndServe replaces http.ListenAndServe in a project's `func main`. It ignores the address and listens on the
-// wrapper's port. It does not return.
-func ListenAndServe(_ string, handler http.Handler) error {
-	if handler == nil {
-		handler = http.DefaultServeMux
-	}
-	Main(handler)
-	return nil
 }
 
 // applicationOf returns the handler as an http.Handler, or nil if it is not a web application.
@@ -66,33 +60,62 @@ func applicationOf(handler any) http.Handler {
 func adaptApplication(application http.Handler) function {
 	return func(c *invocation) (func() (any, error), error) {
 		if c.exchange != nil {
-			return func() (any, error) { return nil, c.exchange.serve(application) }, nil
+			return func() (any, error) { return nil, c.exchange.serve(application, c) }, nil
 		}
 		var data bytes.Buffer
 		if err := json.Compact(&data, c.event.data); err != nil {
 			return nil, notJSON(err)
 		}
-		buffered := newExchange(requestFromEvent(c.event, data.Bytes()), c)
+		request, recorder := requestFromEvent(c.event, data.Bytes()), httptest.NewRecorder()
+		request.writer = recorder
 		return func() (any, error) {
-			if err := buffered.serve(application); err != nil {
+			if err := newExchange(request).serve(application, c); err != nil {
 				return nil, err
 			}
-			return resultFromResponse(buffered)
+			return resultFromResponse(recorder)
 		}, nil
 	}
 }
 
 // serve passes the request to the application and completes the response.
-func (e *exchange) serve(application http.Handler) error {
-	ctx, cancel := context.WithCancel(e.call)
-	defer e.watching.Wait()
+func (e *exchange) serve(application http.Handler, c *invocation) (err error) {
+	original := e.request.head
+	ctx, cancel := context.WithCancel(requestContext{c, original.Context()})
 	defer cancel()
-	head := e.request.head.WithContext(ctx)
+	defer context.AfterFunc(original.Context(), cancel)()
+	head := original.WithContext(ctx)
 	head.Body, head.ContentLength = io.NopCloser(bytes.NewReader(e.request.body)), int64(len(e.request.body))
-	head.TransferEncoding, head.RemoteAddr = nil, e.request.remoteAddress()
-	e.request.head, e.cancel = head, cancel
+	e.ctx, head.TransferEncoding = ctx, nil
+	defer func() {
+		if head.MultipartForm != nil { // net/http does this only for its own copy of the request
+			_ = head.MultipartForm.RemoveAll()
+		}
+		switch value := recover(); {
+		case value == nil:
+		case value == http.ErrAbortHandler && e.request.isAbandoned(): // how proxies end a stream without a client
+		case value == http.ErrAbortHandler:
+			err = errAborted
+		default:
+			err = asError(value)
+		}
+	}()
 	application.ServeHTTP(e, head)
-	return e.end()
+	e.end()
+	return nil
+}
+
+// requestContext is an invocation's context that also has the values of net/http, such as http.ServerContextKey.
+type requestContext struct {
+	*invocation
+	server context.Context
+}
+
+// Value implements context.Context.
+func (r requestContext) Value(key any) any {
+	if key == http.ServerContextKey || key == http.LocalAddrContextKey {
+		return r.server.Value(key)
+	}
+	return r.invocation.Value(key)
 }
 
 // requestFromEvent builds the request for an event. The body is the given JSON unless the event's data is binary.
@@ -104,7 +127,7 @@ func requestFromEvent(event *event, body []byte) *request {
 		body = []byte("{}")
 	}
 	head, _ := http.NewRequest(http.MethodPost, "/", nil) // cannot fail for these arguments
-	head.Host, head.RequestURI = "localhost", "/"
+	head.Host, head.RequestURI, head.RemoteAddr = "localhost", "/", "127.0.0.1:0"
 	head.Header.Set("Content-Type", contentType)
 	head.Header.Set("Content-Length", strconv.Itoa(len(body)))
 	for _, name := range []string{"specversion", "id", "source", "type", "subject", "time"} {
@@ -116,18 +139,22 @@ func requestFromEvent(event *event, body []byte) *request {
 }
 
 // resultFromResponse converts a buffered response to a handler result.
-func resultFromResponse(buffered *exchange) (any, error) {
-	contentType, result := buffered.head.Get("Content-Type"), map[string]any{"statusCode": buffered.status, "body": nil}
+func resultFromResponse(recorder *httptest.ResponseRecorder) (any, error) {
+	status, body, contentType := recorder.Code, recorder.Body.Bytes(), recorder.Header().Get("Content-Type")
+	if contentType == "" {
+		contentType = http.DetectContentType(body)
+	}
+	result := map[string]any{"statusCode": status, "body": nil}
 	switch isJSON := strings.Contains(contentType, "json"); {
-	case buffered.status >= 400:
-		return nil, &eventRefused{buffered.status, buffered.body}
-	case len(buffered.body) == 0:
-	case !isText(contentType, buffered.body), isJSON && !json.Valid(buffered.body):
-		return binaryResult{buffered.status, buffered.body, true}, nil
+	case status >= 400:
+		return nil, &eventRefused{status, body}
+	case len(body) == 0:
+	case !isText(contentType, body), isJSON && !json.Valid(body):
+		return binaryResult{status, body, true}, nil
 	case isJSON:
-		result["body"] = json.RawMessage(buffered.body)
+		result["body"] = json.RawMessage(body)
 	default:
-		result["body"] = string(buffered.body)
+		result["body"] = string(body)
 	}
 	return result, nil
 }

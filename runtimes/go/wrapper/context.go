@@ -3,6 +3,7 @@
 package wrapper
 
 import (
+	"context"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
@@ -10,17 +11,21 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // invocation is one handler invocation. It is also a context.Context that is cancelled at the deadline.
 type invocation struct {
 	settings      *settings
-	deadline      *deadline
 	event         *event
 	invocationID  string
 	correlationID string
 	trace         trace
 	coldStart     bool
+	// deadlineAt is when the handler times out. expire then cancels timeout. They are set when the handler starts.
+	deadlineAt time.Time
+	timeout    context.Context
+	expire     func()
 	// recording holds the invocation's spans. It is nil if the invocation is not sampled.
 	recording *recording
 	// original is the request, if a permanent rejection must include it. Otherwise it is nil.
@@ -98,7 +103,7 @@ func (c *invocation) Value(key any) any {
 }
 
 func newInvocation(settings *settings, header http.Header, event *event, coldStart bool) *invocation {
-	c := &invocation{settings: settings, event: event, coldStart: coldStart}
+	c := &invocation{settings: settings, event: event, coldStart: coldStart, timeout: context.Background()}
 	c.invocationID = event.invocationID
 	if c.invocationID == "" {
 		c.invocationID = newID()

@@ -75,9 +75,12 @@ func eventHash(event *event) uint64 {
 	return hash.Sum64() | 1
 }
 
+// hasAny reports whether an earlier process crashed with events in flight.
+func (s *suspects) hasAny() bool { return len(s.known) > 0 }
+
 // isolate waits until the event may run. Call release afterwards to unblock other events.
 func (s *suspects) isolate(hashValue uint64) (release func()) {
-	if len(s.known) == 0 {
+	if !s.hasAny() {
 		return func() {}
 	}
 	crashes := s.crashCount(hashValue)

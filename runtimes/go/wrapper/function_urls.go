@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
+	"strconv"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -36,12 +38,12 @@ func isText(contentType string, body []byte) bool {
 func urlEvent(request *request, c *invocation) []byte {
 	head, now := request.head, time.Now().UTC()
 	headers := map[string]string{"host": head.Host}
-	for name, values := range head.Header {
+	for name, values := range request.header {
 		headers[strings.ToLower(name)] = values[0]
 	}
 	delete(headers, "cookie")
 	prefix, _, _ := strings.Cut(head.Host, ".")
-	source, _, _ := net.SplitHostPort(request.remoteAddress())
+	source, _, _ := net.SplitHostPort(head.RemoteAddr)
 	isEncoded := len(request.body) > 0 && !isText(headers["content-type"], request.body)
 	urlRequest := map[string]any{
 		"version": "2.0", "routeKey": defaultRoute, "rawPath": request.rawPath(), "rawQueryString": head.URL.RawQuery,
@@ -108,15 +110,21 @@ func (e *exchange) writeResult(result []byte) error {
 	for _, cookie := range resp.Cookies {
 		e.header.Add("Set-Cookie", plainText(cookie))
 	}
-	e.header.Del("Content-Length")
+	for _, name := range []string{"Connection", "Content-Length", "Keep-Alive", "Transfer-Encoding"} {
+		e.header.Del(name)
+	}
 	for name, values := range e.header {
 		if strings.ContainsAny(name+strings.Join(values, ""), "\r\n") {
 			return fmt.Errorf("the response header %q contains an invalid character", name)
 		}
 	}
+	if resp.StatusCode != http.StatusNoContent && resp.StatusCode != http.StatusNotModified {
+		e.header.Set("Content-Length", strconv.Itoa(len(body)))
+	}
 	e.WriteHeader(resp.StatusCode)
-	e.body = body
-	return e.end()
+	_ = e.SetWriteDeadline(time.Now().Add(writeTimeout))
+	_, _ = e.Write(body) // a client that has disconnected needs no response
+	return nil
 }
 
 // plainText returns the value of a JSON string, or any other JSON unchanged.

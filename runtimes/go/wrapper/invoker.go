@@ -3,26 +3,20 @@
 package wrapper
 
 import (
-	"container/list"
 	"context"
 	"errors"
 	"os"
 	"runtime/debug"
 	"runtime/pprof"
-	"sync"
-	"sync/atomic"
 	"time"
 )
 
-// Runs the handler with a timeout, on the goroutine of its connection. On timeout, its context is cancelled and the
-// client gets a response, but a goroutine cannot be killed. A handler that does not return shortly afterwards is stuck.
-// The instance then rejects new invocations, drains the others and exits, so that stuck goroutines do not accumulate.
+// Runs the handler in its own goroutine, with a timeout. On timeout, its context is cancelled and the client gets a
+// response, but a goroutine cannot be killed. A handler that does not return shortly afterwards is stuck. The instance
+// then rejects new invocations, drains the others and exits, so that stuck goroutines do not accumulate.
 
 // stuckGracePeriod is how long a handler may run after its timeout before it counts as stuck.
 const stuckGracePeriod = 500 * time.Millisecond
-
-// shortWait is how long an invocation may be queued without a check that its client is still connected.
-const shortWait = time.Millisecond
 
 var errNoReturn = errors.New("the handler exited its goroutine without returning")
 
@@ -35,8 +29,7 @@ type outcome struct {
 
 // invoker runs a function with at most maxConcurrency concurrent invocations.
 type invoker struct {
-	timeout   time.Duration
-	deadlines *deadlines
+	timeout time.Duration
 	// freeSlots holds the numbers of the unused concurrency slots.
 	freeSlots chan int
 	suspects  *suspects
@@ -49,87 +42,88 @@ func newInvoker(settings *settings, onStuck func()) *invoker {
 		slots <- slot
 	}
 	suspects := newSuspects(os.TempDir(), settings.maxConcurrency)
-	return &invoker{settings.timeout, newDeadlines(settings.timeout), slots, suspects, onStuck}
+	return &invoker{settings.timeout, slots, suspects, onStuck}
 }
 
 // invoke runs the handler and returns the outcome. A queued invocation does not start if its client has disconnected.
-// If the outcome is decided before the handler returns, another goroutine passes it to respondEarly and inTime is
-// false. onStuck is called if the handler never returns.
-func (i *invoker) invoke(
-	c *invocation, callHandler func() (any, error), peer *connection, respondEarly func(outcome),
-) (out outcome, inTime bool) {
+// onStuck is called if the handler never returns.
+func (i *invoker) invoke(c *invocation, callHandler func() (any, error), request *request) outcome {
 	arrived, hash := time.Now(), eventHash(c.event)
 	if i.suspects.crashCount(hash) > 0 { // the process that crashed during the previous attempt could not log this
 		logger("wrapper").ErrorContext(c, "the event was not handled",
 			"error_code", "RUNTIME_ERROR", "error", "the function's process ended during this call")
 	}
 	defer i.suspects.isolate(hash)()
-	slot, acquired := i.acquireSlot(c.event.deadlineAt)
+	slot, acquired, wasQueued := i.acquireSlot(c.event.deadlineAt)
 	if !acquired {
-		return outcome{failure: saturated(cap(i.freeSlots)), duration: time.Since(arrived)}, true
+		return outcome{failure: saturated(cap(i.freeSlots)), duration: time.Since(arrived)}
 	}
-	if waited := time.Since(arrived); waited > shortWait {
-		if failed := abandonedFailure(c, peer); failed != nil {
+	if wasQueued || i.suspects.hasAny() {
+		if failed := abandonedFailure(c, request); failed != nil {
 			i.freeSlots <- slot
-			return outcome{failure: failed, duration: waited}, true
+			return outcome{failure: failed, duration: time.Since(arrived)}
 		}
 	}
 	i.suspects.begin(slot, hash)
-	var reported, ended atomic.Bool
-	start := time.Now()
-	c.deadline = i.deadlines.add(start, c.event.deadlineAt, func(expired *deadline) {
-		if reported.Swap(true) {
-			return
-		}
-		expired.cancel()
-		time.AfterFunc(stuckGracePeriod, func() {
-			if !ended.Load() {
-				i.onStuck()
+	start, limit, limitName := time.Now(), i.timeout, "spec.timeoutSeconds"
+	if at := c.event.deadlineAt; !at.IsZero() && at.Sub(start) < limit {
+		limit, limitName = max(0, at.Sub(start)), "the event's metadata.deadlineAt"
+	}
+	c.deadlineAt = start.Add(limit)
+	c.timeout, c.expire = context.WithCancel(context.Background())
+	finished := make(chan outcome, 1)
+	go func() {
+		out := outcome{}
+		defer func() {
+			if out.result == nil && out.failure == nil { // runtime.Goexit
+				out.failure = fromError(errNoReturn)
 			}
-		})
-		respondEarly(outcome{failure: i.timedOut(expired, start), duration: time.Since(start)})
-	})
-	defer func() {
-		ended.Store(true)
-		i.deadlines.remove(c.deadline)
-		i.suspects.end(slot, hash)
-		i.freeSlots <- slot
-		if !reported.Swap(true) { // runtime.Goexit: invoke does not return
-			respondEarly(outcome{failure: fromError(errNoReturn), duration: time.Since(start)})
-		}
+			out.duration = time.Since(start)
+			i.suspects.end(slot, hash)
+			i.freeSlots <- slot
+			finished <- out
+		}()
+		// The labels identify the invocation in the stack trace of a fatal panic. Panics in goroutines that the handler
+		// starts cannot be recovered.
+		labels := pprof.Labels("invocation_id", c.invocationID, "event_id", c.event.attribute("id"))
+		pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), labels))
+		out = runHandler(callHandler)
 	}()
-	// The labels identify the invocation in the stack trace of a fatal panic. Panics in goroutines that the handler
-	// starts cannot be recovered.
-	labels := pprof.Labels("invocation_id", c.invocationID, "event_id", c.event.attribute("id"))
-	pprof.SetGoroutineLabels(pprof.WithLabels(context.Background(), labels))
-	out = runHandler(callHandler)
-	out.duration = time.Since(start)
-	return out, !reported.Swap(true)
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case out := <-finished:
+		return out
+	case <-timer.C:
+	}
+	if c.exchange != nil {
+		c.exchange.abort() // first, so that the application cannot respond to its cancellation
+	}
+	c.expire()
+	time.AfterFunc(stuckGracePeriod, func() {
+		if len(finished) == 0 {
+			i.onStuck()
+		}
+	})
+	return outcome{failure: timedOut(limit.Seconds(), limitName), duration: time.Since(start)}
 }
 
 // abandonedFailure returns a failure if the deadline has passed or the client has disconnected, or nil otherwise.
-func abandonedFailure(c *invocation, peer *connection) *failure {
+func abandonedFailure(c *invocation, request *request) *failure {
 	switch at := c.event.deadlineAt; {
 	case !at.IsZero() && !at.After(time.Now()):
 		return pastDeadline()
-	case peer.isDisconnected():
+	case request.isAbandoned():
 		return clientDisconnected()
 	}
 	return nil
 }
 
-func (i *invoker) timedOut(expired *deadline, start time.Time) *failure {
-	if expired.timer == nil {
-		return timedOut(i.timeout.Seconds(), "spec.timeoutSeconds")
-	}
-	return timedOut(max(0, expired.at.Sub(start).Seconds()), "the event's metadata.deadlineAt")
-}
-
 // acquireSlot waits for a concurrency slot until the function's timeout or the event's deadline, whichever is first.
-func (i *invoker) acquireSlot(eventDeadline time.Time) (slot int, acquired bool) {
+func (i *invoker) acquireSlot(eventDeadline time.Time) (slot int, acquired, wasQueued bool) {
 	select {
 	case slot = <-i.freeSlots:
-		return slot, true
+		return slot, true, false
 	default:
 	}
 	limit := i.timeout
@@ -138,9 +132,9 @@ func (i *invoker) acquireSlot(eventDeadline time.Time) (slot int, acquired bool)
 	}
 	select {
 	case slot = <-i.freeSlots:
-		return slot, true
+		return slot, true, true
 	case <-time.After(limit):
-		return 0, false
+		return 0, false, true
 	}
 }
 
@@ -182,103 +176,15 @@ func asError(value any) error {
 	return &panicked{value, string(debug.Stack())}
 }
 
-// deadlines cancels the contexts of invocations that time out. It uses one goroutine, because a timer per invocation
-// wakes the runtime's poller and doubles the cost of a small invocation. All invocations have the same timeout, so they
-// expire in start order, and the goroutine can sleep for a full timeout when none is pending.
-type deadlines struct {
-	timeout time.Duration
-	lock    sync.Mutex
-	pending list.List
-}
-
-// deadline is the deadline of one invocation.
-type deadline struct {
-	at      time.Time
-	element *list.Element
-	ctx     context.Context
-	cancel  func()
-	// onExpired runs in a new goroutine at the deadline. It calls cancel, which cancels ctx.
-	onExpired func(*deadline)
-	// timer is set only if the event has an earlier deadline. Such deadlines are rare and unordered.
-	timer *time.Timer
-}
-
-func newDeadlines(timeout time.Duration) *deadlines {
-	tracker := &deadlines{timeout: timeout}
-	go tracker.watch()
-	return tracker
-}
-
-// add starts an invocation's timeout. A nonzero eventDeadline applies if it is earlier.
-func (d *deadlines) add(start, eventDeadline time.Time, onExpired func(*deadline)) *deadline {
-	entry := &deadline{at: start.Add(d.timeout), onExpired: onExpired}
-	entry.ctx, entry.cancel = context.WithCancel(context.Background())
-	if !eventDeadline.IsZero() && eventDeadline.Before(entry.at) {
-		entry.at = eventDeadline
-		entry.timer = time.AfterFunc(time.Until(eventDeadline), func() { onExpired(entry) })
-		return entry
-	}
-	d.lock.Lock()
-	defer d.lock.Unlock()
-	entry.element = d.pending.PushBack(entry)
-	return entry
-}
-
-// remove stops tracking the deadline of a finished invocation.
-func (d *deadlines) remove(ended *deadline) {
-	if ended.timer != nil {
-		ended.timer.Stop()
-		return
-	}
-	d.lock.Lock()
-	defer d.lock.Unlock()
-	if ended.element != nil {
-		d.pending.Remove(ended.element)
-		ended.element = nil
-	}
-}
-
-func (d *deadlines) watch() {
-	for {
-		time.Sleep(d.expire(time.Now()))
-	}
-}
-
-// expire fires the deadlines that are due and returns the time until the next one.
-func (d *deadlines) expire(now time.Time) time.Duration {
-	d.lock.Lock()
-	defer d.lock.Unlock()
-	for first := d.pending.Front(); first != nil; first = d.pending.Front() {
-		due := first.Value.(*deadline)
-		if wait := due.at.Sub(now); wait > 0 {
-			return wait
-		}
-		d.pending.Remove(first)
-		due.element = nil
-		go due.onExpired(due)
-	}
-	return d.timeout
-}
-
 // Deadline returns the time at which the handler times out.
-func (c *invocation) Deadline() (time.Time, bool) {
-	if c.deadline == nil {
-		return time.Time{}, false
-	}
-	return c.deadline.at, true
-}
+func (c *invocation) Deadline() (time.Time, bool) { return c.deadlineAt, !c.deadlineAt.IsZero() }
 
 // Done returns a channel that is closed when the handler times out.
-func (c *invocation) Done() <-chan struct{} {
-	if c.deadline == nil {
-		return nil
-	}
-	return c.deadline.ctx.Done()
-}
+func (c *invocation) Done() <-chan struct{} { return c.timeout.Done() }
 
 // Err returns context.DeadlineExceeded after the handler has timed out.
 func (c *invocation) Err() error {
-	if c.deadline == nil || c.deadline.ctx.Err() == nil {
+	if c.timeout.Err() == nil {
 		return nil
 	}
 	return context.DeadlineExceeded
@@ -286,5 +192,5 @@ func (c *invocation) Err() error {
 
 // AfterFunc lets package context derive contexts from this one without a goroutine for each.
 func (c *invocation) AfterFunc(action func()) (stop func() bool) {
-	return context.AfterFunc(c.deadline.ctx, action)
+	return context.AfterFunc(c.timeout, action)
 }

@@ -10,16 +10,19 @@
 // (error classification), handlers (signature adapters), crashes (crash isolation), results (JSON encoding), invoker
 // (timeouts and concurrency), replies (response events), dead_letters (permanently rejected events), metrics, memory
 // (the memory limit), tracing (spans), kept_calls (invocation history) with masks, text_search and outgoing_requests,
-// routes, http11 (the HTTP protocol), request_origins (internal or public), public_requests (admission), server and
-// shutdown. Web functions add exchanges (streamed responses), function_urls (AWS function URL events), applications
-// (http.Handler support), response_headers (cookies and preflights) and web_routes. Files with the same name have the
-// same job in every runtime.
+// routes, messages (requests and responses), request_origins (internal or public), clients (address and scheme),
+// public_requests (admission), server and shutdown. Web functions add exchanges (streamed responses), function_urls
+// (AWS function URL events), applications (http.Handler support), response_headers (cookies and preflights) and
+// web_routes. Files with the same name have the same job in every runtime.
+//
+// A program with its own `func main` runs behind the command in proxy/, which uses this package.
 package wrapper
 
 import (
 	"bytes"
 	"context"
 	"math"
+	"net"
 	"net/http"
 	"os"
 	"os/signal"
@@ -37,21 +40,49 @@ const exitPermanentFailure = 78
 // such as an unsupported signature. It is 1 for a temporary startup failure, a stuck handler, or requests still in
 // flight after the drain timeout. After a startup failure, the last log line gives the reason.
 func Main(handler any) {
-	status := run(handler)
+	Serve(func(int) (Application, error) { return Application{Handler: handler}, nil })
+}
+
+// Application is what Serve serves.
+type Application struct {
+	// Handler is an event handler or a web application.
+	Handler any
+	// Stop is called after the last request, and must return when its context ends. It may be nil.
+	Stop func(context.Context)
+}
+
+// Serve is like Main for a handler that must be started first. start receives the wrapper's port. Its error is a
+// temporary startup failure.
+func Serve(start func(port int) (Application, error)) {
+	status := run(start)
 	output.flush()
 	os.Exit(status)
 }
 
-func run(handler any) int {
+// Crash logs the reason and exits without waiting for invocations, which are then retried.
+func Crash(reason string) { os.Exit(logFatal(1, reason)) }
+
+func run(start func(port int) (Application, error)) int {
 	// Buffer signals from here on, until the server can shut down cleanly.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	settings, err := readSettings(os.Getenv)
 	configureLogs(settings)
 	if err != nil {
-		return logStartupFailure(exitPermanentFailure, err.Error())
+		return logFatal(exitPermanentFailure, err.Error())
 	}
 	limitMemory()
+	// Take the port first. A server of the function that took it would be reachable without authentication.
+	listener, err := net.Listen("tcp", net.JoinHostPort(settings.host, strconv.Itoa(settings.port)))
+	if err != nil {
+		return logFatal(1, "cannot listen on the port: "+err.Error())
+	}
+	port := listener.Addr().(*net.TCPAddr).Port
+	started, err := start(port)
+	if err != nil {
+		return logFatal(1, err.Error())
+	}
+	handler := started.Handler
 	var adapted function
 	var application http.Handler
 	if settings.web {
@@ -60,14 +91,14 @@ func run(handler any) int {
 	if application != nil {
 		adapted = adaptApplication(application)
 	} else if adapted, err = adaptHandler(handler, settings.mixedEvent); err != nil {
-		return logStartupFailure(exitPermanentFailure, settings.handler+" "+err.Error())
+		return logFatal(exitPermanentFailure, settings.handler+" "+err.Error())
 	}
 	stop := make(chan struct{}, 1)
 	app := newApp(settings, adapted, func() { stop <- struct{}{} })
 	app.tracer = newTracer(os.Getenv, &settings)
 	guard, err := newGuard(settings, os.Getenv, application != nil)
 	if err != nil {
-		return logStartupFailure(exitPermanentFailure, err.Error())
+		return logFatal(exitPermanentFailure, err.Error())
 	}
 	respond := app.respond
 	if settings.web {
@@ -78,25 +109,18 @@ func run(handler any) int {
 	if path := os.Getenv("KNATIVE_LAMBDA_TRIAL"); path != "" {
 		replayer, err := newRequestReplayer(path)
 		if err != nil {
-			return logStartupFailure(exitPermanentFailure, "cannot read the invocations for the replay test: "+err.Error())
+			return logFatal(exitPermanentFailure, "cannot read the invocations for the replay test: "+err.Error())
 		}
 		respond = replayer.wrap(respond)
 	}
-	server, err := listen(settings, guard.admit, respond)
-	if err != nil {
-		return logStartupFailure(1, "cannot listen on the port: "+err.Error())
-	}
-	return serve(settings, app, server, signals, stop)
-}
-
-func serve(settings settings, app *app, server *server, signals <-chan os.Signal, stop <-chan struct{}) int {
+	server := newServer(listener, settings, guard.admit, respond)
 	age := ageSeconds()
 	app.metrics.ready(age)
-	logger("wrapper").Info("ready", "handler", settings.handler, "port", server.port, "start_ms", math.Round(age*1000))
-	return shutDown(settings, app, server, awaitShutdown(signals, stop))
+	logger("wrapper").Info("ready", "handler", settings.handler, "port", port, "start_ms", math.Round(age*1000))
+	return shutDown(app, server, started.Stop, awaitShutdown(signals, stop))
 }
 
-func logStartupFailure(status int, message string) int {
+func logFatal(status int, message string) int {
 	logger("wrapper").Log(context.Background(), levelCritical, message)
 	return status
 }

@@ -177,16 +177,16 @@ func newRequestReplayer(path string) (*requestReplayer, error) {
 }
 
 // wrap returns a responder that selects the recorded invocation and adds its `requests` to the reply.
-func (r *requestReplayer) wrap(respond func(*request, func(*response)) *response) func(*request, func(*response)) *response {
-	return func(incoming *request, respondEarly func(*response)) *response {
+func (r *requestReplayer) wrap(respond responder) responder {
+	return func(incoming *request) *response {
 		number, err := strconv.Atoi(incoming.header.Get("X-Trial-Call"))
 		if err != nil {
-			return respond(incoming, respondEarly)
+			return respond(incoming)
 		}
 		r.lock.Lock()
 		r.recorded, r.sent = slices.Clone(r.invocations[number].Requests), []*requestRecord{}
 		r.lock.Unlock()
-		reply := respond(incoming, respondEarly)
+		reply := respond(incoming)
 		if reply != nil {
 			r.lock.Lock()
 			defer r.lock.Unlock()

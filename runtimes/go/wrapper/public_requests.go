@@ -36,13 +36,13 @@ type guard struct {
 	// isApplication is true if the handler is a web application, which handles CORS preflights itself.
 	isApplication bool
 	tokens, keys  []string
-	addressHeader string
+	clients       clients
 }
 
 // newGuard fails for tokens or keys that are missing or easy to guess.
 func newGuard(settings settings, getenv func(string) string, isApplication bool) (g *guard, err error) {
 	g = &guard{origins: newOrigins(settings, getenv), isWeb: settings.web, isApplication: isApplication}
-	g.addressHeader = getenv("FUNCTION_CLIENT_ADDRESS_HEADER")
+	g.clients = newClients(getenv)
 	if g.tokens, err = readSecrets(getenv, "FUNCTION_TOKEN_FROM", tokenPattern, "tokens of at least 16 characters"); err != nil {
 		return nil, err
 	}
@@ -52,8 +52,9 @@ func newGuard(settings settings, getenv func(string) string, isApplication bool)
 
 // admit sets the conditions on which a request is served and returns nil, or returns the response that ends it.
 func (g *guard) admit(request *request) *response {
-	header, from := request.header, g.origins.classify(request.head)
-	request.admitted.sharedDomain, request.admitted.addressHeader = g.origins.sharedDomain, g.addressHeader
+	header, from := request.header, g.origins.classify(request)
+	request.admitted.sharedDomain = g.origins.sharedDomain
+	g.clients.identify(request)
 	isDirect := from == internalOrigin && header["X-Forwarded-For"] == nil
 	switch path := request.path; {
 	case from == unknownOrigin:
@@ -79,12 +80,10 @@ func (g *guard) authenticate(request *request) *response {
 	switch {
 	case len(g.tokens)+len(g.keys) == 0 || g.hasToken(header):
 		return nil
-	case isPreflight(request.head) && g.isApplication:
-		// The response ends with its headers, but the application may keep running. Close the connection so that no
-		// request waits.
-		request.admitted.isPreflight, request.last = true, true
+	case isPreflight(request) && g.isApplication:
+		request.admitted.isPreflight = true
 		return nil
-	case isPreflight(request.head):
+	case isPreflight(request):
 		return allowPreflight(header)
 	}
 	if signatures := offeredSignatures(header); len(g.keys) > 0 && len(signatures) > 0 {
@@ -145,8 +144,8 @@ func offeredSignatures(header http.Header) []string {
 	})
 }
 
-func isPreflight(head *http.Request) bool {
-	header := head.Header
+func isPreflight(request *request) bool {
+	head, header := request.head, request.header
 	return head.Method == http.MethodOptions && head.ContentLength == 0 &&
 		header.Get("Origin") != "" && header.Get("Access-Control-Request-Method") != "" &&
 		!slices.ContainsFunc(methodOverrides, func(name string) bool { return header[name] != nil })

@@ -39,7 +39,7 @@ func buildReply(c *invocation, out outcome, memoryUsedMB float64, debug bool) *r
 			status = http.StatusUnprocessableEntity // the event missed its deadline, and so would a retry
 		}
 	}
-	resp := &response{status: status, header: make([]byte, 0, 768)}
+	resp := &response{status: status, header: make(http.Header, 16)}
 	resp.setAttributes(c, kind)
 	body := make([]byte, 0, 384+len(out.result))
 	body = appendString(append(body, `{"functionName":`...), c.settings.functionName)

@@ -3,7 +3,6 @@
 package wrapper
 
 import (
-	"net"
 	"net/http"
 	"strings"
 )
@@ -57,16 +56,20 @@ func newOrigins(settings settings, getenv func(string) string) origins {
 	return hosts
 }
 
-// classify returns the origin of a request.
-func (o *origins) classify(head *http.Request) origin {
-	host := head.Host
-	if original := head.Header[originalHost]; original != nil {
-		host = original[0]
+// requestedHost returns the host that the client asked for.
+func requestedHost(request *request) string {
+	if original := request.header[originalHost]; original != nil {
+		return hostName(original[0])
 	}
-	switch host = hostName(host); {
+	return hostName(request.head.Host)
+}
+
+// classify returns the origin of a request.
+func (o *origins) classify(request *request) origin {
+	switch host := requestedHost(request); {
 	case o.publicHosts[host] && host != "*":
 		return publicOrigin
-	case o.isInternal(host, head.Header):
+	case o.isInternal(host, request.header):
 		return internalOrigin
 	case o.publicHosts["*"]:
 		return publicOrigin
@@ -118,21 +121,4 @@ func hostName(host string) string {
 		host = name
 	}
 	return strings.TrimSuffix(strings.ToLower(host), ".")
-}
-
-// clientAddress returns the address and port of a request's client. The port of a forwarded request is 0.
-//
-// The peer of a forwarded request is queue-proxy on 127.0.0.1, which applications may trust. The last entry of
-// X-Forwarded-For is queue-proxy's own peer. A client can forge all other entries.
-func clientAddress(header http.Header, peer, trustedHeader string) string {
-	if header["X-Forwarded-For"] == nil {
-		return peer
-	}
-	for _, name := range []string{trustedHeader, "X-Forwarded-For"} {
-		entries := strings.Join(header.Values(name), ",")
-		if address := strings.TrimSpace(entries[strings.LastIndex(entries, ",")+1:]); net.ParseIP(address) != nil {
-			return net.JoinHostPort(address, "0")
-		}
-	}
-	return "0.0.0.0:0"
 }

@@ -26,7 +26,10 @@ func filterHeaders(header http.Header, admitted admission) {
 		}
 	}
 	if admitted.isPreflight {
+		// The response ends with its headers, but the application may keep running. Close the connection so that no
+		// request waits.
 		header.Set("Content-Length", "0")
+		header.Set("Connection", "close")
 	}
 }
 

@@ -47,12 +47,12 @@ func (a *app) handleStuckHandler(onStuck func()) {
 }
 
 // respond routes a request: events on POST /, health and metrics. Anything else is a web request.
-func (a *app) respond(request *request, respondEarly func(*response)) *response {
+func (a *app) respond(request *request) *response {
 	method, path := request.method, request.path
 	isRead := method == http.MethodGet || method == http.MethodHead
 	switch {
 	case path == "/" && method == http.MethodPost && !isForm(request.header, request.body):
-		return a.handleEvent(request, respondEarly)
+		return a.handleEvent(request)
 	case isHealthOrMetrics(path):
 		switch {
 		case !isRead:
@@ -66,7 +66,7 @@ func (a *app) respond(request *request, respondEarly func(*response)) *response 
 	if a.settings.web || path == "/favicon.ico" || strings.HasPrefix(path, reservedPrefix+"/") {
 		return errorResponse(http.StatusNotFound, "path not found", "")
 	}
-	return webApp{app: a}.handleWebRequest(request, respondEarly)
+	return webApp{app: a}.handleWebRequest(request)
 }
 
 func isHealthOrMetrics(path string) bool {
@@ -94,7 +94,7 @@ func (a *app) metricsPage(request *request) *response {
 	return page
 }
 
-func (a *app) handleEvent(request *request, respondEarly func(*response)) *response {
+func (a *app) handleEvent(request *request) *response {
 	var original *originalRequest
 	if a.settings.reportRejected {
 		original = &originalRequest{request.header, request.body}
@@ -125,11 +125,7 @@ func (a *app) handleEvent(request *request, respondEarly func(*response)) *respo
 	if err != nil {
 		return a.complete(request, c, outcome{failure: fromError(err)})
 	}
-	out, inTime := a.invoker.invoke(c, callHandler, request.peer, func(out outcome) { respondEarly(a.complete(request, c, out)) })
-	if !inTime {
-		return nil
-	}
-	return a.complete(request, c, out)
+	return a.complete(request, c, a.invoker.invoke(c, callHandler, request))
 }
 
 func (a *app) complete(request *request, c *invocation, out outcome) *response {

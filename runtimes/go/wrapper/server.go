@@ -3,22 +3,21 @@
 package wrapper
 
 import (
-	"bufio"
 	"context"
 	"errors"
-	"fmt"
+	"io"
+	"log/slog"
 	"net"
-	"runtime/debug"
-	"strconv"
-	"sync"
+	"net/http"
 	"sync/atomic"
 	"time"
 )
 
 const (
 	maxConnections = 512
-	// readTimeout limits a whole request and the idle time between two. It is long enough that proxies close idle
-	// connections first.
+	maxHeadBytes   = 32 << 10
+	// readTimeout limits a request's body and the idle time between two requests. It is long enough that proxies close
+	// idle connections first.
 	readTimeout  = 120 * time.Second
 	headTimeout  = 10 * time.Second
 	writeTimeout = 30 * time.Second
@@ -26,170 +25,109 @@ const (
 	// that the client can read the response.
 	lingerTimeout = 30 * time.Second
 	lingerIdle    = time.Second
-	// unverifiedBodyTimeout is for a body whose signature can be checked only at its end.
-	unverifiedBodyTimeout = 10 * time.Second
-	// unverifiedBodies: all such bodies together may take as much memory as this many of the largest size.
-	unverifiedBodies = 4
-	// smallBodyBytes are read even when that memory is used up, so that large bodies cannot block small ones.
-	smallBodyBytes = 64 << 10
 )
 
 // overloadedResponse is sent to clients that exceed the connection limit.
 const overloadedResponse = "HTTP/1.1 503 Service Unavailable\r\nRetry-After: 1\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
 
-// application handles a request. To respond before the handler returns, it calls respondEarly from any goroutine. It
-// then returns nil, and the connection is closed.
-type application func(request *request, respondEarly func(*response)) *response
+// responder handles a request. It returns nil if it has sent the response itself.
+type responder func(*request) *response
 
-// server is an HTTP/1.1 server with one goroutine per connection, which handles its requests in order.
-//
-// net/http parses the requests, but its server would cost more than the rest of the wrapper. For each request, it
-// watches the connection from another goroutine, sets three timers and sorts the headers.
+// server applies the platform's limits and admission rules to the requests of net/http's server.
 type server struct {
+	http.Server
 	// admit sees each request before its body is read, and returns the response that ends it, or nil.
-	admit func(*request) *response
-	// unverifiedBytes counts the bodies whose signature is not checked yet.
-	unverifiedBytes atomic.Int64
-	application     application
-	maxBody         int64
-	listener        net.Listener
-	port            int
-	draining        atomic.Bool
-	// running counts connections, and the goroutine that accepts them.
-	running     sync.WaitGroup
-	lock        sync.Mutex
-	connections map[*connection]struct{}
+	admit, respond responder
+	bodies         bodyReader
+	connections    atomic.Int64
 }
 
-// listen serves the application until drain is called.
-func listen(settings settings, admit func(*request) *response, application application) (*server, error) {
-	listener, err := net.Listen("tcp", net.JoinHostPort(settings.host, strconv.Itoa(settings.port)))
-	if err != nil {
-		return nil, err
+// newServer serves requests until drain is called.
+func newServer(listener net.Listener, settings settings, admit, respond responder) *server {
+	s := &server{admit: admit, respond: respond}
+	s.bodies.maxBytes = settings.maxBodyBytes
+	s.Server = http.Server{
+		Handler: s, ConnState: s.limitConnections, DisableGeneralOptionsHandler: true,
+		MaxHeaderBytes: maxHeadBytes, ReadHeaderTimeout: headTimeout, IdleTimeout: readTimeout,
+		ErrorLog: slog.NewLogLogger(logger("wrapper.server").Handler(), slog.LevelWarn),
 	}
-	srv := &server{
-		admit:       admit,
-		application: application,
-		maxBody:     settings.maxBodyBytes,
-		listener:    listener,
-		port:        listener.Addr().(*net.TCPAddr).Port,
-		connections: map[*connection]struct{}{},
-	}
-	srv.running.Add(1)
-	go srv.accept()
-	return srv, nil
+	go func() { _ = s.Serve(listener) }() // returns at shutdown
+	return s
 }
 
 // drain stops accepting connections, closes idle ones and waits for requests in flight. It returns false if the context
 // ends first.
-func (s *server) drain(ctx context.Context) bool {
-	s.draining.Store(true)
-	_ = s.listener.Close()
-	s.lock.Lock()
-	for connection := range s.connections {
-		if connection.idle.Load() {
-			_ = connection.CloseRead()
+func (s *server) drain(ctx context.Context) bool { return s.Shutdown(ctx) == nil }
+
+func (s *server) limitConnections(connection net.Conn, state http.ConnState) {
+	switch state {
+	case http.StateNew:
+		if s.connections.Add(1) > maxConnections {
+			_ = connection.SetDeadline(time.Now().Add(100 * time.Millisecond))
+			_, _ = io.WriteString(connection, overloadedResponse)
+			_ = connection.Close()
 		}
-	}
-	s.lock.Unlock()
-	ended := make(chan struct{})
-	go func() {
-		s.running.Wait()
-		close(ended)
-	}()
-	select {
-	case <-ended:
-		return true
-	case <-ctx.Done():
-		return false
+	case http.StateClosed, http.StateHijacked:
+		s.connections.Add(-1)
 	}
 }
 
-func (s *server) accept() {
-	defer s.running.Done()
-	for {
-		accepted, err := s.listener.Accept()
-		switch {
-		case err == nil:
-			s.open(accepted.(*net.TCPConn))
-		case errors.Is(err, net.ErrClosed):
+// ServeHTTP implements http.Handler.
+func (s *server) ServeHTTP(writer http.ResponseWriter, head *http.Request) {
+	request, err := newRequest(writer, head, s.bodies.maxBytes)
+	var resp *response
+	if err == nil {
+		if resp = s.admit(request); resp != nil && head.ContentLength != 0 {
+			rejectAndClose(writer, resp)
 			return
-		default: // usually out of file descriptors
-			logger("wrapper.server").Warn("a connection could not be accepted", "error", err)
-			time.Sleep(100 * time.Millisecond)
 		}
+		err = s.bodies.read(request)
 	}
-}
-
-func (s *server) open(accepted *net.TCPConn) {
-	peer := &connection{TCPConn: accepted, address: fmt.Sprint(accepted.RemoteAddr())}
-	peer.reader = bufio.NewReader(peer)
-	s.lock.Lock()
-	full := len(s.connections) >= maxConnections
-	if !full {
-		s.connections[peer] = struct{}{}
-		s.running.Add(1)
-	}
-	s.lock.Unlock()
-	if full {
-		_ = accepted.SetDeadline(time.Now().Add(100 * time.Millisecond))
-		_, _ = accepted.Write([]byte(overloadedResponse))
-		_ = accepted.Close()
+	if err != nil {
+		rejectUnreadable(writer, err)
 		return
 	}
-	go s.serve(peer)
+	if verify := request.admitted.verify; verify != nil {
+		resp = verify(request.body)
+	}
+	if resp == nil {
+		resp = s.respond(request)
+	}
+	if resp != nil {
+		resp.writeTo(writer)
+	}
 }
 
-func (s *server) serve(peer *connection) {
-	defer func() {
-		if value := recover(); value != nil {
-			logger("wrapper.server").Error("a request failed", "error", value, "stack", string(debug.Stack()))
-			s.end(peer)
-		}
-	}()
-	respondEarly := func(resp *response) {
-		resp.last = true
-		_ = peer.write(resp, true)
-		s.end(peer)
+// rejectUnreadable responds to a request that could not be read, unless the client disconnected.
+func rejectUnreadable(writer http.ResponseWriter, err error) {
+	var rejection *badRequest
+	if !errors.As(err, &rejection) {
+		panic(http.ErrAbortHandler)
 	}
-	for peer.awaitRequest(&s.draining) {
-		request, err := peer.readHead(s.maxBody)
-		if err != nil {
-			peer.rejectUnreadable(err)
-			break
-		}
-		resp := s.admit(request)
-		if resp != nil && request.head.ContentLength != 0 {
-			peer.reject(resp, request.method != "HEAD")
-			break
-		}
-		if err := peer.readBody(request, s.maxBody, &s.unverifiedBytes); err != nil {
-			peer.rejectUnreadable(err)
-			break
-		}
-		if verify := request.admitted.verify; verify != nil {
-			resp = verify(request.body)
-		}
-		if resp == nil {
-			resp = s.application(request, respondEarly)
-		}
-		if resp == nil {
-			return
-		}
-		resp.last = resp.last || request.last || s.draining.Load()
-		if peer.write(resp, request.method != "HEAD") != nil || resp.last {
-			break
-		}
-	}
-	s.end(peer)
+	logger("wrapper.server").Info("a request was rejected", "status", rejection.status, "error", rejection.message)
+	resp := &response{status: rejection.status, body: []byte(rejection.message + "\n")}
+	resp.set("Content-Type", "text/plain; charset=utf-8")
+	rejectAndClose(writer, resp)
 }
 
-func (s *server) end(peer *connection) {
-	_ = peer.Close()
-	s.lock.Lock()
-	defer s.lock.Unlock()
-	if _, open := s.connections[peer]; open {
-		delete(s.connections, peer)
-		s.running.Done()
+// rejectAndClose responds to a request whose body is unread, then discards further input. net/http would reset the
+// connection, and a client that is still sending would lose the response.
+func rejectAndClose(writer http.ResponseWriter, resp *response) {
+	resp.set("Connection", "close")
+	resp.writeTo(writer)
+	controller := http.NewResponseController(writer)
+	if controller.Flush() != nil {
+		return
+	}
+	connection, _, err := controller.Hijack()
+	if err != nil {
+		return
+	}
+	defer connection.Close()
+	_ = connection.(*net.TCPConn).CloseWrite()
+	rest := make([]byte, 32<<10)
+	for start := time.Now(); err == nil && time.Since(start) < lingerTimeout; {
+		_ = connection.SetReadDeadline(time.Now().Add(lingerIdle))
+		_, err = connection.Read(rest)
 	}
 }

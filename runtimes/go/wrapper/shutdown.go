@@ -50,10 +50,10 @@ func awaitShutdown(signals <-chan os.Signal, stop <-chan struct{}) map[string]st
 
 // shutDown drains invocations, waits for the function's cleanup and returns the exit status. before is the result of
 // awaitShutdown.
-func shutDown(settings settings, app *app, server *server, before map[string]string) int {
+func shutDown(app *app, server *server, stopHandler func(context.Context), before map[string]string) int {
 	log := logger("wrapper")
 	app.stopAccepting()
-	ctx, cancel := context.WithTimeout(context.Background(), settings.drain)
+	ctx, cancel := context.WithTimeout(context.Background(), app.settings.drain)
 	defer cancel()
 	drained := server.drain(ctx)
 	if !drained {
@@ -62,6 +62,9 @@ func shutDown(settings settings, app *app, server *server, before map[string]str
 	app.recorder.flush()
 	app.tracer.close(spansTimeout)
 	clearHashes(app.invoker.suspects.running) // these events did not crash the process
+	if stopHandler != nil {
+		stopHandler(ctx)
+	}
 	awaitCleanup(before, ctx)
 	log.Info("stopped")
 	if !drained || app.stuck.Load() {

@@ -27,23 +27,23 @@ type webApp struct {
 }
 
 // respond routes a request.
-func (w webApp) respond(request *request, respondEarly func(*response)) *response {
+func (w webApp) respond(request *request) *response {
 	if path, isReserved := strings.CutPrefix(request.path, reservedPrefix+"/"); isReserved && path != "" {
 		request.path = "/" + path
-		return w.app.respond(request, respondEarly)
+		return w.app.respond(request)
 	}
 	isEvent := request.header["Ce-Specversion"] != nil ||
 		strings.HasPrefix(strings.ToLower(request.header.Get("Content-Type")), structuredContentType)
 	if request.path == "/" && request.method == http.MethodPost && isEvent {
-		return w.app.respond(request, respondEarly)
+		return w.app.respond(request)
 	}
-	return w.handleWebRequest(request, respondEarly)
+	return w.handleWebRequest(request)
 }
 
-func (w webApp) handleWebRequest(request *request, respondEarly func(*response)) *response {
+func (w webApp) handleWebRequest(request *request) *response {
 	directEvent := &event{attributes: map[string]string{"specversion": "1.0", "id": newID(), "source": directSource, "type": directType}}
 	c := w.tracer.begin(newInvocation(&w.settings, request.header, directEvent, w.metrics.begin()), w.tracer.receive())
-	c.exchange = newExchange(request, c)
+	c.exchange = newExchange(request)
 	w.recorder.begin(c)       // otherwise its outgoing requests would be attributed to a concurrent event
 	path := request.rawPath() // before an application changes it
 	complete := func(out outcome) *response { return w.completeRequest(c, path, out) }
@@ -57,10 +57,7 @@ func (w webApp) handleWebRequest(request *request, respondEarly func(*response))
 	if err != nil {
 		return complete(outcome{failure: fromError(err)})
 	}
-	out, inTime := w.invoker.invoke(c, callHandler, request.peer, func(out outcome) { respondEarly(complete(out)) })
-	if !inTime {
-		return nil
-	}
+	out := w.invoker.invoke(c, callHandler, request)
 	if !w.isApplication && out.failure == nil {
 		if err := c.exchange.writeResult(out.result); err != nil {
 			out.failure = badResponse(err.Error())
@@ -69,11 +66,12 @@ func (w webApp) handleWebRequest(request *request, respondEarly func(*response))
 	return complete(out)
 }
 
-// completeRequest counts and logs a request, and returns what remains to be sent.
-func (w webApp) completeRequest(c *invocation, path string, out outcome) *response {
+// completeRequest counts and logs a request. It returns an error response if the request failed before its response
+// began. It breaks the connection if the request failed later, so that the client does not take a part for the whole.
+func (w webApp) completeRequest(c *invocation, path string, out outcome) (rest *response) {
 	w.recorder.end(c)
-	status, begun, isComplete := c.exchange.abort()
-	rest := &response{isSent: true, last: !isComplete}
+	status, begun := c.exchange.abort()
+	isBroken := begun && out.failure != nil || !begun && out.failure == nil
 	switch {
 	case out.failure != nil && !begun:
 		rest = failureResponse(out.failure, c)
@@ -87,6 +85,9 @@ func (w webApp) completeRequest(c *invocation, path string, out outcome) *respon
 	w.logOutcome(c, out, &httpLogFields{c.exchange.request.method, path, status})
 	c.recording.record(out)
 	c.recording.finish(c)
+	if isBroken {
+		panic(http.ErrAbortHandler)
+	}
 	return rest
 }
 

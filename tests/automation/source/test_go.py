@@ -97,14 +97,38 @@ def test_program_imports_and_calls_handler(files, named, parts):
     assert handler == named or not named
 
 
+SERVER = 'package main\nfunc main() {\n\thttp.ListenAndServe(":80", nil)\n}\n'
+GIN = 'package main\nimport "github.com/gin-gonic/gin"\nfunc main() { gin.Default().Run() }\n'
+CALLER = 'package main\nimport "example.com/orders/web"\nfunc main() { web.Run() }\n'
+LISTENS = 'package web\nfunc Run() { http.ListenAndServe(os.Getenv("PORT"), nil) }\n'
+TWO = {"cmd/a/main.go": SERVER, "cmd/b/main.go": SERVER}
+
+
 @cases(
-    ('http.ListenAndServe(":80", nil)', 'knative_lambda_serve(http.ListenAndServe)(":80", nil)'),
-    ("a.server.ListenAndServe()", 'knative_lambda_serve(nil)("", a.server.Handler)'),
+    ({"main.go": SERVER}, "", '"-one-server", "--", "exec orders"]'),
+    ({"main.go": GIN}, "", '"-reads-port", "--", "exec orders"]'),
+    ({"cmd/a/main.go": CALLER, "cmd/b/main.go": PROGRAM, "web/web.go": LISTENS}, "", '"exec a"]'),
+    ({"cmd/a/main.go": SERVER, "examples/b/main.go": SERVER}, "", '"exec a"]'),
+    (TWO, "cmd/b/main.main", '"exec b"]'),
+    (TWO | {"Procfile": "web: bin/a up && X=1 ./b -p $PORT\r\n"}, "", '"a up && X=1 b -p $PORT"]'),
+    (TWO | {"Procfile": "web: go run ./cmd/b -v"}, "Procfile", '"b -v"]'),
+    ({"main.go": PROGRAM, "Procfile": "web: bin/application -v"}, "", '"orders -v"]'),
 )
-def test_listen_and_serve_is_rewritten(listening, serving):
-    server = 'package main\nfunc main() {\n\tlog.Print("http.ListenAndServe(")\n\t%s\n}\n'
-    program = go.program(code({"main.go": server % listening, "go.mod": MOD}), "main.go")
-    assert program.changed == {"main.go": server % serving}
+def test_program_runs_unchanged_behind_proxy(files, named, ending):
+    built = context({"go.mod": MOD, **files}, TOOLS, named)
+    assert built.dockerfile.endswith(f"{ending}\n")
+    assert not [path for path in built.files if path.startswith("generated/")]
+
+
+@cases(
+    ({}, "`cmd/a/main.main`, or `cmd/b/main.main`"),
+    ({"Procfile": "web: bin/c"}, "runs none of the Go programs; use one of bin/a, bin/b"),
+    ({"Procfile": "web: go build && ./a"}, "needs the Go toolchain"),
+    ({"Procfile": "web: go run ./cmd/c"}, "not a main package; use one of ./cmd/a, ./cmd/b"),
+)
+def test_rejects_unclear_program(files, problem):
+    with expect_error(problem):
+        context({"go.mod": MOD, **TWO, **files}, TOOLS)
 
 
 SDK = 'package main\n\nimport "github.com/aws/aws-durable-execution-sdk-go/durable"\n\nfunc main() {}\n'

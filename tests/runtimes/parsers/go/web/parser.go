@@ -1,17 +1,17 @@
-package main
+package parser
 
 import (
 	"cmp"
 	"encoding/json"
 	"io"
-	"log"
 	"net/http"
 	"net/url"
 	"strconv"
 	"time"
 )
 
-func answer(w http.ResponseWriter, r *http.Request) {
+// Handler is a web application.
+func Handler(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	w.Header().Set("Content-Type", "text/plain")
 	send := func(piece string) {
@@ -45,9 +45,4 @@ func answer(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		json.NewEncoder(w).Encode([]string{r.Method, path, r.URL.RawQuery, string(body), r.Header.Get("Ce-Type")})
 	}
-}
-
-func main() {
-	http.HandleFunc("/", answer)
-	log.Fatal(http.ListenAndServe(":1", nil))
 }

@@ -1,0 +1,156 @@
+"""Finds the main packages of a Go project, and the servers that their source code starts. No side effects.
+
+The files are searched as text, because the control plane has no Go toolchain. The result only selects among
+programs and shortens their startup. At run time, the proxy sees which ports a program really listens on.
+"""
+
+import functools
+import posixpath
+import re
+from collections import defaultdict
+from dataclasses import dataclass
+from typing import Final
+
+from automation.source.code import Code
+from automation.source.go_files import PACKAGE_CLAUSE, imports_of, is_built, locate_handler, module_path
+from automation.source.handler_files import GO_STRINGS_AND_COMMENTS
+
+_IGNORED: Final = re.compile(r"(?:^|/)(?:[._]|(?:vendor|testdata|node_modules)/)|_test\.go$")
+_MAIN: Final = re.compile(r"^func[ \t]+main\(", re.MULTILINE)
+_LISTEN_CALL: Final = re.compile(r"\.ListenAndServe\(|\bnet\.Listen\(")
+_SERVE_CALL: Final = re.compile(r"\bhttp\.Serve\(|\.ListenAndServeTLS\(|\bhttp\.Server\{")
+"""Shows that there is a server, but not that there is another listener."""
+_FRAMEWORK_CALL: Final = re.compile(r"\.(?:Run|Start|StartServer|Listen|Spin)\(")
+_FRAMEWORK: Final = re.compile(
+    r"github\.com/(?:gin-gonic/gin|labstack/echo|gofiber/fiber|beego/beego|astaxie/beego|kataras/iris"
+    r"|cloudwego/hertz|gogf/gf|zeromicro/go-zero/rest|go-kratos/kratos|gobuffalo/buffalo|pocketbase/pocketbase"
+    r"|go-fuego/fuego|GoogleCloudPlatform/functions-framework-go/funcframework)(?:/|$)|gofr\.dev/"
+)
+"""Packages that listen by themselves."""
+_MAJOR_VERSION: Final = re.compile(r"/v\d+$")
+
+
+@dataclass(frozen=True, kw_only=True)
+class _File:
+    path: str
+    imports: frozenset[str]
+    has_main: bool
+    has_server: bool
+    reads_port: bool
+    listen_calls: int
+    framework_calls: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class MainPackage:
+    """A program, with the packages of the project that it imports."""
+
+    entry: str
+    """Path of the file with `func main`."""
+    name: str
+    """Name that `go build` gives the executable."""
+    import_path: str
+    imports: frozenset[str]
+    serves: bool
+    has_one_server: bool
+    reads_port: bool
+
+    @property
+    def folder(self) -> str:
+        """Folder of the package. The top folder is `.`."""
+        return posixpath.dirname(self.entry) or "."
+
+
+class Packages:
+    """The packages of a project. Each is read once, when it is needed."""
+
+    def __init__(self, code: Code) -> None:
+        self._code = code
+        self._paths: dict[str, list[str]] = defaultdict(list)
+        self._files: dict[str, list[_File]] = {}
+        for path in sorted(code):
+            if path.endswith(".go") and not _IGNORED.search(path):
+                self._paths[posixpath.dirname(path) or "."].append(path)
+
+    def programs(self, top: str = "") -> list[MainPackage]:
+        """Return all programs in a folder and below it. Raises InvalidManifest."""
+        folders = [folder for folder in self._paths if not top or f"{folder}/".startswith(f"{top}/")]
+        self._read(folders)
+        return [program for folder in folders if (program := self.program(folder))]
+
+    def program(self, folder: str) -> MainPackage | None:
+        """Return the program in a folder, if there is one. Raises InvalidManifest."""
+        self._read([folder])
+        entry = next((file.path for file in self._files[folder] if file.has_main), "")
+        if not entry:
+            return None
+        location = locate_handler(self._code, entry)
+        manifest = location.path_of("go.mod")
+        module = module_path(self._code, manifest) if manifest in self._code else "parser"
+        import_path = posixpath.normpath(f"{module}/{location.package}")
+        files = self._reachable_files(folder)
+        imports = frozenset().union(*(file.imports for file in files))
+        has_framework = any(map(_FRAMEWORK.match, imports))
+        servers = sum(file.listen_calls for file in files)
+        servers += max(1, sum(file.framework_calls for file in files)) if has_framework else 0
+        return MainPackage(
+            entry=entry,
+            name=posixpath.basename(_MAJOR_VERSION.sub("", import_path)),
+            import_path=import_path,
+            imports=imports,
+            serves=servers > 0 or any(file.has_server for file in files),
+            has_one_server=servers == 1 and "net/http/pprof" not in imports,
+            reads_port=any(file.reads_port for file in files),
+        )
+
+    @functools.cached_property
+    def _folders_by_import_path(self) -> dict[str, str]:
+        folders = {}
+        for folder, paths in self._paths.items():
+            location = locate_handler(self._code, paths[0])
+            lines = re.search(
+                r'(?m)^\ufeff?module\s+"?([^\s"]+)', self._code.text(location.path_of("go.mod"))
+            )
+            folders[posixpath.normpath(f"{lines[1] if lines else 'parser'}/{location.package}")] = folder
+        return folders
+
+    def _reachable_files(self, folder: str) -> list[_File]:
+        reached, pending = set[str](), {folder}
+        while pending:
+            self._read(sorted(pending))
+            reached |= pending
+            imports = {name for each in pending for file in self._files[each] for name in file.imports}
+            known = self._folders_by_import_path
+            pending = {known[name] for name in imports & known.keys()} - reached
+        return [file for each in sorted(reached) for file in self._files[each]]
+
+    def _read(self, folders: list[str]) -> None:
+        """Read packages in one stream. A large project would not fit in the cache of `Code`."""
+        unread = [folder for folder in folders if folder not in self._files]
+        self._files |= {folder: [] for folder in unread}
+        paths = sorted(path for folder in unread for path in self._paths.get(folder, ()))
+        contents = self._code.subset(dict(zip(paths, paths, strict=True))).stream() if paths else iter(())
+        for path, chunks in zip(paths, contents, strict=True):
+            text = b"".join(chunks).decode("utf-8-sig", "replace")
+            if is_built(text):
+                self._files[posixpath.dirname(path) or "."].append(_scan(path, text))
+
+
+def _scan(path: str, text: str) -> _File:
+    source = GO_STRINGS_AND_COMMENTS.sub(_blank, text)
+    package, imports = PACKAGE_CLAUSE.search(source), frozenset(imports_of(text))
+    is_gin_default = "github.com/gin-gonic/gin" in imports and ".Run()" in source
+    return _File(
+        path=path,
+        imports=imports,
+        has_main=bool(package and package[1] == "main" and _MAIN.search(source)),
+        has_server=_SERVE_CALL.search(source) is not None,
+        reads_port='"PORT"' in source or is_gin_default,
+        listen_calls=len(_LISTEN_CALL.findall(source)),
+        framework_calls=len(_FRAMEWORK_CALL.findall(source)),
+    )
+
+
+def _blank(match: re.Match[str]) -> str:
+    """Remove a comment. Empty a string, unless it names the variable PORT, also in a struct tag."""
+    return "" if match[0].startswith("/") else '"PORT"' if '"PORT"' in match[0] else '""'

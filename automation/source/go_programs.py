@@ -1,0 +1,213 @@
+"""Selects the Go program that serves a function's requests, and the command that starts it. No side effects.
+
+The order is: the configured handler, the Procfile's `web` command, the program in the top folder if it starts
+a server, and the only other program that does. An event handler always stays an event handler.
+"""
+
+import posixpath
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from automation.source import handler_analysis
+from automation.source.code import Code
+from automation.source.go_files import PACKAGE_PATH
+from automation.source.go_packages import MainPackage, Packages
+from automation.source.handler_files import GO_NAMES, InvalidManifest, defines, sources
+from components.manifests.function import OWN_SERVER
+
+MAIN: Final = "main"
+"""The function in the handler name of a program, such as `cmd/shop/main.main`."""
+
+_WEB_COMMAND: Final = re.compile(r"^\ufeff?web:[ \t]*(\S(?:.*\S)?)", re.MULTILINE)
+_SIMPLE_COMMAND: Final = re.compile(
+    r"""(?P<prefix>(?:^|[;&|(]|\s-c\s+['"])\s*(?:(?:exec|env|\w+=(?:"[^"]*"|'[^']*'|[^\s'";&|])*)\s+)*)
+    (?:go\s+run\s+(?P<target>[^\s;&|)'"]+)(?:\s+\S+\.go\b)*|(?P<word>[\w./-]+)(?=$|[\s;&|)'"]))""",
+    re.VERBOSE,
+)
+"""Matches the start of each command in a command line, up to the program that it runs."""
+_OTHER_MANIFESTS: Final = ("package.json", "requirements.txt", "pyproject.toml")
+_AUXILIARY: Final = re.compile(r"(?:^|/)(?:examples?|samples?|demos?|docs?|tools|scripts|hack|tests?|e2e)/")
+
+
+@dataclass(frozen=True, kw_only=True)
+class Program:
+    """The program that serves requests."""
+
+    entry: str
+    """Path of the file with `func main`."""
+    reason: str
+    """What is served and why, as a phrase for the user."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Start:
+    """How an image starts its server."""
+
+    packages: Mapping[str, str]
+    """Folders of the programs to build, by the names of their executables."""
+    arguments: Sequence[str]
+    """Arguments of the wrapper's proxy. The last is the shell command."""
+    imports: frozenset[str]
+
+
+@dataclass(frozen=True)
+class _Command:
+    written: str
+    runnable: str
+    """The command with each program called by its name."""
+    programs: Sequence[MainPackage]
+
+    @property
+    def server(self) -> MainPackage:
+        """The last program that starts a server. Earlier ones usually prepare, as migrations do."""
+        return ([program for program in self.programs if program.serves] or self.programs)[-1]
+
+
+def find_program(code: Code, named: str = "", entry: str = "") -> Program | None:
+    """Return the program that serves requests, or None if there is a handler function or no such program.
+
+    `named` is the configured handler. `entry` is the Go file in which a handler would be expected, if any.
+    Raises InvalidManifest if several programs could be meant.
+    """
+    packages, function = Packages(code), named.rpartition(".")[2]
+    own = packages.program(posixpath.dirname(entry) or ".") if entry else None
+    if function not in ("", MAIN, OWN_SERVER) or (function == MAIN and "." in named and not own):
+        return None
+    if own and function == MAIN:
+        return Program(entry=own.entry, reason=f"{_describe(own)}, because it is the configured handler")
+    has_function = bool(entry) and not own and _has_handler_function(code, entry)
+    if has_function and not handler_analysis.is_application(code, entry, ""):
+        return None
+    if command := _read_command(code, packages, ""):
+        return Program(entry=command.server.entry, reason=f"`{command.written}`, the Procfile's web command")
+    if has_function or named == OWN_SERVER or _starts_other_language(code):
+        return None
+    if own and own.serves:
+        return Program(entry=own.entry, reason=f"{_describe(own)}, because it starts a server")
+    return _find_only_server(packages)
+
+
+def plan_start(code: Code, entry: str, named: str = "", folder: str = "") -> Start | None:
+    """Return how to start the program of an entry file, or None if the file is not part of a server.
+
+    `folder` is the function's folder in a monorepo. Raises InvalidManifest.
+    """
+    packages, function = Packages(code), named.rpartition(".")[2]
+    server = packages.program(posixpath.dirname(entry) or ".") if function in ("", MAIN, OWN_SERVER) else None
+    if server is None:
+        return None
+    command = _read_command(code, packages, folder)
+    if command is None or server not in command.programs:
+        if not (server.serves or named):
+            return None
+        command = _Command("", f"exec {server.name}", [server])
+    for program in command.programs:
+        if not PACKAGE_PATH.fullmatch(program.folder):
+            raise InvalidManifest(
+                f"Go does not allow a package in a directory named {program.folder!r}; rename the directory"
+            )
+    hints = {"-one-server": server.has_one_server, "-reads-port": server.reads_port}
+    return Start(
+        packages={program.name: program.folder for program in command.programs},
+        arguments=[*(flag for flag, applies in hints.items() if applies), "--", command.runnable],
+        imports=frozenset().union(*(program.imports for program in command.programs)),
+    )
+
+
+def _has_handler_function(code: Code, entry: str) -> bool:
+    variable = re.compile(rf"^var[ \t]+(?:{'|'.join(GO_NAMES)})\b", re.MULTILINE)
+    files = sources(code, entry.removesuffix(posixpath.basename(entry)), (".go",))
+    return any(defines(code, path, "handler") or variable.search(code.text(path)) for path in files)
+
+
+def _starts_other_language(code: Code) -> bool:
+    """Return whether a Procfile that names no Go program belongs to Python or JavaScript."""
+    return bool(_WEB_COMMAND.search(code.text(OWN_SERVER))) and any(name in code for name in _OTHER_MANIFESTS)
+
+
+def _servers(programs: Sequence[MainPackage]) -> list[MainPackage]:
+    """Return the programs that start a server. Examples and tools count only if there is no other."""
+    servers = [program for program in programs if program.serves]
+    return [server for server in servers if not _AUXILIARY.search(server.entry)] or servers
+
+
+def _find_only_server(packages: Packages) -> Program | None:
+    servers = _servers(packages.programs())
+    if len(servers) > 1:
+        choices = ", or ".join(f"`{server.entry.removesuffix('.go')}.{MAIN}`" for server in servers[:10])
+        raise InvalidManifest(
+            f"{len(servers)} Go programs start a server; to select one, set spec.runtime.handler or "
+            f"--handler to {choices}"
+        )
+    if not servers:
+        return None
+    reason = f"{_describe(servers[0])}, because it is the only one that starts a server"
+    return Program(entry=servers[0].entry, reason=reason)
+
+
+def _describe(program: MainPackage) -> str:
+    return f"the program {program.entry if program.folder == '.' else program.folder}"
+
+
+def _read_command(code: Code, packages: Packages, folder: str) -> _Command | None:
+    """Return the Procfile's `web` command if it runs a Go program of the project. Raises InvalidManifest."""
+    line = _WEB_COMMAND.search(code.text(posixpath.join(folder, OWN_SERVER)))
+    programs = packages.programs(folder) if line else []
+    if line is None or not programs:
+        return None
+    written, used = line[1], list[MainPackage]()
+
+    def resolve(match: re.Match[str]) -> str:
+        program = _program_of(match, code, programs, folder)
+        used.extend([program] if program else [])
+        return f"{match['prefix']}{program.name}" if program else match[0]
+
+    runnable = _SIMPLE_COMMAND.sub(resolve, written)
+    for word in re.findall(r"[\w./-]+", written):  # a script finds the programs in bin/
+        if _is_script(code, path := posixpath.normpath(posixpath.join(folder, word))):
+            names = set(re.findall(r"[\w.-]+", code.text(path)))
+            used.extend(program for program in programs if program.name in names)
+    if used:
+        return _Command(written, runnable, list(dict.fromkeys(used)))
+    if any(posixpath.join(folder, name) in code for name in _OTHER_MANIFESTS):
+        return None
+    # Other platforms name the only executable `main`, `out` or `bin/application`.
+    servers, last = _servers(programs) or programs, [*_SIMPLE_COMMAND.finditer(written)][-1:]
+    if len(servers) == 1 and last and last[0]["word"] not in ("sh", "bash"):
+        start, end = last[0].span("word")
+        if posixpath.normpath(posixpath.join(folder, last[0]["word"])) not in code:
+            return _Command(written, f"{written[:start]}{servers[0].name}{written[end:]}", servers)
+    raise InvalidManifest(
+        f"the Procfile's web command `{written}` runs none of the Go programs; use one of "
+        f"{', '.join(f'bin/{program.name}' for program in programs[:10])}"
+    )
+
+
+def _program_of(
+    match: re.Match[str], code: Code, programs: Sequence[MainPackage], folder: str
+) -> MainPackage | None:
+    """Return the program that one command runs, if any. Raises InvalidManifest."""
+    word, target = match["word"], match["target"]
+    if word == "go" or (target and target.startswith("-")):
+        raise InvalidManifest(
+            "the Procfile's web command needs the Go toolchain, which is not in the image; the build "
+            f"compiles the programs, so write `web: bin/{programs[0].name}` or `web: go run PACKAGE`"
+        )
+    path = posixpath.normpath(posixpath.join(folder, word or target))
+    if word:
+        named = [program for program in programs if program.name == posixpath.basename(word)]
+        return None if _is_script(code, path) else next(iter(_servers(named) or named), None)
+    package = (posixpath.dirname(path) or ".") if path.endswith(".go") else path
+    for program in programs:
+        if package == program.folder or target == program.import_path:
+            return program
+    raise InvalidManifest(
+        f"the Procfile's web command has `go run {target}`, but that is not a main package; use one of "
+        f"{', '.join(f'./{program.folder}'.removesuffix('/.') for program in programs[:10])}"
+    )
+
+
+def _is_script(code: Code, path: str) -> bool:
+    return path in code and (path.endswith(".sh") or code.head(path).startswith(b"#!"))

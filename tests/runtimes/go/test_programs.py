@@ -1,0 +1,50 @@
+"""Go programs with their own `func main`, which run behind the wrapper's proxy."""
+
+import pytest
+
+from local.emulator.ports import free_port
+
+WEB = {"HANDLER": "web:main.main"}
+
+
+@pytest.mark.parametrize(
+    "env",
+    [{"SERVERS": "localhost:0"}, {"ADDRESS": ":8080", "SERVERS": "localhost:0"}],
+    ids=["on $PORT", "on a fixed port"],
+)
+def test_main_server_gets_requests_in_two_instances(functions, env):
+    for function in [functions.run("go", "own_server", **WEB, **env) for _ in range(2)]:
+        assert function.request("GET", "/orders").data[:2] == ["GET", "/orders"]
+
+
+def test_program_may_ask_for_the_wrappers_port(functions):
+    port = free_port(0)
+    function = functions.run("go", "own_server", **WEB, PORT=str(port), ADDRESS=f":{port}")
+    assert function.request("GET", "/").status == 200
+    assert function.request("GET", "/", None, {"host": "other.example.com"}).status == 403
+
+
+def test_two_servers_without_port_variable_are_rejected(functions):
+    status, message = functions.launch("go", "own_server", **WEB, SERVERS=":81", ADDRESS=":82").fatal_error()
+    assert (status, "has servers on :81 and :82" in message) == (1, True)
+
+
+def test_request_keeps_client_and_context(shared):
+    headers = {"host": "f.svc", "x-forwarded-for": "192.0.2.7", "x-forwarded-proto": "https"}
+    reply = shared("go", "own_server", **WEB).request(
+        "GET", "/facts", None, headers | {"x-correlation-id": "c"}
+    )
+    assert reply.data[:4] == ["192.0.2.7:0", True, "north", "c"]
+
+
+def test_context_ends_when_client_disconnects(shared):
+    function = shared("go", "own_server", **WEB)
+    with function.http() as connection:
+        connection.request("GET", "/wait")
+        function.wait_for_line("waiting")
+    function.wait_for_line("the client has gone")
+
+
+def test_panic_fails_only_its_request(shared):
+    function = shared("go", "own_server", **WEB)
+    assert [function.request("GET", path).status for path in ("/", "/panic", "/")] == [200, 500, 200]
