@@ -106,3 +106,15 @@ def test_invocation_keeps_full_timeout_after_sigterm(run):
         release(function)
         assert connection.getresponse().status == 200
     assert function.exit_status() == 0
+
+
+@side_by_side()
+def test_client_cannot_forge_forwarding_headers(run):
+    public = {"FUNCTION_PUBLIC_URL": "https://f.example.com", "FUNCTION_CLIENT_ADDRESS_HEADER": GATEWAY}
+    function = run("url", **WEB, **public)
+    forged = FORWARDED | {"host": "f.example.com", "x-forwarded-proto": "http", "x-real-ip": "127.0.0.1"}
+    headers = function.request("GET", "/", None, forged | {GATEWAY: "192.0.2.7"}).data["headers"]
+    seen = [headers.get(name) for name in ("x-forwarded-for", "x-forwarded-proto", "x-real-ip")]
+    assert seen == ["192.0.2.7", "https", None]
+    with function.http() as connection:
+        assert source_ip(connection, forged | {"x-forwarded-for": "127.0.0.1"}) == "0.0.0.0"

@@ -35,9 +35,32 @@ class Context {
     return Math.max(0, (this.#deadline - now()) / 1000);
   }
 
-  /** Alias of `invocationId`. This and the next two members provide AWS Lambda compatibility. */
+  /** Alias of `invocationId`. The members up to `signal` provide AWS Lambda compatibility. */
   get awsRequestId() {
     return this.invocationId;
+  }
+
+  get functionVersion() {
+    return '$LATEST';
+  }
+
+  /** The region and the account are placeholders. */
+  get invokedFunctionArn() {
+    return `arn:aws:lambda:local:000000000000:function:${this.functionName}`;
+  }
+
+  /** A string, as on AWS. It is 128 if the container has no limit. */
+  get memoryLimitInMB() {
+    const limit = process.constrainedMemory();
+    return String(limit > 0 && limit < 2 ** 50 ? Math.floor(limit / 2 ** 20) : 128);
+  }
+
+  get logGroupName() {
+    return `/aws/lambda/${this.functionName}`;
+  }
+
+  get logStreamName() {
+    return process.env.HOSTNAME ?? this.functionName;
   }
 
   get tenantId() {

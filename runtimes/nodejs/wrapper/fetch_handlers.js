@@ -3,13 +3,11 @@
 
 const { buffer } = require('node:stream/consumers');
 const { setImmediate: nextTurn } = require('node:timers/promises');
-const light = require('./light_messages');
 const logs = require('./logs');
 const { STALE_FETCH_HEADERS } = require('./results');
 
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'OPTIONS'];
 const HOP_BY_HOP_HEADERS = new Set(['connection', 'keep-alive', 'transfer-encoding']);
-const EMPTY_BODY = Buffer.alloc(0);
 
 /** Return the listener for an object with `fetch` or with functions named as methods; undefined if it has neither. */
 function listenerOf(exported) {
@@ -33,11 +31,9 @@ function createExecutionContext(context) {
 
 /** Adapt a handler to a listener, which accepts the request body if it has already been read. */
 function toListener(handler) {
-  light.load();
   const listener = (incoming, outgoing, context, body) => {
     if (!body) return buffer(incoming).then((fullBody) => listener(incoming, outgoing, context, fullBody));
-    const hasBody = incoming.method !== 'GET' && incoming.method !== 'HEAD';
-    const response = handler(new light.LightRequest(incoming, outgoing, hasBody ? body : EMPTY_BODY), context);
+    const response = handler(toRequest(incoming, outgoing, body), context);
     return typeof response?.then === 'function'
       ? response.then((resolved) => writeResponse(resolved, outgoing))
       : writeResponse(response, outgoing);
@@ -45,21 +41,26 @@ function toListener(handler) {
   return Object.assign(listener, { takesBody: true });
 }
 
+/** Return the Request for a message whose body has arrived. Its signal fires if the client disconnects early. */
+function toRequest({ method, url, rawHeaders, headers: { host, 'x-forwarded-proto': proto } }, outgoing, body) {
+  const headers = new Headers();
+  for (let index = 0; index < rawHeaders.length; index += 2) headers.append(rawHeaders[index], rawHeaders[index + 1]);
+  const controller = new AbortController();
+  const address = url[0] === '/' ? `${proto === 'https' ? 'https' : 'http'}://${host || 'localhost'}${url}` : url;
+  const hasBody = body.length > 0 && method !== 'GET' && method !== 'HEAD';
+  const request = new Request(address, { method, headers, signal: controller.signal, body: hasBody ? body : null });
+  // The listener refers to the Request, because its signal stops following the controller once it is collected.
+  outgoing.once('close', () => outgoing.writableEnded || request.signal.aborted || controller.abort());
+  return request;
+}
+
 /** Send a Response; returns a promise if its body is a stream. */
 function writeResponse(response, outgoing) {
-  const state = light.unreadState(response);
-  if (!state && !(Number.isInteger(response?.status) && response.headers)) {
+  if (!(Number.isInteger(response?.status) && response.headers)) {
     throw new Error('the handler did not return a Response; return one, such as Response.json(data)');
   }
   if (outgoing.writableEnded || outgoing.destroyed) return response.body?.cancel(); // too late
   outgoing.statusCode = response.status;
-  if (state) {
-    if (state.headers) setHeaders(outgoing, state.headers);
-    else if (state.type) outgoing.setHeader('content-type', state.type);
-    if (outgoing.req.method === 'HEAD') return void outgoing.end();
-    // Node.js would write the headers in a string body's encoding, but they must be Latin-1.
-    return void outgoing.end(state.headers && state.text ? Buffer.from(state.text) : state.text);
-  }
   setHeaders(outgoing, response.headers, response.url);
   if (response.body && outgoing.req.method !== 'HEAD') return send(response.body.getReader(), outgoing);
   outgoing.end();

@@ -38,7 +38,6 @@ async function load(wanted, code) {
 async function loadForWeb(wanted, code) {
   const { LISTEN_SECONDS, ListenInterceptor, findExportedListener, adaptApplication, listenerOf } = require('./applications');
   const interceptor = new ListenInterceptor();
-  require('./light_messages').prepare();
   try {
     const module = await importModule(wanted, code);
     const listener = findExportedListener(module.exported, module.functionName);

@@ -5,7 +5,8 @@
 // https://www.standardwebhooks.com, as for the platform's events.
 
 const { createHmac, timingSafeEqual } = require('node:crypto');
-const { ORIGINAL_HOST, Origin, Origins, clientAddress } = require('./request_origins');
+const { Clients, setHeader } = require('./clients');
+const { ORIGINAL_HOST, Origin, Origins } = require('./request_origins');
 const { HEALTH, RESERVED_PREFIX, errorResponse } = require('./routes');
 const { hasBody } = require('./server');
 const { InvalidSettings } = require('./settings');
@@ -28,12 +29,12 @@ class Guard {
   #tokens;
   #keys;
   #admitted;
-  #addressHeader;
+  #clients;
 
   constructor(settings, env, isApplication) {
     this.#origins = new Origins(settings, env);
     this.#isWeb = settings.web;
-    this.#addressHeader = (env.FUNCTION_CLIENT_ADDRESS_HEADER ?? '').toLowerCase();
+    this.#clients = new Clients(env);
     this.#isApplication = isApplication;
     this.#tokens = readSecrets(env, 'FUNCTION_TOKEN_FROM', TOKEN, 'tokens of at least 16 characters');
     const keys = readSecrets(env, 'FUNCTION_SIGNATURE_FROM', KEY, 'whsec_ followed by at least 18 bytes in base64');
@@ -46,7 +47,7 @@ class Guard {
     const { headers } = request;
     const origin = this.#origins.classify(headers);
     if (origin === Origin.UNKNOWN) return errorResponse(403, UNKNOWN_HOST);
-    setClientAddress(request, this.#addressHeader);
+    this.#clients.identify(request);
     const isDirect = origin === Origin.INTERNAL && !('x-forwarded-for' in headers);
     if (this.#isWeb && !isDirect && path.startsWith(`${RESERVED_PREFIX}/`) && path !== `${RESERVED_PREFIX}/`) {
       // Not 404, which the control plane would mistake for a response from the gateway.
@@ -57,7 +58,7 @@ class Guard {
     if (/^application\/cloudevents/i.test(headers['content-type']) || Object.keys(headers).some((name) => /^ce[-_]/.test(name))) {
       return errorResponse(403, 'CloudEvents are not accepted on a public URL; send them to the platform');
     }
-    if (ORIGINAL_HOST in headers) restoreHost(request);
+    if (ORIGINAL_HOST in headers) setHeader(request, 'host', headers[ORIGINAL_HOST]); // hide the cluster-local host
     return this.#authenticate(request);
   }
 
@@ -93,14 +94,6 @@ function contains(candidates, text) {
   );
 }
 
-/** Do what queue-proxy has left out: the application must not see the cluster-local host either. */
-function restoreHost({ headers, rawHeaders }) {
-  headers.host = headers[ORIGINAL_HOST];
-  for (let index = 0; index < rawHeaders.length; index += 2) {
-    if (rawHeaders[index].toLowerCase() === 'host') rawHeaders[index + 1] = headers.host;
-  }
-}
-
 /** Return the signatures that may be valid, as far as the headers show. */
 function offeredSignatures({ 'webhook-id': id, 'webhook-timestamp': timestamp = '', 'webhook-signature': signatures = '' }) {
   const isRecent = /^\d+$/.test(timestamp) && Math.abs(timestamp - Date.now() / 1000) <= TOLERANCE_SECONDS;
@@ -128,12 +121,6 @@ function readSecrets(env, setting, pattern, allowed) {
   const values = (env[name] ?? '').trim().split(/\s+/);
   if (values.every((value) => pattern.test(value))) return values;
   throw new InvalidSettings(`${name} is not a valid secret for the public URL; expected ${allowed}, separated by spaces`);
-}
-
-/** Make the socket report this request's client, because frameworks read the address there. */
-function setClientAddress({ headers, socket }, trustedHeader) {
-  const get = () => clientAddress(headers, Reflect.get(Object.getPrototypeOf(socket), 'remoteAddress', socket), trustedHeader);
-  Object.defineProperty(socket, 'remoteAddress', { get, configurable: true });
 }
 
 module.exports = { Guard };

@@ -3,8 +3,6 @@
 //
 // runtimes/python/wrapper/request_origins.py explains how Knative forwards these headers.
 
-const { isIP } = require('node:net');
-
 const ORIGINAL_HOST = 'k-original-host';
 const Origin = Object.freeze({ INTERNAL: 'internal', PUBLIC: 'public', UNKNOWN: 'unknown' });
 
@@ -54,14 +52,4 @@ function hostName(host) {
   return host.replace(/\.?(?::\d*)?$/, '').toLowerCase();
 }
 
-/**
- * Return the address of a request's client. The peer of a forwarded request is queue-proxy on 127.0.0.1, which applications
- * may trust. The last entry of X-Forwarded-For is queue-proxy's own peer. A client can forge all other entries.
- */
-function clientAddress(headers, peer, trustedHeader) {
-  if (!('x-forwarded-for' in headers)) return peer?.replace(/^::ffff:/, '');
-  const lastEntry = (name) => String(headers[name] ?? '').split(',').at(-1).trim();
-  return [trustedHeader, 'x-forwarded-for'].map(lastEntry).find((address) => isIP(address)) ?? '0.0.0.0';
-}
-
-module.exports = { ORIGINAL_HOST, Origin, Origins, clientAddress };
+module.exports = { LOOPBACK, ORIGINAL_HOST, Origin, Origins, hostName };

@@ -4,11 +4,15 @@ See https://asgi.readthedocs.io.
 """
 
 import asyncio
+import concurrent.futures
 import contextlib
+import functools
 from collections.abc import Callable
 from typing import Any
 from urllib.parse import unquote
 
+from . import logs
+from .context import Context, current
 from .exchanges import Exchange
 
 Message = dict[str, Any]
@@ -18,6 +22,8 @@ _DISCONNECT_POLL_SECONDS = 0.25
 """Maximum delay before an application learns that its client has disconnected."""
 _INLINE_WRITE_BYTES = 16 * 1024
 """A first chunk up to this size fits in the socket buffer. Other writes could block the event loop."""
+_WRITERS = concurrent.futures.ThreadPoolExecutor(10_000, "write")
+"""Starts threads on demand. The loop's default executor belongs to the application, which may fill it."""
 
 
 class Asgi:
@@ -78,7 +84,12 @@ class Asgi:
                 raise
             return
         self._background.add(task)
-        task.add_done_callback(self._background.discard)
+        task.add_done_callback(functools.partial(self._end_background, current.get()))
+
+    def _end_background(self, context: Context | None, task: "asyncio.Future[None]") -> None:
+        self._background.discard(task)
+        if not task.cancelled() and (error := task.exception()):
+            logs.log_background_error(context, "a background task of an invocation failed", error)
 
     def _scope(self, exchange: Exchange) -> Message:
         request = exchange.request
@@ -94,7 +105,7 @@ class Asgi:
             "root_path": "",
             "headers": [(name.encode(), text.encode("latin-1")) for name, text in request.split_headers()],
             "client": exchange.peer,
-            "server": None,
+            "server": exchange.server,
             "state": dict(self._state),
         }
 
@@ -123,10 +134,13 @@ class _RequestChannel:
                 message["status"],
                 ((name.decode("latin-1"), text.decode("latin-1")) for name, text in headers),
             )
+            if exchange.header("content-type").startswith("text/event-stream"):
+                exchange.write(b"")  # The client waits for the head, and the first event may be far off.
             return
         chunk, last = message.get("body", b""), not message.get("more_body")
         if exchange.begun or len(chunk) > _INLINE_WRITE_BYTES:
-            await asyncio.to_thread(exchange.write, chunk, last=last)
+            write = functools.partial(exchange.write, chunk, last=last)
+            await asyncio.get_running_loop().run_in_executor(_WRITERS, write)
         else:
             exchange.write(chunk, last=last)
         if last:

@@ -6,6 +6,7 @@ import os
 import re
 import time
 from collections.abc import Mapping
+from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .events import Envelope
@@ -108,8 +109,38 @@ class Context:
         self.logger = _LOGGER
         self.recording = None
 
-    tenant_id = None
-    """Provided for AWS Lambda compatibility, like the two members below."""
+    # The members up to `__repr__` are those of AWS Lambda's context.
+    tenant_id = client_context = None
+    identity = SimpleNamespace(cognito_identity_id=None, cognito_identity_pool_id=None)
+    function_version = "$LATEST"
+
+    @property
+    def invoked_function_arn(self) -> str:
+        """An ARN with the function's name. Its region and account are placeholders."""
+        return f"arn:aws:lambda:local:000000000000:function:{self.function_name}"
+
+    @property
+    def memory_limit_in_mb(self) -> str:
+        """The container's memory limit, as a string like on AWS. It is 128 if there is no limit."""
+        try:
+            with open("/sys/fs/cgroup/memory.max") as limit:
+                return str(int(limit.read()) >> 20)
+        except (OSError, ValueError):
+            return "128"
+
+    @property
+    def log_group_name(self) -> str:
+        """The name that the function's log group would have on AWS."""
+        return f"/aws/lambda/{self.function_name}"
+
+    @property
+    def log_stream_name(self) -> str:
+        """The name of the instance."""
+        return os.environ.get("HOSTNAME", self.function_name)
+
+    def log(self, message: object) -> None:
+        """Write a message to the function's log."""
+        self.logger.info("%s", message)
 
     @property
     def aws_request_id(self) -> str:

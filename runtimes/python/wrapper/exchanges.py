@@ -6,8 +6,8 @@ import time
 from collections.abc import Iterable
 from http import HTTPStatus
 
+from .clients import client_address
 from .http11 import CLOSE, NAME, Request, date_header
-from .request_origins import client_address
 from .response_headers import filter_headers
 from .server import Connection
 
@@ -38,6 +38,15 @@ class Exchange:
     def scheme(self) -> str:
         """The URL scheme that the client used to reach the gateway."""
         return "https" if self.request.headers.get("x-forwarded-proto") == "https" else "http"
+
+    @property
+    def server(self) -> tuple[str, int]:
+        """The host and port that the client asked for."""
+        host = self.request.headers.get("host") or "localhost"
+        name, _, port = host.rpartition(":")
+        if port.isascii() and port.isdigit() and len(port) <= 5:
+            return name, int(port)
+        return host, 443 if self.scheme == "https" else 80
 
     def start(self, status: int, headers: Iterable[tuple[str, str]]) -> None:
         """Set the status and headers, which are sent with the first chunk. Raises ValueError."""
@@ -77,7 +86,7 @@ class StreamingExchange(Exchange):
 
     def __init__(self, request: Request, connection: Connection) -> None:
         super().__init__(request)
-        self.peer = client_address(request.headers, connection.peer, connection.admission.address_header)
+        self.peer = client_address(request.headers, connection.peer)
         self._connection = connection
         self._admission = connection.admission
         self._lock = threading.Lock()

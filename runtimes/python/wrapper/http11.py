@@ -11,6 +11,8 @@ import time
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from .clients import CORRECTED_HEADERS
+
 MAX_HEAD_BYTES = 32 * 1024
 """Limit for the request line and headers together. Trailers have the same limit."""
 MAX_CHUNK_LINE_BYTES = 256
@@ -85,7 +87,11 @@ class Request(NamedTuple):
         if not self.raw_headers:
             return list(self.headers.items())
         lines = ((name.lower(), value.strip(" \t")) for name, value in _HEADER.findall(self.raw_headers))
-        return [(name, self.headers[name] if name == "host" else value) for name, value in lines]
+        corrected = ("host", *CORRECTED_HEADERS)
+        return [
+            *((name, value) for name, value in self.headers.items() if name in corrected),
+            *((name, value) for name, value in lines if name not in corrected),
+        ]
 
 
 class Response(NamedTuple):

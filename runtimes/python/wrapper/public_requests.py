@@ -10,6 +10,7 @@ import re
 import time
 from collections.abc import Mapping
 
+from .clients import Clients
 from .handlers import HandlerError
 from .http11 import Request, Response, has_body
 from .request_origins import ORIGINAL_HOST, Origin, Origins
@@ -41,10 +42,8 @@ class Guard:
         self._keys = _read_secrets(
             environ, "FUNCTION_SIGNATURE_FROM", _KEY, "whsec_ followed by at least 18 bytes in base64"
         )
-        self._admitted = Admission(
-            shared_domain=self._origins.shared_domain,
-            address_header=environ.get("FUNCTION_CLIENT_ADDRESS_HEADER", "").lower(),
-        )
+        self._admitted = Admission(shared_domain=self._origins.shared_domain)
+        self._clients = Clients(environ)
 
     def admit(self, head: Request) -> Admission | Response:
         """Return the conditions under which a request is served, or the response that rejects it."""
@@ -52,6 +51,7 @@ class Guard:
         origin = self._origins.classify(headers)
         if origin is Origin.UNKNOWN:
             return error_response(403, _UNKNOWN_HOST)
+        self._clients.identify(headers)
         is_direct = origin is Origin.INTERNAL and "x-forwarded-for" not in headers
         if (
             self._is_web

@@ -7,7 +7,6 @@ K-Original-Host. Queue-proxy moves that back into Host, except for requests that
 
 import enum
 import re
-import socket
 from collections.abc import Mapping
 
 from .settings import Settings
@@ -15,11 +14,10 @@ from .settings import Settings
 ORIGINAL_HOST = "k-original-host"
 
 _MAX_HOST_CHARACTERS = 300
-_UNKNOWN_ADDRESS = "0.0.0.0"  # noqa: S104  not listened on
 _PORT = re.compile(r":\d*$")
 _DIRECT_HOST = re.compile(r"[^.]*|[\d.]+|\[.*\]")
 """Matches an IP address or an unqualified name, as sent by probes, Prometheus, Jobs and port-forwards."""
-_LOOPBACK = frozenset({"localhost", "127.0.0.1", "[::1]", "::1"})
+LOOPBACK = frozenset({"localhost", "127.0.0.1", "[::1]", "::1"})
 
 
 class Origin(enum.Enum):
@@ -66,26 +64,8 @@ class Origins:
             return bool(_DIRECT_HOST.fullmatch(host) or self._cluster_host.fullmatch(host))
         if "k-kubelet-probe" in headers or headers.get("user-agent", "").startswith("kube-probe/"):
             return False  # Queue-proxy has not restored the Host header, so it cannot be trusted.
-        is_port_forward = host in _LOOPBACK and headers["x-forwarded-for"] in _LOOPBACK
+        is_port_forward = host in LOOPBACK and headers["x-forwarded-for"] in LOOPBACK
         return is_port_forward or bool(self._cluster_host.fullmatch(host))
-
-
-def client_address(headers: Mapping[str, str], peer: tuple[str, int], trusted_header: str) -> tuple[str, int]:
-    """Return the address and port of a request's client. The port of a forwarded request is 0.
-
-    The peer of a forwarded request is queue-proxy on 127.0.0.1, which applications may trust. The last entry
-    of X-Forwarded-For is queue-proxy's own peer. A client can forge all other entries.
-    """
-    if "x-forwarded-for" not in headers:
-        return peer
-    for name in (trusted_header, "x-forwarded-for"):
-        address = headers.get(name, "").rpartition(",")[2].strip()
-        try:
-            socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
-        except (OSError, ValueError):
-            continue
-        return address, 0
-    return _UNKNOWN_ADDRESS, 0
 
 
 def host_name(host: str) -> str:

@@ -54,8 +54,6 @@ class Admission(NamedTuple):
 
     shared_domain: str = ""
     """The domain that the response must not set cookies for. Empty if there is none."""
-    address_header: str = ""
-    """The header in which a trusted gateway passes the client's address. Empty if there is none."""
     is_preflight: bool = False
     """An unauthenticated CORS preflight: only the response's status and CORS headers are sent."""
     verify: Callable[[bytes], Response | None] | None = None

@@ -55,6 +55,9 @@ def _requires_main_thread(value: Any) -> bool:
     if type(value) is FunctionType:
         names = _names(value.__code__)
         return not names.isdisjoint((_ALARM, _LOOP)) and names.isdisjoint(_THREAD_AWARE_NAMES)
+    mangum = sys.modules.get("mangum")
+    if mangum and isinstance(value, mangum.Mangum):  # It uses the loop too deep inside for the search.
+        return True
     sqlite = sys.modules.get("sqlite3")
     if sqlite and issubclass(type(value), sqlite.Connection):
         try:

@@ -42,6 +42,7 @@ def _environ(exchange: Exchange) -> dict[str, Any]:
     }
     headers.pop("TRANSFER_ENCODING", None)  # The body is already complete.
     headers.pop("CONTENT_LENGTH", None)
+    target = f"{request.path}?{request.query}" if request.query else request.path
     return {
         "REQUEST_METHOD": request.method,
         "SCRIPT_NAME": "",
@@ -49,8 +50,10 @@ def _environ(exchange: Exchange) -> dict[str, Any]:
         "QUERY_STRING": request.query,
         "CONTENT_TYPE": headers.pop("CONTENT_TYPE", ""),
         "CONTENT_LENGTH": str(len(request.body)),
-        "SERVER_NAME": "localhost",
-        "SERVER_PORT": "80",
+        "RAW_URI": target,
+        "REQUEST_URI": target,
+        "SERVER_NAME": exchange.server[0],
+        "SERVER_PORT": str(exchange.server[1]),
         "SERVER_PROTOCOL": "HTTP/1.1",
         "REMOTE_ADDR": exchange.peer[0],
         **{f"HTTP_{name}": text for name, text in headers.items()},

@@ -1,0 +1,44 @@
+"""What code written for AWS Lambda or for uvicorn expects of the runtime."""
+
+import pytest
+
+CONTEXTS = {
+    "python": {
+        "parser.py": "def handler(event, c):\n"
+        "    return [c.function_version, c.invoked_function_arn, c.log_group_name, c.memory_limit_in_mb]"
+    },
+    "nodejs": {
+        "parser.js": "exports.handler = (event, c) =>"
+        " [c.functionVersion, c.invokedFunctionArn, c.logGroupName, c.memoryLimitInMB]"
+    },
+}
+STREAM = """
+import asyncio, gc
+gc.disable()
+async def app(scope, receive, send):
+    if scope["type"] == "http":
+        headers = [(b"content-type", b"text/event-stream")]
+        await send({"type": "http.response.start", "status": 200, "headers": headers})
+        if scope["path"] == "/wait":
+            while (await receive())["type"] != "http.disconnect":
+                pass
+        await send({"type": "http.response.body", "body": repr(scope["server"]).encode()})
+        await asyncio.sleep(0.05)
+        raise RuntimeError("the mail server said no")
+"""
+
+
+@pytest.mark.parametrize("language", CONTEXTS)
+def test_context_has_aws_members(run, language):
+    *names, memory = run(CONTEXTS[language]).send({}).result
+    arn = "arn:aws:lambda:local:000000000000:function:lambda-acme-p1"
+    assert (names, memory.isdigit()) == (["$LATEST", arn, "/aws/lambda/lambda-acme-p1"], True)
+
+
+def test_asgi_stream_head_server_and_background_error(functions):
+    function = functions.run("python", {"parser.py": STREAM}, HANDLER="web:parser.app")
+    assert function.request("GET", "/", None, {"host": "shop:81"}).body == b"('shop', 81)"
+    assert "the mail server said no" in str(function.wait_for_record(level="error"))
+    with function.http() as connection:
+        connection.request("GET", "/wait")
+        assert connection.getresponse().status == 200
