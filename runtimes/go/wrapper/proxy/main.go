@@ -125,4 +125,6 @@ func launch(command string, ownPort int) (*program, error) {
 }
 
 // status returns the exit status of a program that has exited.
-func (p *program) status() string { return strings.TrimPrefix(p.process.ProcessState.String(), "exit status ") }
+func (p *program) status() string {
+	return strings.TrimPrefix(p.process.ProcessState.String(), "exit status ")
+}
