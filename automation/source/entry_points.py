@@ -25,13 +25,14 @@ class UnknownLanguage(Exception):
 class AmbiguousEntryPoint(UnknownLanguage):
     """The files have several entry points."""
 
-    def __init__(self, choices: Sequence[tuple[str, str]]) -> None:
-        """`choices` has a description of each entry point, and the handler setting that selects it."""
-        listed = "; ".join(f"for {text}, set `handler: {name}`" for text, name in choices[:_MAX_LISTED])
-        super().__init__(
-            f"the project has {len(choices)} possible entry points; choose one with --handler, or under "
-            f"spec.runtime in function.yaml: {listed}"
-        )
+
+def ambiguity_error(choices: Sequence[tuple[str, str]]) -> AmbiguousEntryPoint:
+    """Return the error for entry points, each with a description and the handler setting that selects it."""
+    listed = "; ".join(f"for {text}, set `handler: {name}`" for text, name in choices[:_MAX_LISTED])
+    return AmbiguousEntryPoint(
+        f"the project has {len(choices)} possible entry points; choose one with --handler, or under "
+        f"spec.runtime in function.yaml: {listed}"
+    )
 
 
 class Likelihood(enum.IntEnum):

@@ -19,13 +19,6 @@ from automation.source.handler_files import (
 from automation.source.limits import invalid_source_error
 from components.manifests.function import WEB
 
-GO_LISTEN_CALL: Final = re.compile(
-    r"\bhttp\.ListenAndServe(?=\()|\b(?P<server>\w+(?:\.\w+){0,4})\.ListenAndServe\(\)"
-)
-"""Matches the call that starts a Go server: `http.ListenAndServe`, or a server's method."""
-GO_PROGRAM: Final = "main"
-"""Application name for such a program."""
-
 _GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
         | \)[ \t]*\*?(?:http|mux|chi|gin|echo)\.[A-Z]\w*[ \t]*\{{)
     | ^var[ \t]+{0}[ \t]*(?:=[ \t]*)?\*?(?:http|mux|chi|gin|echo)\.
@@ -47,12 +40,6 @@ def _go_package_files(code: Code, entry: str) -> list[str]:
 def go_application(code: Code, entry: str, handler_name: str = "") -> str:
     """Return the name of the web application in the package of a Go file, or "" if it has none."""
     text = "\n".join(code.text(path) for path in _go_package_files(code, entry))
-    if (
-        handler_name in ("", GO_PROGRAM)
-        and re.search(r"(?m)^func main\(", code.text(entry))
-        and GO_LISTEN_CALL.search(text)
-    ):
-        return GO_PROGRAM
     names = (handler_name, handler_name[0].upper() + handler_name[1:]) if handler_name else GO_NAMES
     name = next(
         (

@@ -11,10 +11,11 @@ from pathlib import PurePosixPath
 from types import MappingProxyType
 from typing import Final
 
-from automation.source import handler_files, language_versions, nodejs_project
+from automation.source import go_programs, handler_files, language_versions, nodejs_project
 from automation.source.code import Code, in_memory
-from automation.source.entry_points import MAIN, Application
+from automation.source.entry_points import MAIN, AmbiguousEntryPoint, Application, Likelihood
 from automation.source.entry_points import UnknownLanguage as UnknownLanguage  # noqa: PLC0414
+from automation.source.start_commands import procfile_command
 from automation.source.web_detection import Detector
 from components.manifests.function import OWN_SERVER, WEB
 
@@ -163,14 +164,27 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     candidates = [LANGUAGES[language]] if language else list(LANGUAGES.values())
     detector = Detector(code, [candidate.name for candidate in candidates])
     if named == OWN_SERVER:
-        return _detect_custom_server(detector)
+        program = _detect_go_program(code, named) if GO in candidates else None
+        return program or _detect_custom_server(detector)
     matches = find_candidates(code, candidates, handler_files.dotted_handler(named))
     has_dockerfile = language is None and DOCKERFILE.manifest in code
     if has_dockerfile and not any(
         match.named or handler_files.has_handler(code, match.entry) for match in matches
     ):
         return DetectedHandler(language=DOCKERFILE, entry=DOCKERFILE.manifest)
-    if not named and (web := detector.find([match.entry for match in matches])):
+    web = None if named else detector.find([match.entry for match in matches])
+    go_entry = next((match.entry for match in matches if match.language is GO), "")
+    others = [detector.event_handler(match.entry) for match in matches if match.language is not GO]
+    may_be_go = web is None or web.language == GO.name or web.name == OWN_SERVER or (go_entry and not others)
+    has_other_handler = any(other.likelihood >= Likelihood.POSSIBLE for other in others)
+    if (
+        GO in candidates
+        and may_be_go
+        and not has_other_handler
+        and (program := _detect_go_program(code, named, go_entry))
+    ):
+        return program
+    if web:
         entry = _compiled_entry(code, web)
         return DetectedHandler(language=LANGUAGES[web.language], entry=entry, web=web, reason=web.reason)
     if not (matches or named) and PYTHON in candidates and _AWS_FILE in code:
@@ -188,6 +202,19 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
         return _detect_configured(code, detector, replace(only, named=named))
     note = "" if only.language is GO else detector.unused_command_note()
     return replace(only, reason=note and f"the event handler in {only.entry}{note}")
+
+
+def _detect_go_program(code: Code, named: str, entry: str = "") -> DetectedHandler | None:
+    """Return the Go program that serves requests, if there is one. Raises AmbiguousEntryPoint."""
+    try:
+        program = go_programs.find_program(code, named, entry)
+    except handler_files.InvalidManifest as error:
+        raise AmbiguousEntryPoint(str(error)) from error
+    if program is None:
+        return None
+    target = (program.entry, "") if procfile_command(code, "web") else None
+    web = Application(language=GO.name, entry=program.entry, name=go_programs.MAIN, target=target)
+    return DetectedHandler(language=GO, entry=program.entry, named=named, web=web, reason=program.reason)
 
 
 def _compiled_entry(code: Code, web: Application) -> str:
@@ -216,7 +243,7 @@ def _detect_custom_server(detector: Detector) -> DetectedHandler:
     server = detector.custom_server()
     if server is None:
         raise UnknownLanguage(
-            f"the handler is set to {OWN_SERVER}, but no start command for a Python or JavaScript server "
+            f"the handler is set to {OWN_SERVER}, but no start command for a Python, JavaScript or Go server "
             "was found; add a Procfile with the line `web: COMMAND`, or a `start` script"
         )
     return DetectedHandler(

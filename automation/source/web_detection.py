@@ -20,14 +20,15 @@ from automation.source.code import Code
 from automation.source.entry_points import (
     MAIN,
     STEMS,
-    AmbiguousEntryPoint,
     Application,
     EventHandler,
     Likelihood,
+    ambiguity_error,
 )
 from automation.source.handler_files import (
     SCRIPTS,
     TYPESCRIPT,
+    defines,
     package_main,
     resolve_script,
     wrapper_handler_name,
@@ -63,7 +64,6 @@ _DEVELOPMENT_TOOLS: Final = frozenset(
 """Programs that build or emulate a project for development. They cannot run in a function."""
 _NEEDS_OWN_PROCESS: Final = frozenset(("cluster", "throng", "http2", "https", "net"))
 """Modules for servers that the runtime wrapper cannot take over."""
-_GO_COMMAND: Final = re.compile(r"cmd/[\w-]+/main\.go")
 _SCRIPT_FOLDERS: Final = ("", "src/", "app/", "api/", "server/")
 
 
@@ -151,7 +151,8 @@ class Detector:
             module = self._python.modules.get(entry)
             return module is None or re.split(r"[.(]", name)[0] in module.bindings
         if entry.endswith(".go"):
-            return True  # Its package may define the name in any file.
+            is_program = name == "main" and defines(self._code, entry, name)
+            return is_program or bool(handler_analysis.go_application(self._code, entry, name))
         script = self._script(entry)
         return script is None or script.listens or bool(script.exported_application())
 
@@ -305,7 +306,7 @@ class Detector:
         if has_handler:
             name = wrapper_handler_name(self._code, handler.entry, handler.name)
             choices.append((f"the event handler in {handler.entry}", name))
-        raise AmbiguousEntryPoint(choices)
+        raise ambiguity_error(choices)
 
     def _rivals(self, application: Application, handler: EventHandler) -> bool:
         """Return whether an application is independent of an event handler, and not its local server."""
@@ -399,11 +400,10 @@ class Detector:
 
     def _go_applications(self, entries: list[str]) -> Iterator[Application]:
         paths = (*entries, *(f"{folder}{stem}.go" for folder in _SCRIPT_FOLDERS for stem in STEMS))
-        programs = sorted(filter(_GO_COMMAND.fullmatch, self._code))
-        for path in (*paths, *programs) if "go" in self._languages else ():
+        for path in paths if "go" in self._languages else ():
             is_go = path.endswith(".go") and path in self._code
             if is_go and (name := handler_analysis.go_application(self._code, path)):
-                reason = f"{name} in {path}, because it serves HTTP"
+                reason = f"{name} in {path}, because it is an http.Handler"
                 yield Application(language="go", entry=path, name=name, reason=reason)
                 return
 

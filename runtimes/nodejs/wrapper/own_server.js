@@ -37,7 +37,8 @@ async function startServer(settings) {
   // Reserve the wrapper's port. A server that bound it would be reachable without authentication.
   const reservation = await reservePort(settings.host, settings.port);
   const PATH = [process.env.PATH, ...workspaceBinFolders(), path.dirname(process.execPath)].join(path.delimiter);
-  const env = { ...process.env, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: assignedPort }; // Next.js listens on HOSTNAME
+  const NODE_OPTIONS = `--require ${JSON.stringify(path.join(__dirname, 'forwarded_clients.js'))} ${process.env.NODE_OPTIONS ?? ''}`;
+  const env = { ...process.env, NODE_OPTIONS, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: assignedPort }; // Next.js listens on HOSTNAME
   const child = spawn('/bin/sh', ['-c', SHELL_PREFIX + command], { env, stdio: ['pipe', 'inherit', 'inherit'], detached: true });
   const { port, reason } = await waitUntilListening(child, assignedPort, command);
   if (reason) throw new HandlerError(`\`${command}\` ${reason}; it must listen on the port in $PORT`, { cause: new Error(reason) });

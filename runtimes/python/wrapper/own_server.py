@@ -17,6 +17,8 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Mapping
+from typing import cast
 from urllib.parse import unquote
 
 from . import listening_ports, logs
@@ -128,11 +130,16 @@ def _stop(process: "subprocess.Popen[bytes]", is_stopping: threading.Event, seco
 def _proxy(port: int, exchange: Exchange) -> None:
     request, context = exchange.request, current.get()
     assert context is not None
-    headers = {name: text for name, text in request.headers.items() if name not in _HOP_BY_HOP_HEADERS}
+    headers = http.client.HTTPMessage()  # Unlike a dict, it keeps repeated headers.
+    for name, text in request.split_headers():
+        if name not in _HOP_BY_HOP_HEADERS and name != "cookie":
+            headers[name] = text
+    if "cookie" in request.headers:  # WSGI servers would join several with a comma.
+        headers["cookie"] = request.headers["cookie"]
     target = f"{request.path}?{request.query}" if request.query else request.path
     connection = http.client.HTTPConnection("localhost", port, timeout=context.remaining_seconds() + 0.1)
     with contextlib.closing(connection):
-        connection.request(request.method, target, request.body or None, headers)
+        connection.request(request.method, target, request.body or None, cast("Mapping[str, str]", headers))
         sock = connection.sock
         while not select.select([sock], [], [], _POLL_SECONDS)[0]:
             if exchange.is_gone():  # Closing the connection lets the server cancel its work.

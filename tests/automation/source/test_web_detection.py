@@ -24,6 +24,10 @@ EXPRESS = "const app = require('express')();\n"
 LISTENS = f"{EXPRESS}app.listen(process.env.PORT);\n"
 GENERATED = {"app.js": f"{EXPRESS}module.exports = app;", "bin/www": "require('../app').listen(3000)"}
 PLUGIN = {"app.js": "module.exports = async function (fastify, options) {}"}
+GO_SERVERS = {"go.mod": "module a\n"} | dict.fromkeys(
+    ("cmd/a/main.go", "cmd/b/main.go"),
+    'package main\nimport "net/http"\nfunc main() { http.ListenAndServe(":80", nil) }\n',
+)
 SERVER = "web:Procfile"
 
 
@@ -187,6 +191,14 @@ def test_subfolder_with_own_project_becomes_function_folder(files):
     with expect_error("for a web application, add a Procfile", UnknownLanguage):
         detect(code(files))
     assert monorepos.function_folder(monorepos.with_only_web_member(code(files), None)) == "backend"
+
+
+@cases(({}, "cmd/a/main.go"), (web("bin/b"), "cmd/b/main.go"))
+def test_existing_go_function_keeps_program_unless_command_names_another(procfile, entry):
+    detection = existing_functions.detect(
+        code(GO_SERVERS | procfile), None, "web:cmd/a/main.main", is_legacy=True
+    )
+    assert detection.handler.entry == entry
 
 
 def test_workspace_serves_its_only_web_member():
