@@ -78,7 +78,8 @@ def _is_equivalent(code: Code, current: DetectedHandler, detected: DetectedHandl
     old, new = current.web, detected.web
     if old is None or new is None or (current.entry, old.name) != (detected.entry, new.name):
         return False
-    adds_build = new.runs_build and new.name != OWN_SERVER and nodejs_project.server_build_script(code)
+    earlier_script = nodejs_project.build_script_name(code) if new.name == OWN_SERVER else ""
+    adds_build = new.runs_build and nodejs_project.server_build_script(code) != earlier_script
     return old.command == new.command and not adds_build
 
 
