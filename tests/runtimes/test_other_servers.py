@@ -42,3 +42,19 @@ def test_asgi_stream_head_server_and_background_error(functions):
     with function.http() as connection:
         connection.request("GET", "/wait")
         assert connection.getresponse().status == 200
+
+
+def test_list_in_result_headers_repeats_the_header(common):
+    with common("url").http() as connection:
+        result = '{"statusCode": 200, "headers": {"Set-Cookie": ["a=1", "b=2"]}, "cookies": ["c=3"]}'
+        connection.request("POST", "/return", result, {"content-type": "application/json"})
+        assert connection.getresponse().headers.get_all("set-cookie") == ["a=1", "b=2", "c=3"]
+
+
+def test_mangum_runs_in_main_thread_from_the_start(functions):
+    files = {
+        "mangum.py": "import threading\nclass Mangum:\n"
+        "    def __call__(self, event, context): return threading.current_thread().name",
+        "parser.py": "from mangum import Mangum\nhandler = Mangum()",
+    }
+    assert functions.run("python", files).send({}).result == "MainThread"

@@ -105,7 +105,14 @@ func (e *exchange) writeResult(result []byte) error {
 	}
 	e.header.Set("Content-Type", jsonData)
 	for name, value := range resp.Headers {
-		e.header.Set(name, plainText(value))
+		var items []json.RawMessage
+		if json.Unmarshal(value, &items) != nil || items == nil {
+			items = []json.RawMessage{value}
+		}
+		e.header.Del(name)
+		for _, item := range items {
+			e.header.Add(name, plainText(item))
+		}
 	}
 	for _, cookie := range resp.Cookies {
 		e.header.Add("Set-Cookie", plainText(cookie))

@@ -67,7 +67,7 @@ function writeResponse(response, result) {
   if (isEncoded && !BASE64.test(text)) throw new Error("isBase64Encoded is true, but the response body is not valid base64");
   response.statusCode = status;
   response.setHeader('content-type', 'application/json');
-  for (const [name, headerValue] of Object.entries(headers)) if (!FRAMING_HEADERS.test(name)) response.setHeader(name, stringify(headerValue));
+  for (const [name, headerValue] of Object.entries(headers)) if (!FRAMING_HEADERS.test(name)) response.setHeader(name, [headerValue].flat().map(stringify));
   for (const cookie of cookies) response.appendHeader('set-cookie', stringify(cookie));
   response.end(Buffer.from(text, isEncoded ? 'base64' : 'utf8'));
 }

@@ -89,12 +89,17 @@ def write_response(exchange: Exchange, result: str) -> None:
     if type(status) is not int or not isinstance(handler_headers, dict) or not isinstance(cookies, list):
         raise ValueError(f"the handler returned an invalid HTTP response: {_RESPONSE_FORMAT_HINT}")
     headers = {"content-type": "application/json"} | {
-        name.lower(): _to_string(header_value) for name, header_value in handler_headers.items()
+        name.lower(): header_value for name, header_value in handler_headers.items()
     }
     headers.pop("content-length", None)
     text = "" if response is value and response.get("body") is None else _to_string(response["body"])
     body = base64.b64decode(text, validate=True) if response.get("isBase64Encoded") is True else text.encode()
-    exchange.start(status, [*headers.items(), *(("set-cookie", _to_string(cookie)) for cookie in cookies)])
+    lines = [
+        (name, _to_string(item))
+        for name, items in (*headers.items(), ("set-cookie", cookies))
+        for item in (items if isinstance(items, list) else [items])
+    ]
+    exchange.start(status, lines)
     exchange.write(body, last=True)
 
 
