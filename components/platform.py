@@ -2,6 +2,7 @@
 
 import importlib.util
 from collections.abc import Mapping
+from dataclasses import replace
 
 import pulumi
 
@@ -18,14 +19,18 @@ from components.kubernetes_objects import BaseComponent
 from components.namespace import PlatformNamespace, PlatformNamespaceArgs
 from components.network import Network
 from components.observability import Observability
+from components.operator_releases import TOPOLOGY_OPERATOR
+from components.operators import Operators, register_removal_hooks
 from components.quotas import Quotas
 from components.registry import Registry
 from components.service import Service
+from components.service_image import ServiceImage
 from components.settings import PlatformSettings, SettingsError
 from components.settings.fields import arguments
 from components.settings.registry import OCI
 from components.settings.storage import S3_COMPATIBLE
 from components.storage import Storage
+from components.stores import Stores
 
 
 class Platform(BaseComponent):
@@ -81,31 +86,46 @@ class Platform(BaseComponent):
         _require_sdk(args)
         child, capacity, delivery = self._child(), args.capacity, args.delivery
         namespace_args = PlatformNamespaceArgs(namespace=args.namespace, mesh=args.joined_mesh)
-        namespace = PlatformNamespace(f"{name}-space", namespace_args, child).namespace
+        operators = self._create_operators(f"{name}-operators", args)
+        # The queues of functions have finalizers, so deleting the namespace needs their operator.
+        after_operator = self._child(operators.find_ready(TOPOLOGY_OPERATOR) if operators else None)
+        namespace = PlatformNamespace(f"{name}-space", namespace_args, after_operator).namespace
+        stores: list[pulumi.Resource] = []
+        if stores_args := component_args.stores(args):
+            stores.append(in_cluster := Stores(f"{name}-stores", stores_args, child))
+            args = component_args.with_store_credentials(args, stores_args, in_cluster)
         storage = Storage(f"{name}-storage", component_args.storage(args), child)
         registry = Registry(f"{name}-registry", component_args.registry(args, namespace), child)
         roles = self._create_roles(f"{name}-roles", args)
         access = Access(f"{name}-access", component_args.access(args, namespace, roles), child)
         dependencies = sink = broker = flux = None
         if capacity:
-            Quotas(f"{name}-quotas", component_args.quotas(args, capacity, namespace), child)
-            Network(f"{name}-network", component_args.network(args, namespace), child)
+            quotas = Quotas(f"{name}-quotas", component_args.quotas(args, capacity, namespace), child)
+            network = Network(f"{name}-network", component_args.network(args, namespace), child)
+            image: pulumi.Input[str] = args.service_image
+            if args.service.builds_image:
+                after = self._child([*stores, registry, access, quotas, network])
+                image = ServiceImage(
+                    f"{name}-image", component_args.service_image(args, namespace), after
+                ).image
             Admission(f"{name}-admission", component_args.admission(args), child)
             dependencies = Dependencies(
-                f"{name}-backing", DependenciesArgs(settings=args, namespace=namespace), child
+                f"{name}-backing",
+                DependenciesArgs(settings=args, namespace=namespace, operators=operators),
+                pulumi.ResourceOptions(
+                    parent=self, transformations=[operators.add_dependency] if operators else None
+                ),
             )
             if not delivery.dead_letter_uri:
                 handler_args = component_args.dead_letters(args, capacity, namespace, dependencies)
-                sink = DeadLetters(f"{name}-dead-letters", handler_args, child)
+                sink = DeadLetters(f"{name}-dead-letters", replace(handler_args, image=image), child)
             if delivery.over_amqp:
-                Consumer(
-                    f"{name}-consumer",
-                    component_args.consumer(args, capacity, namespace, dependencies),
-                    child,
-                )
+                consumer_args = component_args.consumer(args, capacity, namespace, dependencies)
+                Consumer(f"{name}-consumer", replace(consumer_args, image=image), child)
             service = component_args.service(args, capacity, namespace, storage, registry, access)
             # Pods need their service account and the storage keys to start.
-            Service(f"{name}-service", service, self._child([access]))
+            needed = [access, *stores, *([dependencies] if args.installation.wait_for_ready else [])]
+            Service(f"{name}-service", replace(service, image=image), self._child(needed))
         if not delivery.over_amqp:
             after = self._child([dependencies] if dependencies else [])
             broker = Broker(f"{name}-eventing", component_args.broker(args, namespace), after)
@@ -133,6 +153,13 @@ class Platform(BaseComponent):
             service_repository=registry.service_repository,
             base_images=registry.base_images,
         )
+
+    def _create_operators(self, name: str, args: PlatformSettings) -> Operators | None:
+        if args.operators.list_owned(args):
+            return Operators(name, args, self._child())
+        if args.capacity:
+            register_removal_hooks(name, args)
+        return None
 
     def _create_roles(self, name: str, args: PlatformSettings) -> RoleArns:
         """Create IAM roles if the environment uses AWS and has an OIDC provider."""

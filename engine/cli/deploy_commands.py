@@ -3,7 +3,7 @@
 import argparse
 import contextlib
 import traceback
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -54,7 +54,16 @@ class Verb:
 class Deployment:
     """One operation on one stack, configured by the flags. Raises StackNotFound."""
 
-    def __init__(self, session: Session, args: argparse.Namespace) -> None:
+    def __init__(
+        self,
+        session: Session,
+        args: argparse.Namespace,
+        *,
+        create_view: Callable[[Board, str], View] | None = None,
+        overrides: Mapping[str, str] | None = None,
+    ) -> None:
+        """`create_view` replaces the display. `overrides` is configuration that is used, but not saved."""
+        self._create_view = create_view
         self._session = session
         self._args = args
         self._terminal = session.terminal
@@ -63,7 +72,7 @@ class Deployment:
         self._board: Board | None = None
         stack = session.existing
         store(session, args.config or [], path=args.config_path)
-        declared, stack_config = session.project.config, session.file.config
+        declared, stack_config = session.project.config, {**session.file.config, **(overrides or {})}
         self._configuration = configuration.resolve(
             stack.name, session.project.name, declared, stack_config, session.decrypt
         )
@@ -94,7 +103,7 @@ class Deployment:
     def destroy(self) -> Exit:
         """Preview, ask for a confirmation, and delete the stack's resources."""
         engine, stack, args = self._session.engine, self._session.stack, self._args
-        program = self._load_program() if args.run_program else None
+        program = self._load_program() if args.run_program or self._has_hooks("BeforeDelete") else None
         expect = self._read_state_version()
 
         def run_destroy(call: Call) -> object:
@@ -150,11 +159,13 @@ class Deployment:
         self._session.adopt_salt()
         return self._exit_code(board, verb.name)
 
+    def _has_hooks(self, when: str) -> bool:
+        deployment = self._session.engine.export(self._session.stack)["deployment"]
+        return any((item.get("resourceHooks") or {}).get(when) for item in deployment.get("resources") or ())
+
     def _check_update_hooks(self, verb: Verb) -> None:
         """Run a silent preview, so that hooks can reject the update before it changes anything."""
-        deployment = self._session.engine.export(self._session.stack)["deployment"]
-        hooks = (resource.get("resourceHooks") or {} for resource in deployment.get("resources") or ())
-        if not self._program or not any(resource_hooks.get("BeforeUpdate") for resource_hooks in hooks):
+        if not self._program or not self._has_hooks("BeforeUpdate"):
             return
         with signals.interruptible(self._show_notice) as cancellation:
             silent_call = Call(self._options(cancellation, preview=True), lambda event: None)
@@ -212,6 +223,8 @@ class Deployment:
             return JsonView(board, self._terminal)
         if self._args.show_config:
             self._print(summary.configuration(self._configuration.masked_values()))
+        if self._create_view:
+            return self._create_view(board, title)
         view_class = LiveView if is_live(self._terminal) else LineView
         outputs = not self._args.suppress_outputs
         return view_class(board, self._terminal, self._display_options, title, outputs=outputs)

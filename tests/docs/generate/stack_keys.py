@@ -73,6 +73,15 @@ class Section:
 
 SECTIONS = (
     Section("Environment", "environment|namespace|engine"),
+    Section("Installation", "installer|imageMirror|waitForReady"),
+    Section(
+        "Operators", "operators", "See [Operators](../operations/operators.md) for upgrades and removal."
+    ),
+    Section(
+        "In-cluster registry and object storage",
+        "stores",
+        "See [In-cluster registry and storage](../operations/stores.md) for their limits.",
+    ),
     Section(
         "Network and admission policies",
         "allowedRegistries|mesh|apiServer|(serving|ingress|monitoring|notifi)Namespace",
@@ -133,7 +142,7 @@ SECTIONS = (
     Section(
         "RabbitMQ",
         "rabbitmq",
-        "The RabbitMQ operators must already be installed in the cluster.",
+        "The RabbitMQ operators must be installed in the cluster, or listed in `operators`.",
         "With `rabbitmqManaged: false`, the existing RabbitmqCluster must meet these requirements:\n\n"
         "- It serves only this environment.\n"
         "- It has the annotation `rabbitmq.com/topology-allowed-namespaces: knative-lambda-{env}`.\n"
@@ -195,6 +204,7 @@ TYPES_BY_PARSER: Mapping[object, str] = {
     values.region: "AWS region",
     values.registries: "list of `host[:port][/prefix]`",
     values.registry_host: "`host[:port]`",
+    values.registry_prefix: "`host[:port][/prefix]`",
     values.repository: "repository name",
     values.role_arn: "IAM role ARN",
     values.secret_arn: "secret ARN",
