@@ -115,6 +115,7 @@ OPERATORS: Final[Sequence[Operator]] = (
         release=_KNATIVE,
         repository="knative/operator",
         files=("operator.yaml",),
+        tried=True,
         key=KNATIVE_OPERATOR,
         namespace="knative-operator",
         pods=(("100m", "100Mi"),) * 2,

@@ -41,7 +41,9 @@ def update_stack(session: Session, args: argparse.Namespace, cluster: Cluster) -
 
 def _check_cluster(session: Session, cluster: Cluster) -> None:
     """Stop for what the stack cannot create, such as permissions, capacity or a StorageClass."""
-    findings = [item for item in run_checks(cluster, Stack(session).manifests) if item.state == State.MISSING]
+    stack = Stack(session)
+    checks = run_checks(cluster, stack.manifests, stack.list_new_objects)
+    findings = [item for item in checks if item.state == State.MISSING]
     if findings:
         session.terminal.echo()
         for line in format_findings(findings):

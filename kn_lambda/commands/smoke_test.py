@@ -97,7 +97,7 @@ class SmokeTest:
         marker = f"invocation-{self._id}"
         if marker not in (received := self._invoke({"marker": marker})):
             raise CommandError(f"the function received {json.dumps(received)} instead of {marker}")
-        return "the function responded"
+        return f"the function responded with {json.dumps(received)}"
 
     def send_event(self) -> str:
         """Publish an event, and wait until the function has received it."""

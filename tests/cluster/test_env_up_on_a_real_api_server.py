@@ -1,4 +1,4 @@
-"""`kn-lambda env up` on an empty API server. No pod runs, so the function test is in tests/knative_install."""
+"""`kn-lambda env up` on an empty API server. No pod runs. tests/knative_install tests a function."""
 
 import signal
 import stat
@@ -68,7 +68,9 @@ def test_installation_continues_after_interruptions_and_shares_the_cluster(works
     for signal_number, namespace in ((signal.SIGKILL, "cert-manager"), (signal.SIGINT, NAMESPACE)):
         with workstation.start("up", "--yes", "--skip-test", *workstation.first_flags) as process:
             eventually(
-                lambda name=namespace: process.poll() is not None or empty_cluster.exists(f"/api/v1/namespaces/{name}"),
+                lambda name=namespace: (
+                    process.poll() is not None or empty_cluster.exists(f"/api/v1/namespaces/{name}")
+                ),
                 seconds=180,
             )
             process.send_signal(signal_number)
@@ -78,7 +80,9 @@ def test_installation_continues_after_interruptions_and_shares_the_cluster(works
 
     assert "The environment is ready" in workstation.up()
 
-    control_plane = empty_cluster.call(f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder")
+    control_plane = empty_cluster.call(
+        f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder"
+    )
     assert control_plane["spec"]["template"]["spec"]["containers"][0]["image"].endswith(f"@{IMAGE_DIGEST}")
     assert workstation.read_keys("dev")["stores"] == "cluster"
     assert stat.S_IMODE((workstation.project / ".passphrase").stat().st_mode) == 0o600

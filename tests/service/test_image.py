@@ -18,6 +18,7 @@ STARTED = (
     "kn_common.state_storage.s3, engine.kubernetes"
 )
 EXCLUDED_PACKAGES = {
+    "bcrypt": "for the in-cluster registry of an environment's own program, which runs elsewhere",
     "kubernetes": "for kubeconfigs; a pod has its account",
     "pip": "for builds of functions, whose base images have it",
     "pulumi_aws": "for an environment's own program, which runs elsewhere",
