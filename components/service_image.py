@@ -39,15 +39,10 @@ class ServiceImage(BaseComponent):
         job = self._add(
             "job", manifests.job(args, job_name, tagged, part_names), [*parts, *(self._awaited or ())]
         )
-        self._finish(image=metadata_of(job).apply(lambda metadata: _add_digest(tagged, metadata, job_name)))
+        self._finish(image=metadata_of(job).apply(lambda metadata: _add_digest(tagged, metadata)))
 
 
-def _add_digest(image: str, metadata: Any, job_name: str) -> str:
-    if digest := annotation({"metadata": metadata}, DIGEST_ANNOTATION):
-        return f"{image}@{digest}"
-    if pulumi.runtime.is_dry_run():
-        return image
-    raise pulumi.RunError(
-        f"the state does not have the result of the Job {job_name}; run `up --refresh` to read it from "
-        "the cluster"
-    )
+def _add_digest(image: str, metadata: Any) -> str:
+    """There is no digest if the Job has not run, as in a preview or while the stack is destroyed."""
+    digest = annotation({"metadata": metadata or {}}, DIGEST_ANNOTATION)
+    return f"{image}@{digest}" if digest else image

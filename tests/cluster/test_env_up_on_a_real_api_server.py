@@ -106,7 +106,8 @@ def test_reinstallation_adopts_the_retained_volumes(workstation, empty_cluster):
     volumes = [claim["spec"]["volumeName"] for claim in empty_cluster.call(claims)["items"]]
     password = read_secret(empty_cluster, "storage")
 
-    workstation.run("destroy", "--yes", "--cwd=platform")
+    # The changed key describes a build that has never run, as a newer package does.
+    workstation.run("destroy", "--yes", "--cwd=platform", "--config=serviceImageBase=registry.test/python")
     assert list_names(empty_cluster, claims) == ["registry", "storage"]
     assert not empty_cluster.exists(f"/api/v1/namespaces/{NAMESPACE}")
 
