@@ -1,5 +1,6 @@
 """`kn-lambda env up` on an empty API server. No pod runs. tests/knative_install tests a function."""
 
+import os
 import signal
 import stat
 import subprocess
@@ -12,6 +13,8 @@ from kn_common.kubernetes_client.kubeconfig import Source, active_context
 from tests.cluster.server import eventually
 from tests.cluster.stand_ins import IMAGE_DIGEST
 from tests.components.pulumi_mocks import ROOT
+from tests.on_the_path import needs
+from tests.pulumi_host import environment_with_host
 
 pytestmark = pytest.mark.cluster
 
@@ -24,14 +27,14 @@ class Workstation:
 
     def __init__(self, home, server, mirror):
         self.home, self.project = home, home / "platform"
-        self._env = {"HOME": str(home), "PYTHONPATH": str(ROOT), "KUBECONFIG": server.kubeconfig}
+        self.env = {"HOME": str(home), "PYTHONPATH": str(ROOT), "KUBECONFIG": server.kubeconfig}
         context = active_context(Source(server.kubeconfig))
         self.first_flags = (f"--kube-context={context}", f"--config=operatorsMirror={mirror}")
 
     def start(self, *arguments):
         command = [sys.executable, "-m", "kn_lambda", "env", *arguments]
         streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-        return subprocess.Popen(command, cwd=self.home, env=self._env, text=True, **streams)
+        return subprocess.Popen(command, cwd=self.home, env=self.env, text=True, **streams)
 
     def run(self, *arguments, status=0):
         with self.start(*arguments) as process:
@@ -114,3 +117,30 @@ def test_reinstallation_adopts_the_retained_volumes(workstation, empty_cluster):
     workstation.up()
     assert [claim["spec"]["volumeName"] for claim in empty_cluster.call(claims)["items"]] == volumes
     assert read_secret(empty_cluster, "storage") != password
+
+
+@needs("pulumi", "pulumi-resource-kubernetes")
+def test_pulumi_up_installs_the_same_environment(workstation, empty_cluster):
+    flags = (*workstation.first_flags, "--config=eventingDelivery=amqp", "--config=tlsEnabled=false")
+    workstation.up(*flags, "--preview-only")
+    (workstation.project / ".venv").symlink_to(sys.prefix)
+    env = {
+        **environment_with_host({"PATH": os.environ["PATH"]}),
+        **workstation.env,
+        "PULUMI_CONFIG_PASSPHRASE_FILE": str(workstation.project / ".passphrase"),
+        "PULUMI_SKIP_UPDATE_CHECK": "true",
+        "PULUMI_SKIP_CHECKPOINTS": "true",  # The CLI would write the whole state twice for each resource.
+        "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
+    }
+    command = ["pulumi", "up", "--stack=dev", "--yes", "--skip-preview", "--non-interactive"]
+
+    done = subprocess.run(
+        command, cwd=workstation.project, env=env, capture_output=True, text=True, check=False
+    )
+
+    assert done.returncode == 0, done.stdout + done.stderr
+    path = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder"
+    assert empty_cluster.call(path)["spec"]["template"]["spec"]["containers"][0]["image"].endswith(
+        IMAGE_DIGEST
+    )
+    workstation.up("--expect-no-changes")

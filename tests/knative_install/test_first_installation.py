@@ -1,6 +1,5 @@
 """`kn-lambda env up` from a wheel, on an empty cluster, with neither kubectl nor Pulumi's CLI."""
 
-import json
 import re
 import subprocess
 import sysconfig
@@ -49,7 +48,7 @@ def test_one_command_ends_with_a_response(layout, empty_cluster, mirror_keys, tm
     )
     image = control_plane["spec"]["template"]["spec"]["containers"][0]["image"]
     assert re.fullmatch(r"localhost:5001/\S+@sha256:[0-9a-f]{64}", image)
-    assert json.loads(run("ls", "--output=json")) == []
+    assert "no functions found" in run("ls")
 
     run("env", "up", "--yes", "--skip-test", "--expect-no-changes")
 
