@@ -96,7 +96,7 @@ NO_JSON = {"a.json": "name: Ada", "open": '{"a": 1', "comma": "[1,]", "quote": '
     ("secret set a/f ONE=hunter2", "pass only the key"),
     *((f"secret set a/f {key}", "invalid environment variable name") for key in ("A-B", "''")),
     ("deploy --image f:1 --name a/f --secret =x", "--secret"),
-    ("env up", "see: kn-lambda env new"),
+    ("env preview", "see: kn-lambda env new"),
     ("login", "does not require a login"),
     ("context set dev --server https://dev --token-stdin", "no token was provided"),
     ("invoke a/f Ada", "is not valid JSON"),
