@@ -44,9 +44,8 @@ from components.settings.fields import arguments
 from components.settings.functions import SHORTEN
 from components.settings.registry import ECR
 from components.settings.storage import AWS
-from components.settings.stores import CLUSTER
 from components.storage import Storage, StorageArgs
-from components.stores import Stores, StoresArgs
+from components.stores import Stores, StoresArgs, merge_docker_configs
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -86,15 +85,14 @@ def places(args: PlatformSettings) -> Places:
 def stores(args: PlatformSettings) -> StoresArgs | None:
     """Return the arguments of Stores, or None if the stack runs neither store."""
     options, storage = args.stores, args.storage
-    namespace = stores_manifests.namespace_name(args.namespace)
-    has_registry = args.registry.push_address == stores_manifests.registry_address(namespace)
-    has_storage = storage.endpoint == stores_manifests.storage_url(namespace)
-    if options.stores != CLUSTER or not (has_registry or has_storage):
+    if not (args.runs_registry or args.runs_storage):
         return None
     return StoresArgs(
         client_namespace=args.namespace,
-        buckets=(storage.source_bucket, storage.context_bucket, storage.state_bucket) if has_storage else (),
-        node_port=options.stores_node_port if has_registry else 0,
+        buckets=(storage.source_bucket, storage.context_bucket, storage.state_bucket)
+        if args.runs_storage
+        else (),
+        node_port=options.stores_node_port if args.runs_registry else 0,
         volume_gib=options.stores_volume_gib,
         storage_class=options.stores_storage_class,
         image_mirror=args.installation.image_mirror,
@@ -106,13 +104,23 @@ def with_store_credentials(
 ) -> PlatformSettings:
     """Return the configuration with the credentials that Stores has generated."""
     if stores_args.node_port:
-        args = replace(args, registry=replace(args.registry, pull_config=stores.docker_config))
+        registry, generated = args.registry, stores.docker_config
+        pull_config = (
+            generated if registry.pull_config is None else _merge_logins(registry.pull_config, generated)
+        )
+        push_config = None if registry.push_config is None else _merge_logins(registry.push_config, generated)
+        args = replace(args, registry=replace(registry, pull_config=pull_config, push_config=push_config))
     if stores_args.buckets:
         storage = replace(
             args.storage, access_key_id=stores_manifests.ACCOUNT, secret_access_key=stores.secret_access_key
         )
         args = replace(args, storage=storage)
     return args
+
+
+def _merge_logins(configured: pulumi.Output[str], generated: pulumi.Output[str]) -> pulumi.Output[str]:
+    """Keep the credentials of other registries, such as those of private base images."""
+    return pulumi.Output.all(configured, generated).apply(lambda texts: merge_docker_configs(*texts))
 
 
 def service_image(args: PlatformSettings, namespace: pulumi.Output[str]) -> ServiceImageArgs:

@@ -14,7 +14,7 @@ from components.manifests.metadata import secret
 from components.manifests.stores import ACCOUNT, CREDENTIAL, REGISTRY, STORAGE, StoresArgs
 from components.retained_objects import retained_options
 
-__all__ = ["Stores", "StoresArgs"]
+__all__ = ["Stores", "StoresArgs", "merge_docker_configs"]
 
 _BCRYPT_COST: Final = 4
 """The minimum. The registry checks the password on every request, and a random one needs no slow hash."""
@@ -76,6 +76,18 @@ class Stores(BaseComponent):
             opts=pulumi.ResourceOptions(parent=self, ignore_changes=["input"]),
         )
         return pulumi.Output.secret(stash.output)
+
+
+def merge_docker_configs(configured: str, generated: str) -> str:
+    """Return a Docker `config.json` with the logins of both. Raises RunError if the first is invalid."""
+    try:
+        config = json.loads(configured)
+        return json.dumps({**config, "auths": {**config.get("auths", {}), **json.loads(generated)["auths"]}})
+    except (ValueError, TypeError, AttributeError):
+        raise pulumi.RunError(
+            "registryPullConfig or registryPushConfig is not a Docker config.json; set it to a JSON object "
+            'such as {"auths": {"registry.example.com": {"auth": "..."}}}'
+        ) from None
 
 
 def _render_htpasswd(password: str) -> str:

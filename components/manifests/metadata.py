@@ -59,6 +59,9 @@ def wait_for(condition: str) -> dict[str, str]:
     return {"pulumi.com/waitFor": f"condition={condition}"}
 
 
+RETAINED_MANAGER: Final = {"pulumi.com/patchFieldManager": "knative-lambda-retained"}
+"""Annotations of objects that `destroy` keeps. A later installation with another manager would conflict."""
+
 NO_EVICTION: Final = {
     "karpenter.sh/do-not-disrupt": "true",
     "cluster-autoscaler.kubernetes.io/safe-to-evict": "false",

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from components.manifests.image_mirror import mirrored
-from components.manifests.metadata import Manifest, manifest_of, platform_meta
+from components.manifests.metadata import RETAINED_MANAGER, Manifest, manifest_of, platform_meta
 from components.operator_releases import CLUSTER_OPERATOR, RABBITMQ_NAMESPACE, Operator
 
 OWNER: Final = "notifi.network/operator-owner"
@@ -21,12 +21,10 @@ RABBITMQ_IMAGE: Final = "docker.io/library/rabbitmq:4.2.6-management"
 """RabbitMQ's image for mirrors. The cluster operator's default is compiled in, so no release file has it."""
 _RABBITMQ_IMAGE_VARIABLE: Final = "DEFAULT_RABBITMQ_IMAGE"
 
-_RETAINED_MANAGER: Final = {"pulumi.com/patchFieldManager": "knative-lambda-operators"}
-"""With a fixed field manager, a later installation of another release has no conflict with this one."""
 _ANNOTATIONS: Final = {
-    "Namespace": _RETAINED_MANAGER,
+    "Namespace": RETAINED_MANAGER,
     # A busy API server takes more than the default minute to establish all CRDs.
-    CRD: {**_RETAINED_MANAGER, "pulumi.com/timeoutSeconds": "300"},
+    CRD: {**RETAINED_MANAGER, "pulumi.com/timeoutSeconds": "300"},
     # Knative's webhooks rewrite the selectors of their own configurations, and then own them.
     **{kind: {"pulumi.com/patchForce": "true"} for kind in WEBHOOK_KINDS},
 }

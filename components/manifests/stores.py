@@ -20,7 +20,14 @@ from components.manifests.containers import (
     variables,
 )
 from components.manifests.image_mirror import mirrored
-from components.manifests.metadata import NO_WAIT, Manifest, manifest_of, platform_labels, platform_meta
+from components.manifests.metadata import (
+    NO_WAIT,
+    RETAINED_MANAGER,
+    Manifest,
+    manifest_of,
+    platform_labels,
+    platform_meta,
+)
 from components.naming import MAX_LABEL
 
 REGISTRY: Final = "registry"
@@ -84,7 +91,9 @@ def namespace(args: StoresArgs) -> Manifest:
     """Return the namespace. The `baseline` standard would forbid the forwarder's `hostNetwork`."""
     level = "privileged" if args.node_port else "restricted"
     labels = {**platform_labels("stores"), "pod-security.kubernetes.io/enforce": level}
-    return manifest_of("v1", "Namespace", {"name": args.namespace, "labels": labels})
+    return manifest_of(
+        "v1", "Namespace", {"name": args.namespace, "labels": labels, "annotations": RETAINED_MANAGER}
+    )
 
 
 def volume_claim(store: str, args: StoresArgs) -> Manifest:
@@ -94,7 +103,7 @@ def volume_claim(store: str, args: StoresArgs) -> Manifest:
         "resources": {"requests": {"storage": f"{args.volume_gib}Gi"}},
         **({"storageClassName": args.storage_class} if args.storage_class else {}),
     }
-    metadata = platform_meta(store, args.namespace, store, NO_WAIT)
+    metadata = platform_meta(store, args.namespace, store, {**NO_WAIT, **RETAINED_MANAGER})
     return manifest_of("v1", "PersistentVolumeClaim", metadata, spec=spec)
 
 

@@ -15,7 +15,9 @@ from pulumi.runtime.config import CONFIG, is_config_secret
 
 from components import naming
 from components.engines import EMBEDDED, ENGINES
+from components.manifests import stores
 from components.manifests.capacity import Capacity
+from components.manifests.external_secrets import REGISTRY, STORAGE
 from components.manifests.image_mirror import mirrored
 from components.manifests.mesh import MESHES, Mesh
 from components.settings import values
@@ -44,7 +46,7 @@ from components.settings.registry import REGISTRIES, RegistrySettings
 from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
 from components.settings.storage import StorageSettings
-from components.settings.stores import StoresSettings, derive_store_keys
+from components.settings.stores import CLUSTER, StoresSettings, derive_store_keys
 
 
 class SettingsError(pulumi.RunError, ValueError):
@@ -195,6 +197,18 @@ class PlatformSettings(Group):
         return self.registry.address or self.aws.cloud.registry
 
     @property
+    def runs_registry(self) -> bool:
+        """Whether the stack runs the registry inside the cluster."""
+        address = stores.registry_address(stores.namespace_name(self.namespace))
+        return self.stores.stores == CLUSTER and self.registry.push_address == address
+
+    @property
+    def runs_storage(self) -> bool:
+        """Whether the stack runs the object storage inside the cluster."""
+        url = stores.storage_url(stores.namespace_name(self.namespace))
+        return self.stores.stores == CLUSTER and self.storage.endpoint == url
+
+    @property
     def functions_image(self) -> str:
         """Repository of functions' images, registry included."""
         return f"{self.registry_address}/{self.registry.repository}"
@@ -203,6 +217,12 @@ class PlatformSettings(Group):
         """Reject images that admission policies would block, and conflicts between groups."""
         groups: list[Group] = [getattr(self, name) for name in GROUPS]
         errors = [problem for group in groups for problem in group.conflicts(self)]
+        errors += [
+            f"secretsStored includes {kind}, but stores is {CLUSTER!r}, which generates the credentials of "
+            f"the {kind}; remove {kind} from secretsStored, or configure an external {kind}"
+            for kind, is_in_cluster in ((REGISTRY, self.runs_registry), (STORAGE, self.runs_storage))
+            if is_in_cluster and self.secrets.holds(kind)
+        ]
         registry = self.registry_address
         default_remedy = "add its registry, or move the image to an allowed registry"
         remedies = {

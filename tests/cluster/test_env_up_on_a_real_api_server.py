@@ -102,9 +102,26 @@ def test_installation_continues_after_interruptions_and_shares_the_cluster(works
     assert "belongs to the context" in workstation.up("--kube-context=another", status=2)
 
 
-def test_reinstallation_adopts_the_retained_volumes(workstation, empty_cluster):
-    flags = (*workstation.first_flags, "--config=eventingDelivery=amqp", "--config=tlsEnabled=false")
-    workstation.up(*flags)
+def test_bundle_upgrade_and_reinstallation(workstation, empty_cluster, operators_mirror):
+    workstation.run("bundle", "bundle", f"--mirror={operators_mirror}")
+    keys = ("eventingDelivery=amqp", "tlsEnabled=false", "imageMirror=mirror.test", "knativeVersion=1.21")
+    workstation.up(workstation.first_flags[0], "--bundle=bundle", *(f"--config={key}" for key in keys))
+    pods = empty_cluster.call("/api/v1/pods")["items"]
+    images = {
+        container["image"]
+        for pod in pods
+        if pod["metadata"]["namespace"] != "knative-serving"  # created by the stand-in operator
+        for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ()))
+        if not container["image"].startswith("localhost:5001/")
+    }
+    listed = (workstation.home / "bundle" / "images.txt").read_text().split()
+    assert images <= {f"mirror.test/{image}" for image in listed}
+
+    workstation.run("config", "rm", "knativeVersion", "--cwd=platform")
+    assert "each of the versions 1.22, 1.23" in workstation.up()
+    (serving,) = empty_cluster.call("/apis/operator.knative.dev/v1beta1/knativeservings")["items"]
+    assert (serving["status"]["version"], serving["metadata"]["generation"]) == ("1.23.0", 3)
+
     claims = f"/api/v1/namespaces/{NAMESPACE}-stores/persistentvolumeclaims"
     volumes = [claim["spec"]["volumeName"] for claim in empty_cluster.call(claims)["items"]]
     password = read_secret(empty_cluster, "storage")

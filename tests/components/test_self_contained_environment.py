@@ -1,17 +1,19 @@
 """The in-cluster stores, the build of the control plane's image, and the image mirror."""
 
 import io
+import json
 import re
 import tarfile
 
 import bcrypt
+import pulumi
 import pytest
 
 from components import component_args, service_sources
 from components.manifests import iam, stores
 from components.manifests.image_mirror import mirrored
 from components.settings import PlatformSettings, SettingsError
-from components.stores import _render_htpasswd
+from components.stores import _render_htpasswd, merge_docker_configs
 from tests.components.pulumi_mocks import ROOT, parse
 
 
@@ -39,6 +41,20 @@ def test_only_the_missing_stores_run_in_the_cluster(keys, expected):
 def test_production_rejects_in_cluster_stores():
     with pytest.raises(SettingsError, match="stores is 'cluster', which prd does not allow"):
         parse_without_aws(environment="prd")
+
+
+def test_generated_credentials_cannot_also_come_from_a_secret_store():
+    with pytest.raises(SettingsError, match="secretsStored includes registry, but stores is 'cluster'"):
+        parse_without_aws(secretsStore="vault", secretsStored="registry")
+
+
+def test_logins_of_other_registries_are_kept():
+    generated = '{"auths": {"localhost:5001": {}}}'
+    merged = merge_docker_configs('{"auths": {"private.test": {}}, "credHelpers": {}}', generated)
+
+    assert json.loads(merged) == {"auths": {"private.test": {}, "localhost:5001": {}}, "credHelpers": {}}
+    with pytest.raises(pulumi.RunError, match="is not a Docker config"):
+        merge_docker_configs("user:password", generated)
 
 
 def test_functions_cannot_connect_to_the_storage():
