@@ -19,3 +19,7 @@ def create_resource(name, manifest, opts):
 def read_service_spec(name, service_id, opts):
     opts = pulumi.ResourceOptions.merge(opts, pulumi.ResourceOptions(id=service_id, version=sdk_version()))
     return pulumi.CustomResource(type_token("v1", "Service"), name, {"spec": None}, opts).spec
+
+
+def create_patch(name, manifest, opts):
+    raise AssertionError("release 0.2.0 patched no objects")
