@@ -28,7 +28,8 @@ class OperatorSettings(Group):
     operators: tuple[str, ...] = setting(values.choices(ALL, *INSTALLABLE), ())
     """Operators that this stack owns. `all` stands for those that the configuration needs.
 
-    List only operators that the cluster does not have yet.
+    List only operators that the cluster does not have yet. `eventing-rabbitmq` is ignored if the stack
+    manages Knative and `eventingDelivery` is `amqp`.
 
     Default: none; the stack uses the cluster's operators.
     """
@@ -69,6 +70,8 @@ class OperatorSettings(Group):
     def list_owned(self, settings: SharedSettings) -> tuple[str, ...]:
         """Return the keys of the operators that the stack installs, in installation order."""
         owned = {*self.operators, *(self.list_needed(settings) if ALL in self.operators else ())}
+        if settings.knative.managed and settings.delivery.over_amqp:
+            owned.discard(EVENTING_RABBITMQ)  # It runs in Knative Eventing, which this mode does not install.
         return tuple(key for key in INSTALLABLE if key in owned)
 
     def select_knative_version(self, settings: SharedSettings) -> str:

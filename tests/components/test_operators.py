@@ -44,6 +44,11 @@ def test_rejects_impossible_settings(keys, message):
         parse(**keys)
 
 
+def test_switch_to_amqp_drops_eventing_rabbitmq_with_knative_eventing():
+    settings = parse(operators="knative-operator,eventing-rabbitmq", eventingDelivery="amqp")
+    assert settings.operators.list_owned(settings) == ("knative-operator",)
+
+
 def test_upgrade_steps_end_at_pinned_version():
     assert list_upgrade_steps("v1.20.3") == ["1.21", "1.22", "1.23"]
     assert list_upgrade_steps("1.23.0") == list_upgrade_steps("1.24") == []
