@@ -129,7 +129,7 @@ class Build:
     def copy(self, rest):
         # Other stages share this file system. Joining the context to their absolute paths changes nothing.
         *sources, target = (word for word in rest.split(" ") if not word.startswith("--from="))
-        destination = Path(os.path.normpath(f"{self.settings['WorkingDir']}/{target}"))
+        destination = Path(os.path.normpath(os.path.join(self.settings["WorkingDir"], target)))
         if target.endswith("/"):
             destination.mkdir(parents=True, exist_ok=True)
         for source in (self.context / name for name in sources):
