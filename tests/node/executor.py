@@ -130,8 +130,7 @@ class Build:
         # Other stages share this file system. Joining the context to their absolute paths changes nothing.
         *sources, target = (word for word in rest.split(" ") if not word.startswith("--from="))
         destination = Path(os.path.normpath(os.path.join(self.settings["WorkingDir"], target)))
-        if target.endswith("/"):
-            destination.mkdir(parents=True, exist_ok=True)
+        (destination if target.endswith("/") else destination.parent).mkdir(parents=True, exist_ok=True)
         for source in (self.context / name for name in sources):
             if source.is_dir():
                 shutil.copytree(source, destination, dirs_exist_ok=True)
