@@ -48,7 +48,7 @@ def project(home, monkeypatch):
 
 
 def read_files(folder):
-    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file() and path.suffix != ".pyc"}
 
 
 def test_first_installation_without_a_terminal_needs_a_named_cluster(home, capsys):
