@@ -92,7 +92,7 @@ def merge_docker_configs(configured: str, generated: str) -> str:
 
 def _render_htpasswd(password: str) -> str:
     """Return the registry's user file. The salt derives from the password, so that updates change nothing."""
-    import bcrypt  # not in the control plane's image, which has this package but declares no stores
+    import bcrypt  # The control plane's image includes this module, but not bcrypt.
 
     # bcrypt ignores the last four bits of its 22 digits, and requires them to be zero.
     digits = hashlib.sha256(password.encode()).hexdigest()[:21]

@@ -144,9 +144,7 @@ class _Installation:
         try:
             stacks = session.stacks.stacks(project.PROJECT_NAME)
         except (CliError, EngineError):  # The engine reports it, unless the folder is new.
-            return bool(
-                self._args.backend or session.env.get("PULUMI_BACKEND_URL") or session.project.backend_url
-            )
+            return project.has_explicit_backend(session.project, self._args.backend, session.env)
         return session.stack.name in stacks if self._stack else bool(stacks)
 
     def _run_engine(self, argv: Sequence[str], reason: str) -> int:

@@ -13,7 +13,13 @@ from engine.cli.project import FILE_NAMES, Project
 from engine.cli.session import Session
 from engine.cli.stack_file import StackFile
 from kn_common import textfiles
-from kn_lambda.environment_project import DEFAULT_FOLDER, PASSPHRASE_FILE, STATE_FOLDER, write_project
+from kn_lambda.environment_project import (
+    DEFAULT_FOLDER,
+    PASSPHRASE_FILE,
+    STATE_FOLDER,
+    has_passphrase,
+    write_project,
+)
 
 PROJECT_NAME: Final = "knative-lambda"
 
@@ -50,10 +56,15 @@ def list_initialized_stacks(project: Project) -> list[Path]:
     return [path for path in files if StackFile(path).salt]
 
 
+def has_explicit_backend(project: Project, flag: str, env: Mapping[str, str]) -> bool:
+    """Return whether the backend is set for this project or command, and not only by `pulumi login`."""
+    return bool(flag or env.get("PULUMI_BACKEND_URL") or project.backend_url)
+
+
 def provide_backend(project: Project, flag: str, env: Mapping[str, str]) -> Path | None:
     """Make a folder in the project its state backend, unless it has one. Return that folder."""
     url = named_backend(flag, env, project)
-    is_explicit = bool(flag or env.get("PULUMI_BACKEND_URL") or project.backend_url)
+    is_explicit = has_explicit_backend(project, flag, env)
     # A login to Pulumi Cloud is for other projects, because the built-in engine cannot use it.
     if url and (
         is_explicit or not url.startswith(("http://", "https://")) or list_initialized_stacks(project)
@@ -69,10 +80,7 @@ def provide_backend(project: Project, flag: str, env: Mapping[str, str]) -> Path
 
 def provide_passphrase(session: Session) -> Path | None:
     """Generate a passphrase and return its file, unless one is set or other stacks have their own."""
-    has_passphrase = not session.env.keys().isdisjoint(
-        {"PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"}
-    )
-    if has_passphrase or list_initialized_stacks(session.project):
+    if has_passphrase(session.env) or list_initialized_stacks(session.project):
         return None
     path = session.project.folder / PASSPHRASE_FILE
     _ignore_in_git(session.project, PASSPHRASE_FILE)

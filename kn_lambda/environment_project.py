@@ -35,13 +35,18 @@ def write_project(folder: Path) -> None:
     (folder / ".gitignore").write_text(".venv/\n__pycache__/\n")
 
 
+def has_passphrase(env: Mapping[str, str]) -> bool:
+    """Return whether the environment sets a passphrase or its file."""
+    return "PULUMI_CONFIG_PASSPHRASE" in env or "PULUMI_CONFIG_PASSPHRASE_FILE" in env
+
+
 def find_passphrase_variable(folder: Path, env: Mapping[str, str]) -> dict[str, str]:
     """Return the variable that selects the generated passphrase of a folder's project, if it has one.
 
     A passphrase in the environment takes precedence.
     """
     project = next((path for path in (folder, *folder.parents) if (path / PROJECT_FILE).is_file()), folder)
-    if env.keys() & {"PULUMI_CONFIG_PASSPHRASE", "PULUMI_CONFIG_PASSPHRASE_FILE"}:
+    if has_passphrase(env):
         return {}
     path = project / PASSPHRASE_FILE
     return {"PULUMI_CONFIG_PASSPHRASE_FILE": str(path)} if path.is_file() else {}
