@@ -38,6 +38,7 @@ from automation.functions.transition import Transition
 from automation.source.image_layers import EXIT_COMPILE_ERROR, EXIT_NOT_REPLACEABLE
 from components import naming
 from components.manifests.function_variables import RESERVED_IF_DURABLE, reserved_name_message
+from components.manifests.invocation_records import RecordSupport
 from components.settings.scan import ScanSettings
 
 _RESULT_DELAY: Final = datetime.timedelta(minutes=5)
@@ -461,6 +462,7 @@ def _roll_out(transition: Transition, build: Build) -> Decision:
         handler=build.handler,
         serves=build.serves,
         detection_version=build.detection_version,
+        records=build.records,
         deployed_at=transition.now,
         configuration=transition.state.configuration,
         origin=_origin(build, transition.state.reuse),
@@ -498,9 +500,13 @@ def _adopt_prebuilt_image(transition: Transition, event: BuildComplete) -> Decis
 
 def prebuilt_deployment(transition: Transition, state: FunctionState, image: str, handler: str) -> Deployment:
     """Return the deployment of an image that the event names."""
+    same_image = (
+        deployment.records for deployment in reversed(state.deployments) if deployment.image == image
+    )
     return Deployment(
         image=image,
         handler=handler,
+        records=next(same_image, RecordSupport.UNKNOWN),
         deployed_at=transition.now,
         configuration=state.configuration,
         origin=Origin(event_id=transition.meta.id, event_source=transition.meta.source),

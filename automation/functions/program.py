@@ -18,7 +18,7 @@ from automation.source.languages import DOCKERFILE
 from components import naming
 from components.declarations import Program, type_token
 from components.function_stack import build_component, function_component
-from components.manifests import public_address, trial
+from components.manifests import invocation_records, public_address, trial
 from components.manifests.build_args import BuildArgs
 from components.manifests.function import SERVING, WEB, FunctionArgs
 from components.manifests.function_connections import FUNCTIONS
@@ -29,6 +29,7 @@ from components.manifests.function_variables import (
     PublicVariables,
 )
 from components.manifests.invocation_history import HistorySettings
+from components.manifests.invocation_records import RecordSupport
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
 from components.settings.functions import SERVICE
@@ -153,6 +154,8 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
     handler_variable = {"HANDLER": handler} if handler else {}
     functions_url = f"{settings.durable_url}/functions/{state.function.third_party_id}"
     connection_variables = {"FUNCTIONS_URL": functions_url} if FUNCTIONS in configuration.connections else {}
+    records = deployment.records if handler else None
+    records_url = settings.durable_url + invocation_records.PATH
     durable_variables, defaults = _durable_variables(configuration, settings)
     address, guards = _public_address(state, deployment, settings)
     reserved = (RESERVED_IF_DURABLE if configuration.durable else RESERVED).union(guards)
@@ -166,6 +169,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         "TIMEOUT_SECONDS": str(timeout),
         **durable_variables,
         **history_settings_of(deployment, settings).variables(secrets),
+        **({invocation_records.VARIABLE: records_url} if records else {}),
         **guards,
         **{
             name: value for name, value in {**defaults, **connection_variables}.items() if name not in secrets
@@ -197,6 +201,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         start_events_url=start_events_url(state, settings),
         report_context=bool(settings.delivery.scheduler_uri),
         report_refused=settings.function_report_refused,
+        sends_records=records is RecordSupport.KNOWN,
         variables=tuple(variables.items()),
         secret_variables=tuple((name, *reference) for name, reference in secrets.items()),
         schedules=tuple(

@@ -31,6 +31,7 @@ from automation.events.scan_policy import Exposure, Scan
 from automation.functions.drift import Drift
 from automation.functions.plan_model import PendingApproval
 from automation.functions.replay_verdicts import Verdict
+from components.manifests.invocation_records import RecordSupport
 
 
 class BuildStatus(enum.StrEnum):
@@ -66,8 +67,9 @@ class Build:
     handler: str
     """Handler that the function's wrapper calls."""
     serves: str = ""
-    """This field and the next are as in Deployment."""
+    """This field and the next two are as in Deployment."""
     detection_version: int | None = None
+    records: RecordSupport | None = None
     correlation_id: str
     traceparent: str = ""
     tracestate: str = ""
@@ -227,6 +229,8 @@ class Deployment:
     """What the handler is and why it was chosen. Empty for a plain event handler, or if it is unknown."""
     detection_version: int | None = None
     """Version of the rules that chose the handler. None if an earlier release chose it."""
+    records: RecordSupport | None = None
+    """Whether the image sends invocation records. None if an earlier release deployed it."""
     deployed_at: datetime.datetime
     number: int = 0
     """Number of the deployment, starting at 1. It is 0 if an older version recorded it."""

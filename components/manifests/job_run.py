@@ -9,6 +9,7 @@ import json
 from dataclasses import dataclass
 from typing import Any, Final
 
+from components.manifests import invocation_records
 from components.manifests.containers import (
     NO_API_ACCESS,
     plain_values,
@@ -88,7 +89,11 @@ def job(args: RunArgs) -> Manifest:
         "template": {
             "metadata": {
                 "labels": template_labels,
-                "annotations": {NUMBER: str(function.number), **NO_EVICTION},
+                "annotations": {
+                    NUMBER: str(function.number),
+                    **NO_EVICTION,
+                    **invocation_records.annotations(sends_records=function.sends_records),
+                },
             },
             "spec": _pod(args),
         },

@@ -9,7 +9,7 @@ import base64
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests import invocation_history
+from components.manifests import invocation_history, invocation_records
 from components.manifests.containers import (
     NO_API_ACCESS,
     architecture_selector,
@@ -117,6 +117,7 @@ def _function(name: str, function: FunctionArgs) -> Manifest:
         "LOG_LEVEL": "debug",  # so that replies include stack traces
         "OTEL_SDK_DISABLED": "true",
         invocation_history.VARIABLE: "false",
+        invocation_records.VARIABLE: "",
         "KNATIVE_LAMBDA_TRIAL": _CALLS,
     }
     return {
