@@ -33,7 +33,6 @@ from automation.runs.store import MAX_LIMIT, Failures, Runs
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
 from components import naming
-from components.settings.delivery import EVENT_TYPES
 from kn_common.state_storage.system import System
 
 Json = Mapping[str, Any]
@@ -224,7 +223,8 @@ class LiveStatus:
     async def find_unready_triggers(self) -> list[str]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
         # Triggers for responses are optional, because a scheduler may be configured outside the stack.
-        names = [naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, EVENT_TYPES)]
+        event_types = self._settings.delivery.event_types
+        names = [naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, event_types)]
         return await _or_default(self._readers.run(partial(self._triggers.find_unready, names)), [])
 
     def close(self) -> None:

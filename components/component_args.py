@@ -38,7 +38,7 @@ from components.observability import ObservabilityArgs
 from components.quotas import QuotasArgs
 from components.registry import PULL_SECRET, PUSH_SECRET, Registry, RegistryArgs
 from components.service import ServiceArgs
-from components.settings import EVENT_TYPES, RESPONSES, PlatformSettings
+from components.settings import RESPONSES, PlatformSettings
 from components.settings.delivery import CDEVENTS
 from components.settings.fields import arguments
 from components.settings.functions import SHORTEN
@@ -276,7 +276,7 @@ def _emitted_categories(args: PlatformSettings) -> tuple[str, ...]:
 
 def event_types(args: PlatformSettings) -> tuple[str, ...]:
     """Return the event types for the control plane."""
-    return (*EVENT_TYPES, *(RESPONSES if args.delivery.scheduler_uri else ()))
+    return (*args.delivery.event_types, *(RESPONSES if args.delivery.scheduler_uri else ()))
 
 
 def stores_rejected_events(args: PlatformSettings) -> bool:

@@ -13,6 +13,7 @@ from components.settings.stores import CLUSTER, REGISTRY_KEYS, STORAGE_KEYS, Sto
 from doctor.cluster import Cluster
 from doctor.survey import survey_cluster
 from kn_common.kubernetes_client.selectors import selector_text
+from kn_lambda.environment_project import NEW_STACK_DEFAULTS
 
 _KINDS: Final = ("dev", "stg", "prd")
 _MAX_SUFFIX: Final = 32
@@ -43,6 +44,7 @@ def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Clu
         ),
         Choice("waitForReady", "true", "the update ends when the environment is ready"),
         Choice("serviceConsole", "true", "enables the web console"),
+        *(Choice(*default) for default in NEW_STACK_DEFAULTS),
     ]
     return [choice for choice in choices if not configured.get(choice.key)]
 

@@ -16,6 +16,11 @@ DEFAULT_FOLDER: Final = "platform"
 STATE_FOLDER: Final = ".state"
 PASSPHRASE_FILE: Final = ".passphrase"  # noqa: S105 - a file's name
 """The state backend and the passphrase that `env up` creates in a project that has none."""
+NEW_STACK_DEFAULTS: Final = (("parserStartReply", "false", "saves deliveries for each invocation"),)
+"""The key, value and reason of each setting that new stacks get, and existing stacks must opt in to.
+
+The files in `stacks/` cannot have them, because they also configure the existing stacks of a checkout.
+"""
 
 _PIN: Final = re.compile(r"^(\w\S*==[^\\\n]*?) *\\?$", re.MULTILINE)
 """A pinned package with its environment marker, without the hashes on the following lines."""
@@ -29,6 +34,12 @@ def write_project(folder: Path) -> None:
     """Write a project that both `pulumi` and `kn-lambda env` can deploy."""
     ignore = shutil.ignore_patterns("Pulumi.local.yaml")
     shutil.copytree(platform_code.ROOT / "stacks", folder / "stacks", ignore=ignore, dirs_exist_ok=True)
+    defaults = "".join(
+        f'  knative-lambda:{key}: "{value}" # {why}\n' for key, value, why in NEW_STACK_DEFAULTS
+    )
+    for stack in ("dev", "stg", "prd"):
+        path = folder / "stacks" / f"Pulumi.{stack}.yaml"
+        path.write_text(path.read_text() + defaults)
     for name in (PROJECT_FILE, "__main__.py"):
         shutil.copy(platform_code.ROOT / name, folder)
     (folder / "requirements.txt").write_text(_render_requirements())

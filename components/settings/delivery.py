@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
+from components.manifests.function import START_EVENT
 from components.manifests.schedule import PING
 from components.settings import values
 from components.settings.fields import Group, setting
@@ -12,7 +13,7 @@ EVENT_TYPES: Final = (
     "network.notifi.lambda.build.complete",
     "network.notifi.lambda.build.failed",
     "network.notifi.lambda.job.start",
-    "network.notifi.lambda.parser.start",
+    START_EVENT,
     "network.notifi.lambda.parser.complete",
     "network.notifi.lambda.service.delete",
     "io.knative.lambda.command.build.start",
@@ -32,7 +33,7 @@ EVENT_TYPES: Final = (
     "io.knative.lambda.invoke.retry",
     PING,
 )
-"""Event types that the Triggers deliver to the control plane."""
+"""Event types that the Triggers can deliver to the control plane."""
 
 RESPONSES: Final = tuple(f"io.knative.lambda.response.{end}" for end in ("success", "error", "timeout"))
 """Additional event types when a scheduler waits for the results of functions."""
@@ -64,6 +65,13 @@ class DeliverySettings(Group):
 
     `triggers` uses Knative Eventing's Broker and Triggers. `amqp` uses the platform's own consumer, which
     reads directly from RabbitMQ.
+    """
+    parser_start_reply: bool = setting(values.flag, True, variable="PARSER_START_REPLY")
+    """Whether the control plane receives a copy of each `parser.start` event, counts it, and publishes
+    `parser.start.reply`.
+
+    Functions receive their events in either case. With `false`, each invocation needs fewer deliveries, and
+    is counted from its invocation record. `kn-lambda env up` and `env new` set it to `false` for a new stack.
     """
     subscriber_uri: str = setting(values.url, "")
     """URL at which the control plane receives events.
@@ -112,6 +120,11 @@ class DeliverySettings(Group):
     def over_amqp(self) -> bool:
         """Whether the platform's consumer replaces Knative Eventing."""
         return self.eventing_delivery == AMQP
+
+    @property
+    def event_types(self) -> tuple[str, ...]:
+        """The types in EVENT_TYPES that are delivered to the control plane."""
+        return tuple(name for name in EVENT_TYPES if name != START_EVENT or self.parser_start_reply)
 
     def problems(self, environment: str) -> list[str]:
         """Reject AMQP delivery in `local`, which has no RabbitMQ."""

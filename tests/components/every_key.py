@@ -104,6 +104,7 @@ TABLE = {
     "knativeVersion": ("", "1.22"),
     "operators": ((), ""),
     "operatorsMirror": ("", "https://mirror.test/releases"),
+    "parserStartReply": (True, "false"),
     "knativeManaged": (True, "true"),
     "knativeUntaggedRegistries": ((), "registry.test:5000"),
     "mesh": ("", "linkerd"),

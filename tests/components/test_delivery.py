@@ -4,7 +4,9 @@ import re
 
 import pytest
 
+from components import naming
 from components.broker import Broker, BrokerArgs
+from components.manifests.function import START_EVENT
 from components.settings import EVENT_TYPES
 from service.consumer.settings import read as read_consumer
 from service.dead_letters.settings import MAX_STORE_RETRY_SECONDS
@@ -142,6 +144,19 @@ def test_consumer_variables_match_its_settings():
         SUBSCRIBER_URL: http://elsewhere.test/
         FOREIGN_EVENTS_URL: {SERVICE.replace("-dev", "-prd")}:8082/foreign-events
     """)
+
+
+def test_without_start_replies_control_plane_has_no_start_trigger():
+    before, after = environment(), environment(parserStartReply="false")
+    removed = {name for _, _, name in set(before.identities()) - set(after.identities())}
+    assert removed == {naming.event_trigger_name(START_EVENT)}
+    assert read_service(container_env(before, "service")).automation.delivery.parser_start_reply is True
+    assert read_service(container_env(after, "service")).automation.delivery.parser_start_reply is False
+
+
+def test_without_start_replies_consumer_delivers_only_to_function():
+    variables = container_env(environment(parserStartReply="false", **AMQP), "consumer")
+    assert set(variables["SUBSCRIBER_TYPES"].split(",")) == set(EVENT_TYPES) - {START_EVENT}
 
 
 def test_sink_variables_match_its_settings():

@@ -128,3 +128,14 @@ def test_pulumi_reports_the_programs_configuration_errors(tmp_path):
     assert result.returncode != 0
     assert "environment is not set; set it to one of local, dev, stg, prd" in result.stdout, result.stderr
     assert "awsAccountId" not in result.stdout + result.stderr
+
+
+@pytest.mark.parametrize("stack", ["dev", "stg", "prd"])
+def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
+    environment_project.write_project(tmp_path)
+    new, shipped = (
+        yaml.safe_load((folder / "stacks" / f"Pulumi.{stack}.yaml").read_text())["config"]
+        for folder in (tmp_path, ROOT)
+    )
+    assert "knative-lambda:parserStartReply" not in shipped
+    assert new == {**shipped, "knative-lambda:parserStartReply": "false"}

@@ -11,6 +11,8 @@ from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
 from automation.rollout_watcher import TRIGGER_CACHE_SECONDS, FunctionTriggers
 from components import naming
+from components.manifests.function import START_EVENT
+from components.settings.delivery import DeliverySettings
 from kn_common.state_storage.system import System
 from service.app import create_app
 from tests.automation import factories, fakes
@@ -59,6 +61,13 @@ async def test_ls_and_doctor_report_missing_trigger(make, terminal, name):
         assert f"the Trigger {name} does not exist" in "".join(printed)
         assert "kn-lambda env restore" in "".join(printed)
     assert status != 0
+
+
+@pytest.mark.parametrize("has_replies", [True, False])
+async def test_start_trigger_is_required_only_for_start_replies(make, has_replies):
+    world = make(settings={"delivery": DeliverySettings(parser_start_reply=has_replies)})
+    use_triggers(world, {naming.event_trigger_name(START_EVENT): None})
+    assert len(await world.automation.observations.find_unready_triggers()) == has_replies
 
 
 @pytest.fixture
