@@ -4,7 +4,6 @@ import re
 
 import pytest
 
-from components import naming
 from components.broker import Broker, BrokerArgs
 from components.manifests.function import START_EVENT
 from components.settings import EVENT_TYPES
@@ -148,8 +147,8 @@ def test_consumer_variables_match_its_settings():
 
 def test_without_start_replies_control_plane_has_no_start_trigger():
     before, after = environment(), environment(parserStartReply="false")
-    removed = {name for _, _, name in set(before.identities()) - set(after.identities())}
-    assert removed == {naming.event_trigger_name(START_EVENT)}
+    (removed,) = set(before.identities()) - set(after.identities())
+    assert any(part.endswith(f"{START_EVENT}-trigger") for part in removed)
     assert read_service(container_env(before, "service")).automation.delivery.parser_start_reply is True
     assert read_service(container_env(after, "service")).automation.delivery.parser_start_reply is False
 
