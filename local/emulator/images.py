@@ -129,15 +129,10 @@ class ImageStore:
     def __init__(self, root: Path) -> None:
         self.root = root
         self._images = root / "images"
-        self._rootfs = re.compile(re.escape(os.fsencode(self._images)) + rb"/[0-9a-f]{64}/rootfs(?=/)")
         self._tags = root / "tags"
         self._tmp = root / "tmp"
         for folder in (self._images, self._tags, self._tmp):
             folder.mkdir(parents=True, exist_ok=True)
-
-    def to_container_paths(self, text: bytes) -> bytes:
-        """Rewrite host paths in a container's output: `…/rootfs/app` becomes `/app`."""
-        return self._rootfs.sub(b"", text)
 
     def add(self, rootfs: Path, config: ImageConfig) -> str:
         """Move the folder into the store and return its digest. If the image exists, the folder is removed.

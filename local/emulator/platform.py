@@ -38,6 +38,7 @@ from local.emulator.eventing import Eventing
 from local.emulator.http_server import HttpServer
 from local.emulator.images import ImageConfig, ImageStore
 from local.emulator.node import JobController, Node, NodeOptions
+from local.emulator.node.visible_folders import visible_folder
 from local.emulator.objectstore import ObjectStore
 from local.emulator.ports import preferred_or_any
 from local.emulator.serving import Serving, ServingOptions
@@ -70,8 +71,9 @@ async def start(options: argparse.Namespace, running: AsyncExitStack) -> None:
         ObjectStore(data / "buckets", port=preferred_or_any(options.storage_port), access_log=log("storage"))
     )
     limits = NodeOptions(max_concurrent_jobs=options.max_builds)
+    node_folder = running.enter_context(visible_folder(data / "node"))
     node = await start_component(
-        Node(store, tokens, images, api_url=api.url, data_dir=data / "node", options=limits)
+        Node(store, tokens, images, api_url=api.url, data_dir=node_folder, options=limits)
     )
     api.logs = node.logs
     await start_component(JobController(store))

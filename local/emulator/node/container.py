@@ -94,7 +94,8 @@ class Container:
         delay, max_delay = self._sandbox.host.options.backoff_seconds
         while not self._stopping.is_set():
             try:
-                return create_blueprint(self.spec, self._sandbox)
+                image = await self._sandbox.host.pull(self.spec["image"])
+                return None if self._stopping.is_set() else create_blueprint(self.spec, image, self._sandbox)
             except ImageError as error:
                 await self._handle_missing_image(error, delay)
                 delay = min(delay * 2, max_delay)
@@ -176,7 +177,7 @@ class Container:
         if not content and code != 0 and self.spec.get("terminationMessagePolicy") == "FallbackToLogsOnError":
             lines = log_files.tail(self.log(), _FALLBACK_BYTES).splitlines(keepends=True)
             content = b"".join(lines[-_FALLBACK_LINES:])
-        return self._sandbox.host.images.to_container_paths(content).decode(errors="replace")
+        return self._sandbox.host.to_container_paths(content).decode(errors="replace")
 
     def _kill_for_memory(self) -> None:
         self._out_of_memory = True

@@ -55,9 +55,8 @@ class Blueprint:
     termination_log: Path
 
 
-def create_blueprint(container: Json, sandbox: Sandbox) -> Blueprint:
-    """Return the command of a container, and create its folders. Raises ImageError or ConfigError."""
-    image = sandbox.host.images.resolve(container["image"])
+def create_blueprint(container: Json, image: Image, sandbox: Sandbox) -> Blueprint:
+    """Return the command of a container, and create its folders. Raises ConfigError."""
     folder = sandbox.container_folder(container["name"])
     for subfolder in ("home", "tmp"):  # files written outside of volumes do not survive a restart
         shutil.rmtree(folder / subfolder, ignore_errors=True)

@@ -2,15 +2,17 @@
 
 import asyncio
 import os
+import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from local.emulator.apiserver.store import Store
 from local.emulator.apiserver.tokens import Tokens
-from local.emulator.images import ImageStore
+from local.emulator.images import Image, ImageError, ImageStore
 from local.emulator.node.kubernetes_events import Recorder
 from local.emulator.node.pod_addresses import Addresses
 from local.emulator.node.processes import Launcher
+from local.emulator.node.visible_folders import unpack_visibly
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -57,3 +59,17 @@ class Host:
         self.recorder = Recorder(store, "kubelet")
         self.addresses = Addresses(options.own_addresses)
         self.job_slots = asyncio.Semaphore(options.max_concurrent_jobs)
+        roots = b"|".join(re.escape(os.fsencode(root)) for root in (images.root, folder))
+        self._rootfs = re.compile(rb"(?:%b)/images/[0-9a-f]{64}/rootfs(?=/)" % roots)
+
+    async def pull(self, reference: str) -> Image:
+        """Return an image whose files containers can use. Raises ImageError."""
+        image = self.images.resolve(reference)
+        try:
+            return await asyncio.to_thread(unpack_visibly, image, self.folder / "images")
+        except OSError as error:
+            raise ImageError(f"cannot unpack it into {self.folder}: {str(error)[:300]}") from error
+
+    def to_container_paths(self, text: bytes) -> bytes:
+        """Rewrite host paths in a container's output: `…/rootfs/app` becomes `/app`."""
+        return self._rootfs.sub(b"", text)

@@ -230,4 +230,4 @@ class PodWorker:
         chunks = log_files.read(
             selected.log(previous=previous), lambda: previous or not selected.state.running, follow=follow
         )
-        return (self._host.images.to_container_paths(chunk) async for chunk in chunks)
+        return (self._host.to_container_paths(chunk) async for chunk in chunks)
