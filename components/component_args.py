@@ -25,7 +25,7 @@ from components.manifests.dead_letters import sink_url as dead_letters_url
 from components.manifests.external_secrets import REGISTRY, STATE, STORAGE
 from components.manifests.iam import Buckets, Places, Repositories
 from components.manifests.image_mirror import mirrored
-from components.manifests.knative import GATEWAY_LABELS
+from components.manifests.knative import CALLER_ADDRESS_HEADER, GATEWAY_LABELS
 from components.manifests.network_policies import amqp_port
 from components.manifests.observability import telemetry
 from components.manifests.observability.promql import Scope
@@ -222,6 +222,7 @@ def service(
             # With this issuer, Knative requests a certificate for each host, so long host names have never
             # worked.
             **({"FUNCTION_LONG_HOSTS": args.functions.long_hosts or SHORTEN} if args.knative.issuer else {}),
+            "FUNCTION_CLIENT_ADDRESS_HEADER": _client_address_header(args),
             **({"FUNCTION_REPORT_REFUSED": "true"} if stores_rejected_events(args) else {}),
             "CLOSED_URL": "" if args.joined_mesh else _management_url(args),
             "DEAD_LETTERS_URL": "" if args.delivery.dead_letter_uri else dead_letters_url(args.namespace),
@@ -241,6 +242,12 @@ def service(
             trace_ratio=args.observability.trace_ratio,
         ),
     )
+
+
+def _client_address_header(args: PlatformSettings) -> str:
+    """Return the configured header, or Kourier's if this stack configures Kourier to overwrite it."""
+    configures_kourier = args.knative.issuer and args.knative.ingress == "kourier"
+    return args.functions.client_address_header or (CALLER_ADDRESS_HEADER if configures_kourier else "")
 
 
 def _management_url(args: PlatformSettings) -> str:

@@ -13,6 +13,7 @@ from automation.functions.address_status import find_problem
 from components.manifests import public_address
 from components.manifests.knative import (
     CALLER_ADDRESS_CONFIG,
+    CALLER_ADDRESS_HEADER,
     CALLER_ADDRESS_SERVICE,
     DEFAULT_CERTIFICATE,
     DOMAIN_MAPPING_CONFIG,
@@ -25,7 +26,13 @@ from components.operator_releases import CERT_MANAGER
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
-from doctor.network import FUNCTIONS_POLICY, allowed_peers, find_function_domain, find_manifest
+from doctor.network import (
+    FUNCTIONS_POLICY,
+    allowed_peers,
+    find_function_domain,
+    find_manifest,
+    read_service_variable,
+)
 from doctor.operators import find_owned
 from engine.kubernetes.readiness.rules import condition
 from kn_common.kubernetes_client.rest import ApiError, NotFound
@@ -56,7 +63,8 @@ def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> I
     is_too_early = CERT_MANAGER in find_owned(manifests) and not LiveObjects(cluster).find(service)
     for finding in _check_issuer(cluster, config, serving):
         yield replace(finding, state=State.NOTE) if is_too_early else finding
-    yield from _check_caller_address(cluster, config, serving)
+    header = read_service_variable(manifests, "FUNCTION_CLIENT_ADDRESS_HEADER")
+    yield from _check_caller_address(cluster, config, serving, header)
     yield from _check_gateway(cluster, domain, is_managed=managed_serving is not None)
     yield from _check_mappings(cluster, service["metadata"]["namespace"])
 
@@ -135,17 +143,32 @@ def _check_http01(cluster: Cluster, config: Manifest, namespace: str, issuer: st
     yield Finding(_SUBJECT, State.NOTE, message, "use a DNS-01 solver in production")
 
 
-def _check_caller_address(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Finding]:
-    """Report the settings without which Kourier does not pass a caller's address to functions."""
-    if not _uses_kourier(config):
+def _check_caller_address(
+    cluster: Cluster, config: Manifest, namespace: str, header: str
+) -> Iterator[Finding]:
+    """Report the settings without which functions do not get a caller's address, or get a forged one."""
+    is_kourier = _uses_kourier(config)
+    if not header:
+        problem = "functions do not get the caller's address: functionClientAddressHeader is not set"
+        value = CALLER_ADDRESS_HEADER if is_kourier else "a header that the gateway overwrites"
+        yield Finding(
+            _SUBJECT, State.NOTE, problem, f"set functionClientAddressHeader to {value}, or to none"
+        )
+    if not is_kourier or header.lower() not in ("", CALLER_ADDRESS_HEADER.lower()):
         return
     kourier = config.get("kourier", {})
     # A proxy in front of the gateway needs more than one trusted hop.
-    if kourier.get("use-remote-address") != "true" or kourier.get("trusted-hops-count", "0") == "0":
-        keys = " and ".join(CALLER_ADDRESS_CONFIG)
-        problem = f"functions do not get the caller's address: config-kourier needs {keys}"
+    overwrites_header = kourier.get("use-remote-address") == "true"
+    if not overwrites_header or kourier.get("trusted-hops-count", "0") == "0":
+        is_forgeable = bool(header) and not overwrites_header
+        effect = (
+            f"callers can forge {header}" if is_forgeable else "functions do not get the caller's address"
+        )
         yield Finding(
-            _SUBJECT, State.NOTE, problem, _patch_command(namespace, "kourier", CALLER_ADDRESS_CONFIG)
+            _SUBJECT,
+            State.MISSING if is_forgeable else State.NOTE,
+            f"{effect}: config-kourier needs {' and '.join(CALLER_ADDRESS_CONFIG)}",
+            _patch_command(namespace, "kourier", CALLER_ADDRESS_CONFIG),
         )
     for service in cluster.client.pages("/api/v1/services"):
         metadata = service["metadata"]

@@ -5,6 +5,7 @@ import os
 from pathlib import Path
 
 from components.event_paths import START_EVENTS_PATH
+from components.manifests.knative import CALLER_ADDRESS_HEADER
 from local import stack, start_message
 from local.api_tokens import write_token_list
 from local.deploy import TENANT
@@ -53,6 +54,7 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "START_EVENTS_URL": f"http://127.0.0.1:{port}{START_EVENTS_PATH}",
         "FUNCTION_URL": f"http://{{name}}.{{namespace}}.localhost:{addresses.gateway.rsplit(':', 1)[1]}",
         "FUNCTION_DOMAIN": "localhost",
+        "FUNCTION_CLIENT_ADDRESS_HEADER": CALLER_ADDRESS_HEADER,
         "KUBECONFIG": str(Path(addresses.data) / "service-kubeconfig"),
         "PULUMI_BACKEND_URL": f"file://{addresses.data}/state",
         "PULUMI_CONFIG_PASSPHRASE": stack.PASSPHRASE,

@@ -212,6 +212,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         answers=configuration.answers,
         connections=configuration.connections,
         public=address,
+        client_address_header=settings.functions.trusted_address_header,
         number=deployment.number,
         architecture=deployment.architecture,
         pending=rollout is not None,

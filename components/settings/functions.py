@@ -43,6 +43,15 @@ def _domain(value: str) -> str:
     return value
 
 
+def _header(value: str) -> str:
+    """Validate the name of the header with the client's address."""
+    if value.lower() == "x-forwarded-for":
+        raise ValueError("Knative appends its own proxies to that header; use one that only the gateway sets")
+    if not re.fullmatch(r"[A-Za-z][A-Za-z0-9-]{0,99}", value):
+        raise ValueError(f"expected the name of an HTTP header, such as X-Real-IP, or {_NONE}")
+    return value
+
+
 def _instances(value: str) -> dict[str, int]:
     """Parse limits by tenant, such as `20,acme=200`. The unnamed one applies to all other tenants."""
     matches = [re.fullmatch(r"(?:([^\s=]+)=)?([0-9]{1,6})", part.strip()) for part in value.split(",")]
@@ -238,6 +247,15 @@ class FunctionSettings(Group):
 
     Default: `shorten` if `knativeIssuer` is set; otherwise new long host names are rejected.
     """
+    client_address_header: str = setting(_header, "", variable="FUNCTION_CLIENT_ADDRESS_HEADER")
+    """Request header in which the gateway reports the client's IP address to functions.
+
+    The gateway must overwrite this header in every external request. Otherwise clients can forge their
+    address.
+
+    Type: header name, or `none`.
+    Default: `X-Envoy-External-Address` if `knativeIssuer` is set and the gateway is Kourier; otherwise none.
+    """
     public_instances: str = setting(values.checked(_instances), "", variable="FUNCTION_PUBLIC_INSTANCES")
     """Limit on the sum of `maxReplicas` over a tenant's public functions.
 
@@ -256,6 +274,11 @@ class FunctionSettings(Group):
     def keeping(self) -> HistorySettings:
         """The environment's upper bound on invocation history."""
         return HistorySettings(off=not self.calls, mask=self.calls_mask)
+
+    @property
+    def trusted_address_header(self) -> str:
+        """The header with the client's address. Empty if functions must not trust any."""
+        return "" if self.client_address_header == _NONE else self.client_address_header
 
     def public_instances_of(self, third_party_id: str) -> int:
         """Return the maximum total number of instances of a tenant's public functions."""

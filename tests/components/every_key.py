@@ -70,6 +70,7 @@ TABLE = {
     "functionLokiUri": ("", "http://loki.monitoring.svc:3100"),
     "functionOwnSecrets": (False, "true"),
     "functionPrometheusUri": ("", "http://prometheus.monitoring.svc:9090"),
+    "functionClientAddressHeader": ("", "X-Real-IP"),
     "functionLongHosts": ("", "keep"),
     "functionPublicInstances": ("", "20,acme=200"),
     "functionRolloutFailurePercent": (None, "5"),

@@ -83,10 +83,26 @@ def test_control_plane_can_list_cert_manager_objects(keys, expected):
     [(PUBLIC, "shorten"), (PUBLIC | {"functionLongHosts": "keep"}, "keep"), (SHARED_KNATIVE, None)],
 )
 def test_long_hosts_default_depends_on_managed_knative(keys, expected):
+    assert service_variable("FUNCTION_LONG_HOSTS", keys) == expected
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [
+        (PUBLIC, "X-Envoy-External-Address"),
+        (PUBLIC | {"functionClientAddressHeader": "none"}, "none"),
+        (PUBLIC | {"knativeIngress": "contour"}, None),
+        (SHARED_KNATIVE, None),
+        (SHARED_KNATIVE | {"functionClientAddressHeader": "X-Real-IP"}, "X-Real-IP"),
+    ],
+)
+def test_only_managed_kourier_is_trusted_for_client_addresses_by_default(keys, expected):
+    assert service_variable("FUNCTION_CLIENT_ADDRESS_HEADER", keys) == expected
+
+
+def service_variable(name, keys):
     (service,) = (
         one for one in find("Deployment", **keys) if one["metadata"]["name"] == "knative-lambda-builder"
     )
-    variables = {
-        one["name"]: one.get("value") for one in service["spec"]["template"]["spec"]["containers"][0]["env"]
-    }
-    assert variables.get("FUNCTION_LONG_HOSTS") == expected
+    variables = service["spec"]["template"]["spec"]["containers"][0]["env"]
+    return next((one.get("value") for one in variables if one["name"] == name), None)

@@ -216,9 +216,11 @@ def test_capacity_check_fits_pods_and_build(there, pods, cpu, state, found):
     assert (finding.state, found in finding.found) == (state, True), finding
 
 
-def stack(domain="fn.example.com", ingress="knative-serving"):
+def stack(domain="fn.example.com", ingress="knative-serving", header="X-Envoy-External-Address"):
     """Return the control plane with this domain, and a policy that admits the gateway's pods."""
-    pods = {"spec": {"containers": [{"env": [{"name": "FUNCTION_DOMAIN", "value": domain}]}]}}
+    variables = {"FUNCTION_DOMAIN": domain, "FUNCTION_CLIENT_ADDRESS_HEADER": header}
+    env = [{"name": name, "value": value} for name, value in variables.items()]
+    pods = {"spec": {"containers": [{"env": env}]}}
     gateway_args = {"ingress_namespace": ingress, "gateway_labels": tuple(GATEWAY_LABELS.items())}
     args = NetworkArgs(namespace="own", broker_name="b", rabbitmq_namespace="r", **gateway_args)
     return [SERVICE | {"spec": {"template": pods}}, network_policies(args)["functions"]]

@@ -77,12 +77,22 @@ def gateway(ingress="kourier", **kourier):
     ({}, "Local", ""),
     ({"trusted-hops-count": "2"}, "Local", ""),
     ({"trusted-hops-count": "0"}, "Local", "note: …use-remote-address and trusted-hops-count → kubectl…"),
-    ({"use-remote-address": "false"}, "Local", "note: …use-remote-address and trusted-hops-count → kubectl…"),
+    ({"use-remote-address": "false"}, "Local", "missing: callers can forge X-Envoy…use-remote-address…"),
     ({}, "Cluster", "note: …externalTrafficPolicy Local → kubectl -n knative-serving patch service kourier…"),
 )
 def test_names_settings_for_caller_address(config, policy, expected):
     services = [PUBLIC["services"][0] | {"spec": {"externalTrafficPolicy": policy}}]
     assert check(services=services, **gateway(**config)) == Like(expected)
+
+
+@cases(
+    ("kourier", "", "note: …functionClientAddressHeader is not set → …to X-Envoy-External-Address…"),
+    ("contour", "", "note: …functionClientAddressHeader is not set → …a header that the gateway overwrites…"),
+    ("contour", "X-Real-IP", ""),
+    ("kourier", "none", ""),
+)
+def test_names_stack_key_for_caller_address(ingress, header, expected):
+    assert check(stack(header=header), **gateway(ingress)) == Like(expected)
 
 
 def kourier_controller(variable):

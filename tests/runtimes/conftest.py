@@ -105,6 +105,14 @@ def npm(*packages):
         pytest.skip(str(error))
 
 
+def pypi(*packages):
+    """Return the PYTHONPATH for packages of PyPI; without them the test is skipped."""
+    try:
+        return str(versions.python_packages(*packages))
+    except versions.Missing as error:
+        pytest.skip(str(error))
+
+
 @pytest.fixture(scope="session")
 def runtimes(tmp_path_factory):
     """All runtimes by language, in the versions that RUNTIMES asks for."""

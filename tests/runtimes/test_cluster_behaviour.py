@@ -1,5 +1,6 @@
 """What a wrapper needs in a real pod: the client's address, IPv6, and time to drain."""
 
+import base64
 import contextlib
 import json
 import socket
@@ -36,9 +37,16 @@ def source_ip(connection, headers):
 
 @side_by_side(["", "10.0.0.4"], [GATEWAY, "2001:db8::7"])
 def test_client_address_uses_only_trusted_headers(run, header, expected):
-    with run("url", **WEB, FUNCTION_CLIENT_ADDRESS_HEADER=header).http() as connection:
-        assert source_ip(connection, FORWARDED | {GATEWAY: "2001:db8::7"}) == expected
-        assert source_ip(connection, FORWARDED | {GATEWAY: "<script>"}) == "10.0.0.4"
+    function = run("url", **WEB, FUNCTION_CLIENT_ADDRESS_HEADER=header, FUNCTION_EXTRA_HOSTS="f.example.com")
+    external = FORWARDED | {"host": "f.example.com"}
+    with function.http() as connection:
+        assert source_ip(connection, external | {GATEWAY: "2001:db8::7"}) == expected
+        assert source_ip(connection, external | {GATEWAY: "<script>"}) == "10.0.0.4"
+        assert source_ip(connection, FORWARDED | {GATEWAY: "127.0.0.1"}) == "10.0.0.4", (
+            "one pass is forgeable"
+        )
+        local = FORWARDED | dict.fromkeys((GATEWAY, "x-forwarded-for"), "127.0.0.7")
+        assert source_ip(connection, local) == ("127.0.0.7" if header else "0.0.0.0")
         assert source_ip(connection, FORWARDED | {"x-forwarded-for": "unknown"}) == "0.0.0.0"
         assert source_ip(connection, {GATEWAY: "2001:db8::7"}) == "127.0.0.1", "a direct request has its peer"
 
@@ -50,7 +58,9 @@ def start_application(functions, interface):
 
 @pytest.mark.parametrize("interface", APPLICATIONS)
 def test_frameworks_get_the_same_client_address(functions, interface):
-    assert start_application(functions, interface).request("GET", "/", headers=FORWARDED).body == b"10.0.0.4"
+    function = start_application(functions, interface)
+    assert function.request("GET", "/", headers=FORWARDED).body == b"10.0.0.4"
+    assert function.send({}).result in ("0.0.0.0", base64.b64encode(b"0.0.0.0").decode())
 
 
 def send_twice(function, name, *values):

@@ -26,6 +26,27 @@ async def app(scope, receive, send):
         await asyncio.sleep(0.05)
         raise RuntimeError("the mail server said no")
 """
+SLOW_STREAMS = """
+import asyncio, os, time
+
+def first_chunk(path):
+    assert path != "/fail"
+    while not os.path.exists(os.environ["TMPDIR"] + "/released"):
+        time.sleep(0.01)
+    return b"first"
+
+async def asgi(scope, receive, send):
+    await send({"type": "http.response.start", "status": 200})
+    assert scope["path"] != "/fail"
+    await send({"type": "http.response.body", "body": await asyncio.to_thread(first_chunk, "/")})
+
+def wsgi(environ, start_response):
+    start_response("200 OK", [])
+    return map(first_chunk, [environ["PATH_INFO"]])
+
+def generator(environ, start_response):
+    yield from wsgi(environ, start_response)
+"""
 
 
 @pytest.mark.parametrize("language", CONTEXTS)
@@ -42,6 +63,17 @@ def test_asgi_stream_head_server_and_background_error(functions):
     with function.http() as connection:
         connection.request("GET", "/wait")
         assert connection.getresponse().status == 200
+
+
+@pytest.mark.parametrize("name", ["asgi", "wsgi", "generator"])
+def test_head_of_stream_precedes_first_chunk(functions, name):
+    function = functions.run("python", {"parser.py": SLOW_STREAMS}, HANDLER=f"web:parser.{name}")
+    with function.http() as connection:
+        connection.request("GET", "/")
+        response = connection.getresponse()
+        (function.tmp / "released").touch()
+        assert (response.status, response.read()) == (200, b"first")
+    assert function.request("GET", "/fail").status == 500
 
 
 def test_list_in_result_headers_repeats_the_header(common):

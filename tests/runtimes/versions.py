@@ -11,6 +11,7 @@ import platform
 import re
 import shutil
 import subprocess
+import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -48,16 +49,26 @@ def packages(*wanted: str) -> Path:
     """Return a folder with these packages of npm, such as esbuild@0.28.2. Raises Missing."""
     if not shutil.which("npm"):
         raise Missing("there is no npm on the PATH")
-    name = "-".join(re.sub("[@/]", "-", package) for package in wanted)
+    return _install(["npm", "install", "--no-save", "--no-audit", "--ignore-scripts", "--prefix"], wanted)
+
+
+def python_packages(*wanted: str) -> Path:
+    """Return a folder for PYTHONPATH with these packages of PyPI, such as mangum==0.19.0. Raises Missing."""
+    return _install([sys.executable, "-m", "pip", "install", "--quiet", "--target"], wanted)
+
+
+def _install(command: Sequence[str], wanted: Sequence[str]) -> Path:
+    """Install packages once into a folder, which is the last argument of the command."""
+    name = "-".join(re.sub("[@/=]+", "-", package) for package in wanted)
     folder = Path(tempfile.gettempdir()) / f"knative-lambda-{name}"
     if not folder.exists():
         staging = tempfile.mkdtemp(prefix=f"{folder.name}-")  # Others may install it at the same time.
-        _output_of(
-            ["npm", "install", "--no-save", "--no-audit", "--ignore-scripts", f"--prefix={staging}", *wanted]
-        )
-        with contextlib.suppress(OSError):
-            Path(staging).rename(folder)
-        shutil.rmtree(staging, ignore_errors=True)
+        try:
+            _output_of([*command, staging, *wanted])
+            with contextlib.suppress(OSError):
+                Path(staging).rename(folder)
+        finally:
+            shutil.rmtree(staging, ignore_errors=True)
     return folder
 
 

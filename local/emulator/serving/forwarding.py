@@ -12,7 +12,7 @@ from local.emulator.serving.load_balancing import Backend
 
 BUFFERED_BYTES = 64 * 1024
 """Bodies of known length up to this size are buffered. Longer ones are streamed."""
-CLIENT_ADDRESS_HEADER = "X-Envoy-External-Address"
+_CLIENT_ADDRESS = "X-Envoy-External-Address"
 """The header in which Kourier reports the client, if `use-remote-address` is set."""
 _IDLE_CONNECTION_SECONDS = 3.0
 """Shorter than servers' keep-alive timeouts, so that no connection is reused as its pod closes it."""
@@ -102,8 +102,9 @@ def headers_for_pod(request: web.BaseRequest, mapped: Key | None) -> CIMultiDict
     is_probe = headers.get("K-Kubelet-Probe") or headers.get("User-Agent", "").startswith("kube-probe/")
     if headers.get(_ORIGINAL_HOST) and not is_probe:
         headers["Host"] = headers.popall(_ORIGINAL_HOST)[0]
-    client = headers[CLIENT_ADDRESS_HEADER] = request.remote or "unknown"
+    client = headers[_CLIENT_ADDRESS] = request.remote or "unknown"
     headers[_FORWARDED] = ", ".join([*headers.getall(_FORWARDED, ()), client])
+    headers.setdefault("X-Forwarded-Proto", "http")  # Kourier keeps the value of its one trusted hop.
     return headers
 
 

@@ -4,7 +4,6 @@ import copy
 from collections.abc import Mapping
 
 from local.emulator.objects import Json, owner_reference, random_suffix
-from local.emulator.serving.forwarding import CLIENT_ADDRESS_HEADER
 
 DOMAIN = "serving.knative.dev"
 SERVICE_LABEL = f"{DOMAIN}/service"
@@ -144,8 +143,5 @@ def _pod_spec(revision: Json, digests: Mapping[str, str]) -> Json:
         container.setdefault("terminationMessagePolicy", "FallbackToLogsOnError")
         container["image"] = digests.get(container["name"], container["image"])
         user_env = [entry for entry in container.get("env", ()) if entry["name"] not in knative_variables]
-        # The local gateway always reports the client, so functions can trust its header.
-        trusted = {"name": "FUNCTION_CLIENT_ADDRESS_HEADER", "value": CLIENT_ADDRESS_HEADER}
-        defaults = [] if any(entry["name"] == trusted["name"] for entry in user_env) else [trusted]
-        container["env"] = [*defaults, *user_env, *knative_env]
+        container["env"] = [*user_env, *knative_env]
     return dict(spec)

@@ -127,7 +127,8 @@ func requestFromEvent(event *event, body []byte) *request {
 		body = []byte("{}")
 	}
 	head, _ := http.NewRequest(http.MethodPost, "/", nil) // cannot fail for these arguments
-	head.Host, head.RequestURI, head.RemoteAddr = "localhost", "/", "127.0.0.1:0"
+	head.Host, head.RequestURI, head.RemoteAddr = "localhost", "/", unknownAddress+":0"
+	head.Header.Set(forwardedFor, unknownAddress)
 	head.Header.Set("Content-Type", contentType)
 	head.Header.Set("Content-Length", strconv.Itoa(len(body)))
 	for _, name := range []string{"specversion", "id", "source", "type", "subject", "time"} {

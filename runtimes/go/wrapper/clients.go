@@ -33,7 +33,7 @@ func newClients(getenv func(string) string) clients {
 }
 
 // identify corrects the forwarding headers of a request, and sets its RemoteAddr and TLS fields to match.
-func (c clients) identify(request *request) {
+func (c clients) identify(request *request, isInternal bool) {
 	host := requestedHost(request)
 	if c.publicHost != "" && host == c.publicHost {
 		request.setHeader(forwardedProto, c.publicScheme)
@@ -44,15 +44,16 @@ func (c clients) identify(request *request) {
 	if request.header[forwardedFor] == nil {
 		return
 	}
-	address, isTrusted := lastAddress(request.header.Get(c.trustedHeader))
-	if isTrusted {
+	address, _ := lastAddress(request.header.Get(forwardedFor))
+	if reported, isValid := lastAddress(request.header.Get(c.trustedHeader)); isValid && (reported == address || !isInternal) {
+		address = reported
 		for _, name := range otherAddressHeaders {
 			if !strings.EqualFold(name, c.trustedHeader) {
 				request.setHeader(name, "")
 			}
 		}
 		request.setHeader(forwardedFor, address.String())
-	} else if address, _ = lastAddress(request.header.Get(forwardedFor)); !address.IsValid() || address.IsLoopback() && !loopback[host] {
+	} else if !address.IsValid() || address.IsLoopback() && !loopback[host] {
 		address = netip.MustParseAddr(unknownAddress)
 		request.setHeader(forwardedFor, request.header.Get(forwardedFor)+", "+unknownAddress)
 	}

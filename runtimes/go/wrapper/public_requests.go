@@ -54,7 +54,7 @@ func newGuard(settings settings, getenv func(string) string, isApplication bool)
 func (g *guard) admit(request *request) *response {
 	header, from := request.header, g.origins.classify(request)
 	request.admitted.sharedDomain = g.origins.sharedDomain
-	g.clients.identify(request)
+	g.clients.identify(request, from == internalOrigin)
 	isDirect := from == internalOrigin && header["X-Forwarded-For"] == nil
 	switch path := request.path; {
 	case from == unknownOrigin:

@@ -10,6 +10,7 @@ const http = require('node:http');
 const { duplexPair } = require('node:stream');
 const { buffer } = require('node:stream/consumers');
 const { setImmediate: nextTurn, setTimeout: sleep } = require('node:timers/promises');
+const { UNKNOWN_ADDRESS, reportClient } = require('./clients');
 const fetchHandlers = require('./fetch_handlers');
 const { isText } = require('./function_urls');
 const { expectsAssignedPort } = require('./listening_ports');
@@ -148,7 +149,10 @@ function serve(listener, { incoming, outgoing, body }, context) {
 async function invokeWithEvent(listener, data, context) {
   const [clientSide, serverSide] = duplexPair();
   const failed = new Promise((resolve, reject) => {
-    const handleRequest = async (incoming, outgoing) => serve(listener, { incoming, outgoing }, context);
+    const handleRequest = async (incoming, outgoing) => {
+      reportClient(incoming);
+      return serve(listener, { incoming, outgoing }, context);
+    };
     http.createServer((...args) => handleRequest(...args).catch(reject)).emit('connection', serverSide);
     serverSide.once('close', () => clientSide.push(null));
     context.signal.addEventListener('abort', () => reject(context.signal.reason));
@@ -163,6 +167,7 @@ async function invokeWithEvent(listener, data, context) {
 async function sendEventRequest(connection, data, event) {
   const isBytes = Buffer.isBuffer(data);
   const headers = { host: 'localhost', 'content-type': isBytes ? 'application/octet-stream' : 'application/json' };
+  headers['x-forwarded-for'] = UNKNOWN_ADDRESS; // the sender of an event must not pass for localhost
   for (const name of ATTRIBUTES) if (event[name]) headers[`ce-${name}`] = quote(event[name]);
   const request = http.request({ method: 'POST', headers, createConnection: () => connection });
   request.on('error', () => {}).end(isBytes ? data : JSON.stringify(data));

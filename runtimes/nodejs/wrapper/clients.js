@@ -5,6 +5,7 @@ const { isIP } = require('node:net');
 const { LOOPBACK, ORIGINAL_HOST, hostName } = require('./request_origins');
 
 const FORWARDED_FOR = 'x-forwarded-for';
+const UNKNOWN_ADDRESS = '0.0.0.0';
 const OTHER_ADDRESS_HEADERS = ['forwarded', 'x-real-ip', 'true-client-ip', 'x-client-ip']; // frameworks prefer these
 
 /** The rules for one function. */
@@ -21,17 +22,17 @@ class Clients {
   }
 
   /** Correct the forwarding headers of a request, and make its socket match them. */
-  identify(request) {
+  identify(request, isInternal) {
     const { headers } = request;
     const host = hostName(headers[ORIGINAL_HOST] ?? headers.host ?? '');
     if (this.#publicHost && host === this.#publicHost) setHeader(request, 'x-forwarded-proto', this.#publicScheme);
     if (FORWARDED_FOR in headers) {
       const [trusted, last] = [this.#trustedHeader, FORWARDED_FOR].map((name) => lastEntry(headers[name]));
-      if (isIP(trusted)) {
+      if (isIP(trusted) && (trusted === last || !isInternal)) {
         for (const name of OTHER_ADDRESS_HEADERS) if (name in headers && name !== this.#trustedHeader) setHeader(request, name);
         setHeader(request, FORWARDED_FOR, trusted);
       } else if (!isIP(last) || (/^(?:(?:::ffff:)?127\.|::1$)/.test(last) && !LOOPBACK.has(host))) {
-        setHeader(request, FORWARDED_FOR, `${headers[FORWARDED_FOR]}, 0.0.0.0`);
+        setHeader(request, FORWARDED_FOR, `${headers[FORWARDED_FOR]}, ${UNKNOWN_ADDRESS}`);
       }
     }
     reportClient(request);
@@ -63,4 +64,4 @@ function setHeader({ headers, rawHeaders }, name, value) {
   else headers[name] = value;
 }
 
-module.exports = { Clients, reportClient, setHeader };
+module.exports = { Clients, UNKNOWN_ADDRESS, reportClient, setHeader };

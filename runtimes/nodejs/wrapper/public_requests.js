@@ -47,7 +47,7 @@ class Guard {
     const { headers } = request;
     const origin = this.#origins.classify(headers);
     if (origin === Origin.UNKNOWN) return errorResponse(403, UNKNOWN_HOST);
-    this.#clients.identify(request);
+    this.#clients.identify(request, origin === Origin.INTERNAL);
     const isDirect = origin === Origin.INTERNAL && !('x-forwarded-for' in headers);
     if (this.#isWeb && !isDirect && path.startsWith(`${RESERVED_PREFIX}/`) && path !== `${RESERVED_PREFIX}/`) {
       // Not 404, which the control plane would mistake for a response from the gateway.

@@ -13,6 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from . import wsgi
+from .clients import UNKNOWN_ADDRESS
 from .context import Context
 from .exchanges import Exchange
 from .function_urls import is_text
@@ -107,6 +108,7 @@ def _request_from_event(data: Any, context: Context) -> Request:
         )
     headers = {f"ce-{name}": quote(value) for name in _ATTRIBUTES if (value := getattr(event, name))}
     headers |= {"host": "localhost", "content-type": content_type, "content-length": str(len(body))}
+    headers["x-forwarded-for"] = UNKNOWN_ADDRESS  # The sender of an event must not pass for localhost.
     return Request("POST", "/", headers, body, False)
 
 

@@ -13,7 +13,7 @@ from urllib.parse import unquote
 
 from . import logs
 from .context import Context, current
-from .exchanges import Exchange
+from .exchanges import HEAD_DELAY_SECONDS, Exchange
 
 Message = dict[str, Any]
 
@@ -83,6 +83,8 @@ class Asgi:
             if not exchange.broken:
                 raise
             return
+        finally:
+            channel.cancel_pending_head()
         self._background.add(task)
         task.add_done_callback(functools.partial(self._end_background, current.get()))
 
@@ -116,6 +118,7 @@ class _RequestChannel:
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
         self._has_body = False
+        self._pending_head: asyncio.TimerHandle | None = None
         self.responded: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     async def receive(self) -> Message:
@@ -126,16 +129,21 @@ class _RequestChannel:
             await asyncio.wait((self.responded,), timeout=_DISCONNECT_POLL_SECONDS)
         return {"type": "http.disconnect"}
 
+    def cancel_pending_head(self) -> None:
+        if self._pending_head:
+            self._pending_head.cancel()
+
     async def send(self, message: Message) -> None:
         exchange = self._exchange
+        self.cancel_pending_head()
         if message["type"] == "http.response.start":
             headers = message.get("headers", ())
             exchange.start(
                 message["status"],
                 ((name.decode("latin-1"), text.decode("latin-1")) for name, text in headers),
             )
-            if exchange.header("content-type").startswith("text/event-stream"):
-                exchange.write(b"")  # The client waits for the head, and the first event may be far off.
+            loop = asyncio.get_running_loop()
+            self._pending_head = loop.call_later(HEAD_DELAY_SECONDS, exchange.write, b"")
             return
         chunk, last = message.get("body", b""), not message.get("more_body")
         if exchange.begun or len(chunk) > _INLINE_WRITE_BYTES:

@@ -6,11 +6,13 @@ import time
 from collections.abc import Iterable
 from http import HTTPStatus
 
-from .clients import client_address
+from .clients import UNKNOWN_ADDRESS, client_address
 from .http11 import CLOSE, NAME, Request, date_header
 from .response_headers import filter_headers
 from .server import Connection
 
+HEAD_DELAY_SECONDS = 0.02
+"""How long a head waits for the first chunk. An error until then still becomes a 500 response."""
 _HEADER = re.compile(rf"{NAME}: [\t\x20-\x7e\x80-\xff]*")
 _HOP_BY_HOP_HEADERS = frozenset({"connection", "keep-alive", "transfer-encoding"})
 """Headers that only the server may set."""
@@ -20,7 +22,7 @@ _REASONS = {each.value: each.phrase for each in HTTPStatus}
 class Exchange:
     """An exchange whose response is buffered, as for an event."""
 
-    peer = ("127.0.0.1", 0)
+    peer = (UNKNOWN_ADDRESS, 0)
     """The client's address and port."""
 
     def __init__(self, request: Request) -> None:

@@ -11,6 +11,7 @@ import logging
 import os
 import re
 import select
+import shlex
 import signal
 import socket
 import subprocess
@@ -39,6 +40,11 @@ _PORT_OPTION = r"((?:\bPORT=|--port[= ]|-p ?|(?:[\s=]|0\.0\.0\.0):))"
 """Precedes a port in a command. The wrapper's own port is replaced there."""
 _PORT_VARIABLES = ("PORT", "UVICORN_PORT", "FLASK_RUN_PORT")
 _HOP_BY_HOP_HEADERS = frozenset({"connection", "content-length", "expect", "transfer-encoding", "upgrade"})
+_SERVER_SETTING_HEADERS = frozenset({"script_name", "path_info", "x-forwarded-protocol", "x-forwarded-ssl"})
+"""gunicorn takes the path and the scheme from these if a trusted proxy sends them."""
+_PROXY_ADDRESS = "127.0.0.2"
+"""The source of forwarded requests, so that no server mistakes their clients for localhost."""
+_PRELOAD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "preload")
 _SHELL_PREFIX = 'exec 3<&0 </dev/null; (trap "" TERM; read -r _ <&3; kill -KILL 0) & trap : TERM; '
 """Makes the shell wait for the command, and kill it when the wrapper's pipe closes."""
 _log = logging.getLogger("wrapper")
@@ -50,8 +56,13 @@ def start_server(settings: Settings) -> Application:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
     command = re.sub(rf"{_PORT_OPTION}{settings.port}\b", rf"\g<1>{port}", command)
-    # gunicorn prefers this variable to the address in its configuration file.
-    defaults = {"GUNICORN_CMD_ARGS": f"--bind=127.0.0.1:{port}"}
+    command = re.sub(r"\bPYTHONPATH=", lambda match: f"{match[0]}{shlex.quote(_PRELOAD)}:", command)
+    defaults = {
+        # gunicorn prefers this variable to the address in its configuration file.
+        "GUNICORN_CMD_ARGS": f"--bind=127.0.0.1:{port}",
+        "FORWARDED_ALLOW_IPS": f"127.0.0.1,::1,{_PROXY_ADDRESS}",
+    }
+    python_path = os.pathsep.join(filter(None, (_PRELOAD, os.environ.get("PYTHONPATH"))))
     path = os.pathsep.join((os.path.dirname(sys.executable), os.environ.get("PATH", os.defpath)))
     with bind(settings.host, settings.port) as reserved:
         # Reserve the wrapper's port. A server that bound it would be reachable without authentication.
@@ -63,6 +74,7 @@ def start_server(settings: Settings) -> Application:
                 **defaults,
                 **os.environ,
                 "PATH": path,
+                "PYTHONPATH": python_path,
                 "HOST": "127.0.0.1",
                 **dict.fromkeys(_PORT_VARIABLES, str(port)),
             },
@@ -132,13 +144,17 @@ def _proxy(port: int, exchange: Exchange) -> None:
     assert context is not None
     headers = http.client.HTTPMessage()  # Unlike a dict, it keeps repeated headers.
     for name, text in request.split_headers():
-        if name not in _HOP_BY_HOP_HEADERS and name != "cookie":
+        if name not in _HOP_BY_HOP_HEADERS and name not in _SERVER_SETTING_HEADERS and name != "cookie":
             headers[name] = text
     if "cookie" in request.headers:  # WSGI servers would join several with a comma.
         headers["cookie"] = request.headers["cookie"]
     target = f"{request.path}?{request.query}" if request.query else request.path
     connection = http.client.HTTPConnection("localhost", port, timeout=context.remaining_seconds() + 0.1)
     with contextlib.closing(connection):
+        if exchange.peer[0] != "127.0.0.1":
+            with contextlib.suppress(OSError):  # The server listens only on ::1, or this is macOS.
+                source = (_PROXY_ADDRESS, 0)
+                connection.sock = socket.create_connection(("127.0.0.1", port), connection.timeout, source)
         connection.request(request.method, target, request.body or None, cast("Mapping[str, str]", headers))
         sock = connection.sock
         while not select.select([sock], [], [], _POLL_SECONDS)[0]:
@@ -148,7 +164,7 @@ def _proxy(port: int, exchange: Exchange) -> None:
                 raise TimeoutError("the server did not respond in time")
         with connection.getresponse() as response:
             exchange.start(response.status, response.getheaders())
-            if response.length is None:  # The head of a stream must not wait for its first chunk.
+            if response.length != 0:  # The head must not wait for the first chunk.
                 exchange.write(b"")
             while not response.isclosed() and not exchange.broken:
                 sock.settimeout(context.remaining_seconds() + 0.1)

@@ -51,7 +51,7 @@ class Guard:
         origin = self._origins.classify(headers)
         if origin is Origin.UNKNOWN:
             return error_response(403, _UNKNOWN_HOST)
-        self._clients.identify(headers)
+        self._clients.identify(headers, is_internal=origin is Origin.INTERNAL)
         is_direct = origin is Origin.INTERNAL and "x-forwarded-for" not in headers
         if (
             self._is_web

@@ -2,36 +2,76 @@
 
 import io
 import sys
-from collections.abc import Callable
+import threading
+from collections.abc import Callable, Iterable
 from typing import Any
 from urllib.parse import unquote
 
-from .exchanges import Exchange
+from .exchanges import HEAD_DELAY_SECONDS, Exchange
 
 
 def serve(application: Callable[..., Any], exchange: Exchange) -> None:
     """Run an application for one request, and propagate its exceptions."""
-
-    def start_response(status: str, headers: list[tuple[str, str]], error: Any = None) -> Callable[..., None]:
-        if error and exchange.begun:
-            raise error[1]
-        exchange.start(int(status[:3]), headers)
-        return exchange.write
-
-    chunks = application(_environ(exchange), start_response)
+    response = _Response(exchange)
+    chunks: Iterable[bytes] = ()
     try:
+        chunks = application(_environ(exchange), response.start)
         if isinstance(chunks, list | tuple):
-            exchange.write(b"".join(chunks), last=True)
+            response.write(b"".join(chunks), last=True)
             return
+        response.begin_stream()
         for chunk in chunks:
             if chunk:
-                exchange.write(chunk)
+                response.write(chunk)
             if exchange.broken:
                 return
-        exchange.write(b"", last=True)
+        response.write(b"", last=True)
     finally:
+        response.cancel_pending_head()
         if hasattr(chunks, "close"):
             chunks.close()
+
+
+class _Response:
+    """Writes a response. A timer sends the head of a stream, because a generator blocks its thread."""
+
+    def __init__(self, exchange: Exchange) -> None:
+        self._exchange = exchange
+        self._lock = threading.Lock()
+        self._pending_head: threading.Timer | None = None
+        self._is_stream = False
+
+    def start(self, status: str, headers: list[tuple[str, str]], error: Any = None) -> Callable[..., None]:
+        """WSGI's `start_response`."""
+        self.cancel_pending_head()
+        if error and self._exchange.begun:
+            raise error[1]
+        self._exchange.start(int(status[:3]), headers)
+        if self._is_stream:
+            self.begin_stream()
+        return self.write
+
+    def begin_stream(self) -> None:
+        self._is_stream, exchange = True, self._exchange
+        if exchange.status and not exchange.begun and not exchange.header("content-length"):
+            self._pending_head = threading.Timer(HEAD_DELAY_SECONDS, self._send_head)
+            self._pending_head.start()
+
+    def write(self, chunk: bytes, *, last: bool = False) -> None:
+        self.cancel_pending_head()
+        self._exchange.write(chunk, last=last)
+
+    def cancel_pending_head(self) -> None:
+        """Once this returns, the timer is not writing and will not write."""
+        with self._lock:
+            if self._pending_head:
+                self._pending_head.cancel()
+            self._pending_head = None
+
+    def _send_head(self) -> None:
+        with self._lock:
+            if self._pending_head is threading.current_thread():
+                self._exchange.write(b"")
 
 
 def _environ(exchange: Exchange) -> dict[str, Any]:

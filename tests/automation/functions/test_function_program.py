@@ -8,7 +8,8 @@ from automation.functions.pod_status import rejection_message, unschedulable_rea
 from automation.functions.program import build_args, function_args
 from automation.functions.state import Deployment, FunctionId, FunctionState
 from components.manifests import function_connections
-from components.manifests.function import container, environment, pod_labels
+from components.manifests.function import container, environment, knative_service, pod_labels
+from components.settings.functions import FunctionSettings
 from tests.automation import factories
 from tests.automation.environments import settings
 from tests.automation.factories import NOW
@@ -47,6 +48,13 @@ def test_function_settings_are_applied():
     assert {quantities["memory"] for quantities in container(function)["resources"].values()} == {"64Mi"}
     function = args(secrets=(SecretVariable(name="TOKEN", secret="function-x", key="token"),))
     assert function.secret_variables == (("TOKEN", "function-x", "token"),)
+
+
+@cases(("X-Real-IP", "X-Real-IP"), ("none", None), ("", None))
+def test_client_address_header_needs_no_new_revision(key, expected):
+    function = args(replace(TRACED, functions=FunctionSettings(client_address_header=key)))
+    assert environment(function).get("FUNCTION_CLIENT_ADDRESS_HEADER") == expected
+    assert knative_service(function) == knative_service(args(TRACED))
 
 
 FREE = ("AWS_REGION", "AWS_ACCESS_KEY_ID", "LOG_LEVEL", "OTEL_SERVICE_NAME", "HANDLER_EVENT", "durable")

@@ -99,7 +99,7 @@ SECTIONS = (
         "See [Approvals](../guides/approvals.md) for examples.",
     ),
     Section("Functions", "function(Architecture|Image|Durable|Own|Connections|Https|Shared)"),
-    Section("Public functions", "function(Domain|LongHosts|Public)"),
+    Section("Public functions", "function(ClientAddress|Domain|LongHosts|Public)"),
     Section("Canary rollouts and automatic rollback", "function(Rollout|Prometheus)"),
     Section("Invocation history and function logs", "function(Calls|Loki)"),
     Section("Function Jobs", "function(ThirdParty)?Job"),

@@ -35,6 +35,13 @@ async def test_host_headers_match_knative(fn):
         assert seen["x-forwarded-for"] == "127.0.0.1"
 
 
+async def test_gateway_reports_client_as_kourier_does(fn):
+    await fn.deploy()
+    seen = await fn.send(headers=dict.fromkeys(("X-Forwarded-For", "X-Envoy-External-Address"), "192.0.2.1"))
+    names = ("x-forwarded-for", "x-envoy-external-address", "x-forwarded-proto")
+    assert [seen[name] for name in names] == ["192.0.2.1, 127.0.0.1", "127.0.0.1", "http"]
+
+
 async def test_proxies_requests_and_responses_unchanged(fn):
     async def pieces():
         for _ in range(10):

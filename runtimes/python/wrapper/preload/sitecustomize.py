@@ -1,0 +1,88 @@
+"""Makes a project's own server report the client's address and scheme instead of the wrapper's.
+
+`own_server` puts this folder on PYTHONPATH, so Python imports this module at startup. It corrects the WSGI
+environ or the ASGI scope where each server creates it. The wrapper has checked the forwarding headers.
+"""
+
+import functools
+import importlib.machinery
+import importlib.util
+import os
+import sys
+from collections.abc import Callable, Sequence
+from types import ModuleType
+from typing import Any
+
+_REQUEST_FUNCTIONS = {
+    "daphne.server": "Server.create_application",
+    "gevent.pywsgi": "WSGIHandler.get_environ",
+    "gunicorn.http.wsgi": "create",
+    "hypercorn.asyncio.task_group": "TaskGroup.spawn_app",
+    "uvicorn.protocols.http.h11_impl": "RequestResponseCycle.__init__",
+    "uvicorn.protocols.http.httptools_impl": "RequestResponseCycle.__init__",
+    "waitress.task": "WSGITask.get_environment",
+    "werkzeug.serving": "WSGIRequestHandler.make_environ",
+    "wsgiref.handlers": "BaseHandler.setup_environ",
+}
+"""By module, a function that has each request's environ or scope as an argument, a result or an attribute."""
+
+
+def _correct_request(request: dict[str, Any]) -> None:
+    if forwarded_for := request.get("HTTP_X_FORWARDED_FOR"):
+        request["REMOTE_ADDR"] = forwarded_for.rpartition(",")[2].strip()
+        if request.get("HTTP_X_FORWARDED_PROTO") == "https":
+            request["wsgi.url_scheme"] = "https"
+    elif request.get("type") == "http":
+        headers = dict(request.get("headers", ()))
+        if forwarded_for := headers.get(b"x-forwarded-for"):
+            request["client"] = (forwarded_for.rpartition(b",")[2].strip().decode("latin-1"), 0)
+        if headers.get(b"x-forwarded-proto") == b"https":
+            request["scheme"] = "https"
+
+
+def _wrap(function: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def corrected(*arguments: Any, **keywords: Any) -> Any:
+        result = function(*arguments, **keywords)
+        results = result if isinstance(result, tuple) else (result,)
+        attribute = getattr(arguments[0], "environ", None) if arguments else None
+        for value in (*arguments, *keywords.values(), *results, attribute):
+            if isinstance(value, dict):
+                _correct_request(value)
+        return result
+
+    return corrected
+
+
+class _PatchingLoader(importlib.machinery.SourceFileLoader):
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        class_name, _, name = _REQUEST_FUNCTIONS[self.name].rpartition(".")
+        owner = getattr(module, class_name, None) if class_name else module
+        if owner and hasattr(owner, name):  # A version without it must still start.
+            setattr(owner, name, _wrap(getattr(owner, name)))
+
+
+class _ServerFinder:
+    """Patches a server's module when it is imported. Importing it here would slow down every process."""
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> importlib.machinery.ModuleSpec | None:
+        spec = importlib.machinery.PathFinder.find_spec(name, path) if name in _REQUEST_FUNCTIONS else None
+        if spec is None or not isinstance(spec.loader, importlib.machinery.SourceFileLoader):
+            return None
+        spec.loader = _PatchingLoader(name, spec.loader.path)
+        return spec
+
+
+def _run_shadowed_module() -> None:
+    """Run the sitecustomize module of the project or the system, which this one hides."""
+    folders = [folder for folder in sys.path if folder != os.path.dirname(__file__)]
+    spec = importlib.machinery.PathFinder.find_spec("sitecustomize", folders)
+    if spec and spec.loader:
+        spec.loader.exec_module(importlib.util.module_from_spec(spec))
+
+
+sys.meta_path.insert(0, _ServerFinder())
+_run_shadowed_module()
