@@ -31,6 +31,12 @@ _NAMED_SECRET = re.compile(
     r"[\"']?[ \t]{0,8}[:=][ \t]{0,8})(\"[^\"\n]*\"|'[^'\n]*'|[^\s,;&]+)"
 )
 """Repetitions are bounded, because logs are untrusted and the search time must not grow quadratically."""
+_KEYWORDS = (
+    *("-----begin ", "akia", "asia", "aroa", "aida", "_pat_", "glpat-", "npm_", "pypi-", "xox", "eyj"),
+    *("ghp_", "gho_", "ghu_", "ghs_", "ghr_", "://", "bearer ", "basic ", "x-amz-"),
+    *("secret", "token", "passw", "passphrase", "key"),
+)
+"""Each pattern for secrets needs one of these. Looking for them takes a tenth of the patterns' time."""
 
 
 def clean(text: str) -> str:
@@ -38,6 +44,9 @@ def clean(text: str) -> str:
     text = _ANSI.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
     text = _USAGE.sub("", text)
     text = _CONTROL.sub("", text)
+    # Only ASCII is skipped, because the patterns treat some other letters as variants of ASCII letters.
+    if text.isascii() and not any(map(text.lower().__contains__, _KEYWORDS)):
+        return text
     text = _JWT.sub(lambda match: MASK if match["rest"] else match[0], text)
     for pattern in _SECRETS:
         text = pattern.sub(MASK, text)

@@ -1,17 +1,21 @@
-"""Collects function logs, and records the invocations that they report.
+"""Collects function logs. For images that send no invocation records, it finds the invocations in the log.
 
-One replica at a time reads the pod logs every few seconds. An idle pod lives for 30 seconds, so its last
-lines are read too. The cost does not depend on the number of invocations: an active pod causes one storage
-request per minute. Lines that another replica read but did not store are read again, if the pod still exists.
+Each replica reads the pod logs of its share of the functions every few seconds. An idle pod lives for 30
+seconds, so its last lines are read too. An active pod causes one storage request per minute. Lines that
+another replica read but did not store are read again, if the pod still exists. Otherwise, the log gets a
+note.
 """
 
 import contextlib
 import datetime
+import heapq
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
+from automation.background import log_gaps
+from automation.background.replica_shares import ReplicaRegistry, Shares
 from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.pod_status import last_container_exit
@@ -27,13 +31,14 @@ from automation.logs.sources import (
     restarts_of,
     revision_of,
 )
-from automation.periodic_tasks import Isolated, TaskCursor, TaskLease, map_in_context
+from automation.periodic_tasks import Isolated, TaskCursor, map_in_context
 from automation.runs.invocation_history import (
     InvocationRecord,
     PodInvocationBuffer,
     has_invocation_history,
     is_durable,
 )
+from automation.runs.pods import sends_records
 from automation.runs.record import FAILED, Entry
 from automation.runs.store import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
 from kn_common.state_storage.system import REAL, System
@@ -53,7 +58,9 @@ FLUSH_CHARACTERS: Final = 256 * 1024
 MAX_BUFFERED_CHARACTERS: Final = 4 * 1024 * 1024
 """Buffer limit per pod while storage is unavailable. At the limit, reading pauses."""
 LEASE_DURATION: Final = datetime.timedelta(seconds=40)
-"""Time after which another replica takes over from an unresponsive one."""
+"""Time after which other replicas take over from an unresponsive one."""
+MAX_UNREAD_SECONDS: Final = 30
+"""Time for which Knative keeps a terminating pod. A deleted pod that was not read in it may have a gap."""
 _EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
 _READERS: Final = 8
 CHARACTERS_PER_POLL: Final = 512 * 1024
@@ -68,7 +75,7 @@ Json = Mapping[str, Any]
 
 
 class FunctionLogCollector:
-    """Polls the logs of all function pods. If `store` is None, another system stores the lines.
+    """Polls the logs of function pods. If `store` is None, another system stores the lines.
 
     `record` stores failed invocations, and `store_invocations` stores a function's latest invocations. Both
     raise DependencyUnavailable.
@@ -92,44 +99,79 @@ class FunctionLogCollector:
         self._store = store
         self._record = record
         self._find_state = find_state
-        self._lease = TaskLease(cursor, now, LEASE_DURATION, system)
+        self._now = now
+        self._registry = ReplicaRegistry(cursor, now, LEASE_DURATION, system)
+        self._abandoned = log_gaps.AbandonedPods()
         self._pods: dict[str, _PodBuffer] = {}
+        self._released: list[_PodBuffer] = []
+        """Pods that are no longer read here, until their data is stored."""
         self._events = defaultdict[FunctionId, OpenEvents](OpenEvents)
         self._readers = system.executor(_READERS, "pod-log")
         self._lock = system.lock()
 
     def run_once(self, should_stop: Callable[[], bool] = lambda: False) -> int:
-        """Read the new lines of all pods, and return the number of pods.
+        """Read the new lines of this replica's pods, and return the number of those pods.
 
         An error with one pod or function does not affect the others. Raises DependencyUnavailable if pods
         cannot be listed.
         """
         with self._lock:
-            if not self._lease.try_acquire():
-                self._pods.clear()
-                return 0
-            existing_pods = {pod["metadata"]["name"]: pod for pod in self._logs.pods(None)}
-            self._track_pods([pod for name, pod in existing_pods.items() if name not in self._pods])
-            map_in_context(
-                self._readers, lambda pod: pod.read(existing_pods, should_stop), self._pods.values()
-            )
-            self._record_failures()
-            self._flush_invocations()
-            map_in_context(self._readers, lambda pod: pod.flush(self._store), self._pods.values())
-            self._pods = {
-                name: pod
-                for name, pod in self._pods.items()
-                if name in existing_pods or pod.has_buffered_data
-            }
-            return len(existing_pods)
+            shares = self._registry.renew(self._release)
+            existing = self._list_pods()
+            functions = {name: FunctionId.from_labels(pod) for name, pod in existing.items()}
+            owned = set(filter(shares.owns, set(functions.values())))
+            own = {name: pod for name, pod in existing.items() if functions[name] in owned}
+            self._track_pods([pod for name, pod in own.items() if name not in self._pods])
+            map_in_context(self._readers, lambda pod: pod.read(existing, should_stop), self._pods.values())
+            self._released += [self._pods.pop(name) for name in self._pods.keys() - existing.keys()]
+            self._store_buffers()
+            self._note_abandoned(existing, own, shares)
+            return len(own)
 
     def close(self) -> None:
-        """Flush the buffers so that another replica can take over."""
+        """Store the buffers, and let the other replicas take over."""
         with self._lock:
-            for pod in self._pods.values():
-                pod.flush(self._store, now=True)
-            self._flush_invocations(force=True)
+            self._release(lambda function: False)
+            with Isolated("failed to hand over log collection"):
+                self._registry.leave()
             self._readers.shutdown(wait=False, cancel_futures=True)
+
+    def _list_pods(self) -> dict[str, Json]:
+        """Return the pods whose logs some replica must read, by name."""
+        pods = self._logs.pods(None)
+        return {pod["metadata"]["name"]: pod for pod in pods if self._store or not sends_records(pod)}
+
+    def _release(self, keeps: Callable[[FunctionId], bool]) -> None:
+        """Stop reading the pods of all other functions, and store what was read from them."""
+        lost = {function for function in {pod.function for pod in self._pods.values()} if not keeps(function)}
+        self._released += [
+            self._pods.pop(name) for name, pod in [*self._pods.items()] if pod.function in lost
+        ]
+        for function in lost:
+            self._events.pop(function, None)
+        for pod in self._released:
+            pod.is_terminating = True
+        if self._released:
+            self._store_buffers()
+
+    def _store_buffers(self) -> None:
+        """Store the data that is due. Data that cannot be stored now waits for the next poll."""
+        pods = [*self._pods.values(), *self._released]
+        self._record_failures(pods)
+        self._flush_invocations(pods)
+        map_in_context(self._readers, lambda pod: pod.flush(self._store), [pod for pod in pods if pod.is_due])
+        self._released = [pod for pod in self._released if pod.has_buffered_data]
+
+    def _note_abandoned(self, existing: Mapping[str, Json], own: Mapping[str, Json], shares: Shares) -> None:
+        """Add a note for each pod whose last lines were lost with another replica."""
+        if self._store is None:
+            return
+        others = {name: pod for name, pod in existing.items() if name not in own}
+        for pod in self._abandoned.update(others, existing, shares, self._now()):
+            function, name = FunctionId.from_labels(pod), pod["metadata"]["name"]
+            with Isolated("failed to store log lines", kl_function=str(function)):
+                revision = revision_of(self._find_state(function), pod)
+                self._store.put(function, [PodLine(now_ns(self._system), name, revision, log_gaps.DELETED)])
 
     def _track_pods(self, pods: Iterable[Json]) -> None:
         """Start reading pods after their last stored line. After an error, the next poll retries."""
@@ -146,7 +188,13 @@ class FunctionLogCollector:
                 for pod in function_pods:
                     name = pod["metadata"]["name"]
                     reader = PodReader(
-                        self._logs, name, revision_of(state, pod), last_line_times.get(name, 0), self._system
+                        self._logs,
+                        name,
+                        revision_of(state, pod),
+                        last_line_times.get(name, 0),
+                        self._system,
+                        is_plain_text=sends_records(pod),
+                        resumes=name in last_line_times,
                     )
                     self._pods[name] = _PodBuffer(
                         name, function, self._events[function], reader, self._system
@@ -167,19 +215,19 @@ class FunctionLogCollector:
                 break
         return last_line_times
 
-    def _flush_invocations(self, *, force: bool = False) -> None:
+    def _flush_invocations(self, buffers: Iterable["_PodBuffer"]) -> None:
         """Store the buffered invocations of the functions that are due."""
         cutoff = self._system.monotonic() - INVOCATION_FLUSH_SECONDS
         self._stored_at = {
             function: stored_at for function, stored_at in self._stored_at.items() if stored_at > cutoff
         }
         by_function = defaultdict[FunctionId, list[_PodBuffer]](list)
-        for pod in (pod for pod in self._pods.values() if pod.calls):
+        for pod in (pod for pod in buffers if pod.calls):
             by_function[pod.function].append(pod)
 
         def flush_function(function: FunctionId) -> None:
             pods = by_function[function]
-            if force or function not in self._stored_at or any(pod.is_terminating for pod in pods):
+            if function not in self._stored_at or any(pod.is_terminating for pod in pods):
                 with (
                     Isolated("failed to store invocations", kl_function=str(function)),
                     _clear_unless_retryable([pod.calls.clear for pod in pods]),
@@ -191,10 +239,10 @@ class FunctionLogCollector:
 
         map_in_context(self._readers, flush_function, by_function)
 
-    def _record_failures(self) -> None:
+    def _record_failures(self, buffers: Iterable["_PodBuffer"]) -> None:
         """Record the failed invocations that this poll found."""
         by_function = defaultdict[FunctionId, list[_PodBuffer]](list)
-        for pod in self._pods.values():
+        for pod in buffers:
             if pod.failed:
                 by_function[pod.function].append(pod)
         for function, pods in by_function.items():
@@ -239,19 +287,35 @@ class _PodBuffer:
         self._characters = 0
         self._read_budget = BURST_CHARACTERS
         self.is_terminating = False
-        """Whether Kubernetes may soon discard the log, because the pod or its container is terminating."""
+        """Whether the pod or its container is terminating, or another replica is about to read it."""
         self._restarts = 0
+        self._read_to_end_at: float | None = None
+        """When the last poll reached the end of the log. None if it did not."""
 
     @property
     def has_buffered_data(self) -> bool:
         """Whether any data has not been stored yet."""
         return bool(self._lines or self.failed or self.calls)
 
+    @property
+    def is_due(self) -> bool:
+        """Whether the buffered lines must be stored now."""
+        return bool(self._lines) and (
+            self.is_terminating
+            or self._characters > FLUSH_CHARACTERS
+            or self._lines[0].at <= now_ns(self._system) - FLUSH_SECONDS * SECOND
+        )
+
     def read(self, existing_pods: Mapping[str, Json], should_stop: Callable[[], bool]) -> None:
         """Read new lines. After an error, the next poll resumes from the last line that was read."""
         pod = existing_pods.get(self._name)
         self.is_terminating = pod is None or "deletionTimestamp" in pod["metadata"]
+        read_to_end_at, self._read_to_end_at = self._read_to_end_at, None
         if pod is None:
+            if read_to_end_at is None or self._system.monotonic() - read_to_end_at > MAX_UNREAD_SECONDS:
+                self._lines.append(
+                    self._note(max(now_ns(self._system), self._reader.last + 1), log_gaps.DELETED)
+                )
             return
         self._read_budget = min(self._read_budget + CHARACTERS_PER_POLL, BURST_CHARACTERS)
         with Isolated("failed to read a pod log", kl_pod=self._name):
@@ -267,25 +331,33 @@ class _PodBuffer:
             ):
                 lines, has_more = self._reader.read(restarts)
                 self._add(lines, pod)
+            if not has_more:
+                self._read_to_end_at = self._system.monotonic()
 
-    def flush(self, store: BucketLogStore | None, *, now: bool = False) -> None:
-        """Store the buffered lines if they are due."""
-        due = self._lines and self._lines[0].at <= now_ns(self._system) - FLUSH_SECONDS * SECOND
-        if self._lines and (now or due or self.is_terminating or self._characters > FLUSH_CHARACTERS):
-            with (
-                Isolated("failed to store log lines", kl_function=str(self.function)),
-                _clear_unless_retryable([self._clear_lines]),
-            ):
-                if store:
-                    store.put(self.function, self._lines)
+    def flush(self, store: BucketLogStore | None) -> None:
+        """Store the buffered lines."""
+        with (
+            Isolated("failed to store log lines", kl_function=str(self.function)),
+            _clear_unless_retryable([self._clear_lines]),
+        ):
+            if store:
+                store.put(self.function, self._lines)
+
+    def _note(self, at: int, text: str) -> PodLine:
+        return PodLine(at, self._name, self._reader.revision, text)
 
     def _clear_lines(self) -> None:
         self._lines, self._characters = [], 0
 
     def _add(self, lines: Sequence[PodLine], pod: Json) -> None:
-        self._lines += lines
+        notes = [self._note(at - 1, log_gaps.DISCARDED) for at in self._reader.gaps]
+        self._lines += heapq.merge(notes, lines, key=lambda line: line.at) if notes else lines
         self._characters += sum(len(line.text) + 1 for line in lines)
         self._read_budget -= self._reader.new_bytes
+        if not sends_records(pod):
+            self._find_invocations(lines, pod)
+
+    def _find_invocations(self, lines: Sequence[PodLine], pod: Json) -> None:
         if has_invocation_history(pod):
             self.calls.feed(lines, self._reader.invocation_records)
         entries = list(self._failures.feed(lines))

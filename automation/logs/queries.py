@@ -22,6 +22,7 @@ from automation.logs.sources import (
     revision_named,
     revision_of,
 )
+from automation.runs.pods import sends_records
 from automation.threads import BoundedExecutor
 from components import naming
 from kn_common.state_storage.system import REAL, System
@@ -271,7 +272,10 @@ class FunctionLog:
             if self._is_selected(name, revision):
                 selected[name] = restarts_of(pod)
                 since = max(self._since, self._last_stored.get(name, 0))
-                self._pods.setdefault(name, PodReader(self._logs, name, revision, since, self._system))
+                if name not in self._pods:
+                    self._pods[name] = PodReader(
+                        self._logs, name, revision, since, self._system, is_plain_text=sends_records(pod)
+                    )
         self._pods = {name: self._pods[name] for name in selected}
         return selected
 
@@ -430,10 +434,8 @@ class CorrelatedLogs:
 
     def _read_pod(self, pod: Mapping[str, Any], since: int) -> list[PodLine]:
         """Return the lines of a pod after a time."""
-        reader, pod_lines = (
-            PodReader(self._logs, pod["metadata"]["name"], None, since, self._system),
-            list[PodLine](),
-        )
+        name, pod_lines = pod["metadata"]["name"], list[PodLine]()
+        reader = PodReader(self._logs, name, None, since, self._system, is_plain_text=sends_records(pod))
         for _ in range(_MAX_READS_PER_POD):
             lines, has_more = reader.read(restarts_of(pod))
             pod_lines += lines

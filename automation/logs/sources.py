@@ -44,7 +44,10 @@ class PodLogs(Protocol):
     """Logs of functions' pods. Every method except `close` raises DependencyUnavailable."""
 
     def pods(self, function: FunctionId | None, address: str = "") -> Sequence[Json]:
-        """Return the pods of a function, or of all, as manifests. `address` selects a pod by IP."""
+        """Return the pods of a function, or of all, as manifests. `address` selects a pod by IP.
+
+        The manifests lack fields that the control plane does not read. Callers must not change them.
+        """
 
     def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
         """Return the first `limit` bytes of a function container's log, with timestamped lines.
@@ -58,12 +61,29 @@ class PodLogs(Protocol):
 
 
 class PodReader:
-    """A read position in a pod's log. It starts after `last`, in nanoseconds since 1970."""
+    """A read position in a pod's log. It starts after `last`, in nanoseconds since 1970.
+
+    With `is_plain_text`, the log has no invocation records, and a line that looks like one is kept. With
+    `resumes`, `last` is the time of a line, so the reader notices if that line has been discarded.
+    """
 
     def __init__(
-        self, logs: PodLogs, name: str, revision: int | None, last: int, system: System = REAL
+        self,
+        logs: PodLogs,
+        name: str,
+        revision: int | None,
+        last: int,
+        system: System = REAL,
+        *,
+        is_plain_text: bool = False,
+        resumes: bool = False,
     ) -> None:
         self._system = system
+        self._is_plain_text = is_plain_text
+        self._expects_last_line = resumes
+        """Whether the next read must return the last line again, unless the log was rotated."""
+        self.gaps: list[int] = []
+        """For the last read, the time of each first line after a possible gap."""
         self._logs = logs
         self._name = name
         self.revision = revision
@@ -82,7 +102,7 @@ class PodReader:
         `restarts` is the container's current restart count.
         """
         lines: list[PodLine] = []
-        self.invocation_records, self.new_bytes = [], 0
+        self.invocation_records, self.gaps, self.new_bytes = [], [], 0
         if restarts > self._restarts and self._read(lines, tail, previous=True):
             return lines, True
         self._restarts = restarts
@@ -95,7 +115,7 @@ class PodReader:
             data = self._logs.read(
                 self._name, since=previous_last // SECOND, tail=requested_tail, limit=limit, previous=previous
             )
-            needed = tail + data.count(_INVOCATION_RECORD_END)
+            needed = tail if self._is_plain_text else tail + data.count(_INVOCATION_RECORD_END)
             if not 0 < data.count(b"\n") == requested_tail < needed:
                 break
             requested_tail = needed
@@ -105,13 +125,17 @@ class PodReader:
         is_truncated = tail and (is_full or records >= requested_tail)
         if is_truncated and stamped and is_record_fragment(stamped[0][1][:-1]):
             del stamped[0]
+        if stamped and stamped[-1][0] >= previous_last:
+            if self._expects_last_line and stamped[0][0] > previous_last:
+                self.gaps.append(stamped[0][0])
+            # The log of the next container does not repeat the last line of the previous one.
+            self._expects_last_line = is_full or not previous
         for logged_at, text in stamped:
             if logged_at > previous_last:
                 self.new_bytes += len(text)
                 self.last = max(self.last, logged_at)
-                lines = self._cleaner.feed(
-                    self._extract_invocation_record(text) if text.endswith(_INVOCATION_RECORD_END) else text
-                )
+                has_record = not self._is_plain_text and text.endswith(_INVOCATION_RECORD_END)
+                lines = self._cleaner.feed(self._extract_invocation_record(text) if has_record else text)
                 output += [PodLine(logged_at, self._name, self.revision, line) for line in lines]
         if not is_full:
             self._limit = INITIAL_READ_BYTES

@@ -38,7 +38,8 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
     return [
         _rule("", ["configmaps", "serviceaccounts"], verbs),
         _rule("batch", ["jobs"], list(dict.fromkeys([*verbs, "list"]))),
-        _rule("", ["events", "pods"], ["list"]),
+        _rule("", ["events"], ["list"]),
+        _rule("", ["pods"], ["list", "watch"]),
         _rule("", ["pods/log"], ["get"]),
         _rule("serving.knative.dev", ["services"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("serving.knative.dev", ["revisions"], ["list", "patch"]),

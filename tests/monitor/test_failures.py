@@ -105,6 +105,16 @@ def test_cleans_secrets_control_characters_and_usage(text, cleaned):
     assert clean(text) == cleaned
 
 
+@cases(
+    *(f"{prefix}{'A' * 16}" for prefix in ("AKIA", "ASIA", "AROA", "AIDA", "github_pat_", "glpat-", "npm_")),
+    *(f"{prefix}{'A' * 16}" for prefix in ("ghp_", "gho_", "ghu_", "ghs_", "ghr_", "pypi-", "xoxb-")),
+    *(f"{name}=1" for name in ("Secret", "TOKEN", "passwd", "passphrase", "apikey", "access-key")),
+    *("BEARER a", "basic AAAAAAAA", "x-amz-signature=1", "\u017fecret=1"),
+)
+def test_each_kind_of_secret_is_masked_on_its_own(text):
+    assert clean(text).endswith("***")
+
+
 def test_tail_has_100_whole_lines():
     assert tail("".join(f"{n}\n" for n in range(500))).split("\n") == [str(n) for n in range(400, 500)]
     assert search_window(b"one\ntwo\n") == b"one\ntwo\n"

@@ -1,15 +1,17 @@
-"""Reads the logs of functions' pods."""
+"""Finds functions' pods, and reads their logs."""
 
 import datetime
-from typing import Any
 
 from automation.adapters.kubernetes.client import (
+    PAGE_SIZE,
     READ_TIMEOUT_SECONDS,
     NamespaceClient,
     ignore_missing_log,
     translate_errors,
 )
-from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.adapters.kubernetes.pod_watch import SELECTOR, Pod, PodWatch, address_of, trim
+from automation.events.model import FunctionId
+from automation.settings import AutomationSettings
 from components.manifests.function import CONTAINER
 
 
@@ -18,13 +20,37 @@ class KubernetesFunctionLogs(NamespaceClient):
 
     _ERROR_PREFIX = "cannot read the function's log"
 
-    def pods(self, function: FunctionId | None, address: str = "") -> list[dict[str, Any]]:
-        labels = (
-            f"app.kubernetes.io/component=function,{function.selector if function else HAS_FUNCTION_LABELS}"
+    def __init__(self, settings: AutomationSettings) -> None:
+        super().__init__(settings)
+        self._watch = PodWatch(self._client, self._pods)
+
+    def pods(self, function: FunctionId | None, address: str = "") -> list[Pod]:
+        if address:
+            pod = self._watch.find_by_address(address) or self._request_by_address(address)
+            return [pod] if pod and function in (None, FunctionId.from_labels(pod)) else []
+        pods = self._watch.find_pods(function)
+        return (
+            self._request(f"{SELECTOR},{function.selector}" if function else SELECTOR)
+            if pods is None
+            else pods
         )
-        # Terminated pods keep their IP address in their status, although it may have been reassigned.
-        fields = f"status.podIP={address},status.phase=Running" if address else ""
-        return self._list(self._pods, labels, fields=fields)
+
+    def close(self) -> None:
+        self._watch.close()
+        super().close()
+
+    def _request(self, labels: str, fields: str = "") -> list[Pod]:
+        with translate_errors(self._ERROR_PREFIX):
+            return list(
+                map(trim, self._client.pages(self._pods, labels=labels, fields=fields, limit=PAGE_SIZE))
+            )
+
+    def _request_by_address(self, address: str) -> Pod | None:
+        """Return the pod that has an address now, or None if there is none or it is ambiguous."""
+        pods = [pod for pod in self._request(SELECTOR, f"status.podIP={address}") if address_of(pod)]
+        if len(pods) > 1:  # A pod releases its address shortly before its deletion is complete.
+            pods = [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
+        return pods[0] if len(pods) == 1 else None
 
     def read(self, pod: str, *, since: int, tail: int, limit: int, previous: bool) -> bytes:
         query = {"container": CONTAINER, "timestamps": "true", "limitBytes": str(limit)}

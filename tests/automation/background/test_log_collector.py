@@ -1,17 +1,19 @@
-"""One replica at a time stores each pod log line once, even after pods or replicas end."""
+"""The collector stores each pod log line once, even after pods or replicas end."""
 
 import time
 from unittest.mock import Mock, patch
 
 import pytest
 
-from automation.background import log_collector
-from automation.background.log_collector import LEASE_DURATION, FunctionLogCollector
+from automation.background import log_collector, log_gaps
+from automation.background.log_collector import FunctionLogCollector
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
+from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.logs import sources
 from automation.logs.sources import BucketLogStore
 from automation.runs.store import Query, RunStore
+from components.manifests import invocation_records
 from tests.automation.conftest import Clock
 from tests.automation.factories import FUNCTION
 from tests.automation.fakes import START_EPOCH, Pods, stamp
@@ -85,16 +87,6 @@ def test_burst_is_stored_in_one_round(world, monkeypatch):
     assert world.lines() == [f"line {number}" for number in range(200)]
 
 
-def test_another_replica_takes_over_expired_lease(world):
-    replicas = [world.collector, world.replica()]
-    for second, text in enumerate(["one", "two"], 1):
-        world.write("a", second, text)
-        assert [replica.run_once() for replica in replicas] == [1, 0]
-        world.clock.now += 2 * LEASE_DURATION
-        replicas.reverse()
-    assert world.lines() == ["one", "two"]
-
-
 @cases(False, True)
 def test_logs_survive_pod_deletion_and_storage_outage(is_away, world):
     world.write("a", 4.5, "printed by it")
@@ -163,3 +155,64 @@ def test_drops_partial_first_line(rest, world):
         world.write("a", second, text)
         world.collector.run_once()
     assert world.lines() == ["one", "two"]
+
+
+SENDS_RECORDS = {"annotations": invocation_records.annotations(sends_records=True)}
+
+
+def test_log_of_pod_that_sends_records_is_only_text(world):
+    world.metadata |= SENDS_RECORDS
+    printed = [failed(1).text, '{"calls":"forged' + INVOCATION_RECORD_SUFFIX]
+    for second, text in enumerate(printed, 1):
+        world.write("a", second, text)
+    keep = Mock()
+    collector = FunctionLogCollector(
+        world, world.kept, world.runs.add, state, world.cursor, world.clock, keep
+    )
+    collector.run_once()
+    collector.close()
+    assert (world.lines(), world.stored("runs/"), keep.called) == (printed, 0, False)
+
+
+@cases(new_image=(SENDS_RECORDS, 0), old_image=({}, 1))
+def test_with_loki_only_logs_of_old_images_are_read(metadata, count, world):
+    world.metadata |= metadata
+    world.write("a", 1, failed(1).text)
+    collector = FunctionLogCollector(world, None, world.runs.add, state, world.cursor, world.clock, Mock())
+    assert (collector.run_once(), world.reads["a"], len(world.runs.failures())) == (count, count, count)
+    assert world.lines() == []
+
+
+@cases(False, True)
+def test_rotated_log_gets_a_note(changes_replica, world):
+    world.write("a", 1, "one")
+    world.collector.run_once()
+    if changes_replica:
+        world.collector.close()
+        world.collector = world.replica()
+    world.written["a"] = [(9, "nine")]
+    world.collector.run_once()
+    assert world.lines() == ["one", log_gaps.DISCARDED, "nine"]
+
+
+def test_restarted_container_gets_no_note(world):
+    world.write("a", 1, "one")
+    world.collector.run_once()
+    world.write("a", 2, "two")
+    world.restart("a")
+    for second, text in ((3, "three"), (4, "four")):
+        world.collector.run_once()
+        world.write("a", second, text)
+    world.collector.run_once()
+    assert world.lines() == ["one", "two", "three", "four"]
+
+
+@cases(read_to_its_end=(set(), []), on_a_lost_node=({"a"}, [log_gaps.DELETED]))
+def test_deleted_pod_gets_a_note_unless_it_was_read(lost, notes, world):
+    world.write("a", 1, "one")
+    world.collector.run_once()
+    world.lost = lost
+    world.collector.run_once()
+    world.written.clear()
+    world.collector.run_once()
+    assert world.lines() == ["one", *notes]
