@@ -1,6 +1,6 @@
 """Constructs the automation and its periodic tasks. No other module knows all dependencies.
 
-Every replica runs all background tasks, except that one replica at a time collects function logs. Each task's
+Every replica runs all background tasks, and collects the logs of its share of the functions. Each task's
 module sets its interval. The tasks:
 - finish interrupted updates
 - start queued builds
