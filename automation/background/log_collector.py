@@ -30,6 +30,7 @@ from automation.logs.sources import (
     now_ns,
     restarts_of,
     revision_of,
+    sends_records,
 )
 from automation.periodic_tasks import Isolated, TaskCursor, map_in_context
 from automation.runs.invocation_history import (
@@ -38,7 +39,6 @@ from automation.runs.invocation_history import (
     has_invocation_history,
     is_durable,
 )
-from automation.runs.pods import sends_records
 from automation.runs.record import FAILED, Entry
 from automation.runs.store import PROCESS_ENDED, FailedInvocationParser, OpenEvents, sample_failures
 from kn_common.state_storage.system import REAL, System

@@ -21,8 +21,8 @@ from automation.logs.sources import (
     restarts_of,
     revision_named,
     revision_of,
+    sends_records,
 )
-from automation.runs.pods import sends_records
 from automation.threads import BoundedExecutor
 from components import naming
 from kn_common.state_storage.system import REAL, System

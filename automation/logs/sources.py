@@ -16,6 +16,7 @@ from automation.functions.state import FunctionState
 from automation.logs.lines import SECOND, PodLine
 from automation.logs.sanitizer import LineCleaner, is_record_fragment
 from automation.ports import ObjectStore
+from components.manifests import invocation_records
 from components.manifests.function import NUMBER
 from kn_common.state_storage.system import REAL, System
 
@@ -164,6 +165,11 @@ def restarts_of(pod: Json) -> int:
     status = pod.get("status", {})
     statuses = [*(status.get("containerStatuses") or ()), *(status.get("initContainerStatuses") or ())]
     return max((container["restartCount"] for container in statuses), default=0)
+
+
+def sends_records(pod: Json) -> bool:
+    """Whether a pod sends its invocation records to the control plane. If so, its log is only text."""
+    return invocation_records.ANNOTATION in (pod["metadata"].get("annotations") or {})
 
 
 def revision_of(state: FunctionState, pod: Json) -> int | None:

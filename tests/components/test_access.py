@@ -173,7 +173,8 @@ def test_rbac_roles_grant_least_privilege(name):
         access-service-role rules:
             - {{apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [{apply}]}}
             - {{apiGroups: [batch], resources: [jobs], verbs: [{apply}, list]}}
-            - {{apiGroups: [""], resources: [events, pods], verbs: [list]}}
+            - {{apiGroups: [""], resources: [events], verbs: [list]}}
+            - {{apiGroups: [""], resources: [pods], verbs: [list, watch]}}
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
             - {{apiGroups: [serving.knative.dev], resources: [services], verbs: [{apply}, list]}}
             - {{apiGroups: [serving.knative.dev], resources: [revisions], verbs: [list, patch]}}
