@@ -64,7 +64,9 @@ from automation.outbox.outbox import EventRejected
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
 from automation.provenance import ProvenanceQueries
 from automation.runs import store as run_list
+from automation.runs.dropped_records import DroppedRecords
 from automation.runs.invocation_history import RunFilter
+from automation.runs.receiver import RecordReceiver
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked
 from automation.runs.store import Runs
@@ -111,6 +113,17 @@ class Automation:
         self.provenance = ProvenanceQueries(deps.objects, self.state, system)
         self.function_logs = FunctionLogs(deps.pod_logs, self.state, log_store, system)
         self.runs = Runs(deps.runs, system)
+        self.records = RecordReceiver(
+            buffer=deps.history_buffer,
+            history=deps.invocation_history,
+            runs=deps.runs,
+            dropped=DroppedRecords(deps.objects, system),
+            get_state=self.state,
+            list_pods=deps.pod_logs.pods,
+            is_local=settings.environment == "local",
+            now=clock,
+            system=system,
+        )
         self.health_monitor = HealthMonitor(
             stacks=deps.stacks,
             services=deps.services,
@@ -405,6 +418,10 @@ class Automation:
         """Return one page of runs merged with the invocation history. Raises PlatformError."""
         return await self._readers.run(lambda: self.deps.invocation_history.page(query, invocation_filter))
 
+    async def count_dropped_records(self, query: run_list.Query) -> int:
+        """Return how many invocation records were dropped in the last day. Raises PlatformError."""
+        return await self._readers.run(lambda: self.records.count_dropped(query))
+
     async def find_invocation(self, id_prefix: str, *, with_data: bool) -> Run | None:
         """Return the recorded invocation with this ID prefix, or None. Raises PlatformError."""
         return await self._readers.run(
@@ -489,7 +506,8 @@ class Automation:
                 component.close()
         started = self.deps.system.monotonic()
         durable = asyncio.to_thread(self.durable_runs.close, grace_seconds)
-        await asyncio.gather(self._events.close(grace_seconds), durable)
+        records_stored = asyncio.to_thread(self.records.close, grace_seconds)
+        await asyncio.gather(self._events.close(grace_seconds), durable, records_stored)
         self.runs.close()
         if self.deps.outbox:
             remaining_seconds = max(

@@ -6,6 +6,7 @@ module sets its interval. The tasks:
 - start queued builds
 - start queued Job runs and record their results
 - advance or roll back canaries
+- store the invocation records that pods have sent
 - detect drift
 - rescan deployed images
 - reject expired plans
@@ -52,6 +53,8 @@ from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
 from automation.rollout_watcher import ROLLOUT_SECONDS, RolloutWatcher
+from automation.runs import failure_recorder
+from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 
@@ -232,6 +235,14 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
         PeriodicTask(BUILDS, starter.run_once, RECONCILE_SECONDS, starter.next_interval),
         PeriodicTask("process ends", automation.process_exits.run_once, PROCESS_EXIT_POLL_SECONDS),
         PeriodicTask(LOGS, automation.collector.run_once, log_seconds),
+        PeriodicTask(
+            "failure records",
+            automation.records.store_failures,
+            failure_recorder.LOCAL_INTERVAL_SECONDS
+            if settings.environment == "local"
+            else failure_recorder.INTERVAL_SECONDS,
+        ),
+        PeriodicTask("invocation history", automation.records.store_histories, HISTORY_SECONDS),
         PeriodicTask(RUNS, jobs.run_once, RUN_SECONDS),
         PeriodicTask(TRIALS, trials.run_once, REPLAY_TEST_POLL_SECONDS, trials.next_interval),
         PeriodicTask("durable runs", automation.durable_runs.run_once, DURABLE_SECONDS),

@@ -46,6 +46,7 @@ from automation.ports import (
 from automation.provenance import ProvenanceRecorder
 from automation.public_addresses import AddressReader, PublicAddresses
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
+from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
@@ -143,8 +144,16 @@ class Dependencies:
             system=system,
         )
         self.runs = RunStore(objects, clock, system)
+        self.history_buffer = HistoryBuffer(system)
         self.invocation_history = InvocationHistory(
-            objects, self.pod_logs, self.runs, self.state, settings, clock, system
+            objects,
+            self.pod_logs,
+            self.runs,
+            self.state,
+            self.history_buffer.invocations,
+            settings,
+            clock,
+            system,
         )
         self.triggers = FunctionTriggers(self.services.trigger if settings.triggers else None, system)
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)

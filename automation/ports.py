@@ -6,7 +6,7 @@ PlatformError that identifies the party at fault. Any other exception is a bug.
 
 import contextlib
 import datetime
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import IO, Any, Final, NamedTuple, Protocol
@@ -202,6 +202,12 @@ class ObjectStore(Protocol):
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
         """Store an object, replacing any existing one."""
+
+    def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> bool:
+        """Replace an object with the result of `change`, unless that is None. Return whether it was replaced.
+
+        `change` gets the current content, or None. It is called again if another writer was faster.
+        """
 
     def get(self, key: str) -> bytes | None:
         """Return an object, or None if it does not exist."""

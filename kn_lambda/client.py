@@ -99,10 +99,14 @@ class Service:
 
     def paginate(self, kind: str, page_size: int = _PAGE_SIZE, **query: object) -> Iterator[dict[str, Any]]:
         """Yield all functions or runs, in pages of at most `page_size`. Raises CommandError."""
+        for page in self.pages(kind, page_size, **query):
+            yield from page[kind]
+
+    def pages(self, kind: str, page_size: int = _PAGE_SIZE, **query: object) -> Iterator[dict[str, Any]]:
+        """Yield the pages of a list. Raises CommandError."""
         query["limit"] = max(min(page_size, _PAGE_SIZE), 1)
         while True:
-            page = self.get(f"/{kind}", **query)
-            yield from page[kind]
+            yield (page := self.get(f"/{kind}", **query))
             if not page["continue"]:
                 return
             query["continue"] = page["continue"]

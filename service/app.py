@@ -26,6 +26,7 @@ from service.http_settings import IdentitySettings
 from service.metrics import Metrics
 from service.middleware import create_application
 from service.rate_limits import ReadRate
+from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
 from service.rest import builds, code, environment, functions, logs, plans, runs
@@ -84,6 +85,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     modules = (event_schemas, code, plans, functions, builds, logs, runs)
     endpoints = [
         *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
+        *RecordEndpoint(service).endpoints(),
         *health.endpoints(scrape),
         *(endpoint for module in modules for endpoint in module.endpoints(service)),
         *service.letters.endpoints(),

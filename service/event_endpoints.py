@@ -6,7 +6,6 @@ are acknowledged by their type alone, without a log line.
 
 import asyncio
 import contextlib
-import ipaddress
 import json
 import logging
 from collections.abc import Mapping, Sequence
@@ -32,6 +31,7 @@ from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, START_EVENT
 from components.manifests.function import start_source
 from service import strict_json
 from service.authorization import INVOKE_PERMISSION, EventAuthenticator
+from service.client_address import client_address
 from service.cloudevents import STRUCTURED_HEADERS
 from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied, MethodNotAllowed
@@ -204,7 +204,7 @@ class EventEndpoints:
         network prevents from being spoofed.
         """
         tenant, function = (request.path_params[name] for name in ("third_party_id", "parser_id"))
-        address = _client_address(request)
+        address = client_address(request)
         if not await self._service.automation.may_invoke(address, tenant):
             raise AccessDenied(
                 f"{address} is not a function of tenant {tenant} with `connections: [functions]`; a "
@@ -227,13 +227,6 @@ def _is_platform_command(event_type: str) -> bool:
     A dead letter from this endpoint would be a duplicate, and its replay could deploy what `/` rejected.
     """
     return event_type in ACCEPTED_TYPES and not event_type.startswith(_RESPONSE_TYPE_PREFIX)
-
-
-def _client_address(request: Request) -> str:
-    """Return the caller's pod IP address, converting an IPv4-mapped IPv6 address."""
-    host = request.client.host if request.client else "0.0.0.0"  # noqa: S104 - that of nobody
-    address = ipaddress.ip_address(host)
-    return str(getattr(address, "ipv4_mapped", None) or address)
 
 
 def _build_invocation_event(tenant: str, function: str, body: bytes) -> bytes:

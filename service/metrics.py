@@ -26,6 +26,7 @@ from automation.events.model import (
 from automation.events.parser import ACCEPTED_TYPES, FAILURE_REASONS, metric_label
 from automation.functions.approval_policy import PARKED
 from automation.functions.replies import REFUSED
+from components.manifests.function import START_EVENT
 from service import VERSION
 from service.cloudevents import Mode
 from service.collectors import MAX_SERIES, EventKey, FailingEvents
@@ -65,6 +66,7 @@ class Metrics(RequestMetrics):
         super().__init__(error.error_type for error in (DependencyUnavailable, Saturated, UnexpectedError))
         self._register_event_metrics(stats)
         self._register_build_metrics()
+        self._register_record_metrics()
         self._register_restricted_metrics()
 
     def _register_event_metrics(self, stats: Callable[[], Stats]) -> None:
@@ -103,6 +105,14 @@ class Metrics(RequestMetrics):
         self.build_seconds = self._histogram("build_duration_seconds", text, BUILD_BUCKETS, status=())
         self._gauge("knative_lambda_build_info", "The running version.", "version").labels(VERSION).set(1)
 
+    def _register_record_metrics(self) -> None:
+        text = "Invocations that runtimes have reported, with or without a record."
+        self.invocations = self._counter("knative_lambda_reported_invocations_total", text)
+        text = "Invocation records that were dropped, by where that happened."
+        self.dropped_records = self._counter(
+            "knative_lambda_dropped_invocation_records_total", text, location=("runtime", "control_plane")
+        )
+
     def _register_restricted_metrics(self) -> None:
         self.restricted_registry = CollectorRegistry()
         """Metrics whose labels must not be shown to external clients."""
@@ -130,6 +140,21 @@ class Metrics(RequestMetrics):
     def count_event(self, event_type: str, mode: Mode) -> None:
         """Count a decoded event, before its data is validated."""
         self.received.labels(metric_label(event_type), mode).inc()
+
+    def count_invocations(self, invocations: int) -> None:
+        """Count the invocations that a runtime reports."""
+        self.invocations.inc(invocations)
+
+    def count_dropped_records(self, **by_location: int) -> None:
+        """Count dropped invocation records."""
+        for location, count in by_location.items():
+            if count:
+                self.dropped_records.labels(location).inc(count)
+
+    def count_start_events(self, count: int) -> None:
+        """Count `parser.start` events that only functions have received. Brokers deliver in binary mode."""
+        self.received.labels(START_EVENT, "binary").inc(count)
+        self.events.labels(START_EVENT, "success").inc(count)
 
     def count_withheld(self, event_type: str, *, has_tenant: bool) -> None:
         """Count an event that was not delivered, although other tenants subscribe to its type."""

@@ -777,6 +777,24 @@ paths:
       - {name: status, in: query, schema: {type: string, enum: [pending, running, succeeded, failed]}}
       - &correlation_id {name: correlation_id, in: query, schema: {type: string, pattern: '^[!-~]{1,128}$'}}
       - *limit
+  /invocation-records:
+    post:
+      operationId: sendInvocationRecords
+      summary: Send a batch of invocation records from a function's pod
+      description: Runtimes call this route. The control plane takes the function and the revision from the sending pod.
+      responses:
+        '204':
+          description: The batch was accepted.
+          headers: {Knative-Lambda-Interval: {schema: {type: integer}, description: Seconds to wait before the next routine batch.}}
+        '400': *bad_request
+        '403': *forbidden
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+        '413': {description: The batch is larger than 4 MiB., content: {application/json: {}}}
+      parameters:
+      - {name: Knative-Lambda-Pod, in: header, required: true, schema: {type: string}, description: The name of the sending pod.}
+      requestBody: {content: {application/jsonl: {}}, description: 'A header line, followed by one line for each record.'}
   /runs:
     get:
       operationId: runs
@@ -1523,6 +1541,7 @@ components:
         runs: {type: array, items: {$ref: '#/components/schemas/RunSummary'}}
         count: {type: integer}
         continue: {anyOf: [{type: string}, {type: 'null'}]}
+        dropped_records: {type: integer, description: 'Invocation records that were dropped in the last 24 hours. Present only on the first page, and only if there are any.'}
       required: [runs, count, continue]
       additionalProperties: false
     RunSummary:

@@ -140,10 +140,10 @@ class RateLimits:
         """
         if not self._source.per_second or (event is not None and hash(event) in self._received):
             return
-        if wait := _touch(self._sources, source, Bucket()).take(self._source, self._clock()):
+        if wait := touch(self._sources, source, Bucket()).take(self._source, self._clock()):
             raise RateLimited(SOURCE, self._source, wait, f"source {format_value(source)}")
         if event is not None:
-            _touch(self._received, hash(event), None)
+            touch(self._received, hash(event), None)
 
     def admit_build(self, third_party_id: str, event: Hashable = None) -> None:
         """Count one build of a tenant, unless its event was counted recently.
@@ -152,7 +152,7 @@ class RateLimits:
         """
         if event is not None and hash(event) in self._admitted:
             return
-        now, bucket = self._clock(), _touch(self._tenant_buckets, third_party_id, Bucket())
+        now, bucket = self._clock(), touch(self._tenant_buckets, third_party_id, Bucket())
         if wait := bucket.wait(self._per_tenant, now):
             raise RateLimited(TENANT, self._per_tenant, wait, f"tenant {third_party_id}")
         if wait := self._total_bucket.wait(self._total, now):
@@ -160,10 +160,10 @@ class RateLimits:
         bucket.level += 1
         self._total_bucket.level += 1
         if event is not None:
-            _touch(self._admitted, hash(event), None)
+            touch(self._admitted, hash(event), None)
 
 
-def _touch(cache: OrderedDict[Any, _Value], key: Hashable, default: _Value) -> _Value:
+def touch(cache: OrderedDict[Any, _Value], key: Hashable, default: _Value) -> _Value:
     """Return a key's value in an LRU cache of MAX_KEYS entries, inserting `default` if missing."""
     value = cache.setdefault(key, default)
     cache.move_to_end(key)

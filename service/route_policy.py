@@ -11,7 +11,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Final
 
-from components.manifests import network_policies
+from components.manifests import invocation_records, network_policies
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS
 
 
@@ -37,6 +37,8 @@ RUN_SECRET: Final = "a checkpoint token or callback ID of the run"  # noqa: S105
 
 SAME_TENANT: Final = "the caller is a function of the same tenant"
 """The calling function must have the `functions` connection."""
+FUNCTION_POD: Final = "the caller is a function's pod"
+"""The pod determines which function the request is about."""
 
 _DEFAULT_PORTS: Final = (Port.HTTP, Port.HTTPS)
 
@@ -107,6 +109,7 @@ CONTROL_PLANE_ROUTES: Final = (
         ports=(*_DEFAULT_PORTS, Port.FUNCTIONS),
     ),
     *_routes(SAME_TENANT, "POST /functions/{third_party_id}/{parser_id}", ports=(Port.FUNCTIONS,)),
+    *_routes(FUNCTION_POD, f"POST {invocation_records.PATH}", ports=(Port.FUNCTIONS,)),
     *_routes(
         READ,
         f"GET {_RUN}",

@@ -9,7 +9,7 @@ import io
 import itertools
 import logging
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import IO, Any, Final, NamedTuple
@@ -28,7 +28,7 @@ from automation.source.code import CHUNK_BYTES, Code, Member
 from automation.source.languages import object_name
 from components.naming import DURABLE_RUNS
 from kn_common.state_storage import s3_contention
-from kn_common.state_storage.s3_client import S3Client
+from kn_common.state_storage.s3_client import S3Client, is_unsupported
 from kn_common.state_storage.s3_retries import error_code
 from kn_common.state_storage.system import REAL, System
 
@@ -300,6 +300,9 @@ Most callers need only the newest keys, and listing 1,000 keys takes 0.1 seconds
 """
 
 
+_CONDITIONAL_ATTEMPTS: Final = 5
+
+
 class S3Objects:
     """See ObjectStore."""
 
@@ -315,6 +318,25 @@ class S3Objects:
     def create(self, key: str, body: bytes) -> bool:
         with _translate_object_errors(key):
             return self._s3.create(*self._locate(key), body)
+
+    def update(self, key: str, change: Callable[[bytes | None], bytes | None]) -> bool:
+        location = self._locate(key)
+        with _translate_object_errors(key):
+            for _ in range(_CONDITIONAL_ATTEMPTS):
+                current, etag = self._s3.get_with_etag(*location) or (None, None)
+                if (body := change(current)) is None:
+                    return False
+                try:
+                    if self._s3.replace(*location, body, etag) is not None:
+                        return True
+                except ClientError as error:
+                    if not is_unsupported(error):
+                        raise
+                    break
+            # Some storage rejects every condition. There, the last writer wins.
+            assert body is not None
+            self._s3.put(*location, body)
+            return True
 
     def delete(self, key: str) -> None:
         with _translate_object_errors(key):

@@ -289,6 +289,7 @@ def _new_build(transition: Transition, prepared: PreparedBuild) -> Build:
         handler=prepared.handler,
         serves=prepared.serves,
         detection_version=prepared.detection_version,
+        records=RecordSupport.KNOWN,
         correlation_id=meta.correlation_id,
         traceparent=meta.traceparent or "",
         tracestate=meta.tracestate,

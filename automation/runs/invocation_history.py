@@ -1,8 +1,8 @@
-"""The recent invocations of a function, read from pod logs, stored, and listed with its runs.
+"""The recent invocations of a function, stored and listed with its runs.
 
-Each invocation ends with a log line that has its IDs, its duration and its result. Runtimes also report a
-sample of invocations with the event and the response. Functions can write any line, so all log content is
-untrusted.
+Runtimes report each invocation with its IDs, its duration and its result. They also report a sample of
+invocations with the event and the response. Current runtimes send these records (see `receiver`). Those of
+earlier releases write them to their log, from which they are parsed here. All of this content is untrusted.
 """
 
 import base64
@@ -33,7 +33,7 @@ from automation.logs.lines import (
     request_of,
     timestamp_of,
 )
-from automation.logs.sources import PodLogs, PodReader, restarts_of, revision_of
+from automation.logs.sources import PodLogs, PodReader, restarts_of, revision_of, sends_records
 from automation.ports import ObjectStore
 from automation.runs import record
 from automation.runs.record import FAILED, SUCCEEDED, Entry, Run, TriggeringEvent, milliseconds, run_id
@@ -57,6 +57,8 @@ _CONTINUATION_MARKER: Final = "…"
 _MAX_BUFFERED_CHARACTERS: Final = 2 * 1024 * 1024
 _MAX_DECOMPRESSED_BYTES: Final = 16 * 1024 * 1024
 """Limits on the samples of one pod that are not stored yet."""
+_MAX_TEXT_BYTES: Final = 8 * MAX_STORED_BYTES
+"""Limit before compression. Repetitive data would otherwise make a history expensive to read."""
 _SAME_INVOCATION_MS: Final = 1000
 _MAX_TEXT_CHARACTERS: Final = 2000
 _SAMPLE_FIELD_TYPES: Final[Mapping[str, Any]] = {
@@ -178,7 +180,7 @@ class PodInvocationBuffer:
                 records += (
                     invocation
                     for sample in batch["calls"]
-                    for invocation in _parse_sample(sample, batch, self._revision)
+                    for invocation in parse_sample(sample, batch["mask"], self._revision)
                 )
         return records
 
@@ -235,7 +237,11 @@ def dumps(invocations: Sequence[InvocationRecord]) -> bytes:
     """Serialize and compress the first invocations that fit into MAX_STORED_BYTES."""
     while True:
         documents = [vars(invocation) | {"event": vars(invocation.event)} for invocation in invocations]
-        if len(compressed := gzip.compress(json.dumps(documents).encode(), 6, mtime=0)) <= MAX_STORED_BYTES:
+        text = json.dumps(documents).encode()
+        if (
+            len(text) <= _MAX_TEXT_BYTES
+            and len(compressed := gzip.compress(text, 6, mtime=0)) <= MAX_STORED_BYTES
+        ):
             return compressed
         invocations = invocations[: len(invocations) * 3 // 4]
 
@@ -268,7 +274,8 @@ def _parse_line(line: PodLine) -> Iterator[InvocationRecord]:
         )
 
 
-def _parse_sample(document: Json, batch: Json, revision: int | None) -> Iterator[InvocationRecord]:
+def parse_sample(document: Json, mask: Iterable[object], revision: int | None) -> Iterator[InvocationRecord]:
+    """Yield the invocation of a record with event data, unless the record is malformed."""
     with contextlib.suppress(ValueError, KeyError, TypeError, AttributeError, OverflowError):
         sample = {
             name: document[name]
@@ -284,7 +291,7 @@ def _parse_sample(document: Json, batch: Json, revision: int | None) -> Iterator
             revision=revision,
             code=_truncate(error.get("code", "")),
             message=_truncate(error.get("message", "")),
-            sample={"headers": {}, **sample, "mask": list(map(str, batch["mask"]))},
+            sample={"headers": {}, **sample, "mask": list(map(str, mask))},
         )
 
 
@@ -314,7 +321,8 @@ def _handler_input(sample: Json) -> str:
 #     runs/called/{time}/{tenant}/{parser}       empty; an index of recently invoked functions
 #     runs/trials/{tenant}/{parser}              the results of the latest replay test
 #
-# Only the replica that collects logs adds invocations, every few minutes. So readers also read the pods.
+# Invocations are added with a delay. So readers also read this replica's buffer, and the logs of pods that
+# send no records.
 
 MAX_LISTED_FUNCTIONS: Final = 20
 """A list across functions includes the invocations of this many recently invoked functions."""
@@ -361,6 +369,7 @@ class InvocationHistory:
         logs: PodLogs,
         runs: RunStore,
         state: Callable[[FunctionId], FunctionState],
+        buffered: Callable[[FunctionState], Iterable[InvocationRecord]],
         settings: AutomationSettings,
         now: Callable[[], datetime.datetime],
         system: System = REAL,
@@ -370,6 +379,7 @@ class InvocationHistory:
         self._logs = logs
         self._runs = runs
         self._get_state = state
+        self._buffered = buffered
         self._settings = settings
         self._now = now
 
@@ -385,7 +395,9 @@ class InvocationHistory:
     def list_invocations(self, function: FunctionId) -> list[InvocationRecord]:
         """Return a function's invocations, newest first."""
         state = self._get_state(function)
-        return self._merge(state, [*loads(self._objects.get(_key(function))), *self._read_from_pods(state)])
+        buffered = list(self._buffered(state))  # first, because it may be stored and released meanwhile
+        stored = loads(self._objects.get(_key(function)))
+        return self._merge(state, [*stored, *buffered, *self._read_from_pods(state)])
 
     def find(self, partial_id: str, *, with_data: bool) -> Run | None:
         """Return the invocation whose ID starts with `partial_id`, or None unless exactly one matches."""
@@ -479,12 +491,15 @@ class InvocationHistory:
             )
 
     def _store(self, state: FunctionState, invocations: Iterable[InvocationRecord]) -> bool:
-        stored = loads(self._objects.get(_key(state.function)))
-        retained = self._merge(state, [*stored, *invocations])
-        if retained == stored:
-            return False
-        self._objects.put(_key(state.function), dumps(retained), "application/gzip")
-        return bool(retained)
+        """Merge invocations into the stored history. Return whether it has changed and is not empty."""
+        added, retained = list(invocations), list[InvocationRecord]()
+
+        def merge(compressed: bytes | None) -> bytes | None:
+            stored = loads(compressed)
+            retained[:] = self._merge(state, [*stored, *added])
+            return None if retained == stored else dumps(retained)
+
+        return self._objects.update(_key(state.function), merge) and bool(retained)
 
     def _merge(self, state: FunctionState, invocations: Iterable[InvocationRecord]) -> list[InvocationRecord]:
         return merge_invocations(
@@ -505,7 +520,11 @@ class InvocationHistory:
 
     def _read_from_pods(self, state: FunctionState) -> Iterator[InvocationRecord]:
         pods = sorted(
-            filter(has_invocation_history, self._logs.pods(state.function)),
+            (
+                pod
+                for pod in self._logs.pods(state.function)
+                if has_invocation_history(pod) and not sends_records(pod)
+            ),
             key=_creation_timestamp,
             reverse=True,
         )

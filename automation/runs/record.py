@@ -91,7 +91,7 @@ BY_FUNCTION: Final = "functions/"
 LATEST: Final = "latest/"
 
 FAILED: Final = "failed"
-"""Entry kind: a failed invocation, as reported in its pod's log."""
+"""Entry kind: a failed invocation, as reported by its pod."""
 FAILURE_RESPONSE: Final = "answered"
 """Entry kind: a failed synchronous invocation, as observed by the control plane."""
 RESENT: Final = "sent-again"
@@ -126,6 +126,7 @@ _SYNC_EVENT_TYPE: Final = "io.knative.lambda.invoke.sync"
 _LOG_DELAY: Final = datetime.timedelta(seconds=15)
 _NOT_FAILED: Final = -1
 _PREVIEW_CHARACTERS: Final = 120
+_MAX_ATTRIBUTE_CHARACTERS: Final = 16 * 1024
 
 _MAX_TIMESTAMP_MS: Final = 10**13
 """Origin of reverse timestamps, in milliseconds since the Unix epoch (the year 2286)."""
@@ -142,8 +143,11 @@ class TriggeringEvent:
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Self:
-        """Read an event's attributes from a log record, whatever their types."""
-        return cls(**{name: str(event.get(name) or "") for name in cls.__dataclass_fields__})
+        """Read an event's attributes from a pod's report, whatever their types, lengths and characters."""
+        texts = {
+            name: str(event.get(name) or "")[:_MAX_ATTRIBUTE_CHARACTERS] for name in cls.__dataclass_fields__
+        }
+        return cls(**{name: text.encode(errors="replace").decode() for name, text in texts.items()})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -163,7 +167,10 @@ class Entry:
     message: str = ""
     stack: str = ""
     lines: tuple[tuple[int, str], ...] = ()
-    """Log lines of the invocation: time in nanoseconds since the Unix epoch, and text."""
+    """Log lines of the invocation: time in nanoseconds since the Unix epoch, and text.
+
+    Empty if its pod sent a record. The lines are then in the function's log only.
+    """
     more: int = 0
     """Number of other, mostly similar failures in the same seconds that have no entry."""
     correlation_id: str = ""
@@ -175,7 +182,7 @@ class Entry:
     cost_usd: float = 0.0
     """Cost of a Job's resources for its duration."""
     is_durable: bool = False
-    """Whether it belongs to a durable run. False for entries that come from pod logs."""
+    """Whether it belongs to a durable run. False for entries that pods report."""
     is_repetition: bool = False
     """Whether its event is known to have failed before. If so, no entry's `more` counts it."""
     is_attempt: bool = False

@@ -38,12 +38,12 @@ from automation.runs.record import (
 from automation.threads import BoundedExecutor
 from kn_common.state_storage.system import REAL, System
 
-# Finds failed invocations in a pod's log. The runtimes end each with one line that has all IDs.
+# Finds failed invocations in the log of a pod that sends no records. Each ends with a line with all IDs.
 
 MAX_SIMILAR_FAILURES: Final = 3
-"""Failures with the same error type and location that are recorded per log read."""
+"""Failures with the same error type and location that are recorded at a time."""
 MAX_RECORDED_FAILURES: Final = 20
-"""Failures of one function that are recorded per log read."""
+"""Failures of one function that are recorded at a time."""
 MAX_CHARACTERS: Final = 2000
 """Maximum length of a recorded line."""
 MAX_EVENT_BYTES: Final = 256 * 1024
@@ -153,7 +153,7 @@ def sample_failures(candidates: Iterable[Entry]) -> list[Entry]:
     entries, similar = sorted(candidates, key=lambda entry: entry.at), defaultdict[object, list[Entry]](list)
     handled = [entry for entry in entries if entry.kind != FAILED][-MAX_RECORDED_FAILURES:]
     for entry in (entry for entry in entries if entry.kind == FAILED):
-        similar[entry.code, entry.message.partition(":")[0], user_frames(entry.stack)[-1:]].append(entry)
+        similar[failure_signature(entry)].append(entry)
     last = [group[-1] for group in similar.values()]
     groups = [
         replace(entry, more=_count_first_attempts(group[:-MAX_SIMILAR_FAILURES]))
@@ -167,6 +167,11 @@ def sample_failures(candidates: Iterable[Entry]) -> list[Entry]:
     newest = sorted(last, key=lambda entry: entry.at)[-MAX_RECORDED_FAILURES:]
     others = sum(map(_count_first_attempts, similar.values())) - _count_first_attempts(newest)
     return [*newest[:-1], replace(newest[-1], more=others), *handled]
+
+
+def failure_signature(entry: Entry) -> object:
+    """Return a value that is equal for similar failures: those with the same error type and location."""
+    return entry.code, entry.message.partition(":")[0], user_frames(entry.stack)[-1:]
 
 
 def _count_first_attempts(entries: Iterable[Entry]) -> int:
@@ -218,6 +223,8 @@ class Page:
     runs: tuple[Run, ...]
     after: str = ""
     """Cursor for the next page. Empty on the last page."""
+    dropped_records: int = 0
+    """Invocation records of these functions that were dropped in the last day. Set on the first page."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -321,6 +328,13 @@ class RunStore:
             )
             for function_id, runs in runs_by_function.items()
         }
+
+    def failures_since(self, since: datetime.datetime) -> list[IndexEntry]:
+        """Return the failed invocations that pods have reported since a time, newest first."""
+        keys = islice(self._keys(record.ROOTS[0], record.LATEST, ""), MAX_SCANNED)
+        oldest = milliseconds(since)
+        recent = takewhile(lambda index_entry: index_entry.at_ms >= oldest, map(IndexEntry.of, keys))
+        return [index_entry for index_entry in recent if index_entry.calls > 0]
 
     def find_all(self, ids: Iterable[str]) -> tuple[Run, ...]:
         """Return the runs with these IDs that are still stored."""

@@ -3,7 +3,7 @@
 import json
 from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import chain, islice
 from shlex import quote
 from typing import Any, Final
 
@@ -44,9 +44,13 @@ def list_runs(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         function = service.qualify_name(args.name or folder_function) if args.name or folder_function else ""
         limit = max(args.limit, _MAX_SEARCHED) if args.state else args.limit
-        runs = _fetch_runs(service, function, limit, correlation_id=args.correlation, **filters)
+        pages = service.pages("runs", limit, **ids_of(function), correlation_id=args.correlation, **filters)
+        first_page = next(pages)
+        runs = islice((run for page in chain([first_page], pages) for run in page["runs"]), max(limit, 0))
         matching = list(islice((run for run in runs if args.state in ("", run["state"])), max(args.limit, 0)))
     (_print_invocations if filters else _print_runs)(matching, output)
+    if dropped := first_page.get("dropped_records"):
+        output.info(f"  this list is incomplete; invocation records dropped in the last 24 hours: {dropped}")
     if folder_function:
         output.info(f"  showing runs of {function}; for all functions: kn-lambda runs ls -A")
     if matching:

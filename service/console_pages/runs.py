@@ -95,6 +95,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             name=str(function),
             runs=await access.describe_runs(page.runs),
             wanted=filters,
+            dropped=page.dropped_records,
             first=after and page_after(address, filters, ""),
             following=page.after and page_after(address, filters, page.after),
         )

@@ -49,9 +49,9 @@ def validate_paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit
     return {**values, "after": after, "limit": int(values.get("limit", limit))}
 
 
-def page_response(name: str, items: Sequence[Any], after: str) -> JSONResponse:
+def page_response(name: str, items: Sequence[Any], after: str, **fields: Any) -> JSONResponse:
     """Return a response with one page of a list."""
-    return JSONResponse({name: list(items), "count": len(items), "continue": after or None})
+    return JSONResponse({name: list(items), "count": len(items), "continue": after or None, **fields})
 
 
 def parameter_errors(name: str, value: str, allowed: Mapping[str, Syntax]) -> list[str]:

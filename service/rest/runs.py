@@ -37,6 +37,7 @@ from service.request_body import read_object
 from service.request_context import RequestContext
 from service.responses import JSONResponse
 from service.rest import parameters
+from service.rest.failure_lines import LOG_TIMEOUT_SECONDS, MAX_LOG_DELAY, with_failure_lines
 from service.rest.logs import log_response
 from service.rest.parameters import function_from_path
 from service.routing import Endpoint
@@ -44,9 +45,6 @@ from service.routing import Endpoint
 _ID: Final = re.compile(r"[0-9a-f]{6,16}")
 _PROGRESS_LINES: Final = 200
 """Number of recent log lines that are searched for a run's progress."""
-_LOG_TIMEOUT_SECONDS: Final = 3.0
-_MAX_LOG_DELAY: Final = datetime.timedelta(minutes=1)
-"""How long after a run finishes its last log lines may still arrive."""
 _CONTINUE_TOKEN: Final = Syntax(
     "the `continue` token of the previous page",
     lambda text: len(text) < 300 and text.isascii() and text.isprintable(),
@@ -79,7 +77,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     async def list_runs(request: Request) -> Response:
         access = DataAccess.for_request(automation, request)
         page = await query_runs(automation, request.query_params, with_data=access.sees_data)
-        return parameters.page_response("runs", await access.describe_runs(page.runs), page.after)
+        dropped = {"dropped_records": page.dropped_records} if page.dropped_records else {}
+        return parameters.page_response("runs", await access.describe_runs(page.runs), page.after, **dropped)
 
     async def get_run(request: Request) -> Response:
         run = await get_requested_run(automation, request)
@@ -162,10 +161,13 @@ async def query_runs(automation: Automation, query_params: QueryParams, *, with_
     values = parameters.validate_paged(query_params, _PARAMETERS, DEFAULT_LIMIT)
     include_all, slowest, text = (values.pop(name, "") for name in ("all", "slowest", "text"))
     query = Query(**values)
-    if not (include_all or slowest or text):
-        return await automation.runs.list(query)
-    return await automation.list_invocations(
-        query, RunFilter(with_data=with_data, text=text, slowest=bool(slowest))
+    if include_all or slowest or text:
+        run_filter = RunFilter(with_data=with_data, text=text, slowest=bool(slowest))
+        page = await automation.list_invocations(query, run_filter)
+    else:
+        page = await automation.runs.list(query)
+    return (
+        page if query.after else replace(page, dropped_records=await automation.count_dropped_records(query))
     )
 
 
@@ -192,6 +194,7 @@ async def get_requested_run(automation: Automation, request: Request) -> Run:
 
 async def run_details(automation: Automation, run: Run) -> dict[str, Any]:
     """Return a run's details as JSON, except for data that only its dead letter has."""
+    run = await with_failure_lines(automation, run)
     if run.kind == DURABLE:
         return {**run.as_json(whole=True), **await _load_steps(automation, run)}
     (observed,) = await automation.observations.runs([run])
@@ -226,7 +229,7 @@ async def latest_lines(automation: Automation, run: Run) -> list[PodLine]:
     with contextlib.suppress(PlatformError):
         query = replace(log_query(run), tail=_PROGRESS_LINES)
         with contextlib.closing(automation.function_logs.open(run.function, query)) as log:
-            while part := await log.read(_LOG_TIMEOUT_SECONDS):
+            while part := await log.read(LOG_TIMEOUT_SECONDS):
                 lines += part.lines
                 if part.ended:
                     break
@@ -237,7 +240,7 @@ def log_query(run: Run) -> LogQuery:
     """Return the query that selects a run's lines, by its pods or by its event."""
     if run.kind == JOB:
         return LogQuery(pods=f"run-{run.id}-")
-    now, log_end = datetime.datetime.now(datetime.UTC), run.ended_at + _MAX_LOG_DELAY
+    now, log_end = datetime.datetime.now(datetime.UTC), run.ended_at + MAX_LOG_DELAY
     return LogQuery(
         event=(run.entry.event.source, run.entry.event.id),
         since_seconds=int((now - run.began_at).total_seconds()) + 1,

@@ -87,7 +87,7 @@ class MemoryObjects(Fake):
 
     def __init__(self) -> None:
         self.objects: dict[str, bytes] = {}
-        self._lock = threading.Lock()
+        self._lock, self._update_lock = threading.Lock(), threading.Lock()
 
     def put(self, key: str, body: bytes, content_type: str) -> None:
         with self._lock:
@@ -96,6 +96,12 @@ class MemoryObjects(Fake):
     def create(self, key: str, body: bytes) -> bool:
         with self._lock:
             return self.objects.setdefault(key, body) is body
+
+    def update(self, key: str, change) -> bool:
+        with self._update_lock:
+            if (body := change(self.get(key))) is not None:
+                self.put(key, body, "application/octet-stream")
+            return body is not None
 
     def delete(self, key: str) -> None:
         with self._lock:

@@ -108,6 +108,12 @@ def test_retention_is_bounded_and_prefers_unusual_invocations(world):
     )
 
 
+def test_stored_history_is_bounded_before_compression(world):
+    sample = {"headers": {}, "body": "x" * 1_000_000, "mask": []}
+    stored = invocation_history.dumps([make_invocation(world, number, sample=sample) for number in range(12)])
+    assert 0 < len(invocation_history.loads(stored)) <= 8
+
+
 GOOD = {"at": 1, "ms": 1, "event": {"id": "a"}, "subject": ""}
 
 

@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Any
 
 from automation.events.model import FunctionId
-from automation.functions.pod_status import INVOCATION_RECORD_SUFFIX
 from automation.replay_test_watcher import replay_request
-from automation.runs.invocation_history import InvocationRecord, PodInvocationBuffer, merge_invocations
+from automation.runs.invocation_history import InvocationRecord, merge_invocations, parse_sample
 from components.manifests.invocation_history import MASKED, VARIABLE, HistorySettings
 from monitor.trial import caller
 from tests.runtimes.process import FunctionProcess
+from tests.runtimes.record_server import record_server
 from tests.runtimes.toolchains import toolchains
 
 FUNCTIONS = Path(__file__).with_name("functions")
@@ -71,24 +71,20 @@ class Workbench:
     ) -> list[InvocationRecord]:
         """Invoke a function with events, and return the recorded invocations, oldest first."""
         environment = {"K_REVISION": "r", **keeping.variables(["KEY"]), **variables}
-        with contextlib.closing(self.start(name, **environment)) as function:
+        with (
+            record_server() as server,
+            contextlib.closing(self.start(name, **environment, **server.variables)) as function,
+        ):
             function.started()
             for number, event in enumerate(events):
                 function.send(event, ce_id=f"e{number}", ce_subject=f"order {number}")
-            function.terminate()
-            function.exit_status()
-        collector, prefix = PodInvocationBuffer(1), '{"calls":"'
-        collector.feed(
-            (),
-            (
-                line[len(prefix) : -len(INVOCATION_RECORD_SUFFIX)]
-                for line in function.lines
-                if line.endswith(INVOCATION_RECORD_SUFFIX)
-            ),
-        )
-        invocations = merge_invocations(
-            collector.invocations(), HistorySettings(), datetime.datetime.now(datetime.UTC)
-        )
+            function.stop()
+        samples = [
+            invocation
+            for sample in server.records("samples")
+            for invocation in parse_sample(sample, sample["mask"], 1)
+        ]
+        invocations = merge_invocations(samples, HistorySettings(), datetime.datetime.now(datetime.UTC))
         return sorted(invocations, key=lambda call: int(call.event.id[1:]))
 
     def report(self, name: str, calls: Sequence[InvocationRecord], change: Change = ()) -> dict[str, Any]:

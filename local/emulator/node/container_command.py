@@ -116,6 +116,7 @@ def _environment(
         "HOME": str(folder / "home"),
         "TMPDIR": str(paths.locate("/tmp") or folder / "tmp"),  # noqa: S108 - a path inside the container
         "HOSTNAME": sandbox.pod["metadata"]["name"],
+        "KNATIVE_LAMBDA_POD": sandbox.pod["metadata"]["name"],  # on a cluster, this is the host name
         "KUBERNETES_SERVICE_HOST": api.hostname or "",
         "KUBERNETES_SERVICE_PORT": str(api.port or ""),
         "KUBERNETES_API_URL": host.api_url,

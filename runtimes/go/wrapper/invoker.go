@@ -49,9 +49,10 @@ func newInvoker(settings *settings, onStuck func()) *invoker {
 // onStuck is called if the handler never returns.
 func (i *invoker) invoke(c *invocation, callHandler func() (any, error), request *request) outcome {
 	arrived, hash := time.Now(), eventHash(c.event)
-	if i.suspects.crashCount(hash) > 0 { // the process that crashed during the previous attempt could not log this
-		logger("wrapper").ErrorContext(c, "the event was not handled",
-			"error_code", "RUNTIME_ERROR", "error", "the function's process ended during this call")
+	if i.suspects.crashCount(hash) > 0 { // the process that crashed during the previous attempt could not report this
+		failed := &failure{code: "RUNTIME_ERROR", message: "the function's process ended during this call"}
+		logger("wrapper").ErrorContext(c, "the event was not handled", "error_code", failed.code, "error", failed.message)
+		records.add(c, outcome{failure: failed}, nil)
 	}
 	defer i.suspects.isolate(hash)()
 	slot, acquired, wasQueued := i.acquireSlot(c.event.deadlineAt)

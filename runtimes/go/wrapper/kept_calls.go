@@ -3,10 +3,7 @@
 package wrapper
 
 import (
-	"bytes"
 	"cmp"
-	"compress/zlib"
-	"encoding/base64"
 	"encoding/json"
 	"math/bits"
 	"slices"
@@ -27,8 +24,7 @@ const (
 	bytesPerToken = 4096
 	// maxRecordedBytes is the size limit for a recorded event or response.
 	maxRecordedBytes = 32 << 10
-	recordBatchDelay = time.Second
-	chunkCharacters  = 12_000
+	recordBuildDelay = 100 * time.Millisecond
 	maxShapes        = 1000
 	// shapeSamplingInterval is the N for which every Nth invocation is checked for a new shape.
 	shapeSamplingInterval = 16
@@ -55,6 +51,7 @@ type invocationRecord struct {
 	Response  any               `json:"answer,omitempty"`
 	Error     map[string]string `json:"error,omitempty"`
 	Requests  []*requestRecord  `json:"requests,omitempty"`
+	Mask      []string          `json:"mask"`
 }
 
 type pendingRecord struct {
@@ -134,7 +131,7 @@ func (k *invocationRecorder) add(request *request, c *invocation, out outcome) {
 	}
 	*budget -= float64(1 + size/bytesPerToken)
 	if k.waiting = append(k.waiting, pendingRecord{time.Now(), outlier, request, c, out}); len(k.waiting) == 1 {
-		time.AfterFunc(recordBatchDelay, k.flush)
+		time.AfterFunc(recordBuildDelay, k.flush)
 	}
 }
 
@@ -159,7 +156,7 @@ func (k *invocationRecorder) isOutlier(c *invocation, out outcome) bool {
 	return len(k.shapes) > known
 }
 
-// flush logs the pending records as compressed JSON.
+// flush passes the pending records to the sender.
 func (k *invocationRecorder) flush() {
 	if k == nil {
 		return
@@ -170,23 +167,8 @@ func (k *invocationRecorder) flush() {
 	waiting := k.waiting
 	k.waiting = nil
 	k.lock.Unlock()
-	var records []*invocationRecord
 	for _, entry := range waiting {
-		records = append(records, k.buildRecord(entry))
-	}
-	if records == nil {
-		return
-	}
-	var compressed bytes.Buffer
-	compressor := zlib.NewWriter(&compressed)
-	_ = json.NewEncoder(compressor).Encode(map[string]any{"mask": append([]string{}, k.settings.Mask...), "calls": records})
-	_ = compressor.Close() // cannot fail: the target is a buffer and the values are serializable
-	for rest := base64.StdEncoding.EncodeToString(compressed.Bytes()); rest != ""; {
-		chunk := rest[:min(len(rest), chunkCharacters)]
-		if rest = rest[len(chunk):]; rest != "" {
-			chunk += "…"
-		}
-		_ = output.write([]byte(`{"calls":"`+chunk+`","level":"info","logger":"wrapper","message":"calls"}`+"\n"), true)
+		records.addSample(k.buildRecord(entry))
 	}
 }
 
@@ -195,6 +177,7 @@ func (k *invocationRecorder) buildRecord(entry pendingRecord) *invocationRecord 
 	record := &invocationRecord{
 		At: entry.at.UnixMilli(), ID: c.invocationID, Ms: milliseconds(out.duration), IsOutlier: entry.outlier,
 		Event: map[string]string{}, Subject: c.event.attribute("subject"), Headers: map[string]string{},
+		Mask: append([]string{}, k.settings.Mask...),
 	}
 	for _, name := range []string{"id", "source", "type"} {
 		record.Event[name] = c.event.attribute(name)

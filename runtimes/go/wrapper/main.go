@@ -9,11 +9,11 @@
 // Files, from the lowest layer up: settings, events (request decoding), context (per invocation), logs, call_failures
 // (error classification), handlers (signature adapters), crashes (crash isolation), results (JSON encoding), invoker
 // (timeouts and concurrency), replies (response events), dead_letters (permanently rejected events), metrics, memory
-// (the memory limit), tracing (spans), kept_calls (invocation history) with masks, text_search and outgoing_requests,
-// routes, messages (requests and responses), request_origins (internal or public), clients (address and scheme),
-// public_requests (admission), server and shutdown. Web functions add exchanges (streamed responses), function_urls
-// (AWS function URL events), applications (http.Handler support), response_headers (cookies and preflights) and
-// web_routes. Files with the same name have the same job in every runtime.
+// (the memory limit), tracing (spans), records (sends invocation records), kept_calls (samples with event data) with
+// masks, text_search and outgoing_requests, routes, messages (requests and responses), request_origins (internal or
+// public), clients (address and scheme), public_requests (admission), server and shutdown. Web functions add exchanges
+// (streamed responses), function_urls (AWS function URL events), applications (http.Handler support), response_headers
+// (cookies and preflights) and web_routes. Files with the same name have the same job in every runtime.
 //
 // A program with its own `func main` runs behind the command in proxy/, which uses this package.
 package wrapper
@@ -72,6 +72,7 @@ func run(start func(port int) (Application, error)) int {
 		return logFatal(exitPermanentFailure, err.Error())
 	}
 	limitMemory()
+	records = newRecordSender(os.Getenv)
 	// Take the port first. A server of the function that took it would be reachable without authentication.
 	listener, err := net.Listen("tcp", net.JoinHostPort(settings.host, strconv.Itoa(settings.port)))
 	if err != nil {
@@ -103,7 +104,7 @@ func run(start func(port int) (Application, error)) int {
 	respond := app.respond
 	if settings.web {
 		respond = webApp{app, application != nil}.respond
-	} else { // web requests contain cookies and keys, so they are not recorded
+	} else if records != nil { // web requests contain cookies and keys, so they are not sampled
 		app.recorder = newInvocationRecorder(os.Getenv)
 	}
 	if path := os.Getenv("KNATIVE_LAMBDA_TRIAL"); path != "" {

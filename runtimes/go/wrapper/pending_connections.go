@@ -31,6 +31,9 @@ type pendingConnection struct {
 	until   time.Time
 }
 
+// ownPort is the port to which the wrapper sends invocation records. Those connections are not the handler's.
+var ownPort uint64
+
 var lastPending atomic.Pointer[pendingConnection]
 
 // watchConnections scans for pending connections. isSlow reports whether an invocation has run since the last check.
@@ -77,6 +80,9 @@ func scanPending() string {
 				binary.BigEndian.PutUint32(word, binary.NativeEndian.Uint32(word))
 			}
 			port, _ := strconv.ParseUint(number, 16, 16)
+			if port == ownPort {
+				continue
+			}
 			return net.JoinHostPort(net.IP(address).String(), strconv.FormatUint(port, 10))
 		}
 	}

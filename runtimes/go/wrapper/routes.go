@@ -148,8 +148,10 @@ func (a *app) logAndReply(c *invocation, out outcome) *response {
 	return resp
 }
 
-// logOutcome writes the last log line of an invocation. web is nil for an event.
+// logOutcome writes the last log line of an invocation, and records it. For a failure, it waits until the record is
+// stored. web is nil for an event.
 func (a *app) logOutcome(c *invocation, out outcome, web *httpLogFields) {
+	defer records.add(c, out, web)
 	if out.failure == nil {
 		a.log.Handler().(*logHandler).logSuccess(c, out.duration, web)
 		return

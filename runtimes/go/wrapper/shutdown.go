@@ -60,6 +60,7 @@ func shutDown(app *app, server *server, stopHandler func(context.Context), befor
 		log.Error("requests were still in flight when the drain timeout expired")
 	}
 	app.recorder.flush()
+	records.close()
 	app.tracer.close(spansTimeout)
 	clearHashes(app.invoker.suspects.running) // these events did not crash the process
 	if stopHandler != nil {

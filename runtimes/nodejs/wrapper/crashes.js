@@ -17,6 +17,7 @@ const os = require('node:os');
 const path = require('node:path');
 const { now } = require('./context');
 const logs = require('./logs');
+const records = require('./records');
 
 const FILE = '.knative-lambda-calls';
 const SLOTS = 512; // each holds an event digest and a start time in seconds; further invocations are not tracked
@@ -60,9 +61,10 @@ class Suspects {
   async isolate(call, running) {
     const crashCount = this.slotsByDigest.get(digestOf(call))?.length ?? 0;
     if (crashCount) {
-      // The process that crashed during the previous attempt could not log this.
-      const fields = { error_code: 'RUNTIME_ERROR', error: "the function's process ended during this call" };
-      logs.write('error', 'wrapper', 'the event was not handled', fields, call.context);
+      // The process that crashed during the previous attempt could not report this.
+      const failure = { code: 'RUNTIME_ERROR', message: "the function's process ended during this call" };
+      logs.write('error', 'wrapper', 'the event was not handled', { error_code: failure.code, error: failure.message }, call.context);
+      await records.sender?.add(call.context, 0, failure);
       await sleep(crashCount * DELAY_PER_CRASH_MS);
     }
     this.#queue.push(crashCount);

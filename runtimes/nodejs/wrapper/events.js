@@ -267,4 +267,4 @@ function isRecord(value) {
   return value !== null && typeof value === 'object' && !Array.isArray(value);
 }
 
-module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, decode, envelopeForLogging, isForm, unquote };
+module.exports = { ATTRIBUTES, DIRECT_SOURCE, DIRECT_TYPE, InvalidEvent, START_TYPE, decode, envelopeForLogging, isForm, unquote };

@@ -3,7 +3,6 @@
 // runtimes/python/wrapper/kept_calls.py explains the limits and the format.
 
 const { isUtf8 } = require('node:buffer');
-const logs = require('./logs');
 const { milliseconds } = require('./replies');
 
 const REGULAR_BURST = 100; // token bucket size
@@ -11,8 +10,7 @@ const OUTLIER_BURST = 20;
 const REFILL_MS = 10_000; // each bucket gains one token per interval
 const BYTES_PER_TOKEN = 4096; // a larger invocation costs several tokens
 const MAX_BYTES = 32 * 1024; // per event or response
-const BATCH_MS = 1000;
-const CHUNK_CHARACTERS = 12_000;
+const BUILD_DELAY_MS = 100;
 const MAX_SHAPES = 1000;
 const SHAPE_SAMPLING_INTERVAL = 16; // every Nth invocation is checked for a new shape
 const HEADERS = /^(ce-|content-type|content-encoding)/;
@@ -28,6 +26,7 @@ function readRecordingSettings(env) {
 /** Records the invocations of one instance. */
 class InvocationRecorder {
   #settings;
+  #sender;
   #budgets = [REGULAR_BURST, OUTLIER_BURST];
   #refilledAt = performance.now();
   #slowest = 0;
@@ -36,8 +35,9 @@ class InvocationRecorder {
   #waiting = [];
   #timer = null;
 
-  constructor(settings) {
+  constructor(settings, sender) {
     this.#settings = settings;
+    this.#sender = sender;
   }
 
   /** Record an invocation if the rate limit allows it. */
@@ -49,20 +49,14 @@ class InvocationRecorder {
     for (const { sent, received } of context.requests ?? []) size += sent.length + received.length;
     this.#budgets[Number(odd)] -= 1 + Math.floor(size / BYTES_PER_TOKEN);
     this.#waiting.push({ at: Date.now(), odd, request, context, outcome });
-    this.#timer ??= setTimeout(() => this.flush(), BATCH_MS).unref();
+    this.#timer ??= setTimeout(() => this.flush(), BUILD_DELAY_MS).unref();
   }
 
-  /** Log the pending records as compressed JSON. */
+  /** Pass the pending records to the sender. */
   flush() {
     clearTimeout(this.#timer);
     this.#timer = null;
-    if (!this.#waiting.length) return;
-    const calls = this.#waiting.splice(0).map((entry) => this.#buildRecord(entry));
-    const text = require('node:zlib').deflateSync(JSON.stringify({ mask: this.#settings.mask, calls })).toString('base64');
-    for (let at = 0; at < text.length; at += CHUNK_CHARACTERS) {
-      const chunk = text.slice(at, at + CHUNK_CHARACTERS) + (at + CHUNK_CHARACTERS < text.length ? '…' : '');
-      logs.writeLine(`{"calls":"${chunk}","level":"info","logger":"wrapper","message":"calls"}\n`);
-    }
+    for (const entry of this.#waiting.splice(0)) this.#sender.addSample({ ...this.#buildRecord(entry), mask: this.#settings.mask });
   }
 
   /** Return whether an invocation failed, took twice as long as others, or has data or a result of a new shape. */

@@ -15,6 +15,7 @@ const handlers = require('./handlers');
 const { InvocationRecorder, readRecordingSettings } = require('./kept_calls');
 const logs = require('./logs');
 const { Guard } = require('./public_requests');
+const records = require('./records');
 const { Server } = require('./server');
 const { InvalidSettings, readSettings } = require('./settings');
 const { drain, onSignals, rejectExit } = require('./shutdown');
@@ -29,12 +30,13 @@ async function main() {
   process.on('SIGTERM', exitImmediately);
   const settings = readSettings(process.env);
   logs.configure(settings);
+  records.configure(process.env);
   const code = functionFolder(path.join(__dirname, '..', 'code'));
   process.chdir(code);
   process.env.PATH = [path.join(code, 'node_modules', '.bin'), process.env.PATH].join(path.delimiter);
   // Do not record durable runs, which have a journal, or web requests, which contain cookies and keys.
   const isPlain = !settings.web && settings.durable === 'false';
-  const recording = isPlain ? readRecordingSettings(process.env) : null;
+  const recording = isPlain && records.sender ? readRecordingSettings(process.env) : null;
   let app = null;
   // Patch the HTTP clients before the function's code captures them.
   if (recording?.requests) require('./outgoing_requests').startRecording(() => app?.invoker.current()?.context);
@@ -50,7 +52,7 @@ async function main() {
   const tracer = createTracer(process.env, settings);
   const Routes = settings.web ? require('./web_routes').WebApp : App;
   app = new Routes(settings, handler, stop, tracer);
-  app.recorder = recording && new InvocationRecorder(recording);
+  app.recorder = recording && new InvocationRecorder(recording, records.sender);
   if (isPlain) app.web = (request, send) => require('./web_routes').handleWebRequest(app, request, send); // loaded lazily
   const handle = (request, send) => app.handle(request, send);
   const guard = new Guard(settings, process.env, Boolean(handler.isApplication));

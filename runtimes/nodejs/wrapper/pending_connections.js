@@ -14,6 +14,12 @@ const MAX_SCAN_INTERVAL_MS = 4000;
 const SYN_SENT = / (\w+):(\w{4}) 02 (?:\S+ +){5}(\d+) /g;
 
 let last = { address: '', until: 0 }; // the latest pending connection; valid at least until the next scan ends
+let ownPort = 0;
+
+/** Ignore connections to the port to which the wrapper sends invocation records. They are not the handler's. */
+function ignorePort(port) {
+  ownPort = port;
+}
 
 /** Start scanning. `isSlow` returns whether an invocation has been running since the previous check. */
 function watchConnections(isSlow, interval = MIN_SCAN_INTERVAL_MS) {
@@ -40,7 +46,7 @@ async function scanPending() {
       // not on Linux
     }
     for (const [, address, port, inode] of list.includes(' 02 ') ? list.matchAll(SYN_SENT) : []) {
-      if (openFiles().has(`socket:[${inode}]`)) return `${formatAddress(address)}:${parseInt(port, 16)}`;
+      if (parseInt(port, 16) !== ownPort && openFiles().has(`socket:[${inode}]`)) return `${formatAddress(address)}:${parseInt(port, 16)}`;
     }
   }
   return '';
@@ -68,4 +74,4 @@ function formatAddress(address) {
   return new URL(`http://[${digits.match(/.{4}/g).join(':')}]`).hostname;
 }
 
-module.exports = { pendingAddress, watchConnections };
+module.exports = { ignorePort, pendingAddress, watchConnections };

@@ -12,6 +12,7 @@ const logs = require('./logs');
 const { CONTENT_TYPE, OPENMETRICS_CONTENT_TYPE, Metrics, memoryMb } = require('./metrics');
 const { attachRejectedEvent } = require('./dead_letters');
 const { watchConnections } = require('./pending_connections');
+const records = require('./records');
 const { milliseconds, buildReply } = require('./replies');
 const { enforceSizeLimit } = require('./results');
 const { INTERRUPTION } = require('./watchdog');
@@ -201,10 +202,11 @@ class App {
 
   #respond(context, outcome, send) {
     context.recording?.record(outcome);
-    logOutcome(context, outcome);
+    const recorded = logOutcome(context, outcome);
     const response = buildReply(context, outcome, memoryMb(), this.#settings.logLevel === 'debug');
     context.recording?.finish();
-    send(response);
+    if (recorded) recorded.then(() => send(response));
+    else send(response);
   }
 }
 
@@ -217,17 +219,21 @@ function contextIdOf(data) {
   return typeof data?.contextId === 'string' ? data.contextId : '';
 }
 
-/** Write an invocation's last log line. `http` holds the method, path and status of a web request. */
+/**
+ * Write an invocation's last log line, and record it. `http` holds the method, path and status of a web request. For a
+ * failure, it may return a promise for which the response must wait.
+ */
 function logOutcome(context, { failure, seconds }, http) {
   const duration_ms = milliseconds(seconds);
-  if (!failure) {
+  if (failure) {
+    const fields = { duration_ms, error_code: failure.code, error: failure.message };
+    if (http) fields.http = http;
+    if (failure.stack) fields.stack = failure.stack;
+    logs.write('error', 'wrapper', 'the event was not handled', fields, context);
+  } else {
     logs.writeSuccess(context, duration_ms, http);
-    return;
   }
-  const fields = { duration_ms, error_code: failure.code, error: failure.message };
-  if (http) fields.http = http;
-  if (failure.stack) fields.stack = failure.stack;
-  logs.write('error', 'wrapper', 'the event was not handled', fields, context);
+  return records.sender?.add(context, duration_ms, failure, http);
 }
 
 function errorResponse(status, message, ...headers) {

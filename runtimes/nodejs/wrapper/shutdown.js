@@ -3,6 +3,7 @@
 
 const { waitForReports } = require('./durable_calls');
 const logs = require('./logs');
+const records = require('./records');
 
 const SPANS_SECONDS = 2; // how long exporting the last spans can delay shutdown
 
@@ -37,6 +38,7 @@ async function drain(app, server, tracer, drainSeconds, waitForCleanup) {
   await waitForReports(deadline - performance.now());
   if (!drained) logs.write('error', 'wrapper', 'requests were still in flight when the drain timeout expired');
   app.recorder?.flush();
+  await records.sender?.close();
   await tracer?.close(SPANS_SECONDS);
   await waitForCleanup(deadline - performance.now());
   logs.write('info', 'wrapper', 'stopped');

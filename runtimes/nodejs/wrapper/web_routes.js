@@ -12,6 +12,7 @@ const functionUrls = require('./function_urls');
 const { App, RESERVED_PREFIX, logOutcome, errorResponse } = require('./routes');
 
 const CLIENT_CLOSED_REQUEST = 499; // logged when the client disconnects before the response, as in nginx
+const RESPONSE_WRITERS = ['writeHead', 'flushHeaders', 'write', 'end'];
 const STRUCTURED = /^application\/cloudevents\+json/i;
 
 /** One web function. */
@@ -54,19 +55,31 @@ function handleWebRequest(app, request, send) {
 /** Count and log a request. After a failure, send an error response, or abort the response if it has started. */
 function completeRequest(app, { method, path, caller: { response, socket } }, context, outcome, send) {
   let status = response.headersSent ? response.statusCode : CLIENT_CLOSED_REQUEST;
-  if (outcome.failure && !response.headersSent) {
-    const rejection = failureResponse(outcome.failure, context);
-    for (const name of response.getHeaderNames()) response.removeHeader(name);
+  const rejection = outcome.failure && !response.headersSent && failureResponse(outcome.failure, context);
+  if (rejection) {
     status = rejection.status;
-    send(rejection);
   } else if (!app.accepting || (outcome.failure && !response.writableEnded)) {
     socket?.destroySoon();
   }
   if (status >= 500) outcome.failure ??= failures.badResponse(`the response has status ${status}`);
   app.count(context, outcome);
-  logOutcome(context, outcome, { method, path, status });
+  const recorded = logOutcome(context, outcome, { method, path, status });
+  if (rejection) reject(response, rejection, recorded, send);
   context.recording?.record(outcome);
   context.recording?.finish();
+}
+
+/** Send an error response once its failure is recorded. Meanwhile, a handler that still runs must not respond. */
+function reject(response, rejection, recorded, send) {
+  const muted = recorded ? RESPONSE_WRITERS.map((name) => [name, response[name]]) : [];
+  for (const [name] of muted) response[name] = () => response;
+  const respond = () => {
+    for (const [name, method] of muted) response[name] = method;
+    for (const name of response.getHeaderNames()) response.removeHeader(name);
+    send(rejection);
+  };
+  if (recorded) recorded.then(respond);
+  else respond();
 }
 
 /** Return the response for a failed request. It omits the error message, which may be sensitive. */

@@ -14,8 +14,8 @@ Modules, lowest layer first:
   encoding), `invoker` (timeouts).
 - Responses: `replies`, `dead_letters` (permanently rejected events).
 - Durable functions: `durable`, `durable_calls`, `durable_checks` (replays without side effects).
-- Telemetry: `metrics`, `tracing`, and `kept_calls` (invocation history) with `masks`, `text_search` and
-  `outgoing_requests`.
+- Telemetry: `metrics`, `tracing`, `records` (sends invocation records), and `kept_calls` (samples with event
+  data) with `masks`, `text_search` and `outgoing_requests`.
 - Serving: `routes`, `request_origins` (internal or public), `public_requests` (admission), `shutdown`,
   `main`.
 

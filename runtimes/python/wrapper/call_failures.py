@@ -132,6 +132,11 @@ def _blocked_connection_hint(address: str) -> str:
     )
 
 
+def process_ended() -> Failure:
+    """Return the failure of an earlier attempt, which its process could not report because it crashed."""
+    return Failure(Code.RUNTIME, "the function's process ended during this call", True, 500, "runtime")
+
+
 def past_deadline() -> Failure:
     """Return the failure for an event that arrived after its deadline. A retry cannot help."""
     message = "the event arrived after its metadata.deadlineAt; the handler was not called"

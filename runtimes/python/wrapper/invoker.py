@@ -20,7 +20,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from . import call_failures, logs
+from . import call_failures, logs, records
 from .call_failures import Code, Failure, Outcome
 from .context import Context, current
 from .crashes import Suspects
@@ -111,10 +111,12 @@ class Invoker:
         """
         if not self._suspects.slots_by_digest:
             return self._invoke(data, context, on_late, is_gone, within_seconds)
-        if self._suspects.crash_count(context.event):
-            error = "the function's process ended during this call"
-            logs.log_failure(context, error_code=Code.RUNTIME, error=error)
         deadline = time.monotonic() + within_seconds
+        if self._suspects.crash_count(context.event):
+            failure = call_failures.process_ended()
+            logs.log_failure(context, error_code=failure.code, error=failure.message)
+            if records.sender:
+                records.sender.add(context, 0, failure)
         with self._suspects.isolate(context.event, min(self._timeout_seconds, within_seconds)):
             remaining = deadline - time.monotonic()
             if remaining <= 0:

@@ -1,8 +1,7 @@
 """Records a sample of invocations, for the invocation history and for replay tests.
 
-Records are written to the log, which is collected anyway, so a function needs no extra port or permission.
-Recording an invocation only allocates a tuple. A thread compresses the records once per second. The control
-plane reads them from the log.
+Recording an invocation only allocates a tuple. A thread builds and masks the records, and passes them to the
+sender in `records.py`.
 
 A function with little traffic records every invocation. A busy one records a few per minute. Outliers have
 their own budget, so that normal invocations do not crowd them out.
@@ -15,27 +14,24 @@ import time
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from . import logs
 from .call_failures import Outcome
 from .context import Context
 from .http11 import Request
+from .records import RecordSender
 
 NORMAL_BUDGET, OUTLIER_BUDGET = 100.0, 20.0
 """Token bucket sizes: the number of invocations that can be recorded in a burst."""
 REFILL_SECONDS = 10.0
 """Each budget gains one token in this time."""
 BYTES_PER_TOKEN = 4096
-"""A larger invocation costs several tokens, which bounds the daily log volume."""
+"""A larger invocation costs several tokens, which bounds the daily volume."""
 MAX_BYTES = 32 * 1024
 """Maximum size of a recorded event or response."""
-BATCH_SECONDS = 1.0
-"""Records are batched for this long. They are lost if the process is killed in the meantime."""
-CHUNK_CHARACTERS = 12_000
-"""Log collectors split lines at 16 KiB."""
+BUILD_DELAY_SECONDS = 0.1
+"""Records are built after the response, but in time for the batch that reports their invocation."""
 MAX_SHAPES = 1000
 SHAPE_SAMPLING_INTERVAL = 16
 """Only one invocation in this many is checked for a new shape, because the check is expensive."""
-_LINE = '{"calls":"%s","level":"info","logger":"wrapper","message":"calls"}\n'
 _HEADERS = ("ce-", "content-type", "content-encoding")
 
 
@@ -64,8 +60,9 @@ def read_recording_settings(environ: Mapping[str, str]) -> RecordingSettings | N
 class InvocationRecorder:
     """Records one instance's invocations. A race between threads only skews a budget slightly."""
 
-    def __init__(self, settings: RecordingSettings) -> None:
+    def __init__(self, settings: RecordingSettings, sender: RecordSender) -> None:
         self._settings = settings
+        self._sender = sender
         self._budgets = [NORMAL_BUDGET, OUTLIER_BUDGET]
         self._refilled_at = time.monotonic()
         self._slowest, self._count = 0.0, 0
@@ -93,22 +90,12 @@ class InvocationRecorder:
                 self._thread.start()
 
     def flush(self) -> None:
-        """Write the pending records as compressed JSON."""
+        """Pass the pending records to the sender."""
         with self._lock:
             self._has_pending.clear()
             pending, self._pending = self._pending, []
-            if not pending:
-                return
-            import zlib  # Imported lazily, after the first response.
-
-            batch = {"mask": self._settings.mask, "calls": [self._build_record(*entry) for entry in pending]}
-            text = base64.b64encode(zlib.compress(json.dumps(batch, separators=(",", ":")).encode())).decode()
-            for offset in range(0, len(text), CHUNK_CHARACTERS):
-                chunk, has_more = (
-                    text[offset : offset + CHUNK_CHARACTERS],
-                    offset + CHUNK_CHARACTERS < len(text),
-                )
-                logs.output.write_later(_LINE % (chunk + "…" * has_more))
+            for entry in pending:
+                self._sender.add_sample({**self._build_record(*entry), "mask": self._settings.mask})
 
     def _is_outlier(self, data: Any, outcome: Outcome) -> bool:
         """Whether an invocation failed, was twice as slow as others, or has a new data or result shape."""
@@ -134,7 +121,7 @@ class InvocationRecorder:
 
     def _run(self) -> None:
         while self._has_pending.wait():
-            time.sleep(BATCH_SECONDS)
+            time.sleep(BUILD_DELAY_SECONDS)
             self.flush()
 
     def _build_record(

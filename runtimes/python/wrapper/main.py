@@ -12,7 +12,7 @@ import sys
 import time
 from typing import TYPE_CHECKING
 
-from . import handlers, logs, shutdown
+from . import handlers, logs, records, shutdown
 from .http11 import Request, Response
 from .kept_calls import InvocationRecorder, read_recording_settings
 from .main_thread import MainThread
@@ -40,6 +40,7 @@ def main() -> int:
     try:
         settings = settings_from(os.environ)
         logs.configure(settings)
+        records.configure(os.environ)
         logs.instrument_threads()
         # These must be set up before the function's code opens a connection.
         recorder, replayer = _create_recorder(settings), _create_replayer()
@@ -168,7 +169,7 @@ def _create_recorder(settings: Settings) -> InvocationRecorder | None:
     keys.
     """
     recording = read_recording_settings(os.environ)
-    if recording is None or settings.web or settings.durable != "false":
+    if recording is None or records.sender is None or settings.web or settings.durable != "false":
         return None
     if recording.requests:
         from .outgoing_requests import (
@@ -176,7 +177,7 @@ def _create_recorder(settings: Settings) -> InvocationRecorder | None:
         )
 
         start_recording()
-    return InvocationRecorder(recording)
+    return InvocationRecorder(recording, records.sender)
 
 
 def _create_replayer() -> "RequestReplayer | None":

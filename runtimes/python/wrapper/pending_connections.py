@@ -17,6 +17,8 @@ _MIN_INTERVAL_SECONDS, _MAX_INTERVAL_SECONDS = 0.25, 4.0
 _SYN_SENT = re.compile(r" (\w+):(\w{4}) 02 (?:\S+ +){5}(\d+) ")
 """A row of Linux's socket table in the SYN_SENT state: remote address, port and inode."""
 
+own_port = 0
+"""The port to which the wrapper sends invocation records. Those connections are not the handler's."""
 _last = ("", float("-inf"))
 """The last pending address and its expiry time. It is valid at least until the next scan finishes."""
 
@@ -53,7 +55,7 @@ def _scan() -> str:
         except OSError:  # The file exists only on Linux.
             continue
         for address, port, inode in _SYN_SENT.findall(text) if " 02 " in text else ():
-            if f"socket:[{inode}]" in _open_files():
+            if int(port, 16) != own_port and f"socket:[{inode}]" in _open_files():
                 words = (int(address[offset : offset + 8], 16) for offset in range(0, len(address), 8))
                 host = socket.inet_ntop(family, b"".join(struct.pack("=I", word) for word in words))
                 host = host.removeprefix("::ffff:")

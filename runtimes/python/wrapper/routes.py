@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from . import call_failures, dead_letters, durable, logs, pending_connections, replies
+from . import call_failures, dead_letters, durable, logs, pending_connections, records, replies
 from .call_failures import Failure, Outcome
 from .context import Context, correlation_id, new_id, parse_trace
 from .events import InvalidEvent, Invocation, decode, envelope_for_logging, is_form
@@ -229,17 +229,20 @@ class App:
 
 
 def log_outcome(context: Context, outcome: Outcome, http: dict[str, Any] | None = None) -> None:
-    """Log an invocation's last line. `http` has the method, path and status of a web request."""
+    """Log an invocation's last line, and record it. For a failure, this waits until the record is stored.
+
+    `http` has the method, path and status of a web request.
+    """
     failure, duration = outcome.failure, round(outcome.duration_seconds * 1000, 3)
     if failure is None:
         logs.log_success(context, duration, http)
-        return
-    extra: dict[str, Any] = {"duration_ms": duration, "error_code": failure.code, "error": failure.message}
-    if http:
-        extra["http"] = http
-    if failure.stack:
-        extra["stack"] = failure.stack
-    logs.log_failure(context, **extra)
+    else:
+        optional = {name: value for name, value in (("http", http), ("stack", failure.stack)) if value}
+        logs.log_failure(
+            context, duration_ms=duration, error_code=failure.code, error=failure.message, **optional
+        )
+    if records.sender:
+        records.sender.add(context, duration, failure, http)
 
 
 def error_response(status: int, message: str, *headers: str) -> Response:

@@ -10,7 +10,7 @@ import time
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from . import logs
+from . import logs, records
 
 if TYPE_CHECKING:
     from .routes import App
@@ -42,6 +42,8 @@ def drain(app: "App", server: "Server", tracer: "Tracer | None", drain_seconds: 
     app.shutdown(deadline - time.monotonic())
     if app.recorder:
         app.recorder.flush()
+    if records.sender:
+        records.sender.close()
     if tracer:
         tracer.close(SPANS_SECONDS)
     _log.info("stopped")

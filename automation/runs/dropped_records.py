@@ -1,0 +1,41 @@
+"""Stores how many invocation records were dropped, so that users know that a history has gaps.
+
+runs/dropped/{tenant}/{parser}/{time}/{count}/{unique ID}    empty
+"""
+
+import datetime
+from itertools import islice
+from typing import Final
+
+from automation.events.model import FunctionId
+from automation.ports import ObjectStore
+from automation.runs.record import reverse_timestamp
+from automation.runs.store import MAX_SCANNED, Query
+from kn_common.state_storage.system import REAL, System
+
+WINDOW: Final = datetime.timedelta(days=1)
+_PREFIX: Final = "runs/dropped/"
+
+
+class DroppedRecords:
+    """Counts dropped records across replicas. Its methods raise DependencyUnavailable."""
+
+    def __init__(self, objects: ObjectStore, system: System = REAL) -> None:
+        self._objects = objects
+        self._system = system
+
+    def add(self, function: FunctionId, count: int, now: datetime.datetime) -> None:
+        """Store that records of a function were dropped."""
+        key = f"{_PREFIX}{function}/{reverse_timestamp(now)}/{count}/{self._system.uuid()}"
+        self._objects.put(key, b"", "application/json")
+
+    def count(self, query: Query, now: datetime.datetime) -> int:
+        """Return how many records of a query's functions were dropped within WINDOW."""
+        folder = "".join(f"{name}/" for name in (query.third_party_id, query.parser_id) if name)
+        keys = islice(self._objects.keys(_PREFIX + (folder if query.third_party_id else "")), MAX_SCANNED)
+        oldest = reverse_timestamp(now - WINDOW)
+        return sum(
+            int(count)
+            for parser_id, reverse_time, count, _ in (key.split("/")[-4:] for key in keys)
+            if reverse_time < oldest and query.parser_id in ("", parser_id)
+        )

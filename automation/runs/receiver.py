@@ -1,0 +1,138 @@
+"""Receives invocation records from functions' pods, and stores them in the background."""
+
+import datetime
+from collections.abc import Callable
+from typing import Final
+
+from automation.errors import PlatformError
+from automation.events.model import FunctionId
+from automation.functions.state import FunctionState
+from automation.logs.sources import sends_records
+from automation.periodic_tasks import Isolated, ShouldStop, map_in_context
+from automation.runs.batches import Batch, Origin
+from automation.runs.dropped_records import DroppedRecords
+from automation.runs.failure_recorder import FailureRecorder
+from automation.runs.history_buffer import HistoryBuffer
+from automation.runs.invocation_history import InvocationHistory, has_invocation_history
+from automation.runs.pods import ListPods, Peer, Pod, find_pod
+from automation.runs.store import Query, RunStore
+from automation.threads import BoundedExecutor
+from kn_common.state_storage.system import REAL, System
+
+HISTORY_SECONDS: Final = 1.0
+"""Interval at which buffered histories are checked."""
+MAX_STORED_HISTORIES: Final = 5
+"""Histories that are stored per check. It bounds the CPU time when many functions are active."""
+
+_THREADS: Final = 4
+
+
+class RecordReceiver:
+    """Call coroutines from one event loop, and other methods from any thread."""
+
+    def __init__(
+        self,
+        *,
+        buffer: HistoryBuffer,
+        history: InvocationHistory,
+        runs: RunStore,
+        dropped: DroppedRecords,
+        get_state: Callable[[FunctionId], FunctionState],
+        list_pods: ListPods,
+        is_local: bool,
+        now: Callable[[], datetime.datetime],
+        system: System = REAL,
+    ) -> None:
+        self._buffer = buffer
+        self._history = history
+        self._dropped = dropped
+        self._get_state = get_state
+        self._list_pods = list_pods
+        self._is_local = is_local
+        self._now = now
+        self._system = system
+        self._failures = FailureRecorder(runs, get_state, list_pods, self._drop, now, system)
+        self._lookups = BoundedExecutor(what="pods are being identified", system=system)
+        self._writers = BoundedExecutor(limit=8, what="batches with failures are being stored", system=system)
+        self._threads = system.executor(_THREADS, "history")
+        self._lock = system.lock()
+        self._unreported_drops = 0
+
+    async def identify(self, peer: Peer) -> Pod | None:
+        """Return the function pod that sent a request, or None. Raises PlatformError."""
+        return await self._lookups.run(
+            lambda: find_pod(peer, self._list_pods, shares_address=self._is_local),
+            peer.service_account or peer.address,
+        )
+
+    async def receive(self, pod: Pod, function: FunctionId, batch: Batch) -> int:
+        """Accept a batch, and return how many records this replica has dropped since the previous batch.
+
+        The batch's failures are stored first, unless the function has many or the storage is unavailable.
+        Raises PlatformError.
+        """
+        origin = Origin(function, pod, self._now())
+        # The log of a prebuilt image is also parsed, and has the same invocations without their data.
+        failed, succeeded = (batch.failed, batch.succeeded) if sends_records(pod) else ([], [])
+        if failed:
+            await self._writers.run(
+                lambda: self._failures.add_failures(origin, failed), function.third_party_id
+            )
+        if has_invocation_history(pod):
+            self._failures.add_successes(origin, succeeded)
+            self._drop(function, self._buffer.add(origin, [*succeeded, *failed], batch.samples))
+        if batch.dropped:
+            self._buffer.add_dropped(function, batch.dropped)
+        with self._lock:
+            dropped, self._unreported_drops = self._unreported_drops, 0
+        return dropped
+
+    def count_dropped(self, query: Query) -> int:
+        """Return how many records of a query's functions were dropped recently. Raises PlatformError."""
+        return self._dropped.count(query, self._now())
+
+    def store_failures(self, should_stop: ShouldStop = lambda: False) -> int:
+        """See `FailureRecorder.end_interval`."""
+        return self._failures.end_interval()
+
+    def store_histories(self, should_stop: ShouldStop = lambda: False) -> int:
+        """Store the buffered histories that are due, and return their number."""
+        return self._store_all(self._buffer.due(MAX_STORED_HISTORIES), should_stop)
+
+    def close(self, seconds: float) -> None:
+        """Store what is buffered, and release threads. No history is begun after `seconds`."""
+        deadline = self._system.monotonic() + seconds
+        with Isolated("failed to store failed invocations"):
+            self._failures.end_interval()
+        self._store_all(self._buffer.functions(), lambda: self._system.monotonic() > deadline)
+        self._failures.close()
+        self._lookups.close()
+        self._writers.close()
+        self._threads.shutdown(wait=False, cancel_futures=True)
+
+    def _drop(self, function: FunctionId, count: int) -> None:
+        if count:
+            self._buffer.add_dropped(function, count)
+            with self._lock:
+                self._unreported_drops += count
+
+    def _store_all(self, functions: list[FunctionId], should_stop: ShouldStop) -> int:
+        map_in_context(self._threads, lambda function: self._store(function, should_stop), functions)
+        return len(functions)
+
+    def _store(self, function: FunctionId, should_stop: ShouldStop) -> None:
+        if should_stop() or (buffered := self._buffer.take(function)) is None:
+            return
+        # Any other error would recur, and block the function's later records.
+        should_retry = False
+        with Isolated("failed to store invocations", kl_function=str(function)):
+            try:
+                if buffered.dropped:
+                    self._dropped.add(function, buffered.dropped, self._now())
+                    buffered.dropped = 0
+                self._history.add(function, list(buffered.invocations(self._get_state(function))))
+            except PlatformError:
+                should_retry = True
+                raise
+            finally:
+                self._buffer.finish(function, should_retry=should_retry)

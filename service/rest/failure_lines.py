@@ -1,0 +1,58 @@
+"""Finds a failed invocation's lines in its function's log, because a record does not contain them."""
+
+import asyncio
+import contextlib
+import datetime
+from dataclasses import replace
+from typing import Final
+
+from automation.app import Automation
+from automation.errors import PlatformError
+from automation.logs.lines import MAX_LINES, SECOND, PodLine, invocation_end_record, timestamp_of
+from automation.logs.queries import Query
+from automation.runs.record import FAILED, Entry, Run
+from automation.runs.redaction import redact_lines
+from automation.runs.store import MAX_CHARACTERS
+
+LOG_TIMEOUT_SECONDS: Final = 3.0
+MAX_LOG_DELAY: Final = datetime.timedelta(minutes=1)
+"""How long after a run finishes its last log lines may still arrive."""
+_TOLERANCE: Final = datetime.timedelta(milliseconds=250)
+"""How far the times of an invocation's record and of its last line may differ."""
+
+
+async def with_failure_lines(automation: Automation, run: Run) -> Run:
+    """Return a run with the log lines of its last failure. It has none if the log cannot be read in time."""
+    failures = [entry for entry in run.history if entry.kind == FAILED] or [run.entry]
+    if run.entry.kind != FAILED or run.entry.lines or not run.entry.pod:
+        return run
+    lines = list[PodLine]()
+    with contextlib.suppress(PlatformError, TimeoutError):
+        async with asyncio.timeout(LOG_TIMEOUT_SECONDS):
+            lines = (await _read_lines(automation, failures[-1]))[-MAX_LINES:]
+    visible = redact_lines(lines) if run.is_redacted else lines
+    entry = replace(run.entry, lines=tuple((line.at, line.text[:MAX_CHARACTERS]) for line in visible))
+    return replace(run, entry=entry)
+
+
+async def _read_lines(automation: Automation, failure: Entry) -> list[PodLine]:
+    began_at = failure.at - datetime.timedelta(milliseconds=failure.duration_ms or 0) - _TOLERANCE
+    query = Query(
+        event=(failure.event.source, failure.event.id),
+        pods=failure.pod,
+        after=int(began_at.timestamp() * SECOND),
+        until=int((failure.at + MAX_LOG_DELAY).timestamp() * SECOND),
+    )
+    lines = list[PodLine]()
+    with contextlib.closing(automation.function_logs.open(failure.function, query)) as log:
+        while batch := await log.read(LOG_TIMEOUT_SECONDS):
+            for line in batch.lines:
+                if (end := invocation_end_record(line)) is None:
+                    lines.append(line)
+                elif timestamp_of(line, end) >= failure.at - _TOLERANCE:
+                    return lines
+                else:  # an earlier attempt
+                    lines = []
+            if batch.ended:
+                break
+    return []

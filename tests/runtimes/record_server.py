@@ -1,0 +1,79 @@
+"""A stand-in for the control plane's endpoint for invocation records."""
+
+import contextlib
+import json
+import threading
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any
+
+from automation.runs.batches import MAX_BYTES, Batch, parse_batch
+from components.manifests import invocation_records
+from service.record_endpoint import INTERVAL_HEADER, POD_HEADER
+
+
+class RecordServer(ThreadingHTTPServer):
+    """Accepts batches while `status` is 204. It responds only while `responds` is set."""
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), _Handler)
+        self.variables = {
+            invocation_records.VARIABLE: f"http://127.0.0.1:{self.server_port}{invocation_records.PATH}"
+        }
+        self.status, self.interval, self.closes_connections = 204, 0, False
+        self.responds = threading.Event()
+        self.responds.set()
+        self.requests: list[Batch] = []
+        self.batches: list[Batch] = []
+        """The accepted requests."""
+        self.clients: set[tuple[int, str]] = set()
+        """The port and the stated pod of each connection."""
+
+    def records(self, kind: str) -> list[Any]:
+        """Return the accepted records of a kind: failed, samples or succeeded."""
+        return [json.loads(line) for batch in self.batches for line in getattr(batch, kind)]
+
+    def total(self, name: str) -> int:
+        """Return the sum of a count in the accepted batches."""
+        return sum(getattr(batch, name) for batch in self.batches)
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """Ignore clients that are killed during a request."""
+
+
+class _Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    server: RecordServer
+
+    def do_POST(self) -> None:
+        server, body = self.server, self.rfile.read(int(self.headers["content-length"]))
+        assert self.path == invocation_records.PATH
+        assert len(body) <= MAX_BYTES
+        server.requests.append(batch := parse_batch(body))
+        server.clients.add((self.client_address[1], self.headers[POD_HEADER]))
+        server.responds.wait()
+        if (status := server.status) == 204:
+            server.batches.append(batch)
+        self.send_response(status)
+        self.send_header(
+            *((INTERVAL_HEADER, str(server.interval)) if status == 204 else ("content-length", "0"))
+        )
+        self.end_headers()
+        self.close_connection = server.closes_connections
+
+    def log_message(self, *_: Any) -> None:
+        pass
+
+
+@contextlib.contextmanager
+def record_server() -> Iterator[RecordServer]:
+    """Serve on a free loopback port."""
+    with RecordServer() as server:
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True)
+        thread.start()
+        try:
+            yield server
+        finally:
+            server.responds.set()
+            server.shutdown()
+            thread.join()
