@@ -291,9 +291,11 @@ class RunStore:
             self._threads.map(self.find, [index_entry.run_id for index_entry in page_entries]),
             strict=True,
         )
-        # A run with a later entry was on a previous page.
+        # A run with a later entry was on a previous page. On the first page, that entry is not indexed yet.
         runs = tuple(
-            run for index_entry, run in pairs if run and milliseconds(run.listed_at) <= index_entry.at_ms
+            run
+            for index_entry, run in pairs
+            if run and (not query.after or milliseconds(run.listed_at) <= index_entry.at_ms)
         )
         has_more = next(index_entries, None) is not None
         return Page(

@@ -11,8 +11,8 @@ import pytest
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.runs import history_buffer
-from automation.runs.record import milliseconds
-from automation.runs.store import MAX_SIMILAR_FAILURES, PROCESS_ENDED
+from automation.runs.record import FAILURE_RESPONSE, milliseconds
+from automation.runs.store import MAX_SIMILAR_FAILURES, PROCESS_ENDED, Query
 from components.manifests import invocation_records, job_run
 from components.manifests.function import START_EVENT
 from components.manifests.metadata import function_labels
@@ -155,6 +155,15 @@ async def test_failure_is_stored_before_the_response(site, replica):
         "KeyError: 'vat'",
         "c-1",
     )
+
+
+async def test_run_stays_listed_while_its_next_entry_is_stored(site, replica):
+    await replica.send(failed=[site.failure("e1")])
+    (run,) = site.parts.runs.page(Query()).runs
+    response = dataclasses.replace(run.entry, kind=FAILURE_RESPONSE, at=site.clock())
+    site.objects.put(response.key, response.dumps(), "application/json")  # its index keys follow
+
+    assert set(await replica.runs()) == {"e1"}
 
 
 @cases(("10.0.0.9", "pod"), (OTHER_ADDRESS, "pod"), (ADDRESS, "other"), (ADDRESS, ""), ("127.0.0.1", "pod"))
