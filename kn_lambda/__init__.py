@@ -42,6 +42,6 @@
   pulumi            the Function resource for Pulumi programs, and its provider; no command imports it
   pulumi_plugin     `pulumi-resource-kn-lambda`, which serves that provider to Pulumi's CLI
 
-Without the `platform` extra, the only dependencies are packaging, pathspec and PyYAML. Slow imports are lazy,
-so that commands start fast.
+Without the `platform` extra, the only dependencies are packaging, pathspec, PyYAML and tree-sitter with two
+grammars. Slow imports are lazy, so that commands start fast.
 """

@@ -5,8 +5,7 @@ The module has no side effects.
 
 import posixpath
 import re
-from collections.abc import Sequence
-from typing import Final, NamedTuple
+from typing import Final
 
 from automation.source import handler_files, nodejs_modules, python_applications
 from automation.source.code import CHUNK_BYTES, Code
@@ -17,6 +16,7 @@ from automation.source.handler_files import (
     strip_python_literals,
 )
 from automation.source.limits import invalid_source_error
+from automation.source.nodejs_syntax import Outline
 from components.manifests.function import WEB
 
 _GO_APP: Final = r"""^func[ \t]+{0}\((?:\w+[ \t]+http\.ResponseWriter\b
@@ -66,12 +66,6 @@ _NODEJS_HINT: Final = "export `function handler(event)` or `function handler(eve
 _GO_HINT: Final = "define `func Handler(ctx context.Context, event map[string]any) (map[string]any, error)`"
 _SIGNATURE_RULE: Final = "a handler receives the event and, optionally, the context"
 
-_EXPORT: Final = re.compile(
-    r"""(?:\bexports\.(\w+)\s*=\s*|\bexport\s+const\s+(\w+)\s*=\s*|\bexport\s+(?=(?:async\s+)?function\s+(\w+)))
-    (?:async\b\s*)?(?:function\b\s*+\w*+\s*+)?\(""",
-    re.VERBOSE,
-)
-_BODY: Final = re.compile(r"\s*(?:=>|\{)")
 _ARGUMENT_TOKEN: Final = re.compile(r"""[(){}\[\],'"`#<]|/[/*]""")
 """Argument separators, and the starts of strings, comments and generic types."""
 
@@ -81,10 +75,8 @@ def validate_signature(code: Code, entry: str, handler: str) -> None:
     if handler.startswith(WEB) or entry not in code or code.members[entry].size > CHUNK_BYTES:
         return
     text, name = code.text(entry), handler.rpartition(".")[2]
-    check = {"py": _python_signature_problem, "go": _go_signature_problem}.get(
-        entry.rpartition(".")[2], _nodejs_signature_problem
-    )
-    if problem := check(text, name):
+    check = {"py": _python_signature_problem, "go": _go_signature_problem}.get(entry.rpartition(".")[2])
+    if problem := check(text, name) if check else _nodejs_signature_problem(code, entry, name):
         raise invalid_source_error([f"{entry} {problem}"])
 
 
@@ -98,62 +90,52 @@ def _python_signature_problem(text: str, name: str) -> str:
     defined = re.search(rf"^(?:async[ \t]+)?def[ \t]+{name}[ \t]*\(", text, re.MULTILINE)
     may_be_rebound = re.search(r"^@", text, re.MULTILINE) or len(re.findall(rf"\b{name}\b", text)) > 1
     arguments = None if may_be_rebound or not defined else _parse_arguments(text, defined.end())
-    if not arguments:
+    if arguments is None:
         return ""
     keywords = next(
-        (number for number, argument in enumerate(arguments.names) if argument[0] == "*"),
-        len(arguments.names),
+        (number for number, argument in enumerate(arguments) if argument[0] == "*"),
+        len(arguments),
     )
-    positional = [argument for argument in arguments.names[:keywords] if argument != "/"]
+    positional = [argument for argument in arguments[:keywords] if argument != "/"]
     required = sum("=" not in argument for argument in positional)
-    takes_any = any(re.match(r"\*\w", argument) for argument in arguments.names)
+    takes_any = any(re.match(r"\*\w", argument) for argument in arguments)
     if required > 2 or not (positional or takes_any):
         return f"defines {name} with {required} parameters; {_SIGNATURE_RULE}: {_PYTHON_HINT}"
     return ""
 
 
-def _nodejs_signature_problem(text: str, name: str) -> str:
-    if not handler_files.may_export(text):
-        return f"exports nothing; {_NODEJS_HINT}"
-    words = re.findall(r"\bexports?\b", text)
-    export = _EXPORT.search(text) if len(words) == 1 else None
-    arguments = _parse_arguments(text, export.end()) if export else None
-    if not export or not arguments or not _BODY.match(text, arguments.end):
+def _nodejs_signature_problem(code: Code, entry: str, name: str) -> str:
+    outline = handler_files.outline_script(code, entry)
+    if (
+        outline.has_unknown_exports
+        or outline.has_spread_exports
+        or outline.has_errors
+        or len(outline.exports) > 1
+    ):
         return ""
-    exported = next(filter(None, export.groups()))
+    if not outline.exports:
+        return f"exports nothing; {_NODEJS_HINT}"
+    ((exported, value),) = outline.exports.items()
+    if value.parameters is None or value.variable:  # A variable may get another value.
+        return ""
     if exported not in (name, *NODEJS_HANDLER_NAMES):
         return f"exports only {exported}; set spec.runtime.handler to `module.{exported}`, or {_NODEJS_HINT}"
-    parameters = [argument for argument in arguments.names if not re.match(r"this\b", argument)]
-    required = next(
-        (number for number, argument in enumerate(parameters) if "=" in argument or "..." in argument),
-        len(parameters),
-    )
-    return (
-        f"defines {exported} with {required} parameters; {_SIGNATURE_RULE}: {_NODEJS_HINT}"
-        if required > 2
-        else ""
-    )
+    if value.required > 2:
+        return f"defines {exported} with {value.required} parameters; {_SIGNATURE_RULE}: {_NODEJS_HINT}"
+    return ""
 
 
 def _go_signature_problem(text: str, name: str) -> str:
     stripped = GO_STRINGS_AND_COMMENTS.sub("", text)
     defined = re.search(rf"^func[ \t]+{name}\(", stripped, re.MULTILINE)
-    arguments = _parse_arguments(stripped, defined.end()) if defined else None
-    names = arguments.names if arguments else ()
+    names = (_parse_arguments(stripped, defined.end()) if defined else None) or []
     if len(names) > 2:
         return f"defines {name} with {len(names)} parameters; {_SIGNATURE_RULE}: {_GO_HINT}"
     return ""
 
 
-class _Arguments(NamedTuple):
-    names: Sequence[str]
-    """Each argument as written, with its default and its type."""
-    end: int
-    """Offset after the closing bracket."""
-
-
-def _parse_arguments(text: str, start: int) -> _Arguments | None:
-    """Return the arguments of a function whose opening bracket ends at `start`.
+def _parse_arguments(text: str, start: int) -> list[str] | None:
+    """Return the arguments of a function as written. Its opening bracket ends at `start`.
 
     Returns None if strings, comments or types may contain a comma or a bracket.
     """
@@ -168,7 +150,7 @@ def _parse_arguments(text: str, start: int) -> _Arguments | None:
             names.append(text[offset : match.start()].strip())
             offset = match.end()
             if lexeme == ")":
-                return _Arguments([name for name in names if name], offset)
+                return [name for name in names if name]
         elif lexeme not in ",":
             return None
     return None
@@ -182,31 +164,22 @@ def _parse_arguments(text: str, start: int) -> _Arguments | None:
 
 _ATTRIBUTES: Final = "envelope|id|source|type|subject|time|data"
 _ENVELOPE_PREFILTER: Final = re.compile(rf"source|envelope|\.(?:{_ATTRIBUTES})\b")
-_UNTYPED: Final = r"(?:[ \t]*:[ \t]*(?:dict|Dict|Mapping|Any|any|unknown|object)\b[^,)=]*)?"
-_WITHOUT_DEFAULT: Final = r"(?![ \t]*(?:\?\?|\|\||or\b))"
+_UNTYPED: Final = r"(?:[ \t]*:[ \t]*(?:dict|Dict|Mapping|Any|object)\b[^,)=]*)?"
+_WITHOUT_DEFAULT: Final = r"(?![ \t]*or\b)"
 """Every event has a source, so code that supplies a default for it reads a field of the data."""
-_SLASH_COMMENT: Final = re.compile(r"(?<![:\\])//[^\n]*")
-_COMMENT: Final = re.compile(rf"/\*(?:.*?\*/|(?P<unclosed>.*))|{_SLASH_COMMENT.pattern}", re.DOTALL)
-"""Also matches a `/*` that is never closed, as in a glob, so that the search takes linear time."""
 
 
 def reads_envelope(code: Code, entry: str, handler: str) -> bool:
     """Return whether the handler clearly reads event attributes from its event argument."""
     if handler.startswith(WEB) or entry not in code or code.members[entry].size > CHUNK_BYTES:
         return False
-    text, name = code.text(entry), re.escape(handler.rpartition(".")[2])
-    # Most files have none of these words, and searching for them is faster than removing comments.
+    text, name = code.text(entry), handler.rpartition(".")[2]
+    # Most files have none of these words, and searching for them is faster than parsing.
     if entry.endswith(".go") or not _ENVELOPE_PREFILTER.search(text):
         return False
     if entry.endswith(".py"):
-        return _python_reads_envelope(text, name)
-    return _nodejs_reads_envelope(text, name) and _nodejs_reads_envelope(
-        _COMMENT.sub(_drop_comment, text), name
-    )
-
-
-def _drop_comment(match: re.Match[str]) -> str:
-    return "" if match["unclosed"] is None else _SLASH_COMMENT.sub("", match[0])
+        return _python_reads_envelope(text, re.escape(name))
+    return _nodejs_reads_envelope(handler_files.outline_script(code, entry), name)
 
 
 def _python_reads_envelope(text: str, name: str) -> bool:
@@ -220,18 +193,12 @@ def _python_reads_envelope(text: str, name: str) -> bool:
     return _reads_source(text, event) or attribute.search(strip_python_literals(text)) is not None
 
 
-def _nodejs_reads_envelope(text: str, name: str) -> bool:
+def _nodejs_reads_envelope(outline: Outline, name: str) -> bool:
     """Check the first argument of the named function, or of the default export."""
-    function = r"(?:async\b\s*)?(?:function\b\s*+\w*+\s*+)?"
-    match = re.search(
-        rf"\b(?:{name}\s*[=:]\s*{function}|function\s+{name}\s*|(?:export\s+default|exports\s*=)\s*{function})"
-        rf"\(?\s*(\w+){_UNTYPED}\s*(?:[,)]|=>)",
-        text,
-    )
-    if not match or _is_reassigned(text, event := match[1]):
-        return False
-    attribute = rf"(?<![\w.]){event}\s*\??\.\s*(?:envelope\b|source\b{_WITHOUT_DEFAULT})"
-    return bool(re.search(attribute, text) or _reads_source(text, event))
+    function = outline.exports.get(name) or outline.exports.get("default")
+    event = function.parameters[0] if function and function.parameters and not function.is_first_typed else ""
+    is_read = {f"{event}.envelope", f"{event}.source"} & outline.members
+    return bool(event and is_read) and event not in outline.assigned
 
 
 def _is_reassigned(text: str, event: str) -> bool:
@@ -264,5 +231,6 @@ def is_aws_lambda_code(code: Code, entry: str, handler: str) -> bool:
     if entry.endswith(".py"):
         text = strip_python_literals(code.text(entry))
         return posixpath.basename(entry) == "lambda_function.py" or bool(_AWS_NAMES.search(text))
-    script = nodejs_modules.Script(code, entry)
-    return bool(_AWS_NAMES.search(script.text)) or any(map(_AWS_PACKAGES.fullmatch, script.specifiers))
+    outline = handler_files.outline_script(code, entry)
+    has_name = any(map(_AWS_NAMES.fullmatch, outline.names))
+    return has_name or any(map(_AWS_PACKAGES.fullmatch, outline.specifiers))

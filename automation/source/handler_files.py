@@ -29,6 +29,7 @@ from typing import Any, Final
 
 from automation.source.code import CHUNK_BYTES, Code
 from automation.source.entry_points import MAIN
+from automation.source.nodejs_syntax import Outline, read_outline
 
 # Reads the text and JSON of package managers' files.
 
@@ -102,15 +103,11 @@ GO_NAMES: Final = ("Handler", "Handle", "Parse", "handler", "handle", "parse")
 _JAVASCRIPT: Final = (".js", ".mjs", ".cjs")
 SCRIPTS: Final = (*_JAVASCRIPT, *TYPESCRIPT)
 _SRC: Final = "src/"
-_DEFAULT_EXPORT: Final = re.compile(
-    r"\b(?:export[ \t]+default\b|exports[ \t]*=)[ \t]*(?:async\b|function\b|\()"
-)
 DYNAMIC_NAMES: Final = re.compile(
     r"\b(?:import|export)[ \t]*\*|\brequire\(|\bexports\["
     r"|__getattr__|(?<!\.)\b(?:globals|locals|vars|setattr|exec)\("
 )
 """Patterns that suggest a file may have names that do not appear in its text."""
-_EXPORT_LIST: Final = re.compile(r"\bexport[ \t]*\{|\bexports[ \t]*=")
 
 _PYTHON_STRINGS_AND_COMMENTS: Final = re.compile(
     r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*+"?|'(?:\\.|[^'\\\n])*+'?|#[^\n]*''', re.DOTALL
@@ -215,27 +212,27 @@ def defines(code: Code, path: str, name: str) -> bool:
             rf"^func[ \t]+(?:{'|'.join(GO_NAMES) if name == DEFAULT_HANDLER else name_pattern})[ \t]*[\[(]"
         )
     else:
-        return exports_name(text, name_pattern) or (
-            name == DEFAULT_HANDLER and _DEFAULT_EXPORT.search(text) is not None
-        )
+        # Few files have the name, and searching for it is faster than parsing.
+        is_mentioned = name in text or (name == DEFAULT_HANDLER and "export" in text)
+        exports = outline_script(code, path).exports if is_mentioned else {}
+        default = exports.get("default") if name == DEFAULT_HANDLER else None
+        # A default export that is a variable is usually a helper.
+        return name in exports or bool(default and default.parameters is not None and not default.variable)
     return re.search(pattern, text, re.MULTILINE) is not None
 
 
-def exports_name(text: str, word: str) -> bool:
-    """Return whether a script exports a name, alone or in a list.
-
-    The patterns match short ranges only, because minified files have very long lines.
-    """
-    single_export = rf"\bexports\.{word}\b|\bexport[ \t]+(?:\w+[ \t*]+){{1,3}}{word}\b"
-    export_list_item = rf"[{{,]\s*{word}\s*[,:}}(]"
-    return re.search(single_export, text) is not None or (
-        _EXPORT_LIST.search(text) is not None and re.search(export_list_item, text) is not None
-    )
+def outline_script(code: Code, path: str) -> Outline:
+    """Return the outline of the first chunk of a script. A missing file has an empty one."""
+    source = code.head(path) if path in code else b""
+    return read_outline(source, is_typescript=path.endswith(TYPESCRIPT))
 
 
-def may_export(text: str) -> bool:
+def may_export(code: Code, path: str) -> bool:
     """Return whether a script may export something."""
-    return re.search(r"\b(?:exports?|module|this)\b", text) is not None
+    outline = outline_script(code, path)
+    return bool(
+        outline.exports or outline.has_unknown_exports or outline.has_spread_exports or outline.has_errors
+    )
 
 
 def lacks_function(code: Code, entry: str, function: str) -> bool:

@@ -385,7 +385,7 @@ def _runnable_entry(code: Code, entry: str, handler: str) -> str:
     generated = nodejs_project.generated_entry(code, handler)
     if not generated or not entry:
         return generated or entry
-    is_handler = handler_files.may_export(code.text(entry))
+    is_handler = handler_files.may_export(code, entry)
     is_runnable = (
         is_handler
         and not nodejs_project.is_build_tool(code, entry)

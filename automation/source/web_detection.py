@@ -62,8 +62,6 @@ _DEVELOPMENT_TOOLS: Final = frozenset(
     )
 )
 """Programs that build or emulate a project for development. They cannot run in a function."""
-_NEEDS_OWN_PROCESS: Final = frozenset(("cluster", "throng", "http2", "https", "net"))
-"""Modules for servers that the runtime wrapper cannot take over."""
 _SCRIPT_FOLDERS: Final = ("", "src/", "app/", "api/", "server/")
 
 
@@ -239,12 +237,7 @@ class Detector:
         elif not is_procfile and (likelihood is Likelihood.CERTAIN or self._has_python_application()):
             return None  # The script belongs to a tool or to a front end.
         server = replace(server, target=(path, ""))
-        if not (script and is_server and is_alone and command.is_single_program):
-            return server
-        modules = {name.removeprefix("node:") for name in script.specifiers}
-        creates_other_server = re.search(r"\b(?:https|http2|net)\.create\w*Server\(", script.text)
-        forks = modules & {"cluster", "throng"} or "import.meta.main" in script.text
-        if script.listens and (forks or (creates_other_server and modules & _NEEDS_OWN_PROCESS)):
+        if not (script and is_server and is_alone and command.is_single_program) or script.needs_own_process:
             return server
         # The platform compiles TypeScript itself if no script does.
         entry = path if nodejs_project.server_build_script(self._code) else script.path

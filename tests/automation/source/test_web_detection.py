@@ -63,6 +63,7 @@ def handler_of(detected, files):
     ({"app.py": FLASK, "requirements.txt": ""} | start("webpack --watch"), "web:app.app"),
     (GENERATED | start("node ./bin/www"), "web:bin/www.__main__"),
     (GENERATED | start("npm run serve", serve="NODE_ENV=production nodemon bin/www"), "web:bin/www.__main__"),
+    ({"a.js": f"/*{' ' * 300_000}*/\n{LISTENS}"} | start("node a.js"), "web:a.__main__"),
     ({"server.js": LISTENS} | start("REGION=north node server.js"), SERVER),
     ({"server.js": LISTENS} | start("node -r ./settings.js server.js"), SERVER),
     ({"server.js": LISTENS} | start("node server.js", prestart="node migrate.js"), SERVER),
@@ -109,6 +110,13 @@ def test_start_command_decides(files, handler):
     ({"jest.preset.js": "module.exports = { ...preset }", "src/main.ts": LISTENS}, "web:src/main.__main__"),
     ({"index.mjs": "export default async (request) => Response.json(request.url)"}, "web:index.fetch"),
     ({"index.js": "module.exports = (req, res) => res.end()"}, "web:index.default"),
+    ({"index.js": f"const a = `${{`export default f`}}`;\n{LISTENS}"}, "web:index.__main__"),
+    ({"index.js": f"{EXPRESS}if (a) /'/.test(b); app.listen(80)"}, "web:index.__main__"),
+    ({"index.js": f"{EXPRESS}app\n  .listen ('3000')"}, "web:index.__main__"),
+    ({"index.js": f"{EXPRESS}if (process.env.DEV) app.listen(80)\nexports.app = app"}, "web:index.app"),
+    ({"index.ts": "const api = new Hono<Env>(); export default api satisfies App"}, "web:index.default"),
+    ({"index.ts": "export default { fetch(request: Request) {} } as Worker"}, "web:index.fetch"),
+    ({"index.js": f"channel.listen('orders'); const page = <p>app.listen(80)</p>;\n{JS}"}, "index.js"),
     ({"index.mjs": "export default async (event) => Response.json(event)"}, "index.mjs"),
 )
 def test_detects_application_in_code(files, handler):
