@@ -22,7 +22,7 @@ from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.functions import access, approval_policy, deployment_transitions
 from automation.functions.inputs import DriftHeal, Observation, TombstoneExpired
-from automation.functions.program import START_EVENTS, start_events_url
+from automation.functions.program import environment_outputs
 from automation.functions.state import FunctionState, Phase
 from automation.outbox.outbox import Outbox
 from automation.pending_plan_index import PendingPlanIndex
@@ -124,7 +124,8 @@ class StackCleanup:
         )
         self._function_list.cache_summary(stack, state)  # so that lists do not have to read it
         self._revision_code.reconcile(state, retained_hashes, forgotten=is_tombstone_expired)
-        if snapshot.outputs.get(START_EVENTS, "") != start_events_url(state, self._settings):
+        expected = environment_outputs(state, self._settings)
+        if any(snapshot.outputs.get(name, "") != value for name, value in expected.items()):
             self._apply(state.function, DriftHeal(renew=True))
         if state.rollout or access.needs_probe(state):
             self._rollouts.needs_recheck.add(state.function)

@@ -7,7 +7,7 @@ from components.manifests import function as manifests
 from components.manifests import kaniko
 from components.manifests.build_args import BuildArgs
 from components.manifests.function import FunctionArgs
-from components.manifests.schedule import ping_sources
+from components.manifests.schedule import schedule_objects
 
 _SPEC_EXCEPT_SUSPEND: Final = tuple(
     f"spec.{key}"
@@ -48,10 +48,8 @@ def function_component(name: str, args: FunctionArgs) -> Component:
     service = kubernetes_resource(
         f"{name}-service", manifests.knative_service(args), depends_on=service_dependencies
     )
-    callers = {}
-    if args.trigger:
-        schedules = {f"schedule-{schedule}": source for schedule, source in ping_sources(args).items()}
-        callers = {"trigger": manifests.start_trigger(args), **schedules}
+    callers = {"trigger": manifests.start_trigger(args)} if args.trigger else {}
+    callers |= schedule_objects(args)
     if mapping := manifests.domain_mapping(args):
         callers["address"] = mapping
     return Component(

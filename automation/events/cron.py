@@ -116,6 +116,12 @@ def parse(text: str, zone: str = "") -> Cron:
     )
 
 
+def seconds_of(text: str) -> tuple[int, ...]:
+    """Return the seconds of a minute at which a valid schedule is due, in order."""
+    fields = text.split()
+    return tuple(sorted(_parse_field(fields[0], 0, 59))) if len(fields) == 6 else (0,)
+
+
 def time_zone(name: str) -> zoneinfo.ZoneInfo | datetime.timezone:
     """Return a time zone from the IANA database, or UTC for an empty name. Raises CronError."""
     try:

@@ -22,11 +22,6 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
         *_secret_problems(event, settings),
         *_connection_problems(event, settings),
     ]
-    if event.configuration.schedules and not settings.triggers:
-        problems.append(
-            "spec.schedules: schedules require Knative Eventing (PingSource), which this environment "
-            "does not use; remove them and send invoke.scheduled from a CronJob"
-        )
     schedule_names = {schedule.name for schedule in event.configuration.schedules}
     if event.jobs and "schedules" in event.said and (unknown := set(event.jobs.schedules) - schedule_names):
         problems.append(f"spec.jobs.schedules: {', '.join(sorted(unknown))} not found in spec.schedules")

@@ -7,6 +7,7 @@ never records a state that was not reached.
 from dataclasses import replace
 from typing import Any, Final
 
+from automation.events import cron
 from automation.events.configuration import SCALE_FIELDS, Configuration
 from automation.events.model import Reply
 from automation.events.quantities import parse_cpu, parse_memory
@@ -36,6 +37,8 @@ from components.settings.functions import SERVICE
 
 START_EVENTS: Final = "start_events"
 """Stack output with the URL that receives a durable function's start events."""
+SCHEDULE_IMAGE: Final = "schedule_image"
+"""Stack output with the image of a function's CronJobs."""
 PUBLIC_URL: Final = "public_url"
 """Output of a stack whose public address is open."""
 ADDRESS_TYPE: Final = type_token(public_address.API_VERSION, public_address.KIND)
@@ -91,9 +94,14 @@ def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict
         "url": settings.url_of(name) if state.deployment else "",
         PUBLIC_URL: public_access.public_url(state, settings),
         "job_name": state.build.job_name if state.build and state.has_job else "",
-        START_EVENTS: start_events_url(state, settings),
+        **environment_outputs(state, settings),
     }
     return {key: value for key, value in readable.items() if value}
+
+
+def environment_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
+    """Return the outputs that follow the environment. A stack with other values must be updated."""
+    return {START_EVENTS: start_events_url(state, settings), SCHEDULE_IMAGE: schedule_image(state, settings)}
 
 
 def with_url(reply: Reply, state: FunctionState, settings: AutomationSettings) -> Reply:
@@ -208,6 +216,10 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
             (schedule.name, schedule.cron, schedule.time_zone, schedule.payload)
             for schedule in configuration.schedules
         ),
+        schedule_image=schedule_image(state, settings),
+        schedule_seconds=tuple(
+            (schedule.name, cron.seconds_of(schedule.cron)) for schedule in configuration.schedules
+        ),
         on=configuration.on,
         answers=configuration.answers,
         connections=configuration.connections,
@@ -268,6 +280,12 @@ def start_events_url(state: FunctionState, settings: AutomationSettings) -> str:
     """Return the URL for a durable function's start events. Empty means the function itself."""
     uses_control_plane = settings.triggers and settings.functions.durable_events == SERVICE
     return settings.start_events_url if uses_control_plane and state.is_durable else ""
+
+
+def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
+    """Return the image of a function's CronJobs, or an empty string if it has none."""
+    has_schedules = state.applied is not None and bool(state.applied.configuration.schedules)
+    return settings.monitor_image if has_schedules and not settings.triggers else ""
 
 
 def _durable_variables(

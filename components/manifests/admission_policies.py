@@ -81,7 +81,7 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
             "or set the stack key mesh to the service mesh that injects it",
         ),
     ]
-    return _policy(name, _pods("function", "trial"), rules)
+    return _policy(name, _pods("function", "trial", "schedule"), rules)
 
 
 def build_policy(name: str, registries: Iterable[str]) -> Manifest:
@@ -114,11 +114,19 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
 def label_policy(name: str, namespace: str) -> Manifest:
     """Return the policy that requires labels of functions or builds on the control plane's objects."""
     user = f"system:serviceaccount:{namespace}:{SERVICE_ACCOUNT}"
-    label = f'object.spec.template.?metadata.?labels[?"{_COMPONENT}"].orValue("none")'
-    # The pods of run Jobs and replay tests count as function pods, and the same rules apply.
-    allowed = 'request.resource.group == "batch" ? ["build", "function", "trial"] : ["function"]'
+    is_cron_job = 'request.resource.resource == "cronjobs"'
+    # `dyn` turns off type checking, which would expect every kind to have both fields.
+    spec = f"({is_cron_job} ? dyn(object.spec).jobTemplate.spec : dyn(object.spec))"
+    label = f'{spec}.template.?metadata.?labels[?"{_COMPONENT}"].orValue("none")'
+    # The pods of run Jobs, replay tests and schedules count as function pods, and the same rules apply.
+    others = 'request.resource.group == "batch" ? ["build", "function", "trial"] : ["function"]'
+    allowed = f'{is_cron_job} ? ["schedule"] : {others}'
     target = Target(
-        resources=(_resources("batch", "jobs"), _resources("serving.knative.dev", "services")),
+        resources=(
+            _resources("batch", "jobs"),
+            _resources("serving.knative.dev", "services"),
+            _resources("batch", "cronjobs"),
+        ),
         condition=f'request.userInfo.username == "{user}"',
         subject="object",
     )
@@ -126,8 +134,8 @@ def label_policy(name: str, namespace: str) -> Manifest:
         name="labels",
         offenders=f"[{label}].filter(l, !(l in ({allowed})))",
         problem=f"pods labelled {_COMPONENT}",
-        remedy=f"{SERVICE_ACCOUNT} may only create Jobs labelled build, function or trial, and Knative "
-        "Services labelled function; set the label in the pod template",
+        remedy=f"{SERVICE_ACCOUNT} may only create Jobs labelled build, function or trial, CronJobs "
+        "labelled schedule, and Knative Services labelled function; set the label in the pod template",
     )
     return _policy(name, target, [rule])
 

@@ -182,6 +182,7 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
     }
     if args.consumer:
         rules["consumer"] = (_component_selector("consumer"), _consumer_ingress(args), _consumer_egress(args))
+        rules["schedules"] = (_component_selector("schedule"), [], _events(args))
     else:
         metrics_ingress = [_metrics(args, _BROKER_METRICS)]
         rules["broker-ingress"] = (_broker(args, ["ingress"]), _broker_ingress(args), [_rabbitmq(args)])
@@ -359,9 +360,7 @@ def _service_egress(args: NetworkArgs) -> list[Manifest]:
 
 
 def _consumer_ingress(args: NetworkArgs) -> list[Manifest]:
-    senders = [
-        _component_selector(component) for component in ("function", "build", "service", "dead-letters")
-    ]
+    senders = map(_component_selector, ("function", "build", "service", "dead-letters", "schedule"))
     return [_from([_local_peer(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
 
 

@@ -7,7 +7,7 @@ that share.
 
 from typing import Any, Final
 
-from components.manifests import acme_solver
+from components.manifests import acme_solver, schedule
 from components.manifests.broker import INGRESS
 from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.build_monitor import MONITOR_COMPUTE as MONITOR
@@ -41,12 +41,12 @@ def platform_compute(capacity: Capacity, triggers: int, *, consumer: bool = Fals
     dispatcher. A rolling update adds one pod each for the control plane and the dead letter handler. The
     RabbitmqSource's adapter is as large as a dispatcher. The dispatchers of the control plane's own Triggers
     are smaller, but are counted at full size. A consumer replaces Knative Eventing's pods, and has as many
-    pods as the dead letter handler.
+    pods as the dead letter handler. Schedules then need short-lived pods.
     """
     handler_pods = capacity.dead_letter_pods + 1
     base = DEAD_LETTERS.times(handler_pods) + capacity.service.times(capacity.service_pods + 1)
     if consumer:
-        return base + CONSUMER.times(handler_pods)
+        return base + CONSUMER.times(handler_pods) + schedule.COMPUTE.times(schedule.RESERVED_PODS)
     dispatchers = triggers + capacity.functions
     return base + INGRESS.times(_BROKER_PODS) + DISPATCHER.times(dispatchers + 1)
 
@@ -127,5 +127,5 @@ def _pods(capacity: Capacity, triggers: int, *, consumer: bool) -> int:
     spare = 2  # one for each Deployment
     base = capacity.pods + capacity.builds + capacity.service_pods + capacity.dead_letter_pods + spare
     if consumer:
-        return base + capacity.dead_letter_pods + 1
+        return base + capacity.dead_letter_pods + 1 + schedule.RESERVED_PODS
     return base + triggers + capacity.functions + _FIXED_PODS

@@ -38,6 +38,7 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
     return [
         _rule("", ["configmaps", "serviceaccounts"], verbs),
         _rule("batch", ["jobs"], list(dict.fromkeys([*verbs, "list"]))),
+        _rule("batch", ["cronjobs"], verbs),
         _rule("", ["events"], ["list"]),
         _rule("", ["pods"], ["list", "watch"]),
         _rule("", ["pods/log"], ["get"]),

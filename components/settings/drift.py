@@ -8,7 +8,15 @@ from components.settings import values
 from components.settings.fields import Group, setting
 
 ALL_KINDS: Final = "all"
-REPAIRABLE_KINDS: Final = ("ServiceAccount", "ConfigMap", "Service", "Trigger", "PingSource", "DomainMapping")
+REPAIRABLE_KINDS: Final = (
+    "ServiceAccount",
+    "ConfigMap",
+    "Service",
+    "Trigger",
+    "PingSource",
+    "CronJob",
+    "DomainMapping",
+)
 """Kinds of a function's objects whose drift can be repaired."""
 
 DEFAULT_CHECKS_PER_MINUTE: Final = 30

@@ -29,7 +29,7 @@ _LABELS: Final = {"service": "control plane", "rights": "permissions"}
 _NEED_REBUILD: Final = ("RebuildNeeded", "WrapperOutdated")
 _ENVIRONMENT: Final = "platform"
 _ENV_DOCTOR_HINT: Final = "in the environment's project folder, run: kn-lambda env doctor"
-_FUNCTION_KINDS: Final = "ksvc,domainmappings,triggers,pingsources,configmaps,serviceaccounts"
+_FUNCTION_KINDS: Final = "ksvc,domainmappings,triggers,pingsources,cronjobs,configmaps,serviceaccounts"
 """Kinds of a function's objects."""
 
 

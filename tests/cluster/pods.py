@@ -2,19 +2,19 @@
 
 import copy
 from collections.abc import Callable
+from dataclasses import replace
 
 from components.build import BuildArgs
 from components.function import FunctionArgs
-from components.manifests import function, kaniko, rescan
+from components.manifests import function, kaniko, rescan, schedule
 from components.manifests.scan import ScanArgs
 from tests.cluster.server import Manifest
 
 REGISTRIES = ("registry.test",)
 
 
-def function_objects(namespace: str) -> tuple[Manifest, Manifest]:
-    """A function's Knative Service, and the pod that Knative would make of its template."""
-    args = FunctionArgs(
+def function_args(namespace: str) -> FunctionArgs:
+    return FunctionArgs(
         function_name="lambda-tp-p",
         namespace=namespace,
         third_party_id="tp",
@@ -23,7 +23,22 @@ def function_objects(namespace: str) -> tuple[Manifest, Manifest]:
         broker="broker",
         broker_url="http://broker",
     )
-    service = function.knative_service(args)
+
+
+def schedule_objects(namespace: str) -> tuple[Manifest, Manifest]:
+    """A schedule's CronJob, and the pod of one of its Jobs."""
+    schedules = (("mornings", "30 0 7 ? * mon-fri", "Europe/Berlin", "null"),)
+    args = replace(
+        function_args(namespace), trigger=False, schedules=schedules, schedule_image="registry.test/monitor:1"
+    )
+    (cron_job,) = schedule.schedule_objects(args).values()
+    template = cron_job["spec"]["jobTemplate"]["spec"]["template"]
+    return cron_job, pod(namespace, "schedule", template["metadata"]["labels"], template["spec"])
+
+
+def function_objects(namespace: str) -> tuple[Manifest, Manifest]:
+    """A function's Knative Service, and the pod that Knative would make of its template."""
+    service = function.knative_service(function_args(namespace))
     template = service["spec"]["template"]
     keep = {
         "serviceAccountName",

@@ -24,6 +24,7 @@ from tests.cluster.pods import (
     function_objects,
     relabelled,
     rescan_objects,
+    schedule_objects,
     with_linkerd,
 )
 from tests.cluster.server import Manifest, RequestRejected, Server, rejection_message
@@ -280,6 +281,18 @@ def test_control_plane_cannot_bypass_policies_with_labels(server: Server, guarde
     unlabelled["spec"]["template"]["metadata"] = {}
     assert message.format("none") in rejection_message(server, unlabelled, token)
     assert rejection_message(server, relabelled(job, "other")) == ""
+
+
+def test_cron_jobs_of_the_control_plane_are_guarded(server: Server, guarded: str) -> None:
+    token = server.token(guarded, "knative-lambda-builder")
+    cron_job, sender = schedule_objects(guarded)
+    assert rejection_message(server, cron_job, token) == ""
+    assert rejection_message(server, sender) == ""
+
+    sender["spec"]["containers"][0]["image"] = "other.test/x:1"
+    assert "disallowed registries" in rejection_message(server, sender)
+    cron_job["spec"]["jobTemplate"]["spec"]["template"]["metadata"] = {}
+    assert "CronJobs labelled schedule" in rejection_message(server, cron_job, token)
 
 
 def test_admits_function_job_pod(server: Server, guarded: str) -> None:

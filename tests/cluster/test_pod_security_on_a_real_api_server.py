@@ -9,7 +9,7 @@ import pytest
 from components.manifests import service
 from components.service import ServiceArgs
 from components.settings.environment_defaults import CAPACITIES
-from tests.cluster.pods import build_objects, function_objects, pod
+from tests.cluster.pods import build_objects, function_objects, pod, schedule_objects
 from tests.cluster.server import Manifest, Server, eventually, rejection_message
 
 
@@ -52,6 +52,7 @@ def as_default(manifest: Manifest) -> Manifest:
 def test_control_plane_and_function_pods_are_restricted(server: Server, strict: str) -> None:
     assert rejection_message(server, as_default(service_pod(strict))) == ""
     assert rejection_message(server, as_default(function_objects(strict)[1])) == ""
+    assert rejection_message(server, as_default(schedule_objects(strict)[1])) == ""
 
 
 def test_only_build_executor_violates_restricted(server: Server, strict: str) -> None:

@@ -9,6 +9,7 @@ APPLIED = [
     ("", "configmaps"),
     ("", "serviceaccounts"),
     ("batch", "jobs"),
+    ("batch", "cronjobs"),
     ("serving.knative.dev", "services"),
     ("serving.knative.dev", "domainmappings"),
     ("eventing.knative.dev", "triggers"),

@@ -173,6 +173,7 @@ def test_rbac_roles_grant_least_privilege(name):
         access-service-role rules:
             - {{apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [{apply}]}}
             - {{apiGroups: [batch], resources: [jobs], verbs: [{apply}, list]}}
+            - {{apiGroups: [batch], resources: [cronjobs], verbs: [{apply}]}}
             - {{apiGroups: [""], resources: [events], verbs: [list]}}
             - {{apiGroups: [""], resources: [pods], verbs: [list, watch]}}
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
@@ -197,10 +198,15 @@ def test_automation_api_engine_gets_list_permission():
 @pytest.mark.parametrize(
     ("key", "groups", "resources", "condition"),
     [
-        ("functions", [""], ["pods"], """/component"].orValue('') in ["function", "trial"]"""),
+        ("functions", [""], ["pods"], """/component"].orValue('') in ["function", "trial", "schedule"]"""),
         ("builds", [""], ["pods"], """/component"].orValue('') in ["build"]"""),
         ("builds", [""], ["pods"], """/name"].orValue('') in ["knative-lambda"]"""),
-        ("labels", ["batch", "serving.knative.dev"], ["jobs", "services"], '-stg:knative-lambda-builder"'),
+        (
+            "labels",
+            ["batch", "serving.knative.dev", "batch"],
+            ["jobs", "services", "cronjobs"],
+            '-stg:knative-lambda-builder"',
+        ),
     ],
 )
 def test_admission_policy_is_bound_to_environment(key, groups, resources, condition):

@@ -89,11 +89,7 @@ NIGHTLY = configure(schedules=(Schedule(name="nightly", cron="@daily"),))
     (deploy(source_endpoint="minio.test:9000"), STRICT, ""),
     (deploy(source_endpoint="minio.evil:9000"), STRICT, "the platform's storage (http://minio.test:9000"),
     (NIGHTLY, STRICT, ""),
-    (
-        NIGHTLY,
-        settings(triggers=False),
-        "spec.schedules: schedules require Knative Eventing (PingSource), which this",
-    ),
+    (NIGHTLY, settings(triggers=False), ""),
     (
         configure(failures=FailureLimit(percent=99)),
         STRICT,

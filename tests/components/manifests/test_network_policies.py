@@ -33,6 +33,7 @@ PODS = {
     "source": Pod(OURS, {"eventing.knative.dev/SourceName": "knative-lambda-source"}),
     "foreign source": Pod(OURS, {"eventing.knative.dev/SourceName": "another"}),
     "schedules": Pod("knative-eventing", {"eventing.knative.dev/source": "ping-source-controller"}),
+    "cron job": Pod(OURS, function_labels("tp", "p", "schedule")),
     "eventing": Pod("knative-eventing", {"app": "eventing-controller"}),
     "dns": Pod("kube-system", {"k8s-app": "kube-dns"}),
     "rabbitmq": Pod("rabbitmq-dev", {"app.kubernetes.io/component": "rabbitmq"}),
@@ -253,13 +254,14 @@ def test_a_setting_opens_and_closes_connections(values, source, opens, closes):
 
 
 def test_consumer_replaces_broker_dispatchers_and_sources():
-    senders = ("function", "build", "service", "dead letters", "prometheus")
+    senders = ("function", "build", "service", "dead letters", "cron job", "prometheus")
     others = ("stranger", "tenant", "dispatcher")
     policy_list, into = policies(consumer=True), [(source, "consumer", 8080) for source in senders + others]
     assert allowed_rows(policy_list, into) == into[: len(senders)]
     check(policy_list, opens="consumer -> service 8080 8082, rabbitmq 5672, gateway 8081, activator 8012")
     check(policy_list, closes="consumer -> aws 443, api server 6443, dead letters 8080")
     check(policy_list, closes="dispatcher -> service 8080")
+    check(policy_list, closes="cron job -> service 8080 8081 8082, aws 443, rabbitmq 5672")
 
 
 def test_cidr_without_metadata_address_has_no_exceptions():
