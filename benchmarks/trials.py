@@ -9,7 +9,8 @@ from pathlib import Path
 from benchmarks import turns
 from benchmarks.measure import publish
 from benchmarks.runtimes import prepare_wrapper
-from components.manifests.invocation_history import VARIABLE, HistorySettings
+from components.manifests.invocation_history import HistorySettings
+from tests.runtimes.record_server import record_server
 from tests.runtimes.toolchains import toolchains
 from tests.trials.shop import bank, orders
 from tests.trials.workbench import Workbench, verdict
@@ -44,12 +45,13 @@ def false_alarms(work: Path) -> dict[str, int]:
 
 
 def costs_us(work: Path) -> dict[str, float]:
-    """Return the extra CPU time per invocation of a busy function with history, by language."""
+    """Return the extra CPU time per invocation of a busy function that sends records, by language."""
     costs = {}
-    with turns.one_core(), turns.log_pipe() as log:
+    with turns.one_core(), turns.log_pipe() as log, record_server() as server:
+        server.interval = 1
         for language, runtime in toolchains(work).items():
             if not runtime.missing():
-                sides = {"kept": {"K_REVISION": "r"}, "not": {"K_REVISION": "r", VARIABLE: "false"}}
+                sides = {"kept": {"K_REVISION": "r", **server.variables}, "not": {"K_REVISION": "r"}}
                 results = turns.measure_calls(
                     {
                         side: prepare_wrapper(runtime, log, None, **variables)

@@ -138,7 +138,7 @@ def _wrong_port_error(port_roles: tuple[Port, ...]) -> AccessDenied | NotFound:
     wrong port, and must not be lost.
     """
     if port_roles == (Port.FUNCTIONS,):
-        return AccessDenied("this port serves only invocations between functions")
+        return AccessDenied("this port serves only requests from functions")
     return NotFound("no route exists at this path on this port")
 
 

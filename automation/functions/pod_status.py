@@ -222,7 +222,7 @@ def _last_error_line(log: str) -> str:
             entry = json.loads(line)
             message = str(entry["message"])
             if entry.get("logger") == "wrapper" and (
-                entry["level"] == "info" or message == _INVOCATION_FAILED_MESSAGE
+                entry["level"] in ("info", "warning") or message == _INVOCATION_FAILED_MESSAGE
             ):
                 message = ""
         except (ValueError, KeyError, TypeError, AttributeError, RecursionError):

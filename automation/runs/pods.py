@@ -1,9 +1,11 @@
 """Determines which function pod sent a request."""
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from automation.events.model import FunctionId
+
+_MAX_HOSTNAME_CHARACTERS: Final = 63
 
 Pod = Mapping[str, Any]
 ListPods = Callable[[FunctionId | None, str], Sequence[Pod]]
@@ -35,4 +37,11 @@ def find_pod(peer: Peer, list_pods: ListPods, *, shares_address: bool) -> Pod | 
         ]
     else:
         pods = list_pods(None, "" if shares_address else peer.address)
-    return next((pod for pod in pods if pod["metadata"]["name"] == peer.claimed_pod), None)
+    return next(
+        (pod for pod in pods if _hostname(pod["metadata"]["name"]) == _hostname(peer.claimed_pod)), None
+    )
+
+
+def _hostname(pod_name: str) -> str:
+    """Return the host name that the kubelet gives a pod. Runtimes know only that."""
+    return pod_name[:_MAX_HOSTNAME_CHARACTERS].rstrip("-.")

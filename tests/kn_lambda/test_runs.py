@@ -56,6 +56,12 @@ def test_runs_ls_columns(cli):
     assert "next attempt in 5 min: no vat" in cli("runs ls --all", listed).out
 
 
+def test_runs_ls_reports_dropped_records(cli):
+    listed = json_response(runs=[run(1)], dropped_records=12, **{"continue": None})
+    assert "invocation records dropped in the last 24 hours: 12" in cli("runs ls", listed).err
+    assert "dropped" not in cli("runs ls", page("runs", [run(1)])).err
+
+
 @cases(("", "acme mine"), ("other", "shop other"), ("-A", ""), ("--all", "acme mine"))
 def test_runs_ls_defaults_to_current_folder(words, asked, cli, server):
     write_files(".", {"function.yaml": "metadata: {namespace: acme, name: mine}"})

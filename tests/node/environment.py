@@ -203,6 +203,7 @@ class Environment:
         }
         spec = {key: value for key, value in template["spec"].items() if key in known}
         manifest = pod(self.namespace, name, {**template["metadata"]["labels"], **labels}, spec)
+        manifest["metadata"]["annotations"] = template["metadata"].get("annotations", {})
         self.server.call(f"/api/v1/namespaces/{self.namespace}/pods", manifest)
 
     @contextlib.contextmanager

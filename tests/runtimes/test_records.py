@@ -1,5 +1,6 @@
 """Tests how the three runtimes send invocation records, also while the control plane is unavailable."""
 
+import contextlib
 import json
 import socket
 import time
@@ -184,6 +185,19 @@ def test_closed_connection_is_replaced_without_delay(start, server):
     for count in (1, 2, 3):
         function.send(FAIL)
         assert len(server.records("failed")) == count
+
+
+def test_blocked_connection_is_not_blamed_on_the_handler(start):
+    with contextlib.ExitStack() as stack:
+        silent = stack.enter_context(socket.create_server(("127.0.0.1", 0), backlog=0))
+        for client in (stack.enter_context(socket.socket()) for _ in range(3)):  # more than its backlog
+            client.setblocking(False)
+            client.connect_ex(silent.getsockname())
+        url = f"http://127.0.0.1:{silent.getsockname()[1]}{invocation_records.PATH}"
+        function = start(TIMEOUT_SECONDS="1.5", **{invocation_records.VARIABLE: url})
+        function.send(NOTHING)
+
+        assert function.send({"do": "late", "seconds": 1.8}).failure == (504, "TIMEOUT_ERROR", True)
 
 
 def test_shutdown_logs_records_that_cannot_be_sent(start):

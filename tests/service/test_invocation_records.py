@@ -182,6 +182,12 @@ async def test_only_the_local_mesh_proxy_can_vouch_for_a_pod(address, tenant, st
     assert (await replica.post(batch(), "pod", address, **{"l5d-client-id": identity})).status_code == status
 
 
+async def test_long_pod_name_is_matched_by_its_host_name(site, replica):
+    site.addressed.add("p" * 62 + "-suffix", site.function, "10.0.0.3")
+
+    assert (await replica.post(batch(), "p" * 62, "10.0.0.3")).status_code == 204
+
+
 async def test_local_platform_identifies_pods_by_name(site):
     site.reconfigure(environment="local")
     replica = Replica(site)

@@ -289,7 +289,7 @@ async def test_every_route_enforces_its_permission(world, issuer):
 
 async def test_each_port_serves_only_its_routes(world):
     names = names_of(route for route in route_policy.CONTROL_PLANE_ROUTES if route.method != "HEAD")
-    elsewhere = "on this port|this port serves only invocations between functions"
+    elsewhere = "on this port|this port serves only requests from functions"
     token = bearer("deployer")
     of_runs = ("/checkpoint", "}/call", "/state", "/succeed", "/fail", "/heartbeat")
     for port, wanted in {

@@ -6,9 +6,11 @@ import itertools
 import os
 import runpy
 import shutil
+from unittest import mock
 from unittest.mock import patch
 
 import pytest
+from botocore.exceptions import ClientError
 
 from automation.adapters import context_download, s3
 from automation.adapters.s3 import FIRST_PAGE_SIZE, ConditionalWriteCheck, S3Objects, S3Store
@@ -16,6 +18,7 @@ from automation.errors import DependencyUnavailable, InvalidEvent, SourceDenied,
 from automation.ports import ObjectLocation
 from automation.source.code import CHUNK_BYTES
 from components.settings.builds import BuildSettings
+from kn_common.state_storage.s3_client import S3Client
 from local.emulator.objectstore import ObjectStore
 from monitor.failures import Exit, Reason, classify
 from tests.automation.failing_proxy import proxy
@@ -150,6 +153,31 @@ def test_objects_overwrite_and_list_in_order(kind, url, closed, request):
     assert (objects.get(names[0]), objects.get("missing"), objects.stream("missing")) == (b"", None, None)
     assert ([*objects.keys("index/")], [*objects.keys("nothing/")]) == (names, [])
     assert [*objects.keys("index/", after=names[2])] == names[3:]
+
+
+@cases(("s3", None), ("s3", b"a"), ("minio", None), ("minio", b"a"))
+def test_update_is_repeated_after_a_concurrent_write(kind, stored, url, closed, request):
+    endpoint = request.getfixturevalue("minio_server") if kind == "minio" else url
+    objects, key, seen = closed(S3Objects(s3_settings(endpoint, context_bucket="states"))), f"u/{stored}", []
+    if stored:
+        objects.put(key, stored, "text/plain")
+
+    def append(current):
+        if not seen:
+            objects.put(key, b"other", "text/plain")
+        seen.append(current)
+        return (current or b"") + b"+mine"
+
+    assert (objects.update(key, append), objects.update(key, lambda _: None)) == (True, False)
+    assert (seen, objects.get(key)) == ([stored, b"other"], b"other+mine")
+
+
+@cases(None, ClientError({"Error": {"Code": "NotImplemented"}}, "PutObject"))
+def test_update_works_without_conditional_writes(outcome, url, closed):
+    objects = closed(S3Objects(s3_settings(url)))
+    with mock.patch.object(S3Client, "replace", return_value=None, side_effect=outcome):
+        assert objects.update("key", lambda _: b"mine")
+    assert objects.get("key") == b"mine"
 
 
 def test_durable_runs_use_state_bucket(url, buckets, closed):
