@@ -52,6 +52,7 @@ RESERVED: Final = frozenset(each.name for each in fields(ReservedVariables)) | {
     "K_REVISION",
     "K_SERVICE",
     "KNATIVE_LAMBDA_CALLS",
+    "KNATIVE_LAMBDA_POD",
     "KNATIVE_LAMBDA_RECORDS",
     "KNATIVE_LAMBDA_TRIAL",
     "PORT",

@@ -47,7 +47,11 @@ async def _read_lines(automation: Automation, failure: Entry) -> list[PodLine]:
     with contextlib.closing(automation.function_logs.open(failure.function, query)) as log:
         while batch := await log.read(LOG_TIMEOUT_SECONDS):
             for line in batch.lines:
-                if (end := invocation_end_record(line)) is None:
+                end = invocation_end_record(line)
+                if (
+                    end is None
+                    or (end["cloudevent"].get("source"), end["cloudevent"].get("id")) != query.event
+                ):
                     lines.append(line)
                 elif timestamp_of(line, end) >= failure.at - _TOLERANCE:
                     return lines
