@@ -19,9 +19,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from automation.errors import InvalidEvent
 from automation.events.configuration import (
     MIXED_EVENT_CONFIGURATION,
     NEW_FUNCTION_CONFIGURATION,
+    PAYLOAD_FORMAT_1,
     Configuration,
 )
 from automation.events.field_readers import Fields
@@ -37,13 +39,15 @@ from automation.source import (
     python,
     web_builds,
 )
-from automation.source.code import in_memory
+from automation.source.code import Code, in_memory
+from automation.source.entry_points import AmbiguousEntryPoint
 from automation.source.go import GO_FOLDER, GO_MAIN
 from automation.source.go_files import HandlerLocation, locate_handler
-from automation.source.handler_analysis import reads_envelope
+from automation.source.handler_analysis import reads_envelope, reads_payload_format_1
 from automation.source.handler_files import InvalidManifest
 from automation.source.language_versions import Toolchain
-from components.manifests.function import WEB, health_path
+from automation.source.start_commands import apply_command
+from components.manifests.function import COMMAND_PREFIX, WEB, health_path
 from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
 from kn_lambda.dev_packages import find_venv_python, install_packages, reject_uninstalled_workspace
@@ -87,16 +91,15 @@ def serve(
     to those in the spec.
     """
     spec = read_spec(folder)
-    command, handler, defaults = _prepare_command(
-        folder, work_dir, resolve_handler(spec, explicit_handler), output.info
-    )
-
+    handler_setting = resolve_handler(spec, explicit_handler)
+    name, folder = folder.name, folder if handler_setting else _find_web_member(folder, output.info)
+    command, handler, defaults = _prepare_command(folder, work_dir, handler_setting, output.info)
     if _is_http_function(spec):
         handler = WEB + handler.removeprefix(WEB)
     env = {
         **_spec_variables(spec, defaults),
         "TIMEOUT_SECONDS": str(spec.get("timeoutSeconds") or ""),
-        "FUNCTION_NAME": folder.name,
+        "FUNCTION_NAME": name,
         "FUNCTION_NAMESPACE": "dev",
         "FUNCTION_EXTRA_HOSTS": "*",  # Tunnels and local proxies send their own Host header.
         "HANDLER": handler,
@@ -114,6 +117,28 @@ def serve(
         thread.start()
         yield RunningFunction(process, handler)
     thread.join()
+
+
+def _find_web_member(folder: Path, report: Callable[[str], None]) -> Path:
+    """Return the folder, or if it has no entry point, its only subfolder with a web application."""
+    code = _read_code(list_files(folder))
+    try:
+        languages.detect(code)
+    except AmbiguousEntryPoint:
+        pass
+    except languages.UnknownLanguage:
+        try:
+            member = monorepos.function_folder(monorepos.with_only_web_member(code, None))
+        except InvalidEvent as error:
+            raise CommandError(error.message, Exit.USAGE_ERROR) from error
+        if member:
+            report(f"serving {member}, the only folder with a web application")
+        return folder / member
+    return folder
+
+
+def _read_code(files: Mapping[str, Path]) -> Code:
+    return in_memory({name: path.read_bytes() for name, path in files.items()})
 
 
 def _is_http_function(spec: Mapping[str, Any]) -> bool:
@@ -141,8 +166,10 @@ def read_spec(folder: Path) -> dict[str, Any]:
 
 
 def resolve_handler(spec: Mapping[str, Any], explicit_handler: str) -> str:
-    """Return the handler from the command line or the spec, or "" if neither specifies one."""
-    return explicit_handler or (spec.get("runtime") or {}).get("handler") or ""
+    """Return the handler setting from the command line or the spec, or "" if neither has one."""
+    runtime = spec.get("runtime") or {}
+    command = runtime.get("command") and f"{COMMAND_PREFIX}{runtime['command']}"
+    return explicit_handler or runtime.get("handler") or command or ""
 
 
 def wait_until_ready(function: RunningFunction, port: int) -> bool:
@@ -191,8 +218,7 @@ def _prepare_command(
     progress messages for slow steps. Raises CommandError.
     """
     files = list_files(folder, explicit_handler)
-
-    code = in_memory({name: path.read_bytes() for name, path in files.items()})
+    code, _ = apply_command(_read_code(files), explicit_handler)
     dependencies = find_dependencies(folder, files.values())
     try:
         detected = languages.detect(code, None, explicit_handler)
@@ -219,7 +245,7 @@ def _prepare_command(
             files = merge_contents(
                 folder, collect_contents(folder, explicit_handler), dependencies, work_dir
             ).files
-            code = in_memory({name: path.read_bytes() for name, path in files.items()})
+            code, _ = apply_command(_read_code(files), explicit_handler)
             entry = f"{monorepos.function_folder(code)}/{entry}"
         # Add a default go.mod, as image builds do.
         elif detected.language is languages.GO and languages.GO.manifest not in code:
@@ -234,6 +260,8 @@ def _prepare_command(
         if reads_envelope(function_code, detected.entry, handler)
         else NEW_FUNCTION_CONFIGURATION
     )
+    if reads_payload_format_1(function_code, detected.entry, handler):
+        defaults = replace(defaults, env=(*defaults.env, PAYLOAD_FORMAT_1))
     defaults = replace(defaults, env=(*defaults.env, *web_builds.start_variables(detected.web).items()))
     wrapper = platform_code.ROOT / "runtimes" / language / "wrapper"
     if language == languages.GO.name:
@@ -243,7 +271,7 @@ def _prepare_command(
         return _compile_go(files, work_dir, wrapper, layout, build, start), handler, defaults
     if not (work_dir / "wrapper").exists():  # The wrapper loads the code from its own folder.
         shutil.copytree(wrapper, work_dir / "wrapper")
-        (work_dir / "code").symlink_to(folder)
+    _remove_code(work_dir)
     # A monorepo's package manager installs the packages, possibly in a parent folder.
     search_folders = folders_up_to_root(folder) if dependencies.installed else [folder]
     if language == languages.NODEJS.name:
@@ -261,7 +289,32 @@ def _prepare_command(
     python3 = shutil.which("python3") or sys.executable
     app = None if environment else install_packages(folder, files, build, wrapper, python3, report)
     interpreter = str(environment or (app / "venv" / "bin" / "python" if app else python3))
+    if step := web_builds.collectstatic_step(code, detected.web, ""):
+        # The step writes next to the settings, and must not modify the project.
+        _mirror_project(folder, files, work_dir / "code")
+        report(f"collecting the static files of {folder.name}")
+        variables = {**os.environ, **_spec_variables(read_spec(folder), defaults)}
+        printed = child_processes.run([interpreter, *step], work_dir, variables)
+        report(printed.strip().rpartition("\n")[2])
+    else:
+        (work_dir / "code").symlink_to(folder)
     return [interpreter, str(work_dir / "wrapper")], handler, defaults
+
+
+def _remove_code(work_dir: Path) -> None:
+    code = work_dir / "code"
+    code.unlink() if code.is_symlink() else shutil.rmtree(code, ignore_errors=True)
+
+
+def _mirror_project(folder: Path, files: Mapping[str, Path], target: Path) -> None:
+    """Link a project's files, including ignored top-level ones such as a database.
+
+    Modules are copied, because they find the project's folder by resolving their own path.
+    """
+    top_level = {path.name: path for path in folder.iterdir() if path.is_file()}
+    for name, path in {**top_level, **files}.items():
+        (target / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(path, target / name) if name.endswith(".py") else (target / name).symlink_to(path)
 
 
 def _copy_files(files: Mapping[str, Path], target: Path) -> None:
@@ -341,7 +394,6 @@ def _nodejs_command(
 
     main, code, modules = str(work_dir / "wrapper" / "main.js"), work_dir / "code", work_dir / MODULES
     modules.unlink(missing_ok=True)
-    code.unlink() if code.is_symlink() else shutil.rmtree(code, ignore_errors=True)
     text = build["Dockerfile"].decode()
     if stages := _MULTI_STAGE_DOCKERFILE.fullmatch(text):
         _build_nodejs(folder, package_root, work_dir, files, stages, install, report)

@@ -39,6 +39,7 @@ from automation.source.handler_files import read_package_json, read_text
 from automation.source.image_layers import COMPILED_HASH_PREFIX
 from automation.source.languages import GO, LANGUAGES, NODEJS, PYTHON, DetectedHandler, Language
 from automation.source.limits import SourceLimits, invalid_source_error, problems
+from automation.source.start_commands import apply_command
 from components import naming
 
 # Locates the code of a build.
@@ -378,7 +379,7 @@ def prepare(
         folder = monorepos.function_folder(all_files)
         code = monorepos.files_under(all_files, folder)
         _reject_empty_handler(code, detected, source)
-        notes, reads_envelope, is_aws_lambda = [], False, False
+        notes, reads_envelope, is_aws_lambda, reads_format_1 = [], False, False, False
         if detected.language is languages.DOCKERFILE:
             context, resolved_event = build_context.from_dockerfile_folder(code, limits), event
             cleanup.callback(context.archive.close)
@@ -397,6 +398,7 @@ def prepare(
             handler_analysis.validate_signature(code, detected.entry, context.handler)
             reads_envelope = handler_analysis.reads_envelope(code, detected.entry, context.handler)
             is_aws_lambda = handler_analysis.is_aws_lambda_code(code, detected.entry, context.handler)
+            reads_format_1 = handler_analysis.reads_payload_format_1(code, detected.entry, context.handler)
             # The resolved runtime is recorded for retries, and shown in the reply.
             resolved_event = replace(event, runtime=tools.runtime or None)
             notes = [
@@ -408,10 +410,11 @@ def prepare(
         cleanup.pop_all()
     build = replace(
         build,
-        named=detected.named,
+        named=(request.handler or "") if all_files.start_command else detected.named,
         notes=tuple(notes),
         reads_envelope=reads_envelope,
         is_aws_lambda=is_aws_lambda,
+        reads_payload_format_1=reads_format_1,
         serves=f"{detected.reason} (in {folder})" if detected.reason and folder else detected.reason,
         detection_version=None if is_kept else DETECTION_VERSION,
     )
@@ -421,16 +424,18 @@ def prepare(
 def _detect(files: Code, request: CodeRequest, limits: SourceLimits) -> tuple[Code, Detection]:
     """Return the files, which may now name a workspace member, and the entry point. Raises InvalidEvent."""
     language, handler, folder = request.event.language, request.handler, monorepos.function_folder(files)
+    if handler:
+        files, handler = apply_command(files, handler)
     code = monorepos.files_under(files, folder)
     if handler is None:
         handler = languages.infer_configured_handler(code, language, request.running)
     try:
-        if request.kept and not handler:
+        if request.kept and not (handler or files.start_command):
             is_legacy = request.kept.detection_version is None
             return files, existing_functions.detect(code, language, request.kept.handler, is_legacy=is_legacy)
         return files, Detection(languages.detect(code, language, handler))
     except UnknownLanguage as error:
-        if not (folder or handler or isinstance(error, AmbiguousEntryPoint)):
+        if not (folder or handler or files.start_command or isinstance(error, AmbiguousEntryPoint)):
             workspace = monorepos.with_only_web_member(files, language)
             if workspace is not files:
                 return _detect(workspace, request, limits)

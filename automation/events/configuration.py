@@ -12,13 +12,16 @@ from typing import Any, Final
 from components.manifests.invocation_history import HistorySettings
 
 HANDLER_EVENT: Final = "HANDLER_EVENT"
-"""Selects the format of a handler's input, one of HANDLER_EVENTS. See docs/guides/handlers.md."""
+"""Selects the format of a handler's input: `data` alone, or `mixed` with its attributes."""
 
 ENV_PREFIX: Final = "env."
 """Prefix that distinguishes environment variables from other setting names."""
 
-HANDLER_EVENTS: Final = ("data", "mixed")
-"""`data` is the event's data alone. `mixed` adds its attributes, and applies if the variable is unset."""
+PAYLOAD_FORMAT: Final = "HANDLER_PAYLOAD_FORMAT"
+"""Selects the API Gateway format in which a handler gets HTTP requests."""
+
+INPUT_FORMATS: Final = {HANDLER_EVENT: ("data", "mixed"), PAYLOAD_FORMAT: ("1.0", "2.0")}
+"""The values of the variables that a function's code relies on. The last applies if a variable is unset."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -190,16 +193,14 @@ class Configuration:
     def with_fields_from(self, other: "Configuration", names: frozenset[str]) -> "Configuration":
         """Return a copy with the named fields taken from the other configuration.
 
-        HANDLER_EVENT is retained unless the other one sets it, because the function's code relies on it.
+        The variables in INPUT_FORMATS are retained unless the other one sets them.
         """
         overrides = {name: getattr(other, name) for name in names}
         result = other if names == ALL_FIELDS else replace(self, **overrides)
         if self.default_concurrency:
             result = replace(result, default_concurrency=self.default_concurrency)
-        if HANDLER_EVENT in result.variables:
-            return result
-        handler_event = [variable for variable in self.env if variable[0] == HANDLER_EVENT]
-        return replace(result, env=tuple(sorted([*result.env, *handler_event]))) if handler_event else result
+        retained = [item for item in self.env if item[0] in INPUT_FORMATS.keys() - result.variables]
+        return replace(result, env=tuple(sorted([*result.env, *retained]))) if retained else result
 
 
 EMPTY_CONFIGURATION: Final = Configuration()
@@ -210,6 +211,9 @@ NEW_FUNCTION_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "data"),)
 
 MIXED_EVENT_CONFIGURATION: Final = Configuration(env=((HANDLER_EVENT, "mixed"),))
 """The initial configuration for code that reads event attributes from the handler's first argument."""
+
+PAYLOAD_FORMAT_1: Final = (PAYLOAD_FORMAT, "1.0")
+"""The initial variable of code that was written for API Gateway's REST APIs."""
 
 SCALE_FIELDS: Final = (
     "min_scale",

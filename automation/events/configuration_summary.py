@@ -18,10 +18,7 @@ def describe_handler(revision: Mapping[str, Any]) -> str:
     if revision["handler"] == "Dockerfile":
         return "a custom server built from a Dockerfile"
     if revision["handler"] == WEB + OWN_SERVER:
-        return (
-            "a server started by its Procfile or `start` script: it serves HTTP requests and "
-            "receives events as POST /"
-        )
+        return "a server started by its start command: it serves HTTP requests and receives events as POST /"
     if revision["handler"].startswith(WEB):
         return "a web application: it serves HTTP requests and receives events as POST /"
     if "durable" in revision["configuration"]:

@@ -14,7 +14,7 @@ from automation.events.function_spec.jobs import job_limits
 from automation.events.function_spec.layers import parse_layers
 from automation.events.function_spec.rollout import traffic_steps
 from automation.events.function_spec.settings import parse_configuration
-from automation.events.function_spec.source import HANDLER_NAME, SOURCE_TYPES, parse_runtime, parse_source
+from automation.events.function_spec.source import SOURCE_TYPES, parse_handler, parse_runtime, parse_source
 from automation.events.model import (
     Commit,
     EventMeta,
@@ -133,7 +133,7 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         language=language,
         runtime=version,
         # Without a handler in a complete specification, the build finds it in the code.
-        handler=runtime.text("handler", syntax=HANDLER_NAME)
+        handler=parse_handler(runtime, is_built=spec.has("source") and not source_fields.get("image"))
         or ("" if is_complete and not source_fields.get("image") else None),
         configuration=configured,
         said=ALL_FIELDS if is_complete else set_fields,

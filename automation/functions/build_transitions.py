@@ -9,6 +9,7 @@ from automation.events import scan_policy
 from automation.events.configuration import (
     MIXED_EVENT_CONFIGURATION,
     NEW_FUNCTION_CONFIGURATION,
+    PAYLOAD_FORMAT_1,
     Configuration,
 )
 from automation.events.model import (
@@ -574,6 +575,8 @@ def apply_configuration(transition: Transition, event: BuildRequest) -> Function
     configuration, build = base_configuration(state), transition.request.build
     if configuration is NEW_FUNCTION_CONFIGURATION and build:
         configuration = MIXED_EVENT_CONFIGURATION if build.reads_envelope else configuration
+        if build.reads_payload_format_1:
+            configuration = replace(configuration, env=(*configuration.env, PAYLOAD_FORMAT_1))
         configuration = (
             replace(configuration, default_concurrency=1) if build.is_aws_lambda else configuration
         )

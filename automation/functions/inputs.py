@@ -74,6 +74,8 @@ class PreparedBuild:
     """Whether the handler reads the event's attributes from its first argument."""
     is_aws_lambda: bool = False
     """Whether the handler was recognisably written for AWS Lambda."""
+    reads_payload_format_1: bool = False
+    """Whether the handler expects HTTP requests in API Gateway's payload format 1.0."""
     serves: str = ""
     """This field and the next are as in Deployment."""
     detection_version: int | None = None

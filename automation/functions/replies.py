@@ -7,7 +7,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from automation.events.configuration import HANDLER_EVENT, MIXED_EVENT_CONFIGURATION, Configuration
+from automation.events.configuration import (
+    HANDLER_EVENT,
+    MIXED_EVENT_CONFIGURATION,
+    PAYLOAD_FORMAT_1,
+    Configuration,
+)
 from automation.events.model import EventMeta, FunctionId, Notice, Reply
 from automation.functions import texts
 from automation.functions.commands import Command, SendReply
@@ -163,6 +168,9 @@ def with_notes(reply: Reply, build: PreparedBuild, configuration: Configuration,
             "the code was written for AWS Lambda, so each instance handles one invocation at a time "
             "(to change that, set scaling.containerConcurrency)"
         )
+    if is_new and build.reads_payload_format_1 and PAYLOAD_FORMAT_1 in configuration.env:
+        variable = " is set to ".join(PAYLOAD_FORMAT_1)
+        notes.append(f"the handler reads API Gateway's payload format 1.0, so {variable}")
     if is_new and build.reads_envelope and MIXED_EVENT_CONFIGURATION.env[0] in configuration.env:
         notes.append(
             f"the handler reads event attributes, so {HANDLER_EVENT} is set to "

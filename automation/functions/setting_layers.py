@@ -13,7 +13,7 @@ from typing import Final
 from automation.events.configuration import (
     EMPTY_CONFIGURATION,
     ENV_PREFIX,
-    HANDLER_EVENT,
+    INPUT_FORMATS,
     NEW_FUNCTION_CONFIGURATION,
     Configuration,
     Layers,
@@ -26,8 +26,8 @@ FILE: Final = "function.yaml"
 """The first item of `from_file`, so that an empty list means that no file was deployed yet."""
 HANDLER: Final = "handler"
 JOBS: Final = "jobs"
-_NEVER_REMOVED: Final = ENV_PREFIX + HANDLER_EVENT
-"""This setting is never removed, because the function's code relies on it."""
+_NEVER_REMOVED: Final = frozenset(ENV_PREFIX + name for name in INPUT_FORMATS)
+"""These settings are never removed, because the function's code relies on them."""
 _PATHS: Final[Mapping[str, str]] = {
     "min_scale": "scaling.minReplicas",
     "max_scale": "scaling.maxReplicas",
@@ -40,7 +40,7 @@ _PATHS: Final[Mapping[str, str]] = {
     "memory_limit": "resources.limits.memory",
     "failures": "rollout.failures",
     "public": "http.public",
-    HANDLER: "runtime.handler",
+    HANDLER: "runtime.handler or runtime.command",
 }
 _FLAGS: Final[Mapping[str, str]] = {
     "min_scale": "--min auto",
@@ -77,7 +77,7 @@ def apply_layers(state: FunctionState, before: Configuration, layers: Layers) ->
         for name in (layers.in_file & set_by_flags) - flags - layers.unset
         if _value(before, name) != _value(layers.file, name)
     )
-    removed = (owned - layers.in_file - flags - {_NEVER_REMOVED}) | (layers.unset - layers.in_file)
+    removed = (owned - layers.in_file - flags - _NEVER_REMOVED) | (layers.unset - layers.in_file)
     configuration = before.with_settings_from(EMPTY_CONFIGURATION, removed).with_settings_from(
         layers.file, layers.in_file - overridden
     )
@@ -85,7 +85,7 @@ def apply_layers(state: FunctionState, before: Configuration, layers: Layers) ->
     # deployment decide.
     is_first = bool(layers.in_file) and not state.from_file
     unowned = (
-        current - layers.in_file - flags - layers.unset - {_NEVER_REMOVED} if is_first else frozenset[str]()
+        current - layers.in_file - flags - layers.unset - _NEVER_REMOVED if is_first else frozenset[str]()
     )
     notes = [
         *(

@@ -6,7 +6,7 @@ read.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from automation.errors import InvalidEvent
@@ -48,6 +48,8 @@ class Code(Mapping[str, bytes]):
     opener: Opener
     held: dict[str, bytes] = field(default_factory=dict)
     """Cache of the files that were read in full."""
+    start_command: str = ""
+    """spec.runtime.command, which replaces the start command in the files."""
 
     @property
     def sizes(self) -> dict[str, int]:
@@ -96,14 +98,13 @@ class Code(Mapping[str, bytes]):
     def with_file(self, path: str, data: bytes) -> "Code":
         """Return a copy of the source with an additional file."""
         members = {**self.members, path: Member(size=len(data), place=path)}
-        return Code(members, self.opener, {**self.held, path: data})
+        return replace(self, members=members, held={**self.held, path: data})
 
     def subset(self, paths: Mapping[str, str]) -> "Code":
         """Return a source with a subset of the files. `paths` maps new paths to old ones."""
         members = {new: self.members[old] for new, old in paths.items()}
-        return Code(
-            members, self.opener, {new: self.held[old] for new, old in paths.items() if old in self.held}
-        )
+        held = {new: self.held[old] for new, old in paths.items() if old in self.held}
+        return replace(self, members=members, held=held)
 
 
 def in_memory(files: Mapping[str, bytes]) -> Code:

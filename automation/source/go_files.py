@@ -17,7 +17,7 @@ _WORD: Final = re.compile(r'"[^"]*"|`[^`]*`|//.*|[()]|(?:(?!//)[^\s()"`])+')
 _CONSTRAINT: Final = re.compile(r"^//go:build[ \t]+([^\r\n]+)", re.MULTILINE)
 _ENABLED_BUILD_TAGS: Final = re.compile(r"linux|unix|amd64|arm64|gc|timetzdata|go1\.\d+")
 _IMPORT: Final = re.compile(r'^import\b[^"(\n]*(?:"([^"\n]+)"|\(([^)]*)\)?)', re.MULTILINE)
-_IMPORT_SPEC: Final = re.compile(r'^[^"/\n]*"([^"\n]+)"', re.MULTILINE)
+_IMPORT_SPEC: Final = re.compile(r'(?:^|;)[^"/;\n]*"([^"\n]+)"', re.MULTILINE)
 PACKAGE_CLAUSE: Final = re.compile(r"^[ \t]*package[ \t]+([A-Za-z_][A-Za-z0-9_]*)", re.MULTILINE)
 
 

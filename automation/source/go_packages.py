@@ -27,6 +27,9 @@ _FRAMEWORK: Final = re.compile(
     r"|go-fuego/fuego|GoogleCloudPlatform/functions-framework-go/funcframework)(?:/|$)|gofr\.dev/"
 )
 """Packages that listen by themselves."""
+_LAMBDA_PACKAGE: Final = "github.com/aws/aws-lambda-go/lambda"
+_LAMBDA_CALL: Final = re.compile(r"lambda\.Start\w*\(|\bruntime\.Start\(")
+"""AWS's own samples import the package as `runtime`."""
 _MAJOR_VERSION: Final = re.compile(r"/v\d+$")
 
 
@@ -52,6 +55,8 @@ class MainPackage:
     import_path: str
     imports: frozenset[str]
     serves: bool
+    is_lambda: bool
+    """Whether it is an AWS Lambda function: it imports that runtime, and starts no server."""
     has_one_server: bool
     reads_port: bool
 
@@ -92,13 +97,18 @@ class Packages:
         imports = frozenset().union(*(file.imports for file in files))
         has_framework = any(map(_FRAMEWORK.match, imports))
         servers = sum(file.listen_calls for file in files)
-        servers += max(1, sum(file.framework_calls for file in files)) if has_framework else 0
+        framework_calls = sum(file.framework_calls for file in files) if has_framework else 0
+        has_server = bool(servers or framework_calls) or any(file.has_server for file in files)
+        # Adapters pass Lambda's events to the router of a framework, which then does not listen.
+        is_lambda = _LAMBDA_PACKAGE in imports and not has_server
+        servers += max(1, framework_calls) if has_framework else 0
         return MainPackage(
             entry=entry,
             name=posixpath.basename(_MAJOR_VERSION.sub("", import_path)),
             import_path=import_path,
             imports=imports,
-            serves=servers > 0 or any(file.has_server for file in files),
+            serves=has_server or (has_framework and not is_lambda),
+            is_lambda=is_lambda,
             has_one_server=servers == 1 and "net/http/pprof" not in imports,
             reads_port=any(file.reads_port for file in files),
         )
@@ -147,7 +157,7 @@ def _scan(path: str, text: str) -> _File:
         has_server=_SERVE_CALL.search(source) is not None,
         reads_port='"PORT"' in source or is_gin_default,
         listen_calls=len(_LISTEN_CALL.findall(source)),
-        framework_calls=len(_FRAMEWORK_CALL.findall(source)),
+        framework_calls=len(_FRAMEWORK_CALL.findall(_LAMBDA_CALL.sub("", source))),
     )
 
 

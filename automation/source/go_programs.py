@@ -1,7 +1,8 @@
 """Selects the Go program that serves a function's requests, and the command that starts it. No side effects.
 
 The order is: the configured handler, the Procfile's `web` command, the program in the top folder if it starts
-a server, and the only other program that does. An event handler always stays an event handler.
+a server, and the only other program that does. An event handler always stays an event handler. A program that
+calls `lambda.Start` is selected in the same way as a server, but it is an event handler.
 """
 
 import posixpath
@@ -15,12 +16,12 @@ from automation.source.code import Code
 from automation.source.go_files import PACKAGE_PATH
 from automation.source.go_packages import MainPackage, Packages
 from automation.source.handler_files import GO_NAMES, InvalidManifest, defines, sources
+from automation.source.start_commands import web_command, web_command_origin
 from components.manifests.function import OWN_SERVER
 
 MAIN: Final = "main"
 """The function in the handler name of a program, such as `cmd/shop/main.main`."""
 
-_WEB_COMMAND: Final = re.compile(r"^\ufeff?web:[ \t]*(\S(?:.*\S)?)", re.MULTILINE)
 _SIMPLE_COMMAND: Final = re.compile(
     r"""(?P<prefix>(?:^|[;&|(]|\s-c\s+['"])\s*(?:(?:exec|env|\w+=(?:"[^"]*"|'[^']*'|[^\s'";&|])*)\s+)*)
     (?:go\s+run\s+(?P<target>[^\s;&|)'"]+)(?:\s+\S+\.go\b)*|(?P<word>[\w./-]+)(?=$|[\s;&|)'"]))""",
@@ -39,6 +40,7 @@ class Program:
     """Path of the file with `func main`."""
     reason: str
     """What is served and why, as a phrase for the user."""
+    is_lambda: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,16 +78,17 @@ def find_program(code: Code, named: str = "", entry: str = "") -> Program | None
     if function not in ("", MAIN, OWN_SERVER) or (function == MAIN and "." in named and not own):
         return None
     if own and function == MAIN:
-        return Program(entry=own.entry, reason=f"{_describe(own)}, because it is the configured handler")
+        return _select(own, "it is the configured handler")
     has_function = bool(entry) and not own and _has_handler_function(code, entry)
     if has_function and not handler_analysis.go_application(code, entry):
         return None
     if command := _read_command(code, packages, ""):
-        return Program(entry=command.server.entry, reason=f"`{command.written}`, the Procfile's web command")
+        reason = f"`{command.written}`, from {web_command_origin(code)}"
+        return Program(entry=command.server.entry, reason=reason, is_lambda=command.server.is_lambda)
     if has_function or named == OWN_SERVER or _starts_other_language(code):
         return None
-    if own and own.serves:
-        return Program(entry=own.entry, reason=f"{_describe(own)}, because it starts a server")
+    if own and (own.serves or own.is_lambda):
+        return _select(own, f"it {_activity(own)}")
     return _find_only_server(packages)
 
 
@@ -100,7 +103,7 @@ def plan_start(code: Code, entry: str, named: str = "", folder: str = "") -> Sta
         return None
     command = _read_command(code, packages, folder)
     if command is None or server not in command.programs:
-        if not (server.serves or named):
+        if not (server.serves or server.is_lambda or named):
             return None
         command = _Command("", f"exec {server.name}", [server])
     for program in command.programs:
@@ -108,7 +111,11 @@ def plan_start(code: Code, entry: str, named: str = "", folder: str = "") -> Sta
             raise InvalidManifest(
                 f"Go does not allow a package in a directory named {program.folder!r}; rename the directory"
             )
-    hints = {"-one-server": server.has_one_server, "-reads-port": server.reads_port}
+    hints = {
+        "-one-server": server.has_one_server,
+        "-reads-port": server.reads_port,
+        "-lambda": server.is_lambda,
+    }
     return Start(
         packages={program.name: program.folder for program in command.programs},
         arguments=[*(flag for flag, applies in hints.items() if applies), "--", command.runnable],
@@ -124,7 +131,7 @@ def _has_handler_function(code: Code, entry: str) -> bool:
 
 def _starts_other_language(code: Code) -> bool:
     """Return whether a Procfile that names no Go program belongs to Python or JavaScript."""
-    return bool(_WEB_COMMAND.search(code.text(OWN_SERVER))) and any(name in code for name in _OTHER_MANIFESTS)
+    return bool(web_command(code)) and any(name in code for name in _OTHER_MANIFESTS)
 
 
 def _servers(programs: Sequence[MainPackage]) -> list[MainPackage]:
@@ -134,30 +141,33 @@ def _servers(programs: Sequence[MainPackage]) -> list[MainPackage]:
 
 
 def _find_only_server(packages: Packages) -> Program | None:
-    servers = _servers(packages.programs())
+    programs = packages.programs()
+    servers = _servers(programs) or [program for program in programs if program.is_lambda]
     if len(servers) > 1:
         choices = ", or ".join(f"`{server.entry.removesuffix('.go')}.{MAIN}`" for server in servers[:10])
         raise InvalidManifest(
-            f"{len(servers)} Go programs start a server; to select one, set spec.runtime.handler or "
+            f"{len(servers)} Go programs {'start a server' if servers[0].serves else 'call lambda.Start'}; "
+            "to select one, set spec.runtime.handler or "
             f"--handler to {choices}"
         )
-    if not servers:
-        return None
-    reason = f"{_describe(servers[0])}, because it is the only one that starts a server"
-    return Program(entry=servers[0].entry, reason=reason)
+    return _select(servers[0], f"it is the only one that {_activity(servers[0])}") if servers else None
 
 
-def _describe(program: MainPackage) -> str:
-    return f"the program {program.entry if program.folder == '.' else program.folder}"
+def _activity(program: MainPackage) -> str:
+    return "calls lambda.Start" if program.is_lambda else "starts a server"
+
+
+def _select(program: MainPackage, cause: str) -> Program:
+    reason = f"the program {program.entry if program.folder == '.' else program.folder}, because {cause}"
+    return Program(entry=program.entry, reason=reason, is_lambda=program.is_lambda)
 
 
 def _read_command(code: Code, packages: Packages, folder: str) -> _Command | None:
     """Return the Procfile's `web` command if it runs a Go program of the project. Raises InvalidManifest."""
-    line = _WEB_COMMAND.search(code.text(posixpath.join(folder, OWN_SERVER)))
-    programs = packages.programs(folder) if line else []
-    if line is None or not programs:
+    written, used = web_command(code, folder), list[MainPackage]()
+    programs = packages.programs(folder) if written else []
+    if not programs:
         return None
-    written, used = line[1], list[MainPackage]()
 
     def resolve(match: re.Match[str]) -> str:
         program = _program_of(match, code, programs, folder)
@@ -180,7 +190,7 @@ def _read_command(code: Code, packages: Packages, folder: str) -> _Command | Non
         if posixpath.normpath(posixpath.join(folder, last[0]["word"])) not in code:
             return _Command(written, f"{written[:start]}{servers[0].name}{written[end:]}", servers)
     raise InvalidManifest(
-        f"the Procfile's web command `{written}` runs none of the Go programs; use one of "
+        f"{web_command_origin(code)} `{written}` runs none of the Go programs; use one of "
         f"{', '.join(f'bin/{program.name}' for program in programs[:10])}"
     )
 
@@ -192,8 +202,8 @@ def _program_of(
     word, target = match["word"], match["target"]
     if word == "go" or (target and target.startswith("-")):
         raise InvalidManifest(
-            "the Procfile's web command needs the Go toolchain, which is not in the image; the build "
-            f"compiles the programs, so write `web: bin/{programs[0].name}` or `web: go run PACKAGE`"
+            f"{web_command_origin(code)} needs the Go toolchain, which is not in the image; the build "
+            f"compiles the programs, so use `bin/{programs[0].name}` or `go run PACKAGE`"
         )
     path = posixpath.normpath(posixpath.join(folder, word or target))
     if word:
@@ -204,7 +214,7 @@ def _program_of(
         if package == program.folder or target == program.import_path:
             return program
     raise InvalidManifest(
-        f"the Procfile's web command has `go run {target}`, but that is not a main package; use one of "
+        f"{web_command_origin(code)} has `go run {target}`, but that is not a main package; use one of "
         f"{', '.join(f'./{program.folder}'.removesuffix('/.') for program in programs[:10])}"
     )
 

@@ -9,6 +9,7 @@ from typing import Final
 
 from automation.source import handler_files, nodejs_modules, python_applications
 from automation.source.code import CHUNK_BYTES, Code
+from automation.source.go_files import imports_of
 from automation.source.handler_files import (
     DEFAULT_HANDLER,
     GO_NAMES,
@@ -218,6 +219,7 @@ _AWS_NAMES: Final = re.compile(
     r"|apig_wsgi|awslambda|aws_request_id|awsRequestId|invoked_function_arn|invokedFunctionArn"
     r"|get_remaining_time_in_millis|getRemainingTimeInMillis|callbackWaitsForEmptyEventLoop)\b"
 )
+_AWS_GO_MODULE: Final = "github.com/aws/aws-lambda-go/"
 _AWS_PACKAGES: Final = re.compile(
     r"aws-lambda|serverless-http|hono/aws-lambda|@aws-lambda-powertools/.*|@middy/.*|.*serverless-express"
     r"|@fastify/aws-lambda"
@@ -226,11 +228,44 @@ _AWS_PACKAGES: Final = re.compile(
 
 def is_aws_lambda_code(code: Code, entry: str, handler: str) -> bool:
     """Return whether an event handler's file uses the names or libraries of AWS Lambda."""
-    if handler.startswith(WEB) or entry not in code or entry.endswith(".go"):
+    if handler.startswith(WEB) or entry not in code:
         return False
+    if entry.endswith(".go"):
+        files = _go_package_files(code, entry)
+        imports = (name for path in files for name in imports_of(code.text(path)))
+        return handler.endswith(".main") or any(name.startswith(_AWS_GO_MODULE) for name in imports)
     if entry.endswith(".py"):
         text = strip_python_literals(code.text(entry))
         return posixpath.basename(entry) == "lambda_function.py" or bool(_AWS_NAMES.search(text))
     outline = handler_files.outline_script(code, entry)
     has_name = any(map(_AWS_NAMES.fullmatch, outline.names))
     return has_name or any(map(_AWS_PACKAGES.fullmatch, outline.specifiers))
+
+
+_FORMAT_1_NAMES: Final = frozenset(
+    {"httpMethod", "multiValueHeaders", "multiValueQueryStringParameters", "APIGatewayRestResolver"}
+    | {"APIGatewayEvent", "APIGatewayProxyEvent", "APIGatewayProxyHandler", "APIGatewayProxyRequest"}
+)
+_FORMAT_2_NAMES: Final = frozenset(
+    {"rawPath", "rawQueryString", "routeKey", "APIGatewayHttpResolver", "LambdaFunctionUrlResolver"}
+    | {"APIGatewayProxyEventV2", "APIGatewayProxyHandlerV2", "APIGatewayV2HTTPRequest"}
+)
+
+
+def reads_payload_format_1(code: Code, entry: str, handler: str) -> bool:
+    """Return whether an event handler uses names of API Gateway's payload format 1.0, and none of 2.0."""
+    if handler.startswith(WEB) or entry not in code:
+        return False
+    is_go = entry.endswith(".go")
+    text = "\n".join(map(code.text, _go_package_files(code, entry) if is_go else [entry]))
+    if not any(name in text for name in _FORMAT_1_NAMES):
+        return False
+    if is_go or entry.endswith(".py"):
+        literals = GO_STRINGS_AND_COMMENTS if is_go else handler_files.PYTHON_STRINGS_AND_COMMENTS
+        # A string that is only a name may be a key. Comments and other strings are prose.
+        source = literals.sub(lambda match: match[0] if match[0][1:-1].isidentifier() else " ", text)
+        names = set(re.findall(r"\w+", source))
+    else:
+        outline = handler_files.outline_script(code, entry)
+        names = outline.names | {member.rpartition(".")[2] for member in outline.members}
+    return bool(names & _FORMAT_1_NAMES) and not names & _FORMAT_2_NAMES

@@ -109,7 +109,7 @@ DYNAMIC_NAMES: Final = re.compile(
 )
 """Patterns that suggest a file may have names that do not appear in its text."""
 
-_PYTHON_STRINGS_AND_COMMENTS: Final = re.compile(
+PYTHON_STRINGS_AND_COMMENTS: Final = re.compile(
     r'''""".*?"""|\'\'\'.*?\'\'\'|"(?:\\.|[^"\\\n])*+"?|'(?:\\.|[^'\\\n])*+'?|#[^\n]*''', re.DOTALL
 )
 """Matches Python strings and comments."""
@@ -179,7 +179,7 @@ def python_package_folders(code: Code) -> list[str]:
 
 def strip_python_literals(text: str) -> str:
     """Return Python source code without comments, and with each string replaced by a number."""
-    return _PYTHON_STRINGS_AND_COMMENTS.sub(lambda match: "" if match[0].startswith("#") else "0", text)
+    return PYTHON_STRINGS_AND_COMMENTS.sub(lambda match: "" if match[0].startswith("#") else "0", text)
 
 
 def needs_parent_package(code: Code, path: str) -> bool:

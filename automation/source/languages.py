@@ -15,7 +15,7 @@ from automation.source import go_programs, handler_files, language_versions, nod
 from automation.source.code import Code, in_memory
 from automation.source.entry_points import MAIN, AmbiguousEntryPoint, Application, Likelihood
 from automation.source.entry_points import UnknownLanguage as UnknownLanguage  # noqa: PLC0414
-from automation.source.start_commands import procfile_command
+from automation.source.start_commands import apply_command, web_command
 from automation.source.web_detection import Detector
 from components.manifests.function import OWN_SERVER, WEB
 
@@ -110,8 +110,8 @@ _SUFFIXES: Final = (
 _MAX_LISTED_FILES: Final = 10
 _AWS_FILE: Final = "lambda_function.py"
 _WEB_HINT: Final = (
-    "; for a web application, add a Procfile with the line `web: COMMAND` or a `start` script, or name it "
-    "with `--handler module:object`"
+    "; for a web application, add a Procfile with the line `web: COMMAND`, a `start` script or "
+    "spec.runtime.command, or name it with `--handler module:object`"
 )
 
 
@@ -161,8 +161,11 @@ def detect(paths: Collection[str], language: str | None = None, named: str = "")
     if language is not None and language not in LANGUAGES:
         raise UnknownLanguage(f"language {language!r} is not supported; allowed: {', '.join(LANGUAGES)}")
     code = paths if isinstance(paths, Code) else in_memory(dict.fromkeys(paths, b""))
+    code, named = apply_command(code, named)
     candidates = [LANGUAGES[language]] if language else list(LANGUAGES.values())
     detector = Detector(code, [candidate.name for candidate in candidates])
+    if code.start_command:
+        return _detect_from_command(code, candidates, detector)
     if named == OWN_SERVER:
         program = _detect_go_program(code, named) if GO in candidates else None
         return program or _detect_custom_server(detector)
@@ -212,9 +215,25 @@ def _detect_go_program(code: Code, named: str, entry: str = "") -> DetectedHandl
         raise AmbiguousEntryPoint(str(error)) from error
     if program is None:
         return None
-    target = (program.entry, "") if procfile_command(code, "web") else None
+    if program.is_lambda:
+        return DetectedHandler(language=GO, entry=program.entry, named=named, reason=program.reason)
+    target = (program.entry, "") if web_command(code) else None
     web = Application(language=GO.name, entry=program.entry, name=go_programs.MAIN, target=target)
     return DetectedHandler(language=GO, entry=program.entry, named=named, web=web, reason=program.reason)
+
+
+def _detect_from_command(code: Code, candidates: list[Language], detector: Detector) -> DetectedHandler:
+    """Return what spec.runtime.command starts. Raises UnknownLanguage."""
+    if program := _detect_go_program(code, OWN_SERVER) if GO in candidates else None:
+        return replace(program, named="")
+    web = detector.find_configured()
+    if web is None:
+        raise UnknownLanguage(
+            f"spec.runtime.command is `{code.start_command[:100]}`, but the files have no program in "
+            f"{' or '.join(candidate.name for candidate in candidates)} that it could start; add the "
+            "project's requirements.txt, package.json or main package, or remove the command"
+        )
+    return DetectedHandler(language=LANGUAGES[web.language], entry=web.entry, web=web, reason=web.reason)
 
 
 def _compiled_entry(code: Code, web: Application) -> str:

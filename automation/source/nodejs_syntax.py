@@ -189,7 +189,7 @@ class _Reader:
             "member_expression": self._visit_member,
             "subscript_expression": self._visit_member,
             "variable_declarator": self._visit_declarator,
-            **dict.fromkeys(_NAMES, self._visit_name),
+            **dict.fromkeys((*_NAMES, "type_identifier"), self._visit_name),
         }
         for node in itertools.chain.from_iterable(map(_walk, trees)):
             if visit := visitors.get(node.type):

@@ -1,4 +1,4 @@
-"""Reads a project's start command: the Procfile's `web` process, or the `start` script.
+"""Reads a project's start command: spec.runtime.command, the Procfile's `web` process, or the `start` script.
 
 A command that is a chain of simple commands is split into steps. Steps that build the project are separated,
 because a function's files are read-only once it runs. Any other command stays as it is written.
@@ -8,12 +8,13 @@ import posixpath
 import re
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from automation.source import nodejs_project
 from automation.source.code import Code
 from automation.source.handler_files import read_package_json
+from components.manifests.function import COMMAND_PREFIX
 
 PROCFILE: Final = "Procfile"
 PACKAGE: Final = "package.json"
@@ -48,6 +49,8 @@ class StartCommand:
     """The command that starts a project's server."""
 
     file: str
+    origin: str
+    """The command's name for users."""
     written: str
     steps: tuple[Step, ...] = ()
     """The steps that run when an instance starts. Empty if the command uses other shell syntax."""
@@ -55,11 +58,6 @@ class StartCommand:
     """The command that an instance runs: with `pre` scripts, and without build steps."""
     collectstatic: tuple[str, ...] = ()
     """The arguments of `python` in a step that collects Django's static files."""
-
-    @property
-    def origin(self) -> str:
-        """The command's name for users."""
-        return "the Procfile's web command" if self.file == PROCFILE else "the start script"
 
     @property
     def last_words(self) -> tuple[str, ...]:
@@ -72,13 +70,20 @@ class StartCommand:
         return len(self.steps) == 1 and not self.steps[0].sets_variables
 
 
+def apply_command(code: Code, handler: str) -> tuple[Code, str]:
+    """Move a start command from the handler setting to the code. Return both."""
+    if not handler.startswith(COMMAND_PREFIX):
+        return code, handler
+    return replace(code, start_command=handler.removeprefix(COMMAND_PREFIX)), ""
+
+
 def find_start_command(code: Code) -> StartCommand | None:
-    """Return the project's start command. The Procfile takes precedence."""
+    """Return the project's start command. The `start` script ranks last."""
     scripts = _scripts(code)
-    if written := procfile_command(code, "web"):
-        file, chain = PROCFILE, written
+    if written := web_command(code):
+        file, origin, chain = PROCFILE, web_command_origin(code), written
     elif written := scripts.get("start", ""):
-        file, chain = PACKAGE, "npm start"
+        file, origin, chain = PACKAGE, "the start script", "npm start"
     else:
         return None
     parsed = list(_expand(_split(chain), scripts, _build_scripts(code)))
@@ -86,7 +91,7 @@ def find_start_command(code: Code) -> StartCommand | None:
     if not steps or (file == PACKAGE and steps[-1].text == chain):
         before = file == PACKAGE and "prestart" in scripts
         text = f"({scripts['prestart']}) && {{ {written}\n}}" if before else written
-        return StartCommand(file=file, written=written, text=text)
+        return StartCommand(file=file, origin=origin, written=written, text=text)
     # Earlier steps may change the directory or the environment that `collectstatic` needs.
     is_movable = not any(step.words[0] in ("cd", "export", ".", "source") for step in steps)
     collecting = next((step for step in steps[:-1] if is_movable and _collects_static_files(step)), None)
@@ -94,6 +99,7 @@ def find_start_command(code: Code) -> StartCommand | None:
     text = "".join(step.text for step in steps).strip()
     return StartCommand(
         file=file,
+        origin=origin,
         written=written,
         steps=tuple(steps),
         text=text,
@@ -101,9 +107,19 @@ def find_start_command(code: Code) -> StartCommand | None:
     )
 
 
-def procfile_command(code: Code, process: str) -> str:
+def web_command(code: Code, folder: str = "") -> str:
+    """Return spec.runtime.command, or else the `web` command of a folder's Procfile, or ""."""
+    return code.start_command or procfile_command(code, "web", folder)
+
+
+def web_command_origin(code: Code) -> str:
+    """Return the name of `web_command` for users."""
+    return "spec.runtime.command" if code.start_command else "the Procfile's web command"
+
+
+def procfile_command(code: Code, process: str, folder: str = "") -> str:
     """Return the command of a process type in the Procfile, or "" if it has none."""
-    match = re.search(rf"(?m)^\ufeff?{process}:[ \t]*(\S.*)", code.text(PROCFILE))
+    match = re.search(rf"(?m)^\ufeff?{process}:[ \t]*(\S.*)", code.text(posixpath.join(folder, PROCFILE)))
     return match[1].strip() if match else ""
 
 

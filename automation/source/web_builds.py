@@ -23,12 +23,18 @@ def start_variables(web: Application | None) -> dict[str, str]:
 def extend_dockerfile(dockerfile: str, code: Code, web: Application | None, folder: str) -> str:
     """Return a Dockerfile with the application's steps. `folder` is the function's folder in a monorepo."""
     steps = [f'ENV {name}="{value}"\n' for name, value in start_variables(web).items()]
-    if web and (arguments := _collectstatic_arguments(code, web)):
+    if step := collectstatic_step(code, web, folder):
         python = "venv/bin/python" if "/app/venv/bin/python" in dockerfile else "python"
-        mode = "required" if web.collectstatic else "optional"
-        directory = posixpath.join("code", folder).rstrip("/")
-        steps.append(f"RUN {python} wrapper/collect_static.py {mode} {directory} {' '.join(arguments)}\n")
+        steps.append(f"RUN {python} {' '.join(step)}\n")
     return re.sub(r"(?m)^ENV HANDLER=.*\n", lambda match: match[0] + "".join(steps), dockerfile)
+
+
+def collectstatic_step(code: Code, web: Application | None, folder: str) -> list[str]:
+    """Return the arguments of `python` that collect Django's static files in `/app`, if there are any."""
+    arguments = _collectstatic_arguments(code, web) if web else ()
+    mode = "required" if web and web.collectstatic else "optional"
+    directory = posixpath.join("code", folder).rstrip("/")
+    return ["wrapper/collect_static.py", mode, directory, *arguments] if arguments else []
 
 
 def notes(code: Code, web: Application | None) -> Iterator[str]:

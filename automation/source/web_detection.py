@@ -97,6 +97,11 @@ class Detector:
             return replace(detected, reason=detected.reason + self.unused_command_note())
         return self.custom_server() if command and handler.likelihood < Likelihood.POSSIBLE else None
 
+    def find_configured(self) -> Application | None:
+        """Return what spec.runtime.command starts. It takes precedence over everything in the code."""
+        declared = self._from_command(self.command, EventHandler("")) if self.command else None
+        return declared or self.custom_server()
+
     def unused_command_note(self) -> str:
         """Return a clause for a function that does not run the project's start command, or ""."""
         if self.command is None:
@@ -109,14 +114,14 @@ class Detector:
         language = self._language_of(command) if command else ""
         if command is None or language not in self._languages:
             return None
-        is_changed = command.text.split() != command.written.split()
+        is_in_files = not self._code.start_command and command.text.split() == command.written.split()
         return Application(
             language=language,
             entry=command.file,
             name=OWN_SERVER,
             reason=f"the server that {command.origin} starts",
             target=("", ""),
-            command=command.text if is_changed else "",
+            command="" if is_in_files else command.text,
             runs_build=True,
             collectstatic=command.collectstatic,
         )

@@ -186,6 +186,7 @@ def apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> 
         runtime |= {"language": language, "version": named_runtime[len(language) :]}
     if args.handler and args.handler != AUTO:
         runtime["handler"] = args.handler
+        runtime.pop("command", None)
     return {
         **spec,
         **({"runtime": runtime} if runtime else {}),

@@ -257,3 +257,36 @@ def test_watcher_detects_only_relevant_changes(steps, here, clock):
     for commands, is_change in steps.items():
         subprocess.run(commands, shell=True, check=True)
         assert (watched.has_changed(), watched.has_changed()) == (is_change, False), commands
+
+
+SHOP = """
+import os, pathlib
+
+def application(environ, start_response):
+    start_response("200 OK", [("Content-Type", "text/plain")])
+    collected = pathlib.Path(__file__).resolve().with_name("collected")
+    return [collected.read_bytes() if collected.exists() else os.getenv("MODE", "shop").encode()]
+
+if __name__ == "__main__":
+    from wsgiref.simple_server import make_server
+    make_server("127.0.0.1", int(os.environ["PORT"]), application).serve_forever()
+"""
+
+
+def test_runs_command_in_function_yaml(dev):
+    spec = "spec: {runtime: {command: MODE=live python shop.py}}"
+    assert dev(returning(1) | {"shop.py": SHOP, "function.yaml": spec})[0] == ["live"]
+
+
+def test_serves_only_web_member_of_workspace(dev):
+    files = {"api/requirements.txt": "", "api/wsgi.py": SHOP, "api/Procfile": "web: gunicorn wsgi"}
+    assert dev(files | {"function.yaml": "spec: {env: {MODE: top}}"}) == (["top"], containing("serving api"))
+
+
+def test_collects_static_files_outside_of_project(dev, here):
+    manage = (
+        "import pathlib, sys\npathlib.Path(__file__).resolve().with_name('collected').write_text(sys.argv[1])"
+    )
+    files = {"wsgi.py": SHOP, "manage.py": manage, "settings.py": "STATIC_ROOT = 'a'"}
+    assert dev(files | {"Procfile": "web: gunicorn wsgi"}, {"a.txt": ""})[0] == ["collectstatic"] * 2
+    assert not (here / "collected").exists()

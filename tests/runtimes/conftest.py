@@ -9,6 +9,8 @@ import concurrent.futures
 import contextlib
 import functools
 import os
+import shutil
+import subprocess
 import threading
 from pathlib import Path
 
@@ -111,6 +113,16 @@ def pypi(*packages):
         return str(versions.python_packages(*packages))
     except versions.Missing as error:
         pytest.skip(str(error))
+
+
+def go_module(folder, source, *requirements):
+    """Write a module with this main.go, and download its requirements, such as `example.com/a v1.0.0`."""
+    if not shutil.which("go"):
+        pytest.skip("go is not on the PATH")
+    lines = "".join(f"require {requirement}\n" for requirement in requirements)
+    write(folder, {"main.go": source, "go.mod": f"module shop\n\ngo 1.24\n\n{lines}"})
+    subprocess.run(["go", "mod", "tidy"], cwd=folder, check=True)
+    return folder
 
 
 @pytest.fixture(scope="session")

@@ -78,6 +78,16 @@ def test_serves_nodejs_server_on_assigned_port_or_only_one(functions, file, name
     assert functions.run("nodejs", {file: SERVE + code}, HANDLER=handler).request("GET", "/").body == b"shop"
 
 
+def test_exported_application_is_served_only_once_it_listens(functions):
+    code = f"""{SERVE}let text = 'not connected';
+    const server = require('node:http').createServer((req, res) => res.end(text));
+    setTimeout(() => server.listen(process.env.PORT, void (text = 'shop')), 300);
+    module.exports = server;"""
+    assert (
+        functions.run("nodejs", {"a.js": code}, HANDLER="web:a.__main__").request("GET", "/").body == b"shop"
+    )
+
+
 def test_rejects_several_nodejs_servers(functions):
     code = f"{SERVE}serve('metrics').listen(9090); serve('shop').listen(3000)"
     status, message = functions.launch("nodejs", {"a.js": code}, HANDLER="web:a.__main__").fatal_error()

@@ -26,6 +26,15 @@ async def app(scope, receive, send):
         await asyncio.sleep(0.05)
         raise RuntimeError("the mail server said no")
 """
+BUSY_THREADS = """
+import asyncio, time
+async def app(scope, receive, send):
+    assert scope["type"] == "http"
+    for _ in range(40):
+        asyncio.get_running_loop().run_in_executor(None, time.sleep, 600)
+    await send({"type": "http.response.start", "status": 200})
+    await send({"type": "http.response.body", "body": bytes(100_000)})
+"""
 SLOW_STREAMS = """
 import asyncio, os, time
 
@@ -83,10 +92,6 @@ def test_list_in_result_headers_repeats_the_header(common):
         assert connection.getresponse().headers.get_all("set-cookie") == ["a=1", "b=2", "c=3"]
 
 
-def test_mangum_runs_in_main_thread_from_the_start(functions):
-    files = {
-        "mangum.py": "import threading\nclass Mangum:\n"
-        "    def __call__(self, event, context): return threading.current_thread().name",
-        "parser.py": "from mangum import Mangum\nhandler = Mangum()",
-    }
-    assert functions.run("python", files).send({}).result == "MainThread"
+def test_large_asgi_response_does_not_wait_for_threads_of_application(functions):
+    function = functions.run("python", {"parser.py": BUSY_THREADS}, HANDLER="web:parser.app")
+    assert len(function.request("GET", "/").body) == 100_000

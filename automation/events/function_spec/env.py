@@ -3,7 +3,7 @@
 from typing import Final
 
 from automation.events import field_readers
-from automation.events.configuration import HANDLER_EVENT, HANDLER_EVENTS, SecretVariable
+from automation.events.configuration import INPUT_FORMATS, SecretVariable
 from automation.events.field_readers import (
     Fields,
     Syntax,
@@ -74,8 +74,9 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
 
 def _variable_value(fields: Fields, name: str) -> str:
     value = fields.value("value")
-    if name == HANDLER_EVENT and value not in HANDLER_EVENTS:
-        fields.reject(f"spec.env.{name}", value, ", ".join(HANDLER_EVENTS))
+    if name in INPUT_FORMATS and value not in INPUT_FORMATS[name]:
+        hint = "; quote the value" if isinstance(value, int | float) else ""
+        fields.reject(f"spec.env.{name}", value, ", ".join(INPUT_FORMATS[name]) + hint)
         return ""
     if value is None:
         return ""

@@ -40,5 +40,5 @@ def parse_layers(fields: Fields) -> Layers:
 
 def _mentions(layer: Fields, name: str) -> bool:
     if name == "handler":
-        return section(layer, "runtime").has(name)
+        return any(map(section(layer, "runtime").has, (name, "command")))
     return layer.has("http" if name == "public" else name)  # `http` without `public` means not public

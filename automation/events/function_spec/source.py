@@ -6,6 +6,7 @@ from typing import Any, Final
 from automation.events import field_readers
 from automation.events.field_readers import Fields, format_value, matching, reject_unknown_fields, section
 from automation.source.languages import LANGUAGES
+from components.manifests.function import COMMAND_PREFIX
 
 SOURCE_TYPES: Final = ("s3", "minio", "inline", "image")
 _UNSUPPORTED_SOURCES: Final = {
@@ -20,6 +21,9 @@ HANDLER_NAME: Final = matching(
     "a function name or `module.function`, or an application as `module:object` or `module:factory()`, "
     "where the module is a dotted name or a path",
 )
+_COMMAND: Final = matching(
+    r"(?=.{1,2000}\Z) *[^\x00-\x20][^\x00-\x1f]*", "a shell command in one line of at most 2000 characters"
+)
 _TAG: Final = matching(
     r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}",
     "1 to 128 letters, digits, '_', '.' and '-', not starting with '.' or '-'",
@@ -32,7 +36,7 @@ def parse_runtime(runtime: Fields, *, required: bool) -> tuple[str | None, str |
     Without a version, the runtime is None, which means the environment's default. `languages` lists the
     versions. They can be written as `3.11` or `python3.11`.
     """
-    reject_unknown_fields(runtime, "spec.runtime", "language", "version", "handler")
+    reject_unknown_fields(runtime, "spec.runtime", "language", "version", "handler", "command")
     language = runtime.choice("language", allowed=tuple(LANGUAGES))
     version = runtime.value("version")
     if (required or version is not None) and not runtime.has("language"):
@@ -50,6 +54,19 @@ def parse_runtime(runtime: Fields, *, required: bool) -> tuple[str | None, str |
         )
         runtime.reject("spec.runtime.version", version, f"{allowed}{quoted}")
     return language, name
+
+
+def parse_handler(runtime: Fields, *, is_built: bool) -> str | None:
+    """Return the handler setting, which is the handler or the start command, if there is one."""
+    handler, command = runtime.text("handler", syntax=HANDLER_NAME), runtime.text("command", syntax=_COMMAND)
+    if command and handler:
+        runtime.add_problem(
+            "spec.runtime.command", "cannot be combined with spec.runtime.handler; remove one"
+        )
+    elif command and not is_built:
+        problem = "it becomes part of the image, so it needs a build; send the code in spec.source"
+        runtime.add_problem("spec.runtime.command", problem)
+    return COMMAND_PREFIX + command.strip() if command else handler
 
 
 def parse_source(source: Fields, present: bool, language: str | None) -> dict[str, Any]:

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -16,10 +17,13 @@ import (
 )
 
 // Converts requests to AWS Lambda function URL events (version 2.0), and handler results to responses.
+// With HANDLER_PAYLOAD_FORMAT=1.0, the format is that of API Gateway's REST APIs instead.
 //
 // https://docs.aws.amazon.com/lambda/latest/dg/urls-invocation.html
 
 const defaultRoute = "$default"
+
+var isFormat1 = os.Getenv("HANDLER_PAYLOAD_FORMAT") == "1.0"
 
 var errInvalidResponse = errors.New("the handler returned an invalid HTTP response: " +
 	"statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string")
@@ -75,8 +79,53 @@ func urlEvent(request *request, c *invocation) []byte {
 	} else if len(request.body) > 0 {
 		urlRequest["body"] = string(request.body)
 	}
+	if isFormat1 {
+		urlRequest = toFormat1(urlRequest, headers, request)
+	}
 	data, _ := toJSON(urlRequest) // cannot fail for these types
 	return data
+}
+
+// toFormat1 returns the event of a REST API with one proxy resource. Only a body that is not UTF-8 is encoded.
+func toFormat1(format2 map[string]any, headers map[string]string, request *request) map[string]any {
+	details := format2["requestContext"].(map[string]any)
+	facts := details["http"].(map[string]string)
+	if cookie := request.header.Get("Cookie"); cookie != "" {
+		headers["cookie"] = cookie
+	}
+	repeatedHeaders := map[string][]string{}
+	for name, value := range headers {
+		repeatedHeaders[name] = []string{value}
+	}
+	requestContext := map[string]any{
+		"httpMethod": facts["method"], "path": request.rawPath(), "protocol": facts["protocol"], "resourcePath": "/",
+		"identity":    map[string]string{"sourceIp": facts["sourceIp"], "userAgent": facts["userAgent"]},
+		"requestTime": details["time"], "requestTimeEpoch": details["timeEpoch"],
+	}
+	for _, name := range []string{"accountId", "apiId", "domainName", "domainPrefix", "requestId", "stage"} {
+		requestContext[name] = details[name]
+	}
+	event := map[string]any{
+		"version": "1.0", "resource": "/", "path": request.rawPath(), "httpMethod": facts["method"],
+		"headers": headers, "multiValueHeaders": repeatedHeaders, "requestContext": requestContext,
+		"queryStringParameters": nil, "multiValueQueryStringParameters": nil, "pathParameters": nil, "stageVariables": nil,
+		"body": nil, "isBase64Encoded": !utf8.Valid(request.body),
+	}
+	if proxy := strings.TrimPrefix(request.path, "/"); proxy != "" {
+		event["resource"], requestContext["resourcePath"] = "/{proxy+}", "/{proxy+}"
+		event["pathParameters"] = map[string]string{"proxy": proxy}
+	}
+	query, lastValues := request.head.URL.Query(), map[string]string{}
+	for name, values := range query {
+		lastValues[name] = values[len(values)-1]
+		event["queryStringParameters"], event["multiValueQueryStringParameters"] = lastValues, query
+	}
+	if !utf8.Valid(request.body) {
+		event["body"] = request.body
+	} else if len(request.body) > 0 {
+		event["body"] = string(request.body)
+	}
+	return event
 }
 
 // writeResult sends a handler's JSON result as the response. It fails if the result is not a valid response.
@@ -104,15 +153,13 @@ func (e *exchange) writeResult(result []byte) error {
 		}
 	}
 	e.header.Set("Content-Type", jsonData)
-	for name, value := range resp.Headers {
-		var items []json.RawMessage
-		if json.Unmarshal(value, &items) != nil || items == nil {
-			items = []json.RawMessage{value}
+	e.setHeaders(resp.Headers)
+	if isFormat1 && fields["statusCode"] != nil && fields["multiValueHeaders"] != nil {
+		var repeated map[string]json.RawMessage
+		if json.Unmarshal(fields["multiValueHeaders"], &repeated) != nil {
+			return errInvalidResponse
 		}
-		e.header.Del(name)
-		for _, item := range items {
-			e.header.Add(name, plainText(item))
-		}
+		e.setHeaders(repeated)
 	}
 	for _, cookie := range resp.Cookies {
 		e.header.Add("Set-Cookie", plainText(cookie))
@@ -132,6 +179,20 @@ func (e *exchange) writeResult(result []byte) error {
 	_ = e.SetWriteDeadline(time.Now().Add(writeTimeout))
 	_, _ = e.Write(body) // a client that has disconnected needs no response
 	return nil
+}
+
+// setHeaders replaces response headers. A list becomes a repeated header.
+func (e *exchange) setHeaders(headers map[string]json.RawMessage) {
+	for name, value := range headers {
+		var items []json.RawMessage
+		if json.Unmarshal(value, &items) != nil || items == nil {
+			items = []json.RawMessage{value}
+		}
+		e.header.Del(name)
+		for _, item := range items {
+			e.header.Add(name, plainText(item))
+		}
+	}
 }
 
 // plainText returns the value of a JSON string, or any other JSON unchanged.

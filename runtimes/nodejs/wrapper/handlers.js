@@ -73,7 +73,17 @@ async function importModule(wanted, code) {
   const isExecutable = isMain && fs.statSync(executable, { throwIfNoEntry: false })?.isFile();
   const { name: moduleName, file } = isExecutable ? { name: wantedModule, file: executable } : findModule(wantedModule, code);
   if (isMain) process.argv[1] = file;
+  defineAwsGlobal();
   return { moduleName, exported: await importFile(moduleName, file, isMain), functionName };
+}
+
+/** Define AWS Lambda's global `awslambda`. Few functions use it, so its module is loaded on demand. */
+function defineAwsGlobal() {
+  const streams = () => require('./response_streams');
+  globalThis.awslambda = Object.assign(globalThis.awslambda ?? {}, {
+    streamifyResponse: (handler) => streams().streamifyResponse(handler),
+    HttpResponseStream: { from: (stream, head) => Object.assign(stream, { head }) },
+  });
 }
 
 function handlerOf(wanted, { moduleName, exported, functionName }) {

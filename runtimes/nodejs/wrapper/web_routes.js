@@ -9,6 +9,7 @@ const { Exchange } = require('./applications');
 const failures = require('./call_failures');
 const { DIRECT_SOURCE, DIRECT_TYPE } = require('./events');
 const functionUrls = require('./function_urls');
+const { responses } = require('./response_streams');
 const { App, RESERVED_PREFIX, logOutcome, errorResponse } = require('./routes');
 
 const CLIENT_CLOSED_REQUEST = 499; // logged when the client disconnects before the response, as in nginx
@@ -42,9 +43,10 @@ function handleWebRequest(app, request, send) {
   }
   const { isApplication } = app.handler;
   const data = isApplication ? new Exchange(caller, response, body) : functionUrls.buildEvent(request, context);
+  if (!isApplication) responses.set(context, response);
   app.invoker.call(data, context, Infinity, caller, (outcome) => {
     try {
-      if (!isApplication && !outcome.failure) functionUrls.writeResponse(response, outcome.result);
+      if (!isApplication && !outcome.failure && !response.headersSent) functionUrls.writeResponse(response, outcome.result);
     } catch ({ message }) {
       outcome.failure = failures.badResponse(message);
     }

@@ -1,11 +1,14 @@
 """Converts between HTTP and the payload format 2.0 of AWS Lambda function URLs.
 
+With HANDLER_PAYLOAD_FORMAT=1.0, the format is that of API Gateway's REST APIs instead.
+
 See https://docs.aws.amazon.com/lambda/latest/dg/urls-invocation.html.
 """
 
 import base64
 import contextlib
 import json
+import os
 import re
 import time
 from typing import Any
@@ -13,10 +16,13 @@ from urllib.parse import parse_qs, unquote
 
 from .context import Context
 from .exchanges import Exchange
-from .http11 import MONTHS
+from .http11 import MONTHS, Request
 
 _TEXT = re.compile(r"text/|[^;]*[/+](?:json|xml|javascript|yaml)\s*(?:;|$)", re.IGNORECASE)
 _DEFAULT = "$default"
+_PROXY_RESOURCE = "/{proxy+}"
+_COMMON_DETAILS = ("accountId", "apiId", "domainName", "domainPrefix", "requestId", "stage")
+_IS_FORMAT_1 = os.environ.get("HANDLER_PAYLOAD_FORMAT") == "1.0"
 _RESPONSE_FORMAT_HINT = (
     "statusCode must be a number from 200 to 599, headers an object, cookies a list, and body a string"
 )
@@ -29,6 +35,11 @@ def is_text(content_type: str) -> bool:
 
 def build_event(exchange: Exchange, context: Context) -> dict[str, Any]:
     """Return the event for a request."""
+    event = _build_format_2(exchange, context)
+    return _to_format_1(event, exchange.request) if _IS_FORMAT_1 else event
+
+
+def _build_format_2(exchange: Exchange, context: Context) -> dict[str, Any]:
     request, now = exchange.request, time.time()
     headers, utc = dict(request.headers), time.gmtime(now)
     cookies = [cookie.strip() for cookie in headers.pop("cookie", "").split(";") if cookie.strip()]
@@ -66,6 +77,37 @@ def build_event(exchange: Exchange, context: Context) -> dict[str, Any]:
     }
 
 
+def _to_format_1(event: dict[str, Any], request: Request) -> dict[str, Any]:
+    """Return the event of a REST API with one proxy resource. Only a body that is not UTF-8 is encoded."""
+    details, query = event["requestContext"], parse_qs(request.query, keep_blank_values=True)
+    http, proxy = details["http"], details["http"]["path"][1:]
+    resource = _PROXY_RESOURCE if proxy else "/"
+    return {
+        "version": "1.0",
+        "resource": resource,
+        "path": request.path,
+        "httpMethod": request.method,
+        "headers": dict(request.headers),
+        "multiValueHeaders": {name: [value] for name, value in request.headers.items()},
+        "queryStringParameters": {name: values[-1] for name, values in query.items()} or None,
+        "multiValueQueryStringParameters": query or None,
+        "pathParameters": {"proxy": proxy} if proxy else None,
+        "stageVariables": None,
+        "requestContext": {
+            **{name: details[name] for name in _COMMON_DETAILS},
+            "httpMethod": request.method,
+            "identity": {"sourceIp": http["sourceIp"], "userAgent": http["userAgent"]},
+            "path": request.path,
+            "protocol": http["protocol"],
+            "requestTime": details["time"],
+            "requestTimeEpoch": details["timeEpoch"],
+            "resourcePath": resource,
+        },
+        "body": None,
+        **_body_fields(request.body, "text/plain"),
+    }
+
+
 def _body_fields(body: bytes, content_type: str) -> dict[str, Any]:
     if not body:
         return {"isBase64Encoded": False}
@@ -86,10 +128,13 @@ def write_response(exchange: Exchange, result: str) -> None:
         response.get("headers") or {},
         response.get("cookies") or [],
     )
-    if type(status) is not int or not isinstance(handler_headers, dict) or not isinstance(cookies, list):
+    repeated_headers = (_IS_FORMAT_1 and response.get("multiValueHeaders")) or {}
+    has_valid_headers = isinstance(handler_headers, dict) and isinstance(repeated_headers, dict)
+    if type(status) is not int or not has_valid_headers or not isinstance(cookies, list):
         raise ValueError(f"the handler returned an invalid HTTP response: {_RESPONSE_FORMAT_HINT}")
     headers = {"content-type": "application/json"} | {
-        name.lower(): header_value for name, header_value in handler_headers.items()
+        name.lower(): header_value
+        for name, header_value in (*handler_headers.items(), *repeated_headers.items())
     }
     headers.pop("content-length", None)
     text = "" if response is value and response.get("body") is None else _to_string(response["body"])

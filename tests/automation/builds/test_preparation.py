@@ -142,6 +142,35 @@ def test_handler_event_mode_is_detected(body, env, gets, world):
     assert ("so HANDLER_EVENT is set to mixed" in reply.message) is (gets == "mixed")
 
 
+REST_API_CODE = {"parser.py": b"def lambda_handler(event, context):\n    return event['httpMethod']\n"}
+
+
+def test_new_function_gets_payload_format_1_and_keeps_it(world):
+    message = world.specify(code=REST_API_CODE).message
+    assert "HANDLER_PAYLOAD_FORMAT is set to 1.0" in message
+    assert "each instance handles one invocation at a time" in message
+    world.specify(code={"parser.py": CODE})
+    assert ("HANDLER_PAYLOAD_FORMAT", "1.0") in world.recorded.configuration.env
+
+
+def test_existing_function_keeps_payload_format_2(world):
+    world.roll_out()
+    world.specify(code=REST_API_CODE)
+    assert world.recorded.configuration.variables == {"HANDLER_EVENT"}
+
+
+def test_start_command_applies_to_later_builds_until_it_is_removed(world):
+    world.put(b"app = Flask('shop')\ndef handler(event): ...\n")
+    reply = world.specify(handler="web: gunicorn parser:app")
+    assert "it serves parser:app, which spec.runtime.command names" in reply.message
+    world.complete(reply)
+    world.put(b"app = Flask('other')\ndef handler(event): ...\n")
+    world.start()
+    assert world.recorded.build.handler == "web:parser.app"
+    world.specify(handler="")
+    assert world.recorded.build.handler == "parser.handler"
+
+
 @cases(
     elsewhere={"source_bucket": "elsewhere", "source_prefix": "code/", "priority": "high"},
     python={"code": {"main.py": CODE, "requirements.txt": b"six\n", "lib/tool.sh": b"#!/bin/sh\n"}},

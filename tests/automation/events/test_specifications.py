@@ -67,6 +67,7 @@ LIMITS = JobLimits(timeout_seconds=60, memory="2Gi", devices=(("nvidia.com/gpu",
     ({}, {"source_bucket": "code", "source_prefix": "acme/greeter/"}),
     ({}, {"code": None, "image": "", "jobs": None}),
     ({}, {"language": "python", "runtime": "python3.12", "said": ALL_FIELDS, "reason": "ticket 42"}),
+    ({"runtime": {"command": "gunicorn shop.wsgi"}}, {"handler": "web: gunicorn shop.wsgi"}),
     ({"runtime": {}}, {"language": None, "handler": ""}),
     *((handler(name), {"handler": name, "runtime": None}) for name in HANDLERS.split()),
     (source("minio", endpoint="m:9000", **BUCKET), {"source_bucket": "code", "source_endpoint": "m:9000"}),
@@ -238,6 +239,9 @@ BAD, NO_NAMES = "is not allowed; allowed:", "is not allowed; allowed: a list of 
     ({"on": ["a"] * 21}, "spec.on: too large; allowed: at most 20 entries"),
     ({"on": [5]}, f"spec.on[0]: 5 {BAD} an event type or an object"),
     ({"on": [{"filters": 5}]}, f"spec.on[0].filters: 5 {BAD} a list of filters"),
+    ({"runtime": {"command": "a\nb"}}, "a shell command in one line"),
+    ({"runtime": {"command": "a", "handler": "b"}}, "spec.runtime.command: cannot be combined with"),
+    ({"env": {"HANDLER_PAYLOAD_FORMAT": 1.0}}, f"1.0 {BAD} 1.0, 2.0; quote the value"),
     ({"calls": {"mask": 5}}, f"spec.calls.mask: 5 {BAD} a list of"),
     (source("inline", code="1") | {"runtime": {}}, "spec.runtime.language: missing"),
 )
@@ -271,6 +275,7 @@ def test_errors_are_reported_together_once():
         1,
     ]
     assert parsing.problem(UPDATE, data({"runtime": {"version": "3.12"}})).startswith("spec.runtime.language")
+    assert "needs a build" in parsing.problem(UPDATE, data({"runtime": {"command": "gunicorn shop.wsgi"}}))
     half = data(SPEC) | {"metadata": {"organizationId": "acme"}}
     assert parsing.problem(DEPLOY, half).startswith("metadata.parserId: missing")
 

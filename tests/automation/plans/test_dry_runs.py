@@ -145,3 +145,17 @@ def compared(before, after):
 )
 def test_lists_changed_files_with_line_counts(before, after, changes):
     assert [(change.change, change.added, change.removed) for change in compared(before, after)] == changes
+
+
+def test_plan_says_what_is_served_and_flags_a_change(world):
+    def serves_lines(command):
+        files = {"shop.py": b"app = Flask('a')\nadmin = Flask('b')\n"}
+        event = world.function_deploy(code=files, handler=f"web: gunicorn {command}")
+        lines = [line for line in plan_of(world, event).fields["summary"] if line["about"] == "serves"]
+        return event, [(line["text"], line.get("attention", False)) for line in lines]
+
+    event, lines = serves_lines("shop:app")
+    assert lines == [("shop:app, which spec.runtime.command names", False)]
+    world.complete(world.do(event))
+    assert serves_lines("shop:app")[1] == []
+    assert serves_lines("shop:admin")[1] == [("shop:admin, which spec.runtime.command names", True)]

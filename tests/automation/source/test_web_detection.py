@@ -5,6 +5,7 @@ from urllib.parse import unquote
 
 from automation.source import existing_functions, handler_analysis, monorepos
 from automation.source.languages import UnknownLanguage, detect
+from automation.source.start_commands import apply_command
 from tests.automation.source.projects import JS, PY, code, context
 from tests.automation.tables import cases, expect_error
 
@@ -29,6 +30,7 @@ GO_SERVERS = {"go.mod": "module a\n"} | dict.fromkeys(
     'package main\nimport "net/http"\nfunc main() { http.ListenAndServe(":80", nil) }\n',
 )
 SERVER = "web:Procfile"
+LAMBDA_START = 'package main\nimport "github.com/aws/aws-lambda-go/lambda"\nfunc main() { lambda.Start(h) }\n'
 
 
 def web(command):
@@ -223,8 +225,57 @@ def test_workspace_serves_its_only_web_member():
     ("a.py", "def lambda_handler(event, context): ...", True),
     ("a.py", "from mangum import Mangum\nhandler = Mangum(app)", True),
     ("a.js", f"require('@aws-lambda-powertools/logger');\n{JS}", True),
+    ("a.go", LAMBDA_START, True),
+    ("a.go", "package a\nfunc Handler() {}", False),
     ("a.py", f"# not a lambda_handler\n{PY}", False),
     ("a.js", JS, False),
 )
 def test_recognises_aws_lambda_code(entry, text, is_aws):
     assert handler_analysis.is_aws_lambda_code(code({entry: text}), entry, "a.handler") is is_aws
+
+
+@cases(
+    ("a.py", "def handler(event): return event['httpMethod']", True),
+    ("a.py", "app = APIGatewayRestResolver()", True),
+    ("a.js", "exports.handler = ({ httpMethod }) => httpMethod", True),
+    ("a.js", "exports.handler = (event) => event['httpMethod']", True),
+    ("a.ts", "export const handler = (event: APIGatewayProxyEvent) => 1", True),
+    ("a.go", "package a\nfunc Handler(request events.APIGatewayProxyRequest) {}", True),
+    ("a.py", "def handler(event): return event.get('httpMethod') or event['rawPath']", False),
+    ("a.py", f"# httpMethod\n{PY}", False),
+    ("a.js", f"// httpMethod\n{JS}", False),
+)
+def test_recognises_payload_format_1(entry, text, is_format_1):
+    assert handler_analysis.reads_payload_format_1(code({entry: text}), entry, "a.handler") is is_format_1
+
+
+@cases(
+    ({"main.go": LAMBDA_START}, "main.main"),
+    ({"main.go": f"{LAMBDA_START}func handler() {{}}"}, "main.main"),
+    ({"cmd/a/main.go": LAMBDA_START}, "cmd/a/main.main"),
+    ({"main.go": LAMBDA_START, "a.go": 'package main\nimport "github.com/gin-gonic/gin"'}, "main.main"),
+    ({"main.go": f"{LAMBDA_START}func local() {{ http.ListenAndServe() }}"}, "web:main.main"),
+)
+def test_go_program_with_lambda_start_is_event_handler_unless_it_listens(files, handler):
+    built = context({"go.mod": "module a\n"} | files)
+    assert (built.handler, '"-lambda"' in built.dockerfile) == (handler, not handler.startswith("web:"))
+
+
+@cases(
+    (GUARDED | web("gunicorn app:app"), "gunicorn wsgi:application", "web:wsgi:application", ""),
+    (GUARDED | {"parser.py": PY, "Dockerfile": ""}, "gunicorn app:app", "web:app.app", ""),
+    (GUARDED, "A=1 gunicorn app:app", SERVER, 'START="A=1 gunicorn app:app"'),
+    (GENERATED | start("node app.js"), "node bin/www", "web:bin/www.__main__", ""),
+    (PLUGIN | start("fastify start app.js"), "npm start", SERVER, 'START="fastify start app.js"'),
+    (GO_SERVERS | web("bin/a"), "bin/b -v", "web:cmd/b/main.main", '"b -v"'),
+)
+def test_command_in_specification_replaces_other_entry_points(files, command, handler, step):
+    configured, _ = apply_command(code(files), f"web: {command}")
+    built = context(configured)
+    assert (built.handler, step in unquote(built.dockerfile)) == (handler, True)
+    assert "spec.runtime.command" in detect(configured).reason
+
+
+def test_rejects_command_without_program():
+    with expect_error("spec.runtime.command is `serve`, but the files have no program", UnknownLanguage):
+        detect(code({"index.html": ""}), None, "web: serve")

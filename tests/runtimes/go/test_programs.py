@@ -3,8 +3,23 @@
 import pytest
 
 from local.emulator.ports import free_port
+from tests.runtimes.conftest import go_module
+from tests.runtimes.process import TRACEPARENT
 
 WEB = {"HANDLER": "web:main.main"}
+GIN = """package main
+
+import ("io"; "github.com/gin-gonic/gin")
+
+func main() {
+    router := gin.New()
+    router.GET("/client", func(c *gin.Context) { c.String(200, c.ClientIP()) })
+    router.GET("/news", func(c *gin.Context) {
+        c.Stream(func(io.Writer) bool { c.SSEvent("news", "one"); return false })
+    })
+    router.Run()
+}
+"""
 
 
 @pytest.mark.parametrize(
@@ -37,6 +52,18 @@ def test_request_keeps_client_and_context(shared):
     assert reply.data[:4] == ["192.0.2.7:0", True, "north", "c"]
 
 
+def test_log_lines_have_ids_of_invocation(shared):
+    function = shared("go", "own_server", **WEB)
+    function.request("GET", "/log", None, {"x-correlation-id": "logged", "traceparent": TRACEPARENT})
+    own = function.wait_for_record(message="out of tea")
+    wrappers = function.wait_for_record(logger="wrapper", correlation_id="logged")
+    same = ("service", "third_party_id", "parser_id", "correlation_id", "cloudevent", "trace_id")
+    assert [own[name] for name in same] == [wrappers[name] for name in same]
+    assert own["invocation"]["id"] == wrappers["invocation"]["id"]
+    assert (own["level"], own["order.id"], own["order.cause"]) == ("warning", 7, "EOF")
+    assert function.wait_for_record(message="plain")["level"] == "info"
+
+
 def test_context_ends_when_client_disconnects(shared):
     function = shared("go", "own_server", **WEB)
     with function.http() as connection:
@@ -48,3 +75,14 @@ def test_context_ends_when_client_disconnects(shared):
 def test_panic_fails_only_its_request(shared):
     function = shared("go", "own_server", **WEB)
     assert [function.request("GET", path).status for path in ("/", "/panic", "/")] == [200, 500, 200]
+
+
+@pytest.mark.long
+@pytest.mark.downloads
+def test_gin_streams_and_sees_client(functions, tmp_path):
+    folder = go_module(tmp_path, GIN, "github.com/gin-gonic/gin v1.12.0")
+    gateway = {"FUNCTION_CLIENT_ADDRESS_HEADER": "X-Gateway", "FUNCTION_EXTRA_HOSTS": "shop.example.com"}
+    function = functions.run("go", folder, **WEB, **gateway)
+    assert b"data:one" in function.request("GET", "/news").body
+    forged = {"host": "shop.example.com", "x-forwarded-for": "127.0.0.1, 10.0.0.4", "x-real-ip": "127.0.0.1"}
+    assert function.request("GET", "/client", None, forged | {"x-gateway": "192.0.2.7"}).body == b"192.0.2.7"

@@ -4,6 +4,7 @@
 //
 // It runs the program's start command, waits for the server, and serves it as the wrapper serves any other web
 // application. The programs are in the folder `bin` next to this one. They are compiled by _stdlib/go.sh.
+// An AWS Lambda function has no server, and gets events instead (lambda.go).
 package main
 
 import (
@@ -45,8 +46,14 @@ func main() {
 	var hints sourceHints
 	flag.BoolVar(&hints.hasOneServer, "one-server", false, "the source code starts only one server")
 	flag.BoolVar(&hints.readsPort, "reads-port", false, "the source code reads $PORT")
+	isLambda := flag.Bool("lambda", false, "the program calls lambda.Start instead of starting a server")
 	flag.Parse()
-	wrapper.Serve(func(ownPort int) (wrapper.Application, error) { return start(flag.Arg(0), hints, ownPort) })
+	wrapper.Serve(func(ownPort int) (wrapper.Application, error) {
+		if *isLambda {
+			return startLambda(flag.Arg(0), ownPort)
+		}
+		return start(flag.Arg(0), hints, ownPort)
+	})
 }
 
 // start runs the command, and returns its server once it is listening.
@@ -75,16 +82,12 @@ func start(command string, hints sourceHints, ownPort int) (wrapper.Application,
 	}()
 	stop := func(ctx context.Context) {
 		markStopped()
-		_ = syscall.Kill(-p.process.Process.Pid, syscall.SIGTERM)
-		select {
-		case <-p.exited:
-		case <-ctx.Done(): // closing the pipe kills it
-		}
+		p.stop(ctx)
 	}
 	return wrapper.Application{Handler: newForwarder(p, address), Stop: stop}, nil
 }
 
-func launch(command string, ownPort int) (*program, error) {
+func launch(command string, ownPort int, variables ...string) (*program, error) {
 	probe, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -103,7 +106,7 @@ func launch(command string, ownPort int) (*program, error) {
 		process: exec.Command("/bin/sh", "-c", shellPrefix+command), exited: make(chan struct{}),
 		port: strconv.Itoa(probe.Addr().(*net.TCPAddr).Port), report: report.Name(),
 	}
-	p.process.Env = append(os.Environ(),
+	p.process.Env = append(append(os.Environ(), variables...),
 		"HOST=127.0.0.1", "PORT="+p.port, "PATH="+filepath.Join(filepath.Dir(executable), "bin")+":"+os.Getenv("PATH"),
 		"KNATIVE_LAMBDA_LISTENERS="+p.report, fmt.Sprintf("KNATIVE_LAMBDA_RESERVED_PORTS=%d %s", ownPort, queueProxyPorts),
 	)
@@ -122,6 +125,15 @@ func launch(command string, ownPort int) (*program, error) {
 		close(p.exited)
 	}()
 	return p, nil
+}
+
+// stop asks the program to exit, and waits until it has or the context ends. Closing the pipe then kills it.
+func (p *program) stop(ctx context.Context) {
+	_ = syscall.Kill(-p.process.Process.Pid, syscall.SIGTERM)
+	select {
+	case <-p.exited:
+	case <-ctx.Done():
+	}
 }
 
 // status returns the exit status of a program that has exited.

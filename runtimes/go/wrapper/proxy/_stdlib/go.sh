@@ -1,7 +1,7 @@
 #!/bin/sh
-# Runs `go` with the two additions to the standard library that are in this folder. The project's code is unchanged.
+# Runs `go` with the additions to the standard library that are in this folder. The project's code is unchanged.
 #
-# Each addition wraps one method, so the original gets another name. If a Go release changes a signature below, the
+# Two additions wrap one method each, so the original gets another name. If a Go release changes a signature below, the
 # build fails with a duplicate method.
 set -e
 here=$(cd "$(dirname "$0")" && pwd)
@@ -15,7 +15,8 @@ sed 's/^\(func (sh serverHandler)\) ServeHTTP(/\1 serveAsReceived(/' "$net/http/
 cat >"$work/overlay.json" <<END
 {"Replace": {
   "$net/dial.go": "$work/dial.go", "$net/knative_lambda.go": "$here/listen.go",
-  "$net/http/server.go": "$work/server.go", "$net/http/knative_lambda.go": "$here/serve.go"
+  "$net/http/server.go": "$work/server.go", "$net/http/knative_lambda.go": "$here/serve.go",
+  "$work/go/src/log/slog/z_knative_lambda.go": "$here/logs.go"
 }}
 END
 command=$1

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
@@ -40,6 +41,9 @@ func answer(w http.ResponseWriter, r *http.Request) {
 	case "/facts":
 		ctx := r.Context()
 		json.NewEncoder(w).Encode([]any{r.RemoteAddr, r.TLS != nil, ctx.Value(region{}), ctx.Value("correlation_id"), r.Header["X-Tag"]})
+	case "/log":
+		slog.Default().WithGroup("order").WarnContext(r.Context(), "out of tea", "id", 7, "cause", io.EOF)
+		log.Print("plain")
 	case "/endless":
 		for r.Context().Err() == nil {
 			io.WriteString(w, "tick\n")
