@@ -391,7 +391,7 @@ class _Reader:
 
     def _describe_function(self, node: "Node", variable: str) -> Value:
         only = node.child_by_field_name("parameter")
-        names, types, required = [], [], None
+        names, types, required = list[str](), list[str](), None
         for parameter in [only] if only else _children(node.child_by_field_name("parameters")):
             # JavaScript has the name in `left` if there is a default. TypeScript always has it in `pattern`.
             inner = parameter.child_by_field_name("pattern") or parameter.child_by_field_name("left")
