@@ -186,7 +186,7 @@ async def _find_letter_id(gateway: DeadLetterGateway, request: Request, run: Run
     if "," not in event.id + event.source:  # The event may have reached the function with its original ID.
         filters.append(f"id={event.id},source={event.source}")
     for queue, expression in product(DeadLetterQueue, filters) if gateway.is_enabled else ():
-        query = urlencode({"filter": expression, "count": 1, "place": queue})
+        query = urlencode({"filter": expression, "count": 1, "place": queue}, errors="replace")
         response = await gateway.request(request, "GET", f"{_LETTERS}?{query}")
         if response.status in (409, 429) or response.status >= 500:
             raise DependencyUnavailable("the dead-letter queue cannot be searched right now; retry later")

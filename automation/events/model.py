@@ -532,7 +532,9 @@ class OutboxEvent:
 
 def derive_event_id(function: str, cause_source: str, cause_id: str, type: str) -> str:
     """Derive an event ID. One cause produces at most one event of each type per function."""
-    return str(uuid.uuid5(_NAMESPACE, "\n".join((function, cause_source, cause_id, type))))
+    name = "\n".join((function, cause_source, cause_id, type))
+    # A function's records can name an event with a lone surrogate, which UTF-8 cannot encode.
+    return str(uuid.uuid5(_NAMESPACE, name.encode(errors="backslashreplace").decode()))
 
 
 # The folder that indexes builds and runs by the correlation ID of their event.

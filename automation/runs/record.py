@@ -143,11 +143,9 @@ class TriggeringEvent:
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Self:
-        """Read an event's attributes from a pod's report, whatever their types, lengths and characters."""
-        texts = {
-            name: str(event.get(name) or "")[:_MAX_ATTRIBUTE_CHARACTERS] for name in cls.__dataclass_fields__
-        }
-        return cls(**{name: text.encode(errors="replace").decode() for name, text in texts.items()})
+        """Read an event's attributes from a pod's report, whatever their types and lengths."""
+        names = cls.__dataclass_fields__
+        return cls(**{name: str(event.get(name) or "")[:_MAX_ATTRIBUTE_CHARACTERS] for name in names})
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -64,6 +64,7 @@ async def test_env_comes_only_from_pod_spec(world):
         "KEY_access": "s3cret",
         "FROM_IMAGE": "yes",
         "HOSTNAME": "informed",
+        "KNATIVE_LAMBDA_POD": "informed",
         "LANG": "C.UTF-8",
         "KUBERNETES_API_URL": "http://api:8001",
         "KUBERNETES_SERVICE_HOST": "api",
