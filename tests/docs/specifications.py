@@ -15,3 +15,8 @@ def parse_command(kind, data):
     event = parse(attributes, data, correlation_id="c", traceparent=None)
     assert isinstance(event, FunctionDeploy)
     return event
+
+
+def with_code(spec):
+    """Return a specification with a source, as `kn-lambda deploy` sends it."""
+    return {"source": {"type": "s3", "s3": {"bucket": "code", "key": "hello/"}}, **spec}

@@ -34,9 +34,9 @@ def test_specification_is_valid(text, tmp_path):
     (tmp_path / "function.yaml").write_text(text)
     spec = read_manifest(tmp_path)["spec"]
 
-    event = parse_command("service.update", {"name": "demo/hello", "spec": spec})
+    event = parse_command("service.update", {"name": "demo/hello", "spec": with_code(spec)})
 
-    assert event.configuration.settings or event.jobs
+    assert event.configuration.settings or event.jobs or event.handler
 
 
 def test_inline_deployment_is_valid():

@@ -87,6 +87,11 @@ FIELDS: Final = {
         "builds.md#supported-languages-and-versions",
     ),
     "runtime.handler": Field(_DETECTED, "runtime: {handler: shop.app.orders}", "builds.md#handler-detection"),
+    "runtime.command": Field(
+        "the project's start command",
+        "runtime: {command: 'gunicorn wsgi:application'}",
+        "web-functions.md#start-commands",
+    ),
     "timeoutSeconds": Field(
         _code(FunctionArgs.timeout_seconds), "timeoutSeconds: 30", "errors-and-retries.md#timeouts"
     ),
