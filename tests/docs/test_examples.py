@@ -8,7 +8,7 @@ import pytest
 
 from kn_lambda.function_yaml import read_manifest
 from tests.docs.pages import PAGES, ROOT, blocks, read_page
-from tests.docs.specifications import parse_command
+from tests.docs.specifications import parse_command, with_code
 from tests.kn_lambda.cli_helpers import parse_command_line
 
 WRITTEN_PAGES = {path: path.read_text() for path in PAGES if "Do not edit" not in path.read_text()}

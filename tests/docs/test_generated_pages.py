@@ -7,7 +7,7 @@ from automation import schemas
 from kn_lambda.function_yaml import read_manifest
 from tests.docs.generate import function_yaml
 from tests.docs.generate.__main__ import GENERATORS
-from tests.docs.specifications import parse_command
+from tests.docs.specifications import parse_command, with_code
 
 
 @pytest.mark.parametrize("generator", GENERATORS, ids=lambda generator: generator.PAGE.name)
@@ -30,6 +30,7 @@ def test_function_yaml_example_is_valid(path, tmp_path):
     example = function_yaml.example_yaml(function_yaml.FIELDS[path])
     (tmp_path / "function.yaml").write_text(example)
     data = {"metadata": {"namespace": "demo", "name": "hello"}, **read_manifest(tmp_path)}
+    data["spec"] = with_code(data["spec"])
 
     parse_command("service.update", data)
 
