@@ -115,13 +115,15 @@ class Rabbit:
 class Operator:
     """Declares manifests in one virtual host."""
 
-    def __init__(self, rabbit, vhost):
+    def __init__(self, rabbit, vhost, args=ARGS):
+        self.args = args
         self.rabbit = rabbit
         self.vhost = vhost
 
     def declare(self):
         """Declare all that an environment does."""
-        for manifest in (rabbitmq_topology.topology(ARGS) | rabbitmq_topology.connections(ARGS)).values():
+        manifests = rabbitmq_topology.topology(self.args) | rabbitmq_topology.connections(self.args)
+        for manifest in manifests.values():
             self.apply(manifest)
 
     def apply(self, manifest):
@@ -162,7 +164,7 @@ def rabbit(tmp_path_factory):
 
 
 @contextlib.contextmanager
-def serving(home, **settings):
+def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, **settings):
     """Run a server in a folder, which is removed at the end, with these settings of its TLS."""
     if not SERVER:
         pytest.skip("no RabbitMQ here: put conda-forge's rabbitmq-server on the PATH, or install Debian's")
@@ -187,7 +189,7 @@ def serving(home, **settings):
         )
         # As RabbitMQ's operator has it where a cluster names its authority (internal/resource/configmap.go).
         + f"ssl_options.cacertfile = {home}/ca.crt\nssl_options.verify = verify_peer\n"
-        + f"collect_statistics_interval = {STATISTICS_INTERVAL_MS}\n"
+        + f"collect_statistics_interval = {statistics_interval_ms}\n"
     )
     (home / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
     environment = {
@@ -205,7 +207,7 @@ def serving(home, **settings):
         "RABBITMQ_PID_FILE": str(home / "pid"),
         # Redeliver events that a full queue rejected after this time, instead of 3 minutes.
         "RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit dead_letter_worker_publisher_confirm_timeout 100"
-        f" -rabbit quorum_tick_interval {STATISTICS_INTERVAL_MS}",
+        f" -rabbit quorum_tick_interval {statistics_interval_ms}",
     }
 
     def control(command):

@@ -1,0 +1,1 @@
+"""The benchmark of event delivery. See `__main__`."""

@@ -1,0 +1,141 @@
+"""`make bench-delivery`: what an event costs on its way through RabbitMQ to a function.
+
+RabbitMQ, the control plane, the consumer and the Python wrapper are the real programs. The local platform
+builds the function and provides the API server and the storage. Requires `rabbitmq-server` on the PATH, and
+the Git history for the baseline. Triggers are measured if EVENTING_RABBITMQ names a folder with
+eventing-rabbitmq's `ingress` and `dispatcher`.
+
+A `named` event is a `parser.start`. A `subscribed` event is a custom event that the function subscribes to.
+The CPU time of both includes publishing the event and the function's response.
+"""
+
+import argparse
+import asyncio
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+import uvloop
+
+from benchmarks.delivery import paths
+from benchmarks.delivery.functions import SLOW, deploy_functions
+from benchmarks.delivery.load import NAMED, SUBSCRIBED, Sender, Target, open_sender, repeat
+from benchmarks.delivery.paths import Setup
+from benchmarks.measure import Measured, options, percentiles, publish
+from local.commands import CACHE
+from local.processes import Session
+from tests.rabbitmq.conftest import Rabbit, serving
+
+BASELINE: Final = "120b5d4d"
+PARTS: Final = ("amqp", "replicas", "backlog", "baseline", "triggers")
+TARGETS: Final = {
+    "ours_to_rabbitmq_cpu": "<= 1",
+    "two_replicas_to_one_cpu": "<= 1",
+    "backlog_to_quiet_p99": "< 2",
+}
+_KINDS: Final = {"named": NAMED, "subscribed": SUBSCRIBED}
+_RABBITMQ_STATISTICS_MS: Final = 5000
+"""RabbitMQ's default. The shorter interval of the tests would inflate its CPU time."""
+_LATENCY_SAMPLES: Final = 1000
+
+
+async def measure_kinds(sender: Sender, target: Target, prefix: str, args: argparse.Namespace) -> Measured:
+    """Measure both kinds of events. The keys of the result start with `prefix`."""
+    results = Measured()
+    for kind, attributes in _KINDS.items():
+        load = await sender.measure_load(target, attributes, events=args.events, senders=args.senders)
+        results |= {f"{prefix}_{kind}_{name}": value for name, value in load.items()}
+    return results
+
+
+def total_cpu_ms(results: Measured, prefix: str, *roles: str) -> float:
+    """Return the CPU time of these roles for one event of each kind."""
+    return float(sum(results[f"{prefix}_{kind}_cpu_ms"][role] for kind in _KINDS for role in roles))
+
+
+async def measure_backlog(sender: Sender, target: Target, waiting_events: int) -> Measured:
+    """Measure a function's latency before and while another function has a backlog."""
+
+    async def measure() -> Mapping[str, float]:
+        return percentiles(await sender.measure_latencies(target, NAMED, events=_LATENCY_SAMPLES, senders=1))
+
+    await sender.measure_latencies(target, NAMED, events=100, senders=1)
+    quiet = await measure()
+    slow = {**NAMED, "ce-subject": SLOW}
+    await repeat(lambda: sender.post(target, slow, {"seconds": 1}), waiting_events, 16)
+    busy = await measure()
+    return {
+        "quiet_latency_ms": quiet,
+        "backlog_latency_ms": busy,
+        "backlog_to_quiet_p99": round(busy["p99"] / quiet["p99"], 2),
+    }
+
+
+async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) -> Measured:
+    """Measure the selected parts, and compute the ratios between them."""
+    parts, results = args.only or PARTS, Measured()
+
+    def ours(prefix: str) -> float:
+        return total_cpu_ms(results, prefix, "service", "consumer")
+
+    if "amqp" in parts or "replicas" in parts:
+        async with paths.amqp_path(setup) as target:
+            results |= await measure_kinds(sender, target, "amqp", args)
+        results["ours_to_rabbitmq_cpu"] = round(ours("amqp") / total_cpu_ms(results, "amqp", "rabbitmq"), 2)
+    if "replicas" in parts:
+        async with paths.amqp_path(setup, replicas=2) as target:
+            results |= await measure_kinds(sender, target, "two_replicas", args)
+        results["two_replicas_to_one_cpu"] = round(ours("two_replicas") / ours("amqp"), 2)
+    if "baseline" in parts:
+        root = paths.export_release(BASELINE, setup.folder / BASELINE)
+        async with paths.amqp_path(setup, root=root) as target:
+            results |= await measure_kinds(sender, target, "baseline", args)
+        rabbitmq = total_cpu_ms(results, "baseline", "rabbitmq")
+        results["baseline_ours_to_rabbitmq_cpu"] = round(ours("baseline") / rabbitmq, 2)
+    if "triggers" in parts and not paths.has_trigger_programs():
+        results["triggers"] = "skipped: EVENTING_RABBITMQ is not set"
+    elif "triggers" in parts:
+        async with paths.triggers_path(setup) as target:
+            results |= await measure_kinds(sender, target, "triggers", args)
+    if "backlog" in parts:
+        async with paths.amqp_path(setup) as target:
+            results |= await measure_backlog(sender, target, args.backlog)
+    return results
+
+
+async def measure(rabbit: Rabbit, folder: Path, args: argparse.Namespace) -> Measured:
+    """Start a local platform with the functions, and measure."""
+    session = Session(data=folder / "data", cache=CACHE)
+    try:
+        await session.start()
+        function_url = await deploy_functions(session, folder)
+        setup = Setup(session=session, rabbit=rabbit, folder=folder, function_url=function_url)
+        async with open_sender() as sender:
+            return await measure_parts(setup, sender, args)
+    finally:
+        await session.stop()
+
+
+def main() -> None:
+    """Run the benchmark, and publish its results."""
+    args = options(
+        __doc__,
+        PARTS,
+        events=(5000, "events of each kind"),
+        senders=(16, "events in flight"),
+        backlog=(10_000, "events that wait for the slow function"),
+    )
+    with tempfile.TemporaryDirectory(prefix="bench-delivery-") as name:
+        home = Path(name) / "rabbitmq"
+        home.mkdir()
+        with (
+            serving(home, statistics_interval_ms=_RABBITMQ_STATISTICS_MS) as rabbit,
+            asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner,
+        ):
+            results = runner.run(measure(rabbit, Path(name), args))
+    publish("delivery", results, TARGETS)
+
+
+if __name__ == "__main__":
+    main()
