@@ -16,7 +16,7 @@ from automation.background.task_failures import SharedTaskFailures
 from automation.builds.history import BuildQueries
 from automation.builds.revision_code import CodeArchive
 from automation.calls.custom_events import CustomEventRouter, contains_events
-from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations
+from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations, require_deployment
 from automation.calls.job_runs import JobRuns
 from automation.calls.messages import MIN_ERROR_STATUS, as_entry, direct_request, withheld_error
 from automation.calls.statistics import InvocationStatistics
@@ -47,7 +47,7 @@ from automation.events.model import (
 )
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
-from automation.functions import replies
+from automation.functions import program, replies
 from automation.functions.admission import admit, validate_build_image
 from automation.functions.approval_policy import ApprovalOutcome
 from automation.functions.build_queue import BuildQueue
@@ -337,6 +337,11 @@ class Automation:
             and FUNCTIONS in function_connections.names_from_labels(pod["metadata"]["labels"])
             for pod in pods
         )
+
+    async def delivery_settings(self, function: FunctionId) -> dict[str, object]:
+        """Return how the consumer delivers a function's events. Raises PlatformError."""
+        state = await self._readers.run(lambda: self.state(function))
+        return program.delivery_settings(state, require_deployment(state), self.deps.settings)
 
     async def start_durable_run(self, invocation: Invocation) -> Reply:
         """Start a durable run for an event that names the function. Raises PlatformError."""

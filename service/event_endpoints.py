@@ -14,20 +14,20 @@ from urllib.parse import unquote
 from uuid import uuid4
 
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import JSONResponse, Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation import large_payloads
 from automation.app import Automation
-from automation.calls.custom_events import HOLDS_EVENTS, TraceContext, to_invocation
+from automation.calls.custom_events import TraceContext, to_invocation
 from automation.dead_letters.model import DeadLetter, parse_dead_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import header_text, tenant_of
-from automation.events.http_binding import media_type
+from automation.events.http_binding import EVENT_LINES, HOLDS_EVENTS, NO_SUBSCRIBERS_HEADER, media_type
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import NEWER
-from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, START_EVENTS_PATH
+from components.event_paths import EVENT_PATHS, FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import start_source
 from service import strict_json
 from service.authorization import INVOKE_PERMISSION, EventAuthenticator
@@ -38,6 +38,7 @@ from service.errors import AccessDenied, MethodNotAllowed
 from service.logs import fields
 from service.rejected_events import RejectedEvents
 from service.request_body import linger
+from service.rest.parameters import function_from_path
 from service.route_policy import Port
 from service.routing import Endpoint, Ports
 
@@ -47,7 +48,7 @@ MAX_BYTES: Final = 10 * 2**20
 """Maximum event size. It equals the limit of functions, so a larger event could not be delivered."""
 
 HOLDS_EVENTS_HEADER: Final = f"ce-{HOLDS_EVENTS}".encode()
-_EMPTY_BODY_HEADERS: Final = ((b"content-length", b"0"),)
+_NO_SUBSCRIBERS_HEADERS: Final = ((b"content-length", b"0"), (NO_SUBSCRIBERS_HEADER.encode(), b"true"))
 _MAX_LOGGED_KINDS: Final = 1000
 logger = logging.getLogger(__name__)
 
@@ -71,7 +72,9 @@ class UnsubscribedEventMiddleware:
             await self._app(scope, receive, send)
             return
         is_read = await linger(receive)
-        headers = _EMPTY_BODY_HEADERS if is_read else (*_EMPTY_BODY_HEADERS, (b"connection", b"close"))
+        headers = (
+            _NO_SUBSCRIBERS_HEADERS if is_read else (*_NO_SUBSCRIBERS_HEADERS, (b"connection", b"close"))
+        )
         await send({"type": "http.response.start", "status": 202, "headers": headers})
         await send({"type": "http.response.body", "body": b""})
 
@@ -108,6 +111,7 @@ class EventEndpoints:
             *(Endpoint("OPTIONS", path, self._handshake) for path in handshake_paths),
             Endpoint("POST", FOREIGN_EVENTS_PATH, self._receive_custom_event),
             Endpoint("POST", START_EVENTS_PATH, self._receive_start_event),
+            Endpoint("GET", FUNCTION_DELIVERY_PATH, self._describe_delivery),
             Endpoint("POST", "/functions/{third_party_id}/{parser_id}", self._invoke_function),
         ]
 
@@ -142,7 +146,10 @@ class EventEndpoints:
         )
 
     async def _receive_custom_event(self, request: Request) -> Response:
-        """Return 202 once the Broker has accepted the events that result from a custom event."""
+        """Return 202 once the Broker has accepted the events that result from a custom event.
+
+        If the sender accepts EVENT_LINES, as the consumer does, the response may have them instead.
+        """
         custom_events, context = self._service.automation.foreign_events, request.state.context
         body, message = await self._read_message(request)
         attributes = message.attributes
@@ -157,13 +164,22 @@ class EventEndpoints:
             if _is_platform_command(attributes["type"])
             else self._rejected.dead_letter_on_error(request, body)
         ):
-            functions = await custom_events.route(message, TraceContext(**context.ids))
+            trace, lines = TraceContext(**context.ids), None
+            if request.headers.get("accept") == EVENT_LINES:
+                functions = custom_events.subscribers_of(attributes)
+                lines = custom_events.encode_start_events(message, functions, trace)
+            if lines is None:
+                functions = await custom_events.route(message, trace)
             context.log.update(starts=", ".join(map(str, functions)) or None)
             if not functions and (
                 other_tenants_functions := custom_events.subscribers_in_other_tenants(attributes)
             ):
                 self._report_withheld(attributes, other_tenants_functions)
-        return Response(status_code=202)
+        return Response(lines, media_type=EVENT_LINES) if lines else Response(status_code=202)
+
+    async def _describe_delivery(self, request: Request) -> Response:
+        """Return what the consumer needs instead of a function's Trigger."""
+        return JSONResponse(await self._service.automation.delivery_settings(function_from_path(request)))
 
     async def _receive_start_event(self, request: Request) -> Response:
         """Return 202 once a durable run has started for an event that names its function."""

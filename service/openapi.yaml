@@ -141,6 +141,9 @@ paths:
       summary: Deliver a custom event to its subscribers (called by the Broker's catch-all Trigger)
       responses:
         <<: *event_responses
+        '200':
+          description: The resulting invocations, for a sender that accepts `application/jsonl` and publishes them itself.
+          content: {application/jsonl: {schema: {description: One structured event per line.}}}
         '202': {description: The Broker has accepted the resulting invocations.}
       requestBody: &any_event_body
         required: true
@@ -591,6 +594,23 @@ paths:
         '500': *failure
         '503': *unavailable
       security: [{token: []}]
+    parameters: *function
+  /delivery/{third_party_id}/{parser_id}:
+    get:
+      operationId: deliverySettings
+      summary: Get how a function's events are delivered (called by the consumer)
+      responses:
+        '200':
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [concurrency, durable]
+                properties:
+                  concurrency: {type: integer, description: The maximum number of concurrent deliveries.}
+                  durable: {type: boolean, description: Whether the events go to /start-events.}
+        '404': *not_found
     parameters: *function
   /functions/{third_party_id}/{parser_id}/trial:
     get:

@@ -84,6 +84,7 @@ CONTROL_PLANE_ROUTES: Final = (
     *_routes(EVENT_SENDER, "POST /events", "POST /cloud-events", "POST /cloudevents", "POST /build"),
     # These invoke the functions of all tenants, so they must not be reachable from outside.
     *_routes(BROKER_ONLY, "POST /foreign-events", "POST /start-events", ports=(Port.BROKER,)),
+    *_routes(BROKER_ONLY, "GET /delivery/{third_party_id}/{parser_id}", ports=(Port.BROKER,)),
     *_PROBES,
     *_routes(
         ANONYMOUS,

@@ -15,7 +15,7 @@ type. Delivery takes 1 ms longer with 2,000 filters than with 200.
 import base64
 import difflib
 import json
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
@@ -31,7 +31,7 @@ from automation.dead_letters.model import (
 )
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
-from automation.events.http_binding import media_type
+from automation.events.http_binding import HOLDS_EVENTS, media_type
 from automation.events.model import (
     CustomEvent,
     EventMeta,
@@ -58,8 +58,9 @@ _UNREACHABLE_STATUS: Final = 424
 
 With a retryable status, it would be replayed automatically and lost.
 """
-HOLDS_EVENTS: Final = "holdsevents"
-"""Extension attribute of responses whose body is an event or a list of events."""
+_MAX_INLINE_BYTES: Final = 256 * 1024
+"""Maximum total size of the start events that are built on the event loop and returned to the consumer."""
+_START_EVENT_OVERHEAD_BYTES: Final = 1024
 MAX_CONCURRENT_DELIVERIES: Final = 8
 """Maximum number of events that are forwarded concurrently."""
 MAX_QUEUED_DELIVERIES: Final = 256
@@ -178,6 +179,21 @@ class CustomEventRouter:
         if functions or HOLDS_EVENTS in event.attributes:
             await self._deliveries.run(lambda: self._fan_out(event, functions, trace))
         return functions
+
+    def encode_start_events(
+        self, event: DeadLetter, functions: Sequence[FunctionId], trace: TraceContext
+    ) -> bytes | None:
+        """Return the subscribers' start events as EVENT_LINES, or None if the event needs `route`.
+
+        The consumer publishes them itself, which saves a thread and a request for each. Raises InvalidEvent.
+        """
+        size = len(functions) * (len(event.body) + _START_EVENT_OVERHEAD_BYTES)
+        is_large = size > _MAX_INLINE_BYTES or len(event.body) > large_payloads.SHORT_BYTES
+        if is_large or HOLDS_EVENTS in event.attributes:
+            return None
+        # In JSON, a line break can only be whitespace.
+        lines = (message.body.replace(b"\n", b" ") for message in outgoing_events(event, functions, trace))
+        return b"\n".join(lines)
 
     async def route_response(self, invocation: Invocation, response: ResponseEvent) -> None:
         """Route the events in the response to a synchronous invocation. Raises PlatformError."""

@@ -67,7 +67,7 @@ async def connect(server: Server) -> AbstractConnection:
     Credentials and certificates are read each time, because they may be rotated.
     """
     return await aio_pika.connect(
-        _connection_url(server), timeout=CONNECT_SECONDS, ssl_context=_ssl_context(server)
+        _connection_url(server), timeout=CONNECT_SECONDS, ssl_context=ssl_context(server)
     )
 
 
@@ -162,9 +162,13 @@ class ReconnectingConnection:
             return self._publish_channel
 
 
+def read_credentials(server: Server) -> tuple[str, str]:
+    """Return the current user name and password. Raises OSError."""
+    return server.username_file.read_text().strip(), server.password_file.read_text().strip()
+
+
 def _connection_url(server: Server) -> str:
-    files = (server.username_file, server.password_file)
-    user, password = (quote(path.read_text().strip(), safe="") for path in files)
+    user, password = (quote(text, safe="") for text in read_credentials(server))
     parts = urlsplit(server.url)
     address = parts._replace(
         netloc=f"{user}:{password}@{parts.netloc}", query=f"heartbeat={HEARTBEAT_SECONDS}"
@@ -172,7 +176,8 @@ def _connection_url(server: Server) -> str:
     return address.geturl()
 
 
-def _ssl_context(server: Server) -> ssl.SSLContext | None:
+def ssl_context(server: Server) -> ssl.SSLContext | None:
+    """Return the TLS settings for a new connection, or None without TLS. Raises OSError."""
     if not server.url.startswith("amqps:"):
         return None
     context = ssl.create_default_context(cafile=server.ca_file)

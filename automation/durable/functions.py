@@ -9,7 +9,7 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from automation.calls import messages
-from automation.calls.custom_events import HOLDS_EVENTS, are_events
+from automation.calls.custom_events import are_events
 from automation.calls.invoker import MARGIN_SECONDS, FunctionClient, require_deployment
 from automation.calls.messages import FunctionResponse, InvocationInterrupted, ResponseWithheld
 from automation.durable.environment import InvocationOutcome
@@ -28,7 +28,7 @@ from automation.durable.runs import find_step_id
 from automation.errors import DependencyUnavailable
 from automation.events.configuration import Durable
 from automation.events.field_readers import TENANT_ATTRIBUTE
-from automation.events.http_binding import STRUCTURED
+from automation.events.http_binding import HOLDS_EVENTS, STRUCTURED
 from automation.events.model import (
     EventMeta,
     FunctionId,

@@ -21,7 +21,7 @@ from components.declarations import Program, type_token
 from components.function_stack import build_component, function_component
 from components.manifests import invocation_records, public_address, trial
 from components.manifests.build_args import BuildArgs
-from components.manifests.function import SERVING, WEB, FunctionArgs
+from components.manifests.function import SERVING, WEB, FunctionArgs, max_concurrent_events
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import (
     RESERVED,
@@ -286,6 +286,16 @@ def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
     """Return the image of a function's CronJobs, or an empty string if it has none."""
     has_schedules = state.applied is not None and bool(state.applied.configuration.schedules)
     return settings.monitor_image if has_schedules and not settings.triggers else ""
+
+
+def delivery_settings(
+    state: FunctionState, deployment: Deployment, settings: AutomationSettings
+) -> dict[str, object]:
+    """Return what a function's Trigger would say about its events, for the consumer."""
+    return {
+        "concurrency": max_concurrent_events(function_args(state, deployment, settings)),
+        "durable": state.is_durable and settings.functions.durable_events == SERVICE,
+    }
 
 
 def _durable_variables(

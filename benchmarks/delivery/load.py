@@ -46,9 +46,11 @@ class Sender(asyncio.DatagramProtocol):
         self._port = 0
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Note the port to which the handler reports."""
         self._port = transport.get_extra_info("sockname")[1]
 
     def datagram_received(self, data: bytes, addr: Any) -> None:
+        """Record the arrival of an event."""
         if (arrival := self._waiting.pop(data, None)) and not arrival.done():
             arrival.set_result(time.perf_counter())
 

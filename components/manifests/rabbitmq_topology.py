@@ -3,7 +3,8 @@
   cloud-events        exchange for external publishers; the routing key is the event's type
   knative-broker      exchange with the queues `build-events` and `job-events`, which existing
                       publishers use; RabbitMQ forwards everything to `cloud-events`
-  lambda-events-…     events from `cloud-events`, for a RabbitmqSource or the consumer
+  lambda-events-…     events from `cloud-events`, for a RabbitmqSource or the consumer; with
+                      `-backlog-…` and `-retry-…`, the consumer's queues (automation.consumer.queues)
   knative-lambda-dlx  exchange for events that the source could not deliver
   knative-lambda-dlq  exchange of the dead letter handler, with routing keys `dlq.…`
   lambda-dlq-queue-…  all dead letters; with `-poison`, those that failed every replay
@@ -34,6 +35,11 @@ LOCK_QUEUE: Final = f"{DEAD_LETTERS}.desk"
 """Exclusive queue that locks the dead letters for one reader (automation.dead_letters.rabbitmq)."""
 FALLBACK: Final = "knative-lambda-dlx"
 FALLBACK_KEY: Final = "dlq"
+BACKLOG_INFIX: Final = "-backlog-"
+RETRY_INFIX: Final = "-retry-"
+"""These follow the events queue's name in the names of the queues that the consumer declares."""
+_DEFAULT_EXCHANGE: Final = "amq[.]default"
+"""Its name in permissions. It routes to the queue that the routing key names."""
 
 HANDLER_USER: Final = "knative-lambda-dead-letters"
 CONSUMER_USER: Final = "knative-lambda-consumer"
@@ -115,8 +121,20 @@ def topology(args: TopologyArgs) -> dict[str, Manifest]:
         **{f"{queue}-policy": _policy(args, queue, _FORWARDING_POLICY) for queue in FORWARDING_QUEUES},
         "dead-letters-policy": _policy(args, args.dead_letter_queue, limits),
         "poison-policy": _policy(args, naming.poison_queue(args.dead_letter_queue), limits),
+        **({"waiting-policy": _waiting_policy(args)} if args.consumer else {}),
         **{f"{user}-user": _user(args, user) for user in users(args)},
     }
+
+
+def _waiting_policy(args: TopologyArgs) -> Manifest:
+    """Return the policy of the consumer's queues. A retry queue's arguments override its dead-lettering."""
+    policy = _policy(args, f"{args.events_queue}-waiting", {**_EVENTS_POLICY, **queue_limits.WAITING})
+    policy["spec"]["pattern"] = _exact_match_pattern(_waiting_queues(args))
+    return policy
+
+
+def _waiting_queues(args: TopologyArgs) -> str:
+    return f"{args.events_queue}({BACKLOG_INFIX}|{RETRY_INFIX}).+"
 
 
 def connections(args: TopologyArgs) -> dict[str, Manifest]:
@@ -140,7 +158,8 @@ def connections(args: TopologyArgs) -> dict[str, Manifest]:
 def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
     """Return the permissions of each user as patterns for write and read.
 
-    Only the dead letter handler may configure a queue: the exclusive one that serves as its lock.
+    The dead letter handler may configure the exclusive queue that serves as its lock, and the consumer its
+    backlog and retry queues.
 
     The source has its own user if credentials come from a store. eventing-rabbitmq needs a Secret that
     also contains the address, which RabbitMQ's operator does not create.
@@ -156,8 +175,9 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
     }
     if args.consumer:
         permissions[CONSUMER_USER] = {
-            "write": _exact_match_pattern(DEAD_LETTERS, EVENTS),
-            "read": _exact_match_pattern(args.events_queue),
+            "configure": _exact_match_pattern(_waiting_queues(args)),
+            "write": _exact_match_pattern(DEAD_LETTERS, EVENTS, _DEFAULT_EXCHANGE),
+            "read": _exact_match_pattern(args.events_queue, _waiting_queues(args)),
         }
     elif args.stored_credentials:
         permissions[SOURCE_USER] = {"read": _exact_match_pattern(args.events_queue)}

@@ -14,18 +14,12 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import large_payloads
-from automation.consumer import (
-    DEAD_LETTERED,
-    DELIVERED,
-    DROPPED,
-    FUNCTION,
-    NO_RECEIVER,
-    SERVICE,
-    Dispatcher,
-    Ingress,
-)
+from automation.consumer.config import DEAD_LETTERED, DELIVERED, DROPPED
+from automation.consumer.dispatcher import Dispatcher
+from automation.consumer.publisher import Ingress, Publisher
+from automation.consumer.routes import FUNCTION, NO_RECEIVER, SERVICE, WEBHOOK
 from automation.dead_letters.model import parse_dead_letter
-from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore, ReconnectingConnection
+from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore
 from service.consumer.settings import Settings, read
 from service.health import Health
 from service.middleware import RequestMetrics, create_application
@@ -43,7 +37,7 @@ class Metrics(RequestMetrics):
 
     def __init__(self) -> None:
         super().__init__()
-        receivers, outcomes = (SERVICE, FUNCTION), (DELIVERED, DEAD_LETTERED)
+        receivers, outcomes = (SERVICE, FUNCTION, WEBHOOK), (DELIVERED, DEAD_LETTERED)
         text = "Events from RabbitMQ that were delivered, dead-lettered or dropped, by subscriber."
         self.deliveries = self._counter(
             "knative_lambda_deliveries_total", text, receiver=receivers, outcome=outcomes
@@ -51,6 +45,8 @@ class Metrics(RequestMetrics):
         self.deliveries.labels(NO_RECEIVER, DROPPED)
         text = "Deliveries that failed and were retried."
         self.retries = self._counter("knative_lambda_delivery_retries_total", text, receiver=receivers)
+        text = "Events that were moved to a backlog queue because their subscriber was busy."
+        self.deferrals = self._counter("knative_lambda_delivery_deferrals_total", text, receiver=receivers)
         text = "Time to deliver or dead-letter an event, including retries."
         self.seconds = self._histogram("knative_lambda_delivery_seconds", text, DELIVERY_BUCKETS, receiver=())
 
@@ -64,20 +60,24 @@ class Metrics(RequestMetrics):
         """Count a delivery that failed and will be retried."""
         self.retries.labels(receiver).inc()
 
+    def count_deferral(self, receiver: str) -> None:
+        """Count an event that was moved to a backlog queue."""
+        self.deferrals.labels(receiver).inc()
+
 
 def create_app(settings: Settings) -> Starlette:
     """Create the application, which delivers events while it runs."""
     metrics, broker, http = Metrics(), settings.letters.server, settings.http
-    dispatcher = Dispatcher(broker, RabbitmqDeadLetterStore(settings.letters), settings.route, metrics)
-    ingress, memory = (
-        Ingress(ReconnectingConnection(broker), settings.exchange),
-        ByteBudget(settings.in_flight_bytes),
-    )
+    publisher, dead_letters = Publisher(broker), RabbitmqDeadLetterStore(settings.letters)
+    dispatcher = Dispatcher(broker, publisher, dead_letters, settings.route, metrics)
+    ingress, memory = Ingress(publisher, settings.exchange), ByteBudget(settings.in_flight_bytes)
     metrics.watch(
         "knative_lambda_deliveries_under_way", "Events being delivered.", lambda: dispatcher.in_flight
     )
     text = "1 if events are being consumed from RabbitMQ, 0 if it is unreachable."
     metrics.watch("knative_lambda_consuming", text, lambda: dispatcher.consuming)
+    text = "Replicas among which the concurrency limits of functions are divided."
+    metrics.watch("knative_lambda_consumer_replicas", text, lambda: dispatcher.replicas)
 
     async def check() -> dict[str, str]:
         return {
@@ -92,6 +92,7 @@ def create_app(settings: Settings) -> Starlette:
             event = await large_payloads.run(len(body), parse_dead_letter, request.headers.items(), body)
             request.state.context.describe_unread(event.attributes)
             await ingress.publish(event)
+        request.scope["minor"] = True  # Like a Broker's ingress, it logs only failures.
         return Response(status_code=202)
 
     @contextlib.asynccontextmanager
@@ -102,7 +103,8 @@ def create_app(settings: Settings) -> Starlette:
         finally:
             dispatcher.stop()
             await dispatcher_task
-            await ingress.close()
+            await publisher.close()
+            await dead_letters.close()
 
     health = Health(check)
     endpoints = [Endpoint("POST", "/", publish), *health.endpoints(metrics.scrape)]

@@ -3,15 +3,32 @@
 docs/reference/environment-variables.md lists the variables.
 """
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Final
 
-from automation.consumer import DispatcherConfig, Routes
+from automation.consumer.config import DispatcherConfig
+from automation.consumer.routes import Routes
 from automation.dead_letters.rabbitmq import RabbitmqSettings
+from automation.events.field_readers import Syntax
 from components import naming
 from service.dead_letters.settings import IN_FLIGHT_BYTES, MAX_BODY_BYTES, read_server
 from service.http_settings import ProgramSettings, read_http
 from service.variables import EVENT_TYPES, FUNCTION_URL, LABEL, QUEUE, WEB_URL, Variables
+
+
+def _is_webhook_table(text: str) -> bool:
+    try:
+        table = json.loads(text)
+    except ValueError:
+        return False
+    return isinstance(table, dict) and all(
+        isinstance(url, str) and WEB_URL.accepts(url) for url in table.values()
+    )
+
+
+_WEBHOOKS: Final = Syntax("a JSON object with an http or https URL for each event type", _is_webhook_table)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -32,12 +49,16 @@ def read(environ: Mapping[str, str]) -> Settings:
     environment = variables.text("ENVIRONMENT", LABEL) or "dev"
     log_level = variables.log_level()
     http = read_http(variables, environment, MAX_BODY_BYTES)
+    retries = variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=100)
     route = DispatcherConfig(
         queue=variables.required("EVENTS_QUEUE", QUEUE),
         routes=_read_routes(variables, environment),
         reply_exchange=variables.text("REPLY_EXCHANGE", QUEUE),
         prefetch=variables.integer("PREFETCH", 10, minimum=1, maximum=1000),
-        retries=variables.integer("DELIVERY_RETRIES", 5, minimum=0, maximum=100),
+        backlog_queues=variables.integer("BACKLOG_QUEUES", 16, minimum=1, maximum=256),
+        is_draining=variables.flag("DRAIN_ONLY") or False,
+        retries=retries,
+        routing_retries=variables.integer("ROUTING_RETRIES", retries, minimum=0, maximum=100),
         first_wait_seconds=variables.seconds("DELIVERY_FIRST_WAIT_SECONDS", 1, minimum=0),
         most_replays=variables.integer("REPLAY_MAX_REPLAYS", 3, minimum=1, maximum=100),
     )
@@ -72,4 +93,5 @@ def _read_routes(variables: Variables, environment: str) -> Routes:
         function_url=variables.text("FUNCTION_URL", FUNCTION_URL),
         namespace=variables.text("NAMESPACE", LABEL) or naming.namespace(environment),
         function_timeout_seconds=variables.seconds("FUNCTION_TIMEOUT_SECONDS", 330),
+        webhooks=tuple(json.loads(variables.text("WEBHOOKS", _WEBHOOKS) or "{}").items()),
     )

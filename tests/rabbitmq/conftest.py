@@ -19,7 +19,8 @@ import urllib.error
 import urllib.request
 import uuid
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from urllib.parse import quote
 
@@ -32,12 +33,15 @@ from components.topology import TopologyArgs
 from local.emulator.ports import free_port
 from tests import certificate_authority
 from tests.rabbitmq.sinks import TOKEN, Forked, Sink
+from tests.rabbitmq.subscribers import Subscriber
+from tests.servers import serve_in_thread
 
 # Debian's program in /usr/sbin would start the system's server, as another user.
 FOLDERS = [*(one for one in os.get_exec_path() if not one.endswith("/sbin")), "/usr/lib/rabbitmq/bin"]
 SERVER = shutil.which("rabbitmq-server", path=os.pathsep.join(FOLDERS))
 STATISTICS_INTERVAL_MS = 200
 """How often RabbitMQ updates its statistics. The default of five seconds would slow the tests."""
+TYPE = "network.notifi.lambda.job.start"
 PASSWORD = "not-a-secret-in-a-test"
 ARGS = TopologyArgs(
     namespace="knative-lambda-dev",
@@ -301,11 +305,16 @@ def start(variables):
 
 
 @pytest.fixture
-def as_consumer(tmp_path):
-    """The consumer's additional settings. It logs in as guest, who may read events."""
-    (tmp_path / "guest").write_text("guest")
-    login = dict.fromkeys(("RABBITMQ_USERNAME_FILE", "RABBITMQ_PASSWORD_FILE"), str(tmp_path / "guest"))
-    return {"module": "service.consumer", "EVENTS_QUEUE": ARGS.events_queue, **login}
+def as_consumer(rabbit, vhost, tmp_path):
+    """The consumer's additional settings, with its own user and permissions."""
+    Operator(rabbit, vhost, replace(ARGS, consumer=True)).declare()
+    (tmp_path / "consumer").write_text(rabbitmq_topology.CONSUMER_USER)
+    return {
+        "module": "service.consumer",
+        "EVENTS_QUEUE": ARGS.events_queue,
+        "BACKLOG_QUEUES": "2",
+        "RABBITMQ_USERNAME_FILE": str(tmp_path / "consumer"),
+    }
 
 
 @pytest.fixture
@@ -355,3 +364,56 @@ async def idler(rabbit, vhost):
 
         await (await channel.get_queue(ARGS.events_queue)).consume(never)
         yield
+
+
+@pytest.fixture
+def subscriber():
+    """The control plane and all functions, for a consumer."""
+    server = Subscriber()
+    with serve_in_thread(server):
+        yield server
+        server.release_all()
+
+
+@pytest.fixture
+def consume(start, as_consumer, subscriber):
+    """Starts consumers."""
+    quick = {"DELIVERY_FIRST_WAIT_SECONDS": "0.05", "SHUTDOWN_GRACE_SECONDS": "5"}
+    return partial(start, **as_consumer, **quick, SUBSCRIBER_URL=f"{subscriber.url}/")
+
+
+@pytest.fixture
+def publish(rabbit, vhost):
+    """Publishes an event in binary mode, with a prefix of the AMQP binding's."""
+
+    def send(name, prefix="cloudEvents:", body="{}", to=("cloud-events", TYPE), **changed):
+        attributes = {"id": name, "source": "network.notifi.acme", "specversion": "1.0", "type": TYPE}
+        attributes |= changed
+        headers = {prefix + key: value for key, value in attributes.items()}
+        properties = {"delivery_mode": 2, "content_type": "application/json", "headers": headers}
+        exchange, key = to
+        message = {
+            "routing_key": key,
+            "payload": body,
+            "payload_encoding": "string",
+            "properties": properties,
+        }
+        assert rabbit.call("POST", f"exchanges/{vhost}/{exchange}/publish", message)["routed"]
+
+    return send
+
+
+@pytest.fixture
+def look(rabbit, vhost):
+    """Two functions that return the number of events in all their queues, and the dead letters."""
+
+    def events():
+        queues = rabbit.call("GET", f"queues/{vhost}")
+        counts = [queue.get("messages") for queue in queues if queue["name"].startswith(ARGS.events_queue)]
+        return None if None in counts else sum(counts)
+
+    def letters():
+        query = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "auto"}
+        return rabbit.call("POST", f"queues/{vhost}/{ARGS.dead_letter_queue}/get", query)
+
+    return events, letters

@@ -43,7 +43,13 @@ class Forked:
     def __init__(self, module, environment, heartbeat_seconds=rabbitmq.HEARTBEAT_SECONDS):
         forking = multiprocessing.get_context("forkserver")
         forking.set_forkserver_preload(
-            [__name__, "service.dead_letters.app", "service.server", "automation.consumer", "uvloop"]
+            [
+                __name__,
+                "service.dead_letters.app",
+                "service.server",
+                "automation.consumer.dispatcher",
+                "uvloop",
+            ]
         )
         reader, writer = forking.Pipe(duplex=False)
         with reader, writer:
@@ -110,9 +116,11 @@ class Sink:
     def api_request(self, method, path, **options):
         return self.client.request(method, path, headers={"authorization": f"Bearer {TOKEN}"}, **options)
 
-    def metric(self, name):
+    def metric(self, name, *default):
         text = self.client.get("/metrics").text
-        return next(float(line.split()[-1]) for line in text.splitlines() if line.startswith(name))
+        return next(
+            (float(line.split()[-1]) for line in text.splitlines() if line.startswith(name)), *default
+        )
 
 
 def list_dead_letters(sink, **query):

@@ -1,98 +1,16 @@
 """Tests the AMQP consumer: no event is lost, and none is acknowledged before delivery."""
 
-import asyncio
-import http.server
 import json
 from functools import partial
 
 import pytest
-from aio_pika.exceptions import AMQPError
 
-from automation import consumer as dispatcher
-from automation.consumer import Dispatcher
-from automation.dead_letters import rabbitmq
-from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore
-from service.consumer.__main__ import Metrics
-from service.consumer.settings import read
-from tests.rabbitmq.conftest import ARGS, Operator, eventually
+from components.manifests.rabbitmq_topology import CONSUMER_USER
+from tests.rabbitmq.conftest import ARGS, TYPE, Operator, eventually
 from tests.rabbitmq.proxy import Proxy
 from tests.rabbitmq.sinks import Forked, spawn
-from tests.servers import serve_in_thread
 
-TYPE = "network.notifi.lambda.job.start"
 START = "network.notifi.lambda.parser.start"
-
-
-@pytest.fixture
-def subscriber():
-    """A subscriber that returns scripted statuses by event id, and 200 by default."""
-    seen, answers, paths, replies = [], {}, [], {}
-
-    class Handler(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            body = self.rfile.read(int(self.headers["content-length"]))
-            name = self.headers.get("ce-id") or json.loads(body)["id"]
-            status = answers.get(name, [200])
-            code = status.pop(0) if len(status) > 1 else status[0]
-            self.send_response(code)
-            for header, value in replies.get(self.path, {}).items():
-                self.send_header(header, value)
-            self.send_header("content-length", "0")
-            self.end_headers()
-            paths.append(self.path)
-            seen.append((name, code, dict(self.headers.items()), body))
-
-        def log_message(self, *_):
-            pass
-
-    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    server.seen, server.answers, server.paths, server.replies = seen, answers, paths, replies
-    with serve_in_thread(server):
-        yield server
-
-
-@pytest.fixture
-def consume(start, as_consumer, subscriber):
-    """Starts consumers."""
-    quick = {"DELIVERY_FIRST_WAIT_SECONDS": "0.05", "SHUTDOWN_GRACE_SECONDS": "5"}
-    return partial(
-        start, **as_consumer, **quick, SUBSCRIBER_URL=f"http://127.0.0.1:{subscriber.server_port}/"
-    )
-
-
-@pytest.fixture
-def publish(rabbit, vhost):
-    """Publishes an event in binary mode, with a prefix of the AMQP binding's."""
-
-    def send(name, prefix="cloudEvents:", body="{}", to=("cloud-events", TYPE), **changed):
-        attributes = {"id": name, "source": "network.notifi.acme", "specversion": "1.0", "type": TYPE}
-        attributes |= changed
-        headers = {prefix + key: value for key, value in attributes.items()}
-        properties = {"delivery_mode": 2, "content_type": "application/json", "headers": headers}
-        exchange, key = to
-        message = {
-            "routing_key": key,
-            "payload": body,
-            "payload_encoding": "string",
-            "properties": properties,
-        }
-        assert rabbit.call("POST", f"exchanges/{vhost}/{exchange}/publish", message)["routed"]
-
-    return send
-
-
-@pytest.fixture
-def look(rabbit, vhost):
-    """Two functions that return the number of queued events and the dead letters."""
-
-    def events():
-        return rabbit.call("GET", f"queues/{vhost}/{ARGS.events_queue}").get("messages")
-
-    def letters():
-        query = {"count": 100, "ackmode": "ack_requeue_true", "encoding": "auto"}
-        return rabbit.call("POST", f"queues/{vhost}/{ARGS.dead_letter_queue}/get", query)
-
-    return events, letters
 
 
 def test_delivers_event_in_broker_format(consume, publish, subscriber, look):
@@ -163,7 +81,7 @@ def test_closed_connections_lose_no_event(consume, publish, subscriber, look, ra
     for number, name in enumerate(names):
         publish(name)
         if number % 20 == 10:
-            for connection in rabbit.connections(vhost, user="guest"):
+            for connection in rabbit.connections(vhost, user=CONSUMER_USER):
                 rabbit.disconnect(connection)
 
     eventually(lambda: {name for name, *_ in subscriber.seen} == set(names))
@@ -171,16 +89,16 @@ def test_closed_connections_lose_no_event(consume, publish, subscriber, look, ra
 
 
 def test_killed_consumer_events_are_redelivered(consume, publish, subscriber, look):
-    subscriber.answers["e-1"] = [503]
-    first = consume(DELIVERY_FIRST_WAIT_SECONDS="60")
+    subscriber.hold("/")
+    first = consume()
     publish("e-1")
-    eventually(lambda: subscriber.seen)
+    eventually(lambda: subscriber.running["/"] == 1)
     first.process.kill()
-    subscriber.answers["e-1"] = [200]
 
     consume()
 
-    eventually(lambda: [code for _, code, *_ in subscriber.seen][-1] == 200)
+    eventually(lambda: subscriber.running["/"] == 2)
+    subscriber.release_all()
     eventually(lambda: look[0]() == 0)
 
 
@@ -370,32 +288,6 @@ def test_consumes_recreated_queue(consume, publish, subscriber, look, rabbit, vh
     eventually(lambda: consumer.client.get("/ready").status_code == 200)
 
 
-async def test_reopens_closed_channel(consume, publish, subscriber, variables, monkeypatch):
-    """RabbitMQ closes a channel after an hour's delivery. Here a missing queue causes it."""
-    opened = []
-
-    async def open_channel(*args, **options):
-        opened.append(await rabbitmq.open_channel(*args, **options))
-        return opened[-1]
-
-    monkeypatch.setattr(dispatcher, "open_channel", open_channel)
-    settings = read(variables | consume.keywords)
-    consumer = Dispatcher(
-        settings.letters.server, RabbitmqDeadLetterStore(settings.letters), settings.route, Metrics()
-    )
-    running = asyncio.create_task(consumer.run(grace_seconds=5))
-    await asyncio.to_thread(eventually, lambda: consumer.consuming)
-    with pytest.raises(AMQPError):
-        await opened[0].get_queue("no such queue", ensure=True)
-
-    await asyncio.to_thread(publish, "after")
-
-    await asyncio.to_thread(eventually, lambda: subscriber.seen)
-    consumer.stop()
-    await running
-    assert len(opened) == 2
-
-
 def test_kill_causes_bounded_duplicates_and_no_loss(consume, publish, subscriber, look):
     first = consume(PREFETCH="5")
     names = [f"e-{number}" for number in range(40)]
@@ -410,4 +302,4 @@ def test_kill_causes_bounded_duplicates_and_no_loss(consume, publish, subscriber
     eventually(lambda: {name for name, *_ in subscriber.seen} == set(names))
     eventually(lambda: look[0]() == 0)
     duplicates = len(subscriber.seen) - len(names)
-    assert 0 <= duplicates <= 5, "at most what was in hand comes again, under the same id"
+    assert 0 <= duplicates <= 10, "only the unacknowledged events of two queues are delivered again"

@@ -26,7 +26,7 @@ async def test_event_is_queued_before_response(monkeypatch):
 
 
 async def test_probes_and_metrics_follow_dispatcher(monkeypatch):
-    dispatcher, arguments = SimpleNamespace(consuming=True, in_flight=2), []
+    dispatcher, arguments = SimpleNamespace(consuming=True, in_flight=2, replicas=1), []
     monkeypatch.setattr(consumer, "Dispatcher", lambda *parts: arguments.extend(parts) or dispatcher)
     client, metrics = Client(consumer.create_app(read(REQUIRED_VARIABLES))), arguments[-1]
     value, delivered = metrics.registry.get_sample_value, {"receiver": "service", "outcome": "delivered"}

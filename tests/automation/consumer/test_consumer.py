@@ -1,23 +1,16 @@
 """Publishing to RabbitMQ and dispatching without Triggers. tests/rabbitmq uses a real queue."""
 
-import asyncio
 import re
 from dataclasses import replace
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock
 
 import pytest
 
-from automation import consumer
 from automation.calls.messages import start_event
-from automation.consumer import (
-    Dispatcher,
-    DispatcherConfig,
-    Ingress,
-    Routes,
-    event_attributes,
-    reply_message,
-    request_headers,
-)
+from automation.consumer.amqp_connection import QueueFull
+from automation.consumer.messages import event_attributes, reply_message, request_headers, to_amqp_message
+from automation.consumer.publisher import Ingress
+from automation.consumer.routes import Routes
 from automation.dead_letters.model import Message, parse_dead_letter
 from automation.errors import DependencyUnavailable
 from automation.events.http_binding import STRUCTURED
@@ -26,7 +19,6 @@ from components.function import FunctionArgs
 from components.manifests.function import start_trigger
 from tests.automation.factories import NOW
 from tests.automation.tables import cases
-from tests.tinyserver import Response, TinyServer
 
 EVENT = {"ce-specversion": "1.0", "ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}
 START = {"type": "network.notifi.lambda.parser.start", "source": "network.notifi.acme", "subject": "greeter"}
@@ -74,14 +66,37 @@ def test_reads_structured_and_encoded_attributes():
 
 
 async def test_publishes_by_type_or_asks_for_resend():
-    link = AsyncMock(**{"publish.side_effect": [None, OSError("reset")]})
-    event = parse_dead_letter(EVENT.items(), b"{}")
-    await Ingress(link, "events").publish(event)
-    sent, *route = link.publish.await_args.args
-    assert (sent.body, route, link.disconnect.await_count) == (b"{}", ["events", "order.paid"], 0)
-    with pytest.raises(DependencyUnavailable, match="resend it"):
-        await Ingress(link, "events").publish(event)
-    assert link.disconnect.await_count == 1, "the next event gets a new connection"
+    publisher = AsyncMock(**{"publish.side_effect": [None, OSError("reset"), QueueFull()]})
+    event, ingress = parse_dead_letter(EVENT.items(), b"{}"), Ingress(publisher, "events")
+    await ingress.publish(event)
+    sent, exchange = publisher.publish.await_args.args
+    assert (sent.body, exchange, sent.routing_key) == (b"{}", "events", "order.paid")
+    for _ in range(2):
+        with pytest.raises(DependencyUnavailable, match="resend it"):
+            await ingress.publish(event)
+
+
+def test_reply_with_long_type_and_content_type_fits_amqp():
+    long_type = "text/" + "x" * 300
+    reply = reply_message(EVENT | {"ce-type": "é" * 200, "content-type": long_type}, b"", NOW)
+
+    assert (reply.routing_key, reply.content_type) == ("é" * 127, None)
+    assert request_headers(reply)["content-type"] == long_type
+
+
+def test_webhook_path_stays_out_of_dead_letters():
+    routes = replace(ROUTES, webhooks=(("order.paid", "http://flux/hook/secret"),))
+
+    _, webhook = routes.destinations({"type": "order.paid"})
+
+    assert (webhook.url, webhook.public_url) == ("http://flux/hook/secret", "http://flux/")
+    assert urls({"type": "order.sent"}, routes) == [CUSTOM_EVENTS_URL]
+
+
+def test_function_names_cannot_leave_the_settings_path():
+    _, function = ROUTES.destinations(START | {"subject": "../x?y"})
+
+    assert function.settings_url == "http://service/delivery/acme/..%2Fx%3Fy"
 
 
 @cases(
@@ -107,43 +122,9 @@ def test_routes_invocation_to_sanitized_function_host():
     sent = {"id": "1", "source": "ci", "type": "io.knative.lambda.invoke.async", "subject": "acme/greeter"}
     call = start_event(parse(sent, {"payload": 1}, correlation_id="c", traceparent=None))
     event = event_attributes(
-        consumer.to_amqp_message(parse_dead_letter([("content-type", call.content_type)], call.body), NOW)
+        to_amqp_message(parse_dead_letter([("content-type", call.content_type)], call.body), NOW)
     )
     assert event.items() >= trigger["filter"]["attributes"].items() == START.items()
     assert urls(event) == [SERVICE_URL, f"http://{trigger['subscriber']['ref']['name']}.ns.test"]
     _, hostile = urls(START | {"subject": "evil.example/#"})
     assert re.fullmatch(r"http://lambda-acme-evil-example-\w+\.ns\.test", hostile)
-
-
-@cases(
-    ([503, 404, 202], "ce-a", 2, None),
-    ([503] * 3, "ce-a", 2, "retry_exhausted"),
-    ([422], "ce-a", 0, "rejected"),
-    # HTTP cannot carry these headers. Unless they are dead-lettered, ten such events would block the queue.
-    *[([], name, 0, "rejected") for name in ("ce-größe", "cloudEvents:shop:order", "ce-a\nb")],
-)
-async def test_failed_delivery_is_retried_or_dead_lettered(statuses, header, retries, reason, monkeypatch):
-    dead_letters, counts, acknowledged = AsyncMock(), Mock(), asyncio.Event()
-    event = Mock(**vars(message("a/json", {header: "4"})), ack=AsyncMock(side_effect=acknowledged.set))
-    # It is connection, channel and queue.
-    rabbit = AsyncMock(close_callbacks=set(), on_consumer_cancel_callbacks=set())
-    for step in (rabbit.__aenter__, rabbit.get_underlay_channel, rabbit.get_queue, rabbit):
-        step.return_value = rabbit
-    rabbit.consume.side_effect = lambda take: asyncio.create_task(take(event))
-    monkeypatch.setattr(consumer, "connect", rabbit)
-    monkeypatch.setattr(consumer, "open_channel", rabbit)
-    with TinyServer() as receiver:
-        receiver.answers = [Response(status) for status in statuses]
-        routes = Routes(service_url=receiver.url)
-        config = DispatcherConfig(queue="events", routes=routes, retries=2, first_wait_seconds=0.001)
-        dispatcher = Dispatcher(None, dead_letters, config, counts)
-        running = asyncio.create_task(dispatcher.run(grace_seconds=5))
-        await asyncio.wait_for(acknowledged.wait(), 20)
-        dispatcher.stop()
-        await running
-    (counted,) = counts.count_delivery.call_args_list
-    assert counted.args[:2] == (consumer.SERVICE, consumer.DEAD_LETTERED if reason else consumer.DELIVERED)
-    assert (counts.count_retry.call_count, dead_letters.put.await_count) == (retries, bool(reason))
-    for headers in (call.args[0].headers for call in dead_letters.put.await_args_list):
-        assert headers["x-death-reason"] == reason
-        assert not statuses or headers["ce-knativeerrorcode"] == str(statuses[-1])

@@ -1,0 +1,266 @@
+"""An AMQP connection with one channel, for the consumer's event path.
+
+aio-pika, which the rest of the platform uses, passes each frame through several tasks, queues and locks, and
+writes each frame separately. That alone costs more CPU time per event than RabbitMQ does. This connection
+handles frames in the transport's callback, and writes once per iteration of the event loop.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Any, Final, cast
+from urllib.parse import unquote, urlsplit
+
+import pamqp.frame
+from pamqp import base, commands, header, heartbeat
+
+from automation.consumer import amqp_frames as frames
+from automation.dead_letters import rabbitmq
+from automation.dead_letters.model import Message
+from automation.dead_letters.rabbitmq import CONFIRM_TIMEOUT_SECONDS, CONNECT_SECONDS, Server
+
+OnMessage = Callable[[int, Message], None]
+"""Receives a delivery tag and its message."""
+
+_PORTS: Final = {"amqp": 5672, "amqps": 5671}
+_CAPABILITIES: Final = ("authentication_failure_close", "basic.nack", "consumer_cancel_notify")
+_MISSED_HEARTBEATS: Final = 3
+_CHECK_SECONDS: Final = 1.0
+_METHOD_TIMEOUT_SECONDS: Final = 30.0
+"""Declaring a quorum queue includes the election of its leader."""
+
+logger = logging.getLogger(__name__)
+
+
+class QueueFull(Exception):
+    """A queue rejected a message. The connection is still usable."""
+
+
+class AmqpConnection(asyncio.Protocol):
+    """A connection. Any error closes it, and its methods then raise ConnectionError."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.closed: asyncio.Future[str] = self._loop.create_future()
+        """Has the reason once the connection is closed."""
+        self._transport: asyncio.Transport
+        self._received = b""
+        self._unsent: list[bytes] = []
+        self._responses: asyncio.Queue[Any] = asyncio.Queue()
+        self._method_lock = asyncio.Lock()
+        self._consumers: dict[bytes, OnMessage] = {}
+        self._unconfirmed: dict[int, tuple[asyncio.Future[None], float]] = {}
+        """The result and the start time of each publication, in order."""
+        self._published = 0
+        self._last_received = self._last_heartbeat = self._loop.time()
+        # The delivery whose content is arriving.
+        self._delivery = b"", 0, ""
+        self._properties = b""
+        self._body: list[bytes] = []
+        self._missing_bytes = 0
+
+    @classmethod
+    async def open(cls, server: Server) -> "AmqpConnection":
+        """Return a new connection with publisher confirms. Raises OSError."""
+        url = urlsplit(server.url)
+        async with asyncio.timeout(CONNECT_SECONDS):
+            _, connection = await asyncio.get_running_loop().create_connection(
+                cls, url.hostname or "", url.port or _PORTS[url.scheme], ssl=rabbitmq.ssl_context(server)
+            )
+            try:
+                await connection._log_in(*rabbitmq.read_credentials(server), unquote(url.path[1:]) or "/")
+            except BaseException:
+                connection.abort("the login failed")
+                raise
+        return connection
+
+    async def _log_in(self, user: str, password: str, virtual_host: str) -> None:
+        await self.call(header.ProtocolHeader(), channel=0)
+        properties = {"product": "knative-lambda", "capabilities": dict.fromkeys(_CAPABILITIES, True)}
+        login = commands.Connection.StartOk(cast(Any, properties), response=f"\0{user}\0{password}")
+        await self.call(login, channel=0)
+        tuning = commands.Connection.TuneOk(
+            frames.CHANNEL, frames.MAX_FRAME_BYTES, rabbitmq.HEARTBEAT_SECONDS
+        )
+        self._send(tuning, channel=0)
+        await self.call(commands.Connection.Open(virtual_host), channel=0)
+        await self.call(commands.Channel.Open())
+        await self.call(commands.Confirm.Select())
+        self._check_liveness()
+
+    async def call(self, method: base.Frame | header.ProtocolHeader, channel: int = frames.CHANNEL) -> Any:
+        """Send a method, and return RabbitMQ's response."""
+        async with self._method_lock:
+            self._require_open()
+            self._send(method, channel)
+            try:
+                async with asyncio.timeout(_METHOD_TIMEOUT_SECONDS):
+                    response = await self._responses.get()
+            except BaseException:
+                # A late response would be taken for that of the next method.
+                self.abort(f"no response to {method.name}")
+                raise
+            if response is None:
+                raise ConnectionError(self.closed.result())
+            return response
+
+    async def consume(self, queue: str, prefetch: int, on_message: OnMessage) -> None:
+        """Start consuming a queue. Do not call it concurrently."""
+        tag = str(len(self._consumers))
+        self._consumers[tag.encode()] = on_message
+        await self.call(commands.Basic.Qos(prefetch_count=prefetch))
+        await self.call(commands.Basic.Consume(queue=queue, consumer_tag=tag))
+
+    async def cancel_consumers(self) -> None:
+        """Stop consuming. Earlier deliveries can still be acknowledged."""
+        for tag in self._consumers:
+            await self.call(commands.Basic.Cancel(tag.decode()))
+
+    def acknowledge(self, delivery_tag: int) -> None:
+        """Remove a message from its queue. If the connection is closed, RabbitMQ redelivers it."""
+        self._write([frames.encode_ack(delivery_tag)])
+
+    def reject(self, delivery_tag: int, *, requeue: bool) -> None:
+        """Return a message to its queue, or else to the dead-letter exchange of the queue's policy."""
+        self._send(commands.Basic.Reject(delivery_tag, requeue=requeue))
+
+    def publish(self, message: Message, exchange: str, **options: Any) -> asyncio.Future[None]:
+        """Return a future that completes when a quorum of nodes has the message.
+
+        The options are those of `encode_publish`. Raises ValueError. The future raises QueueFull or
+        ConnectionError.
+        """
+        self._require_open()
+        self._write(frames.encode_publish(message, exchange, **options))
+        self._published += 1
+        confirmation = self._loop.create_future()
+        self._unconfirmed[self._published] = confirmation, self._loop.time()
+        return confirmation
+
+    def set_reading(self, is_reading: bool) -> None:
+        """Pause or resume receiving. A pause longer than the heartbeat timeout closes the connection."""
+        if not self.closed.done() and is_reading != self._transport.is_reading():
+            (self._transport.resume_reading if is_reading else self._transport.pause_reading)()
+
+    async def close(self) -> None:
+        """Close the connection after RabbitMQ has received all acknowledgements."""
+        try:
+            async with asyncio.timeout(CONNECT_SECONDS):
+                self.set_reading(True)
+                await self.call(commands.Connection.Close(200, "", 0, 0), channel=0)
+        except OSError:
+            pass  # RabbitMQ redelivers what it has no acknowledgement for.
+        finally:
+            self.abort("the connection was closed")
+
+    def abort(self, reason: str) -> None:
+        """Close the connection immediately."""
+        if self.closed.done():
+            return
+        self.closed.set_result(reason)
+        self._transport.abort()
+        self._responses.put_nowait(None)
+        for confirmation, _ in self._unconfirmed.values():
+            if not confirmation.done():
+                confirmation.set_exception(ConnectionError(reason))
+        self._unconfirmed.clear()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.abort(f"the connection was lost: {exc!r}" if exc else "RabbitMQ closed the connection")
+
+    def data_received(self, data: bytes) -> None:
+        self._last_received = self._loop.time()
+        data, position = self._received + data, 0
+        while len(data) - position >= frames.FRAME_OVERHEAD and not self.closed.done():
+            kind, _, size = frames.FRAME_START.unpack_from(data, position)
+            end = position + frames.FRAME_OVERHEAD + size
+            if end > len(data):
+                break
+            payload = data[position + frames.FRAME_START.size : end - 1]
+            if kind == frames.METHOD:
+                self._on_method(payload, data, position)
+            elif kind in (frames.HEADER, frames.BODY):
+                self._on_content(kind, payload)
+            position = end
+        self._received = data[position:]
+
+    def _on_method(self, payload: bytes, data: bytes, position: int) -> None:
+        if payload.startswith(frames.DELIVER):
+            self._delivery = frames.decode_deliver(payload)
+            return
+        if payload.startswith((frames.ACK, frames.NACK)):
+            self._on_confirm(*frames.SETTLEMENT.unpack(payload))
+            return
+        method = pamqp.frame.unmarshal(data[position : position + frames.FRAME_OVERHEAD + len(payload)])[2]
+        if isinstance(method, commands.Connection.Close | commands.Channel.Close):
+            self.abort(f"RabbitMQ closed the connection: {method.reply_text}")
+        elif isinstance(method, commands.Basic.Cancel):
+            self.abort("RabbitMQ cancelled a consumer; its queue may have been deleted")
+        elif isinstance(method, commands.Basic.Return):
+            self.abort(f"the queue {method.routing_key} does not exist")
+        else:
+            self._responses.put_nowait(method)
+
+    def _on_content(self, kind: int, payload: bytes) -> None:
+        if kind == frames.HEADER:
+            self._properties, self._missing_bytes = payload, frames.decode_body_size(payload)
+        else:
+            self._body.append(payload)
+            self._missing_bytes -= len(payload)
+        if self._missing_bytes:
+            return
+        consumer_tag, delivery_tag, routing_key = self._delivery
+        body, self._body = b"".join(self._body), []
+        try:
+            message = frames.decode_message(routing_key, self._properties, body)
+        except ValueError as error:
+            logger.warning("moved an unreadable message to the dead-letter queue: %s", error)
+            self.reject(delivery_tag, requeue=False)
+        else:
+            self._consumers[consumer_tag](delivery_tag, message)
+
+    def _on_confirm(self, method: bytes, last: int, flags: int) -> None:
+        numbers = [number for number in self._unconfirmed if number <= last] if flags & 1 else [last]
+        for number in numbers:
+            confirmation, _ = self._unconfirmed.pop(number)
+            if confirmation.cancelled():
+                continue
+            if method == frames.ACK:
+                confirmation.set_result(None)
+            else:
+                confirmation.set_exception(QueueFull("RabbitMQ rejected the event; its queue may be full"))
+
+    def _check_liveness(self) -> None:
+        """Enforce the timeouts, and send heartbeats. One timer is cheaper than one per publication."""
+        if self.closed.done():
+            return
+        now = self._loop.time()
+        _, oldest = next(iter(self._unconfirmed.values()), (None, now))
+        if now - oldest > CONFIRM_TIMEOUT_SECONDS:
+            self.abort(f"RabbitMQ did not confirm an event within {CONFIRM_TIMEOUT_SECONDS:g} seconds")
+        elif now - self._last_received > _MISSED_HEARTBEATS * rabbitmq.HEARTBEAT_SECONDS:
+            self.abort("RabbitMQ stopped sending heartbeats")
+        elif now - self._last_heartbeat >= rabbitmq.HEARTBEAT_SECONDS / 2:
+            self._last_heartbeat = now
+            self._send(heartbeat.Heartbeat(), channel=0)
+        self._loop.call_later(_CHECK_SECONDS, self._check_liveness)
+
+    def _require_open(self) -> None:
+        if self.closed.done():
+            raise ConnectionError(self.closed.result())
+
+    def _send(self, frame: Any, channel: int = frames.CHANNEL) -> None:
+        self._write([pamqp.frame.marshal(frame, channel)])
+
+    def _write(self, encoded: list[bytes]) -> None:
+        if not self._unsent:
+            self._loop.call_soon(self._flush)
+        self._unsent += encoded
+
+    def _flush(self) -> None:
+        unsent, self._unsent = self._unsent, []
+        if not self._transport.is_closing():
+            self._transport.write(b"".join(unsent))

@@ -1,0 +1,56 @@
+"""The settings and the metrics of a dispatcher."""
+
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from automation.consumer.routes import Routes
+
+DELIVERED: Final = "delivered"
+DEAD_LETTERED: Final = "dead_lettered"
+DROPPED: Final = "dropped"
+"""Delivery outcomes: accepted by the receiver, stored as a dead letter, or had no receiver."""
+
+MAX_BACKOFF_SECONDS: Final = 30.0
+_MAX_DOUBLINGS: Final = 32
+
+
+@dataclass(frozen=True, kw_only=True)
+class DispatcherConfig:
+    """Queues, routes and retries of a dispatcher."""
+
+    queue: str
+    routes: Routes
+    reply_exchange: str = ""
+    """Exchange for replies, with their type as routing key. If it is empty, replies are dropped."""
+    prefetch: int = 10
+    """Maximum number of unacknowledged events from `queue`."""
+    backlog_queues: int = 16
+    """Number of subscribers that can have a backlog without sharing a queue."""
+    is_draining: bool = False
+    """Whether `queue` is left to Knative, so that only events that already wait are delivered."""
+    retries: int = 5
+    """Maximum number of retries after the first delivery."""
+    routing_retries: int = 5
+    """The same for events that the control plane passes on to functions."""
+    first_wait_seconds: float = 1.0
+    """Delay before the first retry. It doubles with each further retry."""
+    most_replays: int = 3
+    """An event that fails again after this many replays is poison."""
+
+    def backoff_seconds(self, failures: int) -> float:
+        """Return the delay after this many consecutive failures."""
+        delay = self.first_wait_seconds * 2.0 ** min(failures - 1, _MAX_DOUBLINGS)
+        return min(delay, max(self.first_wait_seconds, MAX_BACKOFF_SECONDS))
+
+
+class DeliveryMetrics(Protocol):
+    """Metrics of deliveries."""
+
+    def count_delivery(self, receiver: str, outcome: str, seconds: float) -> None:
+        """Count a finished event as DELIVERED, DEAD_LETTERED or, for NO_RECEIVER, DROPPED."""
+
+    def count_retry(self, receiver: str) -> None:
+        """Count a failed delivery that will be retried."""
+
+    def count_deferral(self, receiver: str) -> None:
+        """Count an event that was moved to a backlog queue."""

@@ -1,0 +1,74 @@
+"""Asks the control plane how to deliver a function's events, and caches the response."""
+
+import asyncio
+import json
+from collections import OrderedDict
+from typing import Final, NamedTuple
+
+from automation.consumer.http_client import HttpClient
+from components.manifests.trigger import MAX_PARALLELISM
+from kn_common.state_storage.system import REAL, System
+
+MAX_AGE_SECONDS: Final = 15.0
+"""Older settings are still used, while the current ones are read."""
+_UNKNOWN_MAX_AGE_SECONDS: Final = 1.0
+"""Applies if the settings could not be read. The function may be deployed at any moment."""
+_MAX_STALE_SECONDS: Final = 60.0
+"""After this idle time, an event waits for the current settings."""
+_TIMEOUT_SECONDS: Final = 2.0
+_MAX_FUNCTIONS: Final = 50_000
+
+
+class FunctionSettings(NamedTuple):
+    """What a function's Trigger would say. The defaults apply while the settings are unknown."""
+
+    concurrency: int = MAX_PARALLELISM
+    """Maximum number of concurrent deliveries, in all replicas together."""
+    durable: bool = False
+    """Whether the events go to the control plane, which starts a run."""
+
+
+class FunctionSettingsCache:
+    """Deliveries continue with the last known settings while the control plane is unavailable.
+
+    Wrong settings lose no event: a durable function's wrapper forwards its events to the control plane, and
+    Knative enforces `containerConcurrency`. Use it from one event loop only.
+    """
+
+    def __init__(self, http: HttpClient, system: System = REAL) -> None:
+        self._system = system
+        self._http = http
+        self._entries: OrderedDict[str, tuple[FunctionSettings, float]] = OrderedDict()
+        """Settings and their expiry time, by URL."""
+        self._reads: dict[str, asyncio.Task[FunctionSettings]] = {}
+
+    async def get(self, url: str) -> FunctionSettings:
+        """Return the settings at a URL."""
+        settings, expires_at = self._entries.get(url) or (None, 0.0)
+        age = self._system.monotonic() - expires_at
+        if settings is not None and age < 0:
+            return settings
+        read = self._reads.get(url) or self._reads.setdefault(url, asyncio.create_task(self._read(url)))
+        return settings if settings is not None and age < _MAX_STALE_SECONDS else await asyncio.shield(read)
+
+    def expire(self, url: str) -> None:
+        """Call this after a failed delivery. A function that was durable may no longer be."""
+        if (entry := self._entries.get(url)) and entry[0].durable:
+            self._entries[url] = entry[0], self._system.monotonic() - _MAX_STALE_SECONDS
+
+    async def _read(self, url: str) -> FunctionSettings:
+        try:
+            response = await self._http.request("GET", url, {}, b"", _TIMEOUT_SECONDS)
+        finally:
+            del self._reads[url]
+        settings, _ = self._entries.pop(url, (FunctionSettings(), 0.0))
+        try:
+            fields = json.loads(response.body) if response.is_success else {}
+            settings = FunctionSettings(max(1, int(fields["concurrency"])), bool(fields["durable"]))
+            max_age = MAX_AGE_SECONDS
+        except (ValueError, TypeError, KeyError):
+            max_age = _UNKNOWN_MAX_AGE_SECONDS
+        self._entries[url] = settings, self._system.monotonic() + max_age
+        if len(self._entries) > _MAX_FUNCTIONS:
+            self._entries.popitem(last=False)
+        return settings

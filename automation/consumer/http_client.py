@@ -1,0 +1,215 @@
+"""Posts events to subscribers over HTTP/1.1, with persistent connections.
+
+A delivery needs no redirects, cookies, proxies or streaming. General clients prepare each request for all of
+those, which takes most of their CPU time. llhttp parses the responses.
+"""
+
+import asyncio
+import functools
+import re
+import ssl
+from collections.abc import Mapping
+from typing import Final, NamedTuple, cast
+from urllib.parse import urlsplit
+
+import httptools
+
+MAX_HEAD_BYTES: Final = 64 * 1024
+MAX_BODY_BYTES: Final = 16 * 1024 * 1024 - 1
+"""Limits of a response. RabbitMQ does not accept a larger message."""
+_IDLE_SECONDS: Final = 4.0
+"""Unused connections are closed before a server does so. Node.js does after five seconds."""
+_HEADER_NAMES: Final = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]*")
+_MIN_FINAL_STATUS: Final = 200
+
+
+class HttpResponse(NamedTuple):
+    """A subscriber's response. Status 0 means no response, and `body` then has the reason."""
+
+    status: int
+    headers: Mapping[str, str]
+    """By their names in lower case."""
+    body: bytes
+
+    @property
+    def is_success(self) -> bool:
+        """Whether the subscriber accepted the request."""
+        return 200 <= self.status < 300
+
+
+class _Origin(NamedTuple):
+    host: str
+    port: int
+    is_secure: bool
+
+
+@functools.lru_cache(maxsize=4096)
+def _parse_url(method: str, url: str) -> tuple[_Origin, str]:
+    """Return a URL's origin, and the start of a request for it."""
+    parts = urlsplit(url)
+    is_secure = parts.scheme == "https"
+    target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
+    origin = _Origin(parts.hostname or "", parts.port or (443 if is_secure else 80), is_secure)
+    return origin, f"{method} {target} HTTP/1.1\r\nhost: {parts.netloc}\r\n"
+
+
+class _Connection(asyncio.Protocol):
+    """Sends one request at a time. The `on_` methods are the parser's callbacks."""
+
+    def __init__(self) -> None:
+        self.idle_since = 0.0
+        self.transport: asyncio.Transport
+        self._parser = httptools.HttpResponseParser(self)
+        self._response: asyncio.Future[HttpResponse] | None = None
+        self._status = self._size = 0
+        self._headers: dict[str, str] = {}
+        self._body: list[bytes] = []
+
+    async def send(self, request: bytes, seconds: float) -> HttpResponse:
+        loop = asyncio.get_running_loop()
+        response: asyncio.Future[HttpResponse] = loop.create_future()
+        self._response = response
+        self._status = self._size = 0
+        self.transport.write(request)
+        timer = loop.call_later(seconds, self._fail, f"no response within {seconds:g} seconds")
+        try:
+            return await response
+        except asyncio.CancelledError:
+            self.transport.abort()
+            raise
+        finally:
+            timer.cancel()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self.transport = cast(asyncio.Transport, transport)
+
+    def data_received(self, data: bytes) -> None:
+        if self._response is None:  # It would be taken for the response to the next request.
+            self.transport.abort()
+            return
+        try:
+            self._parser.feed_data(data)
+        except (httptools.HttpParserError, httptools.HttpParserUpgrade) as error:
+            self._fail(f"invalid response: {error}")
+        self._size += len(data)
+        if not self._status and self._size > MAX_HEAD_BYTES:
+            self._fail(f"the response's headers are larger than {MAX_HEAD_BYTES} bytes")
+        elif self._size > MAX_BODY_BYTES:
+            # The status still says whether the event was processed.
+            self._finish(HttpResponse(self._status, {}, b"the response is too large"))
+            self.transport.abort()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        has_length = "content-length" in self._headers or "transfer-encoding" in self._headers
+        if self._status and not has_length and exc is None:
+            self._finish(HttpResponse(self._status, self._headers, b"".join(self._body)))
+        else:
+            self._fail(f"the connection was closed before the response ended{f': {exc}' if exc else ''}")
+
+    def on_message_begin(self) -> None:
+        if self._response is None:
+            self.transport.abort()
+
+    def on_header(self, name: bytes, value: bytes) -> None:
+        self._headers[name.decode("latin-1").lower()] = value.decode("latin-1")
+
+    def on_headers_complete(self) -> None:
+        status = self._parser.get_status_code()
+        self._status = status if status >= _MIN_FINAL_STATUS else 0
+
+    def on_body(self, body: bytes) -> None:
+        self._body.append(body)
+
+    def on_message_complete(self) -> None:
+        response = HttpResponse(self._status, self._headers, b"".join(self._body))
+        self._headers, self._body = {}, []
+        if response.status:
+            self._finish(response)
+            if not self._parser.should_keep_alive() or self.transport.get_write_buffer_size():
+                self.transport.abort()
+
+    def _fail(self, reason: str) -> None:
+        self._finish(HttpResponse(0, {}, reason.encode()))
+        self.transport.abort()
+
+    def _finish(self, response: HttpResponse) -> None:
+        waiting, self._response = self._response, None
+        if waiting and not waiting.done():
+            waiting.set_result(response)
+
+
+class HttpClient:
+    """A pool of connections. Use it from one event loop only."""
+
+    def __init__(self) -> None:
+        self._idle: dict[_Origin, list[_Connection]] = {}
+        self._cleanup: asyncio.TimerHandle | None = None
+
+    async def request(
+        self, method: str, url: str, headers: Mapping[str, str], body: bytes, seconds: float
+    ) -> HttpResponse:
+        """Return the response. Raises ValueError for an invalid header name.
+
+        Header values must be percent-encoded.
+        """
+        if not _HEADER_NAMES.fullmatch("".join(headers)):
+            name = next(name for name in headers if not _HEADER_NAMES.fullmatch(name))
+            raise ValueError(f"{name!a} is not a valid header name")
+        origin, start = _parse_url(method, url)
+        lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
+        request = f"{start}{lines}content-length: {len(body)}\r\n\r\n".encode() + body
+        try:
+            connection = self._take_idle(origin) or await self._connect(origin, seconds)
+        except OSError as error:
+            return HttpResponse(0, {}, f"cannot connect to {origin.host}:{origin.port}: {error!r}".encode())
+        response = await connection.send(request, seconds)
+        if not connection.transport.is_closing():
+            self._put_idle(origin, connection)
+        return response
+
+    def close(self) -> None:
+        """Close the idle connections."""
+        if self._cleanup:
+            self._cleanup.cancel()
+        self._close_idle(0)
+
+    async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
+        async with asyncio.timeout(seconds):
+            _, connection = await asyncio.get_running_loop().create_connection(
+                _Connection, origin.host, origin.port, ssl=_tls_context() if origin.is_secure else None
+            )
+        return connection
+
+    def _take_idle(self, origin: _Origin) -> _Connection | None:
+        idle = self._idle.get(origin)
+        while idle:
+            connection = idle.pop()
+            if not connection.transport.is_closing():
+                return connection
+        return None
+
+    def _put_idle(self, origin: _Origin, connection: _Connection) -> None:
+        loop = asyncio.get_running_loop()
+        connection.idle_since = loop.time()
+        self._idle.setdefault(origin, []).append(connection)
+        self._cleanup = self._cleanup or loop.call_later(
+            _IDLE_SECONDS / 2, self._close_idle, _IDLE_SECONDS / 2
+        )
+
+    def _close_idle(self, seconds: float) -> None:
+        """Close the connections that have been idle for this long."""
+        idle, self._idle, self._cleanup = self._idle, {}, None
+        loop = asyncio.get_running_loop()
+        for origin, connections in idle.items():
+            for connection in connections:
+                if loop.time() - connection.idle_since >= seconds:
+                    connection.transport.abort()
+                else:
+                    self._idle.setdefault(origin, []).append(connection)
+        if self._idle:
+            self._cleanup = loop.call_later(seconds, self._close_idle, seconds)
+
+
+@functools.cache
+def _tls_context() -> ssl.SSLContext:
+    return ssl.create_default_context()

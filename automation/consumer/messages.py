@@ -1,0 +1,159 @@
+"""Converts events between AMQP messages and HTTP messages."""
+
+import dataclasses
+import datetime
+import functools
+import re
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+from urllib.parse import quote
+
+from automation.consumer.amqp_frames import MAX_SHORT_STRING_BYTES
+from automation.dead_letters.model import DeadLetter, Message, structured_attributes
+from automation.events.field_readers import header_attributes
+from automation.events.http_binding import PREFIX, STRUCTURED, TRACE, UNQUOTED, is_structured
+from components.manifests.function import START_EVENT
+
+ATTRIBUTE_PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
+"""Attribute prefixes of the CloudEvents AMQP binding 1.0.2 and of eventing-rabbitmq."""
+_DATA_TYPE: Final = "datacontenttype"
+_FORWARDED: Final = frozenset((*TRACE, "x-correlation-id"))
+_NEEDS_QUOTING: Final = re.compile(f"[^{re.escape(UNQUOTED)}]")
+
+ROUTE_HEADER: Final = "x-consumer-route"
+"""Restricts the copy of an event to the one destination that has not received it yet."""
+_PROGRESS_HEADER: Final = "x-consumer-retry"
+_PROGRESS: Final = re.compile(r"([0-9]{1,4}) ([0-9]{1,12}\.[0-9]{3})")
+
+
+class Progress(NamedTuple):
+    """The earlier attempts to deliver an event. It travels with the event, so consumers have no state."""
+
+    retries: int
+    started_at: float
+    """Unix time of the first attempt."""
+
+
+def read_progress(message: Message, now: float) -> Progress:
+    """Return a message's progress. Without earlier attempts, it starts now."""
+    header = message.headers.get(_PROGRESS_HEADER)
+    match = _PROGRESS.fullmatch(header) if isinstance(header, str) else None
+    return Progress(int(match[1]), float(match[2])) if match else Progress(0, now)
+
+
+def copy_for_route(message: Message, route: str, progress: Progress | None) -> Message:
+    """Return the message that waits in a backlog or retry queue, without RabbitMQ's own headers."""
+    headers = {
+        name: value
+        for name, value in message.headers.items()
+        # RabbitMQ would treat CC and BCC as further routing keys.
+        if name.lower() in _FORWARDED or not (name.startswith("x-") or name in ("CC", "BCC"))
+    }
+    headers[ROUTE_HEADER] = route
+    if progress:
+        headers[_PROGRESS_HEADER] = f"{progress.retries} {progress.started_at:.3f}"
+    return dataclasses.replace(message, headers=headers)
+
+
+def request_headers(message: Message) -> dict[str, str]:
+    """Return the HTTP headers for delivering a message. Its body is sent unchanged."""
+    content_type = _content_type(message)
+    headers = {"content-type": _quote(content_type, ' "')} if content_type else {}
+    for name, value in message.headers.items():
+        attribute = _attribute_name(name)
+        if attribute == _DATA_TYPE:
+            continue
+        if attribute:
+            headers[PREFIX + attribute] = _quote(_to_string(value))
+        elif name.lower() in _FORWARDED:
+            headers[name.lower()] = _quote(_to_string(value))
+    return headers
+
+
+def is_structured_message(message: Message) -> bool:
+    """Return whether a message has its attributes in its body."""
+    return is_structured(_content_type(message))
+
+
+def event_attributes(message: Message) -> dict[str, str]:
+    """Return the attributes of the event in a message. Empty if it is not an event."""
+    if is_structured_message(message):
+        return structured_attributes(message.body)
+    by_attribute = {_attribute_name(name): _to_string(value) for name, value in message.headers.items()}
+    return {name: value for name, value in by_attribute.items() if name}
+
+
+def to_amqp_message(letter: DeadLetter, now: datetime.datetime) -> Message:
+    """Return the message to publish for an event received over HTTP."""
+    binary_attributes = {} if letter.structured else dict(letter.attributes)
+    trace: dict[str, Any] = {name: binary_attributes.pop(name) for name in TRACE if name in binary_attributes}
+    headers = {PREFIX + name: value for name, value in binary_attributes.items()} | trace
+    return _new_message(letter.attributes["type"], letter.content_type, headers, letter.body, now)
+
+
+def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetime) -> Message | None:
+    """Return the message to publish for an HTTP response, or None if it is not an event.
+
+    Header names are in lower case.
+    """
+    if "ce-specversion" not in headers or not headers.get("ce-type"):
+        return None
+    attributes = {PREFIX + name: value for name, value in header_attributes(headers).items()}
+    return _new_message(headers["ce-type"], headers.get("content-type", ""), attributes, body, now)
+
+
+def start_messages(lines: bytes, now: datetime.datetime) -> list[Message]:
+    """Return the messages for the control plane's response to a custom event: one start event per line."""
+    return [_new_message(START_EVENT, STRUCTURED, {}, line, now) for line in lines.split(b"\n") if line]
+
+
+def _new_message(
+    event_type: str, content_type: str, headers: dict[str, Any], body: bytes, now: datetime.datetime
+) -> Message:
+    if len(content_type.encode()) > MAX_SHORT_STRING_BYTES:
+        headers["content-type"], content_type = content_type, ""
+    return Message(
+        routing_key=event_type.encode()[:MAX_SHORT_STRING_BYTES].decode(errors="ignore"),
+        message_id=None,
+        content_type=content_type or None,
+        headers=headers,
+        body=body,
+        timestamp=now,
+    )
+
+
+def _content_type(message: Message) -> str:
+    """Return the content type from the header, which Knative reads, or else the AMQP property."""
+    amqp_type = message.content_type or ""
+    if is_structured(amqp_type):
+        return amqp_type
+    header_values = {
+        _attribute_name(name) or name.lower(): _to_string(value)
+        for name, value in message.headers.items()
+        if "content" in name.lower()
+    }
+    return header_values.get("content-type") or header_values.get(_DATA_TYPE) or amqp_type
+
+
+@functools.lru_cache(maxsize=1024)
+def _attribute_name(name: str) -> str:
+    return next(
+        (name.removeprefix(prefix).lower() for prefix in ATTRIBUTE_PREFIXES if name.startswith(prefix)), ""
+    )
+
+
+def _quote(text: str, also_safe: str = "") -> str:
+    return quote(text, safe=UNQUOTED + also_safe) if _NEEDS_QUOTING.search(text) else text
+
+
+def _to_string(value: Any) -> str:
+    """Format a value as a CloudEvents string."""
+    if isinstance(value, str):
+        return value
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, bytes | bytearray):
+        return bytes(value).decode("utf-8", "replace")
+    if isinstance(value, datetime.datetime):
+        return (value if value.tzinfo else value.replace(tzinfo=datetime.UTC)).isoformat()
+    return str(value)

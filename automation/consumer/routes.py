@@ -1,0 +1,136 @@
+"""Finds the receivers of an event. This replaces the Triggers of an environment."""
+
+import functools
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, NamedTuple
+from urllib.parse import quote, urljoin
+
+from components.event_paths import FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
+from components.manifests.function import START_EVENT, start_source
+from components.naming import function_name
+
+SERVICE: Final = "service"
+FUNCTION: Final = "function"
+WEBHOOK: Final = "webhook"
+NO_RECEIVER: Final = "nobody"
+"""Values of the metric label `receiver`."""
+
+COMMANDS: Final = "commands"
+CUSTOM_EVENTS: Final = "custom-events"
+"""Names of routes, in addition to FUNCTION and WEBHOOK."""
+
+_TENANT_SOURCE_PREFIX: Final = start_source("")
+_MAX_CACHED_CHARACTERS: Final = 256
+
+
+class Destination(NamedTuple):
+    """Receiver of one event."""
+
+    route: str
+    """An event has at most one destination on each route."""
+    subscriber: str
+    """What the concurrency limit applies to. With Triggers, each would have its own."""
+    receiver: str
+    """SERVICE, FUNCTION or WEBHOOK."""
+    url: str
+    timeout_seconds: float
+    """Maximum wait for one response."""
+    settings_url: str = ""
+    """URL of a function's delivery settings."""
+
+    @property
+    def public_url(self) -> str:
+        """The URL for dead letters. A webhook's path is its credential."""
+        return urljoin(self.url, "/") if self.route == WEBHOOK else self.url
+
+
+@dataclass(frozen=True, kw_only=True)
+class Routes:
+    """The routing table.
+
+    The control plane receives the types that it accepts, and all custom events. A function receives
+    `parser.start` events for its tenant (source) and name (subject).
+    """
+
+    service_url: str
+    service_types: frozenset[str] = frozenset()
+    """Event types for the control plane. Empty means all."""
+    foreign_events_url: str = ""
+    """URL of the control plane for custom events. If empty, it is derived from `service_url`."""
+    service_timeout_seconds: float = 30.0
+    function_url: str = ""
+    """URL template for functions, with `{name}` and `{namespace}`.
+
+    If it is empty, functions receive no events.
+    """
+    namespace: str = ""
+    function_timeout_seconds: float = 330.0
+    """Longer than the longest invocation (300 s).
+
+    A delivery that times out first would be retried while the invocation still runs.
+    """
+    webhooks: tuple[tuple[str, str], ...] = ()
+    """Event types with the URL of a further receiver, such as a Receiver of Flux."""
+
+    def destinations(self, attributes: Mapping[str, str]) -> list[Destination]:
+        """Return an event's receivers. An event without a type goes to the control plane to be rejected."""
+        event_type = attributes.get("type", "")
+        targets = []
+        if not event_type or not self.service_types or event_type in self.service_types:
+            subscriber = f"{COMMANDS}/{event_type if self.service_types else ''}"
+            targets.append(self._service_destination(COMMANDS, subscriber, self.service_url))
+        if event_type == START_EVENT:
+            source, subject = attributes.get("source", ""), attributes.get("subject", "")
+            targets += filter(None, [_function_destination(self, source, subject)])
+        elif event_type and self.service_types:
+            targets.append(self.custom_events)
+        for webhook_type, url in self.webhooks:
+            if webhook_type == event_type:
+                subscriber = f"{WEBHOOK}/{event_type}"
+                targets.append(Destination(WEBHOOK, subscriber, WEBHOOK, url, self.service_timeout_seconds))
+        return targets
+
+    @functools.cached_property
+    def custom_events(self) -> Destination:
+        """The control plane's endpoint that finds the subscribers of events."""
+        url = self.foreign_events_url or urljoin(self.service_url, FOREIGN_EVENTS_PATH)
+        return self._service_destination(CUSTOM_EVENTS, CUSTOM_EVENTS, url)
+
+    def durable_destination(self, function: Destination) -> Destination:
+        """Return the control plane's endpoint that starts a function's durable runs."""
+        url = urljoin(self.custom_events.url, START_EVENTS_PATH)
+        destination = self._service_destination(FUNCTION, function.subscriber, url)
+        return destination._replace(settings_url=function.settings_url)
+
+    def _service_destination(self, route: str, subscriber: str, url: str) -> Destination:
+        return Destination(route, subscriber, SERVICE, url, self.service_timeout_seconds)
+
+
+def _function_destination(routes: Routes, source: str, subject: str) -> Destination | None:
+    tenant = source.removeprefix(_TENANT_SOURCE_PREFIX)
+    if not (routes.function_url and subject and tenant) or tenant == source:
+        return None
+    # Senders choose these strings, so long ones must not fill the cache.
+    build = _build_cached if len(tenant) + len(subject) <= _MAX_CACHED_CHARACTERS else _build_destination
+    return build(routes, tenant, subject)
+
+
+def _build_destination(routes: Routes, tenant: str, function: str) -> Destination:
+    name = function_name(tenant, function)
+    path = FUNCTION_DELIVERY_PATH.format(
+        third_party_id=quote(tenant[:_MAX_CACHED_CHARACTERS], safe=""),
+        parser_id=quote(function[:_MAX_CACHED_CHARACTERS], safe=""),
+    )
+    return Destination(
+        route=FUNCTION,
+        subscriber=name,
+        receiver=FUNCTION,
+        url=routes.function_url.format(name=name, namespace=routes.namespace),
+        timeout_seconds=routes.function_timeout_seconds,
+        # The path is appended, because urljoin would resolve a name such as `..`.
+        settings_url=urljoin(routes.custom_events.url, "/").removesuffix("/") + path,
+    )
+
+
+_build_cached: Final = functools.lru_cache(maxsize=16_384)(_build_destination)

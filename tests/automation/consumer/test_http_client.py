@@ -1,0 +1,87 @@
+"""Tests the consumer's HTTP client against servers that respond in unusual ways."""
+
+import asyncio
+
+import pytest
+import pytest_asyncio
+
+from automation.consumer import http_client
+from automation.consumer.http_client import HttpClient
+from tests.automation.tables import cases
+
+OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
+CLOSE = b"close"
+
+
+@pytest_asyncio.fixture
+async def exchange():
+    """Posts one request per script, and returns the responses and the number of connections."""
+    client, scripts, connections = HttpClient(), [], []
+
+    async def serve(reader, writer):
+        connections.append(writer)
+        try:
+            while await reader.readuntil(b"\r\n\r\n"):
+                for part in scripts.pop(0):
+                    writer.close() if part is CLOSE else writer.write(part)
+        except (OSError, asyncio.IncompleteReadError):
+            writer.close()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+
+        async def run(*parts_of_responses, seconds=20):
+            scripts.extend(parts_of_responses)
+            responses = [await client.request("POST", url, {}, b"", seconds) for _ in parts_of_responses]
+            return responses, len(connections)
+
+        yield run
+        client.close()
+        for writer in connections:
+            writer.close()
+
+
+@cases(
+    length=([OK], 1),
+    chunked=([b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n1\r\no\r\n1\r\nk\r\n0\r\n\r\n"], 1),
+    interim=([b"HTTP/1.1 103 Early Hints\r\nlink: x\r\n\r\n", OK], 1),
+    until_close=([b"HTTP/1.0 200 OK\r\n\r\nok", CLOSE], 2),
+    connection_close=([b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\nok"], 2),
+    two_responses=([OK + b"HTTP/1.1 500 Extra\r\ncontent-length: 9\r\n\r\n"], 2),
+)
+async def test_reads_response_and_reuses_only_clean_connections(parts, connections, exchange):
+    responses, opened = await exchange(parts, [OK])
+
+    assert [(response.status, response.body) for response in responses] == [(200, b"ok")] * 2
+    assert ("link" in responses[0].headers, opened) == (False, connections)
+
+
+@cases(
+    nothing=([CLOSE], b"closed before"),
+    truncated=([OK[:-1], CLOSE], b"closed before"),
+    not_http=([b"hello\r\n\r\n"], b"invalid response"),
+    endless_head=([b"HTTP/1.1 200 OK\r\nx: " + b"y" * 400_000], b"headers are larger"),
+)
+async def test_broken_response_has_status_zero(parts, reason, exchange):
+    (broken, following), _ = await exchange(parts, [OK])
+
+    assert (broken.status, reason in broken.body, following.status) == (0, True, 200)
+
+
+async def test_times_out(exchange):
+    (response,), _ = await exchange([], seconds=0.5)
+
+    assert (response.status, response.body) == (0, b"no response within 0.5 seconds")
+
+
+async def test_large_response_keeps_only_its_status(exchange, monkeypatch):
+    monkeypatch.setattr(http_client, "MAX_BODY_BYTES", 1000)
+
+    (response,), _ = await exchange([b"HTTP/1.1 200 OK\r\ncontent-length: 9999\r\n\r\n" + b"x" * 5000])
+
+    assert (response.status, response.headers) == (200, {})
+
+
+async def test_rejects_invalid_header_name():
+    with pytest.raises(ValueError, match="not a valid header name"):
+        await HttpClient().request("POST", "http://127.0.0.1:1", {"a\r\nb": "c"}, b"", 1)

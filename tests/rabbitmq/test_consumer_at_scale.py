@@ -1,0 +1,324 @@
+"""Tests what the consumer does in place of a Trigger per function: limits, backlogs, retries and routing."""
+
+import itertools
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+
+import httpx
+import pytest
+
+from automation.events.http_binding import EVENT_LINES, NO_SUBSCRIBERS_HEADER
+from components.manifests.function import START_EVENT
+from tests.rabbitmq.conftest import ARGS, TYPE, eventually
+
+RESPONSE = "io.knative.lambda.response.success"
+DEFERRED = 'knative_lambda_delivery_deferrals_total{receiver="function"}'
+DROPPED = 'knative_lambda_deliveries_total{outcome="dropped",receiver="nobody"}'
+
+
+@pytest.fixture
+def replica(consume, subscriber):
+    """Starts a consumer that delivers to functions, and waits until it consumes."""
+
+    def start(**variables):
+        routes = {"SUBSCRIBER_TYPES": TYPE, "FUNCTION_URL": f"{subscriber.url}/{{name}}"}
+        consumer = consume(**{**routes, "REPLY_EXCHANGE": "cloud-events", **variables})
+        eventually(lambda: consumer.client.get("/ready").status_code == 200)
+        return consumer
+
+    return start
+
+
+def path(function):
+    return f"/lambda-acme-{function}"
+
+
+def post(consumer, name, event_type=START_EVENT, subject="", body=b"{}", **extensions):
+    attributes = {"specversion": "1.0", "id": name, "source": "network.notifi.acme", "type": event_type}
+    headers = {f"ce-{key}": value for key, value in {**attributes, "subject": subject, **extensions}.items()}
+    return consumer.client.post("/", headers=headers, content=body)
+
+
+def invoke(consumer, function, count=1, **options):
+    """Send events to a function, and return their IDs."""
+    names = [f"{function}-{number}" for number in range(count)]
+    for name in names:
+        assert post(consumer, name, subject=function, **options).status_code == 202
+    return names
+
+
+def queue_depths(rabbit, vhost, infix):
+    queues = rabbit.call("GET", f"queues/{vhost}")
+    return sorted(queue.get("messages", 0) for queue in queues if infix in queue["name"])
+
+
+def test_backlog_of_one_function_blocks_no_other(replica, subscriber, look, rabbit, vhost):
+    subscriber.settings.update(busy={"concurrency": 3, "durable": False})
+    subscriber.hold(path("busy"))
+    consumer = replica(PREFETCH="10")
+    waiting = invoke(consumer, "busy", 100)
+
+    (other,) = invoke(consumer, "other")
+    post(consumer, "command", TYPE)
+
+    eventually(lambda: set(subscriber.delivered()) == {other, "command"})
+    eventually(lambda: queue_depths(rabbit, vhost, "-backlog-")[-1] == 97)
+    subscriber.release_all()
+    eventually(lambda: look[0]() == 0 and set(waiting) <= set(subscriber.delivered()))
+    assert subscriber.peak[path("busy")] == 3
+    assert sorted(name for name in subscriber.delivered() if name in waiting) == sorted(waiting)
+
+
+def test_second_backlog_gets_its_own_queue(replica, subscriber, rabbit, vhost):
+    consumer = replica(PREFETCH="10")
+    # With two queues, these functions search in the same order.
+    for function in ("a", "b"):
+        subscriber.settings[function] = {"concurrency": 1, "durable": False}
+        subscriber.hold(path(function))
+        names = invoke(consumer, function, 30)
+        eventually(lambda: queue_depths(rabbit, vhost, "-backlog-")[-1] >= 29)
+    eventually(lambda: consumer.metric(DEFERRED) == 58)
+
+    subscriber.gates[path("b")].set()
+
+    eventually(lambda: set(subscriber.delivered()) == set(names))
+
+
+def test_hanging_functions_leave_room_in_the_events_queue(replica, subscriber):
+    consumer = replica(PREFETCH="5")
+    for function in map(str, range(6)):
+        subscriber.hold(path(function))
+        invoke(consumer, function)
+
+    (other,) = invoke(consumer, "other")
+
+    eventually(lambda: subscriber.delivered() == [other])
+    assert sum(subscriber.running.values()) == 6
+
+
+@pytest.mark.parametrize("limit", [1, 4])
+def test_replicas_share_a_concurrency_limit(replica, subscriber, look, limit):
+    subscriber.settings.update(busy={"concurrency": limit, "durable": False})
+    subscriber.hold(path("busy"))
+    consumers = [replica(), replica()]
+    eventually(
+        lambda: all(consumer.metric("knative_lambda_consumer_replicas") == 2 for consumer in consumers)
+    )
+
+    names = invoke(consumers[0], "busy", 40)
+
+    deferrals = 40 if limit == 1 else 40 - limit
+    eventually(lambda: sum(consumer.metric(DEFERRED) for consumer in consumers) == deferrals)
+    eventually(lambda: subscriber.running[path("busy")] == limit)
+    subscriber.release_all()
+    eventually(lambda: sorted(subscriber.delivered()) == sorted(names) and look[0]() == 0)
+    assert subscriber.peak[path("busy")] == limit
+
+
+def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, look):
+    subscriber.answers["f-0"] = [503]
+    options = {"DELIVERY_RETRIES": "1", "DELIVERY_FIRST_WAIT_SECONDS": "3"}
+    first = replica(**options)
+    invoke(first, "f")
+    eventually(lambda: first.metric('knative_lambda_delivery_retries_total{receiver="function"}') == 1)
+    eventually(lambda: first.metric("knative_lambda_deliveries_under_way") == 0)
+    first.process.kill()
+
+    replica(**options)
+
+    (dead_letter,) = eventually(look[1])
+    assert dead_letter["properties"]["headers"]["x-death-count"] == 1
+    assert len(subscriber.seen) == 2, "the second consumer knew of the first attempt"
+    assert not [name for _, _, headers, _ in subscriber.seen for name in headers if name.startswith("x-")]
+
+
+def test_only_the_failed_receiver_gets_a_retry(replica, subscriber, look):
+    subscriber.answers["e-1", "/"] = [503, 200]
+
+    post(replica(), "e-1", TYPE)
+
+    eventually(lambda: len(subscriber.seen) == 3 and look[0]() == 0)
+    assert sorted(subscriber.paths) == ["/", "/", "/foreign-events"]
+
+
+def test_backoff_slows_down_a_failing_function(replica, subscriber, look):
+    subscriber.settings.update(down={"concurrency": 2, "durable": False})
+    subscriber.answers.update({f"down-{number}": [503] for number in range(20)})
+    consumer = replica(DELIVERY_FIRST_WAIT_SECONDS="600")
+
+    invoke(consumer, "down", 20)
+
+    eventually(lambda: consumer.metric(DEFERRED) == 18 and len(subscriber.seen) == 2)
+    eventually(lambda: look[0]() == 20)
+    assert len(subscriber.seen) == 2
+
+
+def test_durable_function_events_go_to_the_control_plane(replica, subscriber):
+    subscriber.settings.update(flow={"concurrency": 1, "durable": True})
+    consumer = replica()
+    invoke(consumer, "flow")
+    eventually(lambda: subscriber.paths == ["/start-events"])
+    subscriber.settings.update(flow={"concurrency": 1, "durable": False})
+    subscriber.answers["later", "/start-events"] = [409]
+
+    post(consumer, "later", subject="flow")
+
+    eventually(lambda: subscriber.paths[-1] == path("flow"))
+
+
+def test_publishes_the_start_events_of_a_custom_event(replica, subscriber, look):
+    start = {"specversion": "1.0", "type": START_EVENT, "source": "network.notifi.acme"}
+    lines = [json.dumps({**start, "id": name, "subject": name}).encode() for name in ("a", "b")]
+    subscriber.replies["/foreign-events"] = {"content-type": EVENT_LINES}
+    subscriber.bodies["/foreign-events"] = b"\n".join(lines)
+
+    post(replica(), "e-1", "order.paid")
+
+    eventually(lambda: sorted(subscriber.paths) == ["/foreign-events", path("a"), path("b")])
+    assert sorted(body for *_, body in subscriber.seen[1:]) == lines
+    assert subscriber.seen[0][2]["accept"] == EVENT_LINES
+
+
+def test_function_cannot_return_start_events(replica, subscriber, look):
+    forged = {"specversion": "1.0", "id": "x", "type": START_EVENT, "source": "network.notifi.acme"}
+    subscriber.replies[path("f")] = {"content-type": EVENT_LINES}
+    subscriber.bodies[path("f")] = json.dumps({**forged, "subject": "victim"}).encode()
+    consumer = replica()
+
+    invoke(consumer, "f")
+
+    eventually(lambda: consumer.metric('knative_lambda_delivery_seconds_count{receiver="function"}', 0) == 1)
+    invoke(consumer, "last")
+    eventually(lambda: subscriber.paths == [path("f"), path("last")] and look[0]() == 0)
+
+
+def test_skips_unsubscribed_responses_but_no_custom_events(replica, subscriber):
+    subscriber.replies["/foreign-events"] = {NO_SUBSCRIBERS_HEADER: "true"}
+    consumer, numbers = replica(), itertools.count()
+
+    def is_skipped():
+        post(consumer, f"r-{next(numbers)}", RESPONSE)
+        return consumer.metric(DROPPED)
+
+    eventually(is_skipped)
+    post(consumer, "with-events", RESPONSE, holdsevents="true")
+    for name in ("custom-1", "custom-2"):
+        post(consumer, name, "order.paid")
+        eventually(lambda name=name: {name, "with-events"} <= set(subscriber.delivered()))
+
+    del subscriber.replies["/foreign-events"]
+    eventually(lambda: post(consumer, "subscribed", RESPONSE) and "subscribed" in subscriber.delivered())
+
+
+def test_full_backlog_queue_makes_replayable_dead_letters(replica, subscriber, look, rabbit, vhost):
+    policy = {"pattern": "-backlog-", "priority": 20, "apply-to": "queues"}
+    limits = {"max-length": 3, "overflow": "reject-publish"}
+    rabbit.call("PUT", f"policies/{vhost}/small", {**policy, "definition": limits})
+    subscriber.settings.update(busy={"concurrency": 1, "durable": False})
+    subscriber.hold(path("busy"))
+    consumer = replica(PREFETCH="2")
+
+    names = invoke(consumer, "busy", 30)
+
+    eventually(look[1])
+    subscriber.release_all()
+    eventually(lambda: look[0]() == 0 and len(look[1]()) + len(subscriber.delivered()) == len(names))
+    assert {letter["properties"]["headers"]["ce-knativeerrorcode"] for letter in look[1]()} == {"429"}
+
+
+@pytest.mark.parametrize("queue", ["-retry-1", "-backlog-0"])
+def test_deleted_queue_is_declared_again(replica, subscriber, rabbit, vhost, queue):
+    subscriber.answers["f-0"] = [503, 200]
+    consumer = replica()
+    rabbit.call("DELETE", f"queues/{vhost}/{ARGS.events_queue}{queue}")
+
+    invoke(consumer, "f")
+
+    eventually(lambda: "f-0" in subscriber.delivered() and queue_depths(rabbit, vhost, queue))
+
+
+def test_large_events_pass_the_backlog_unchanged(replica, subscriber, look):
+    subscriber.settings.update(big={"concurrency": 1, "durable": False})
+    subscriber.hold(path("big"))
+    consumer, body = replica(), bytes(range(256)) * 8192
+
+    names = invoke(consumer, "big", 4, body=body)
+
+    eventually(lambda: consumer.metric(DEFERRED) == 3)
+    subscriber.release_all()
+    eventually(lambda: sorted(subscriber.delivered()) == names)
+    assert all(received == body for *_, received in subscriber.seen)
+
+
+@pytest.mark.parametrize("header", ["ce-größe", "cloudEvents:shop:order", "ce-a\nb"])
+def test_attribute_that_http_cannot_carry_makes_a_dead_letter(
+    replica, subscriber, look, rabbit, vhost, header
+):
+    attributes = {"id": "1", "source": "s", "specversion": "1.0", "type": "order.paid"}
+    headers = {**{f"ce-{name}": value for name, value in attributes.items()}, header: "4"}
+    message = {"routing_key": "x", "payload": "", "payload_encoding": "string"}
+    rabbit.call(
+        "POST", f"exchanges/{vhost}/cloud-events/publish", {**message, "properties": {"headers": headers}}
+    )
+
+    replica()
+
+    (dead_letter,) = eventually(look[1])
+    assert (dead_letter["properties"]["headers"]["x-death-reason"], subscriber.seen) == ("rejected", [])
+
+
+def test_stopping_replica_hands_over_its_waiting_events(replica, subscriber, look):
+    subscriber.settings.update(busy={"concurrency": 2, "durable": False})
+    subscriber.hold(path("busy"))
+    first = replica(SHUTDOWN_GRACE_SECONDS="60")
+    names = invoke(first, "busy", 8)
+    eventually(lambda: first.metric(DEFERRED) == 6)
+
+    first.process.terminate()
+    replica()
+
+    eventually(lambda: subscriber.running[path("busy")] > 2)
+    subscriber.release_all()
+    assert first.process.wait(30) == 0
+    eventually(lambda: look[0]() == 0 and sorted(subscriber.delivered()) == names)
+
+
+def test_kills_and_a_restart_under_load_lose_no_accepted_event(replica, subscriber, look, rabbit):
+    subscriber.settings.update({name: {"concurrency": 2, "durable": False} for name in "ab"})
+    start = partial(replica, DELIVERY_RETRIES="20")
+    consumers, accepted, stopped = [start(), start()], set(), threading.Event()
+
+    def send(function):
+        for number in itertools.takewhile(lambda _: not stopped.is_set(), itertools.count()):
+            name = f"{function}-{number}"
+            subscriber.answers[name] = [503, 200] if number % 10 == 0 else [200]
+            try:
+                if post(consumers[number % 2], name, subject=function).status_code == 202:
+                    accepted.add(name)
+                    continue
+            except httpx.TransportError:
+                pass
+            stopped.wait(0.02)
+
+    def wait_for_more_events():
+        goal = len(accepted) + 100
+        eventually(lambda: len(accepted) > goal, 60)
+
+    with ThreadPoolExecutor() as senders:
+        sending = [senders.submit(send, function) for function in "abc"]
+        try:
+            for index in (0, 1, 0):
+                wait_for_more_events()
+                consumers[index].process.kill()
+                consumers[index] = start()
+            rabbit.restart()
+            wait_for_more_events()
+        finally:
+            stopped.set()
+    assert [sender.result() for sender in sending] == [None] * 3
+
+    eventually(lambda: accepted <= set(subscriber.delivered()), 120)
+    eventually(lambda: look[0]() == 0, 60)
+    assert look[1]() == []
