@@ -19,6 +19,7 @@ from automation.calls.custom_events import CustomEventRouter, contains_events
 from automation.calls.invoker import Invoker, ProcessExits, SignedInvocations, require_deployment
 from automation.calls.job_runs import JobRuns
 from automation.calls.messages import MIN_ERROR_STATUS, as_entry, direct_request, withheld_error
+from automation.calls.state_cache import InvocationStateCache
 from automation.calls.statistics import InvocationStatistics
 from automation.calls.subscribers import Subscribers, SubscriptionWatcher
 from automation.dependencies import Dependencies
@@ -145,7 +146,8 @@ class Automation:
         seconds = settings.call_seconds
         self.durable_runs = DurableRuns(durable.executions, durable, seconds, deps.not_durable, system)
         self.durable_checks = CompatibilityChecker(durable, self.state, system)
-        caller_ports = self.state, deps.broker, deps.functions, self.process_exits, clock
+        self._invocation_states = InvocationStateCache(self.state, system)
+        caller_ports = self._invocation_states.get, deps.broker, deps.functions, self.process_exits, clock
         require_trigger = deps.triggers.require_ready
         self._caller = Invoker(
             *caller_ports, seconds=seconds, durable=durable, require_trigger=require_trigger, system=system
@@ -202,11 +204,17 @@ class Automation:
 
     def process_event(self, event: FunctionEvent, superseded: tuple[EventMeta, ...] = ()) -> Reply:
         """Process one event that changes a function. Raises PlatformError."""
-        return event_processor.process_event(event, superseded, self.deps)
+        try:
+            return event_processor.process_event(event, superseded, self.deps)
+        finally:
+            self._invocation_states.invalidate(event.function)
 
     def process_observation(self, function: FunctionId, observation: Observation, version: str = "") -> bool:
         """Apply an observation. See `event_processor.process_observation`."""
-        return event_processor.process_observation(function, observation, self.deps, version)
+        try:
+            return event_processor.process_observation(function, observation, self.deps, version)
+        finally:
+            self._invocation_states.invalidate(function)
 
     def admit_build(self, function: FunctionId, job_name: str) -> bool:
         """Start the queued build of this Job. Return False if it is not queued. Raises PlatformError."""
