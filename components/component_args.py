@@ -258,10 +258,17 @@ def _management_url(args: PlatformSettings) -> str:
 
 def _delivery_variables(args: PlatformSettings) -> dict[str, str]:
     """Return the control plane's variables for event delivery. A consumer stores rejected events itself."""
-    if args.delivery.over_amqp:
-        # Without a Broker, events go to the consumer. The control plane cannot derive that URL.
-        return {"FUNCTION_TRIGGERS": "false", "BROKER_URL": broker_url(args)}
-    return {"REFUSED_EVENTS_URL": args.delivery.dead_letter_uri or dead_letters_url(args.namespace)}
+    delivery = args.delivery
+    return {
+        **(
+            {"REFUSED_EVENTS_URL": delivery.dead_letter_uri or dead_letters_url(args.namespace)}
+            if delivery.has_broker
+            else {"FUNCTION_TRIGGERS": "false"}
+        ),
+        # The control plane cannot derive the consumer's URL.
+        **({"BROKER_URL": broker_url(args)} if delivery.over_amqp else {}),
+        **({"SWITCHING_TO": delivery.eventing_delivery} if delivery.eventing_switch else {}),
+    }
 
 
 def broker_url(args: PlatformSettings) -> str:
@@ -291,7 +298,7 @@ def stores_rejected_events(args: PlatformSettings) -> bool:
 
     The consumer and the local platform create dead letters from these events themselves.
     """
-    return args.capacity is not None and not (args.delivery.over_amqp or args.delivery.dead_letter_uri)
+    return args.capacity is not None and args.delivery.has_broker and not args.delivery.dead_letter_uri
 
 
 def triggers(args: PlatformSettings) -> int:
@@ -335,12 +342,17 @@ def consumer(
 ) -> ConsumerArgs:
     """Return the arguments of Consumer."""
     return ConsumerArgs(
-        **_amqp_program(args, capacity, namespace),
+        **_amqp_program(args, capacity, namespace) | {"replicas": _consumer_replicas(args, capacity)},
         queue=naming.events_queue(args.environment),
+        is_draining=not args.delivery.over_amqp,
         subscriber_url=args.delivery.subscriber_uri or f"http://{SERVICE}.{args.namespace}.svc.cluster.local",
         event_types=event_types(args),
         credentials_secret=dependencies.amqp_consumer_secret,
     )
+
+
+def _consumer_replicas(args: PlatformSettings, capacity: Capacity) -> int:
+    return args.delivery.consumer_replicas or capacity.dead_letter_pods
 
 
 def _amqp_program(
@@ -402,7 +414,8 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         mesh=args.joined_mesh,
         flux_namespace=args.gitops.namespace if args.gitops.triggers else "",
         sink_uris=tuple(filter(None, (*sinks, args.identity.issuer))),
-        consumer=delivery.over_amqp,
+        consumer=delivery.has_consumer,
+        broker=delivery.has_broker,
         connections=functions.places,
         functions_https=functions.https,
         package_indexes=args.builds.package_indexes,
@@ -434,7 +447,7 @@ def observability(args: PlatformSettings, namespace: pulumi.Output[str]) -> Obse
         rabbitmq_cluster=args.rabbitmq.cluster,
         builds=args.capacity.builds if args.capacity else 1,
         replay_seconds=args.delivery.dead_letter_replay_seconds,
-        consumer=args.delivery.over_amqp,
+        consumer=args.delivery.has_consumer,
         dead_letter_handler=not args.delivery.dead_letter_uri,
         runbook=args.observability.runbook_url or Scope.runbook,
     )
@@ -459,7 +472,9 @@ def quotas(args: PlatformSettings, capacity: Capacity, namespace: pulumi.Output[
         capacity=capacity,
         triggers=triggers(args),
         executor=args.builds.executor,
-        consumer=args.delivery.over_amqp,
+        consumer=args.delivery.has_consumer,
+        consumer_pods=_consumer_replicas(args, capacity),
+        broker=args.delivery.has_broker,
         scanned=args.scan.of_builds,
         rescanned=bool(args.scan.image),
         sidecars=bool(args.joined_mesh and args.joined_mesh.registries),

@@ -69,7 +69,7 @@ class Dependencies(BaseComponent):
                 version=settings.operators.select_knative_version(settings),
                 wait_for_eventing=EVENTING_RABBITMQ in settings.operators.list_owned(settings),
                 replicas=REPLICAS[environment],
-                eventing=not settings.delivery.over_amqp,
+                eventing=settings.delivery.has_broker,
                 node_selectors=bool(settings.functions.architecture),
             )
             knative_components.append(Knative(f"{name}-knative", knative, self._child()))
@@ -85,7 +85,8 @@ class Dependencies(BaseComponent):
             broker_name=naming.broker_name(environment),
             source_annotations=compute_annotations(DISPATCHER),
             stored_credentials=secrets.holds(external_secrets.RABBITMQ),
-            consumer=settings.delivery.over_amqp,
+            consumer=settings.delivery.has_consumer,
+            source=not settings.delivery.over_amqp,
         )
         if secrets.store:
             users, connection = (

@@ -123,14 +123,14 @@ class Platform(BaseComponent):
                 sink = DeadLetters(
                     f"{name}-dead-letters", replace(handler_args, image=image), self._child(running)
                 )
-            if delivery.over_amqp:
+            if delivery.has_consumer:
                 consumer_args = component_args.consumer(args, capacity, namespace, dependencies)
                 Consumer(f"{name}-consumer", replace(consumer_args, image=image), child)
             service = component_args.service(args, capacity, namespace, storage, registry, access)
             # Pods need their service account and the storage keys to start.
             needed = [access, *stores, *running]
             Service(f"{name}-service", replace(service, image=image), self._child(needed))
-        if not delivery.over_amqp:
+        if delivery.has_broker:
             after = self._child([dependencies] if dependencies else [])
             broker = Broker(f"{name}-eventing", component_args.broker(args, namespace), after)
         if args.gitops.enabled:

@@ -23,7 +23,11 @@ class QuotasArgs:
     executor: Compute = EXECUTOR
     """Resources of a build's executor."""
     consumer: bool = False
-    """Whether the platform's consumer replaces Knative Eventing's pods."""
+    """Whether the platform's consumer is deployed."""
+    consumer_pods: int = 0
+    """Number of its pods. By default, as many as the dead letter handler has."""
+    broker: bool | None = None
+    """Whether Knative Eventing's pods are deployed. By default, they are unless there is a consumer."""
     scanned: bool = False
     """Whether build pods have a scanner."""
     rescanned: bool = False
@@ -47,7 +51,8 @@ class Quotas(BaseComponent):
             args.capacity,
             args.triggers,
             executor=args.executor,
-            consumer=args.consumer,
+            consumers=(args.consumer_pods or args.capacity.dead_letter_pods) if args.consumer else 0,
+            broker=not args.consumer if args.broker is None else args.broker,
             scanned=args.scanned,
             rescanned=args.rescanned,
             sidecars=args.sidecars,

@@ -129,20 +129,26 @@ class Attempts:
             stored = to_stored_message(
                 failed, retries=retries, most_replays=self._config.most_replays, now=now
             )
-        await self._retry_while_unavailable(lambda: self._dead_letters.put(stored), "store a dead letter")
+        await self._retry_while_unavailable(
+            lambda: self._dead_letters.put(stored),
+            lambda reason: logger.warning("failed to store a dead letter; will retry: %s", reason),
+        )
 
     async def parse(self, message: Message, function: Callable[..., _T], *args: object) -> _T:
         """Run a function on a message, which may be large."""
         return await self._retry_while_unavailable(
-            lambda: large_payloads.run(len(message.body), function, *args), "read an event"
+            lambda: large_payloads.run(len(message.body), function, *args),
+            lambda reason: logger.warning("failed to read an event; will retry: %s", reason),
         )
 
-    async def _retry_while_unavailable(self, operation: Callable[[], Awaitable[_T]], action: str) -> _T:
+    async def _retry_while_unavailable(
+        self, operation: Callable[[], Awaitable[_T]], on_error: Callable[[str], None]
+    ) -> _T:
         failures = 0
         while True:
             try:
                 return await operation()
             except DependencyUnavailable as error:
                 failures += 1
-                logger.warning("failed to %s; will retry: %s", action, error.message)
+                on_error(error.message)
                 await asyncio.sleep(self._config.backoff_seconds(failures))

@@ -68,7 +68,7 @@ class Dispatcher:
             except OSError as error:
                 failures = 1 if self.consuming else failures + 1
                 self.consuming = False
-                logger.warning("cannot consume events from RabbitMQ; reconnecting: %r", error)
+                logger.warning("RabbitMQ is unreachable: %s", repr(error))
                 with contextlib.suppress(TimeoutError):
                     await asyncio.wait_for(self._stopping.wait(), self._config.backoff_seconds(failures))
         self._deliveries.close()

@@ -33,10 +33,13 @@ from components.manifests.invocation_history import HistorySettings
 from components.manifests.invocation_records import RecordSupport
 from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
+from components.settings.delivery import AMQP
 from components.settings.functions import SERVICE
 
 START_EVENTS: Final = "start_events"
 """Stack output with the URL that receives a durable function's start events."""
+SWITCHING_TO: Final = "switching_to"
+"""Output with the new delivery mode, while the environment runs both."""
 SCHEDULE_IMAGE: Final = "schedule_image"
 """Stack output with the image of a function's CronJobs."""
 PUBLIC_URL: Final = "public_url"
@@ -101,7 +104,12 @@ def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict
 
 def environment_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
     """Return the outputs that follow the environment. A stack with other values must be updated."""
-    return {START_EVENTS: start_events_url(state, settings), SCHEDULE_IMAGE: schedule_image(state, settings)}
+    return {
+        START_EVENTS: start_events_url(state, settings),
+        SCHEDULE_IMAGE: schedule_image(state, settings),
+        # Functions must get the new BROKER_URL while the old one still exists.
+        SWITCHING_TO: settings.switching_to if state.deployment else "",
+    }
 
 
 def with_url(reply: Reply, state: FunctionState, settings: AutomationSettings) -> Reply:
@@ -285,7 +293,8 @@ def start_events_url(state: FunctionState, settings: AutomationSettings) -> str:
 def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
     """Return the image of a function's CronJobs, or an empty string if it has none."""
     has_schedules = state.applied is not None and bool(state.applied.configuration.schedules)
-    return settings.monitor_image if has_schedules and not settings.triggers else ""
+    uses_cron_jobs = not settings.triggers or settings.switching_to == AMQP
+    return settings.monitor_image if has_schedules and uses_cron_jobs else ""
 
 
 def delivery_settings(

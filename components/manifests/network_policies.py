@@ -147,7 +147,9 @@ class NetworkArgs:
     sink_uris: tuple[str, ...] = ()
     """Other URLs that the control plane connects to."""
     consumer: bool = False
-    """Whether the platform's consumer replaces the Broker, its dispatchers and the source."""
+    """Whether the platform's consumer is deployed."""
+    broker: bool | None = None
+    """Whether the Broker, its dispatchers and the source are. By default, unless there is a consumer."""
     dead_letter_uri: str = ""
     """URL for undeliverable events, if it is not the handler's Service."""
     mesh: Mesh | None = None
@@ -183,7 +185,7 @@ def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -
     if args.consumer:
         rules["consumer"] = (_component_selector("consumer"), _consumer_ingress(args), _consumer_egress(args))
         rules["schedules"] = (_component_selector("schedule"), [], _events(args))
-    else:
+    if _has_broker(args):
         metrics_ingress = [_metrics(args, _BROKER_METRICS)]
         rules["broker-ingress"] = (_broker(args, ["ingress"]), _broker_ingress(args), [_rabbitmq(args)])
         rules["dispatchers"] = (_broker(args, _DISPATCHER_ROLES), metrics_ingress, _dispatcher_egress(args))
@@ -329,8 +331,20 @@ def _image_build_egress(args: NetworkArgs) -> list[Manifest]:
     return [*_to_destinations(destinations), *_pod_identity(args), *_api_server(args)]
 
 
+def _has_broker(args: NetworkArgs) -> bool:
+    return not args.consumer if args.broker is None else args.broker
+
+
+def _delivery_peers(args: NetworkArgs, broker_roles: list[str]) -> list[Manifest]:
+    """Return the consumer's pods and the Broker's pods with these roles, as far as they are deployed."""
+    selectors = [
+        *([_component_selector("consumer")] if args.consumer else []),
+        *([_broker(args, broker_roles)] if _has_broker(args) else []),
+    ]
+    return [_local_peer(pods) for pods in selectors]
+
+
 def _service_ingress(args: NetworkArgs) -> list[Manifest]:
-    dispatchers = _component_selector("consumer") if args.consumer else _broker(args, _DISPATCHER_ROLES)
     # Requests through the gateway carry a token or a signature, so they use TLS. A gateway in Knative's
     # namespace may use the plain port if TLS is off, or if `subscriberUri` routes the Broker's events through
     # it.
@@ -339,7 +353,7 @@ def _service_ingress(args: NetworkArgs) -> list[Manifest]:
     )
     plain = (HTTP,) if allows_plain_http else ()
     return [
-        _from([_local_peer(dispatchers)], HTTP, BROKER_HTTP),
+        _from(_delivery_peers(args, _DISPATCHER_ROLES), HTTP, BROKER_HTTP),
         _from([_namespace_peer(args.ingress_namespace)], *plain, SECURE_HTTP),
         _from([_local_peer(_component_selector("function"))], DURABLE_HTTP),
         _metrics(args, HTTP),
@@ -381,7 +395,10 @@ def _function_gateways(args: NetworkArgs) -> list[Manifest]:
 
 def _dead_letters_ingress(args: NetworkArgs) -> list[Manifest]:
     # A consumer replaces the dispatchers. The control plane forwards requests about dead letters.
-    senders = [*([] if args.consumer else [_broker(args, _DISPATCHER_ROLES)]), _component_selector("service")]
+    senders = [
+        *([_broker(args, _DISPATCHER_ROLES)] if _has_broker(args) else []),
+        _component_selector("service"),
+    ]
     return [_from([_local_peer(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
 
 
@@ -488,8 +505,10 @@ def _rabbitmq(args: NetworkArgs) -> Manifest:
 
 def _events(args: NetworkArgs) -> list[Manifest]:
     """Return egress to the Broker's ingress, and to the URL that replaces it."""
-    receiver = _component_selector("consumer") if args.consumer else _broker(args, ["ingress"])
-    return [_to([_local_peer(receiver)], HTTP), *_to_destinations(_destinations([args.broker_uri]))]
+    return [
+        _to(_delivery_peers(args, ["ingress"]), HTTP),
+        *_to_destinations(_destinations([args.broker_uri])),
+    ]
 
 
 def _metrics(args: "NetworkArgs | RabbitmqArgs", *ports: int) -> Manifest:

@@ -34,21 +34,24 @@ _FIXED_PODS: Final = _BROKER_PODS + 1
 """The Broker's pods and the RabbitmqSource's adapter."""
 
 
-def platform_compute(capacity: Capacity, triggers: int, *, consumer: bool = False) -> Compute:
+def platform_compute(
+    capacity: Capacity, triggers: int, *, consumers: int = 0, broker: bool = True
+) -> Compute:
     """Return the resources of the platform's own pods.
 
     `triggers` is the number of the control plane's Triggers. Every function adds its Trigger's
     dispatcher. A rolling update adds one pod each for the control plane and the dead letter handler. The
     RabbitmqSource's adapter is as large as a dispatcher. The dispatchers of the control plane's own Triggers
-    are smaller, but are counted at full size. A consumer replaces Knative Eventing's pods, and has as many
-    pods as the dead letter handler. Schedules then need short-lived pods.
+    are smaller, but are counted at full size. `consumers` is the number of the consumer's pods. With
+    them, schedules need short-lived pods. `broker` is whether Knative Eventing's pods exist.
     """
     handler_pods = capacity.dead_letter_pods + 1
     base = DEAD_LETTERS.times(handler_pods) + capacity.service.times(capacity.service_pods + 1)
-    if consumer:
-        return base + CONSUMER.times(handler_pods) + schedule.COMPUTE.times(schedule.RESERVED_PODS)
-    dispatchers = triggers + capacity.functions
-    return base + INGRESS.times(_BROKER_PODS) + DISPATCHER.times(dispatchers + 1)
+    if consumers:
+        base += CONSUMER.times(consumers + 1) + schedule.COMPUTE.times(schedule.RESERVED_PODS)
+    if broker:
+        base += INGRESS.times(_BROKER_PODS) + DISPATCHER.times(triggers + capacity.functions + 1)
+    return base
 
 
 def resource_quota(
@@ -57,7 +60,8 @@ def resource_quota(
     triggers: int,
     *,
     executor: Compute = EXECUTOR,
-    consumer: bool = False,
+    consumers: int = 0,
+    broker: bool = True,
     scanned: bool = False,
     rescanned: bool = False,
     sidecars: bool = False,
@@ -69,12 +73,12 @@ def resource_quota(
     a useful limit would block updates. Functions are counted. Services of type LoadBalancer are forbidden,
     and those of type NodePort are limited to what cert-manager's HTTP-01 solvers need.
     """
-    platform = platform_compute(capacity, triggers, consumer=consumer)
+    platform = platform_compute(capacity, triggers, consumers=consumers, broker=broker)
     builds = (executor + MONITOR + COMPILER_CACHE).times(capacity.builds)
     rescanner = scanned or rescanned  # one more scanner, for running images
     scanners = SCANNER.times(scanned * capacity.builds + rescanner)
     solvers = acme_solver.MAX_CONCURRENT_CHALLENGES if acme_solvers else 0
-    pods = _pods(capacity, triggers, consumer=consumer) + rescanner + solvers
+    pods = _pods(capacity, triggers, consumers=consumers, broker=broker) + rescanner + solvers
     # A sidecar that specifies no resources gets the LimitRange's defaults.
     total = _functions(capacity) + builds + scanners + platform + QUEUE_PROXY.times(pods * sidecars)
     total += acme_solver.COMPUTE.times(solvers)
@@ -123,9 +127,11 @@ def _functions(capacity: Capacity) -> Compute:
     )
 
 
-def _pods(capacity: Capacity, triggers: int, *, consumer: bool) -> int:
+def _pods(capacity: Capacity, triggers: int, *, consumers: int, broker: bool) -> int:
     spare = 2  # one for each Deployment
     base = capacity.pods + capacity.builds + capacity.service_pods + capacity.dead_letter_pods + spare
-    if consumer:
-        return base + capacity.dead_letter_pods + 1 + schedule.RESERVED_PODS
-    return base + triggers + capacity.functions + _FIXED_PODS
+    if consumers:
+        base += consumers + 1 + schedule.RESERVED_PODS
+    if broker:
+        base += triggers + capacity.functions + _FIXED_PODS
+    return base

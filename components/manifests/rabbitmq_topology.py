@@ -97,12 +97,19 @@ class TopologyArgs:
     source_annotations: dict[str, str] = field(default_factory=dict)
     """Annotations with the resources of the RabbitmqSource's pod."""
     consumer: bool = False
-    """Whether the platform's consumer reads the events instead of a RabbitmqSource."""
+    """Whether the platform's consumer has a user and a policy for its queues."""
+    source: bool | None = None
+    """Whether a RabbitmqSource reads the events. By default, it does unless there is a consumer."""
     stored_credentials: bool = False
     """Whether the users' credentials come from a secret store.
 
     Otherwise RabbitMQ's operator generates them.
     """
+
+    @property
+    def has_source(self) -> bool:
+        """The effective value of `source`."""
+        return not self.consumer if self.source is None else self.source
 
 
 def topology(args: TopologyArgs) -> dict[str, Manifest]:
@@ -179,7 +186,7 @@ def users(args: TopologyArgs) -> dict[str, dict[str, str]]:
             "write": _exact_match_pattern(DEAD_LETTERS, EVENTS, _DEFAULT_EXCHANGE),
             "read": _exact_match_pattern(args.events_queue, _waiting_queues(args)),
         }
-    elif args.stored_credentials:
+    if args.has_source and args.stored_credentials:
         permissions[SOURCE_USER] = {"read": _exact_match_pattern(args.events_queue)}
     return permissions
 

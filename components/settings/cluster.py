@@ -122,7 +122,7 @@ class TlsSettings(Group):
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
         """Reject client certificates with Trigger delivery, because eventing-rabbitmq has none."""
-        if settings.delivery.over_amqp or not self.client_certificates:
+        if not (settings.delivery.has_broker and self.client_certificates):
             return []
         return [
             "tlsClientCertificates is true, but eventing-rabbitmq, which delivers to Triggers, has no "

@@ -73,6 +73,16 @@ class DeliverySettings(Group):
     Functions receive their events in either case. With `false`, each invocation needs fewer deliveries, and
     is counted from its invocation record. `kn-lambda env up` and `env new` set it to `false` for a new stack.
     """
+    eventing_switch: bool = setting(values.flag, False)
+    """Whether both delivery modes run, so that a change of `eventingDelivery` loses no event.
+
+    New events use the mode of `eventingDelivery`. The other mode delivers the events that it already has.
+    """
+    consumer_replicas: int | None = setting(values.count, None)
+    """Number of the consumer's pods, with `eventingDelivery: amqp`.
+
+    Default: 1 in `dev`, otherwise 2.
+    """
     subscriber_uri: str = setting(values.url, "")
     """URL at which the control plane receives events.
 
@@ -118,8 +128,18 @@ class DeliverySettings(Group):
 
     @property
     def over_amqp(self) -> bool:
-        """Whether the platform's consumer replaces Knative Eventing."""
+        """Whether new events go to the platform's consumer instead of the Broker."""
         return self.eventing_delivery == AMQP
+
+    @property
+    def has_consumer(self) -> bool:
+        """Whether the consumer is deployed."""
+        return self.over_amqp or self.eventing_switch
+
+    @property
+    def has_broker(self) -> bool:
+        """Whether the Broker and the Triggers are deployed."""
+        return not self.over_amqp or self.eventing_switch
 
     @property
     def event_types(self) -> tuple[str, ...]:
@@ -133,4 +153,6 @@ class DeliverySettings(Group):
                 f"eventingDelivery is {AMQP!r}, but the local environment has no RabbitMQ; set it to "
                 f"{TRIGGERS}"
             ]
+        if self.eventing_switch and environment == "local":
+            return ["eventingSwitch is true, but the local environment has only Triggers; set it to false"]
         return []

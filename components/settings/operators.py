@@ -63,14 +63,14 @@ class OperatorSettings(Group):
             KNATIVE_OPERATOR: settings.knative.managed,
             CLUSTER_OPERATOR: settings.rabbitmq.managed,
             TOPOLOGY_OPERATOR: True,
-            EVENTING_RABBITMQ: not settings.delivery.over_amqp,
+            EVENTING_RABBITMQ: settings.delivery.has_broker,
         }
         return tuple(key for key in INSTALLABLE if is_needed[key])
 
     def list_owned(self, settings: SharedSettings) -> tuple[str, ...]:
         """Return the keys of the operators that the stack installs, in installation order."""
         owned = {*self.operators, *(self.list_needed(settings) if ALL in self.operators else ())}
-        if settings.knative.managed and settings.delivery.over_amqp:
+        if settings.knative.managed and not settings.delivery.has_broker:
             owned.discard(EVENTING_RABBITMQ)  # It runs in Knative Eventing, which this mode does not install.
         return tuple(key for key in INSTALLABLE if key in owned)
 

@@ -27,7 +27,7 @@ class QuotaSettings(Group):
     pods: int | None = setting(values.count, None)
     """Maximum number of function pods."""
     functions: int | None = setting(values.count, None)
-    """Maximum number of functions, including idle ones, because each has a dispatcher pod.
+    """Maximum number of functions, including idle ones. With Triggers, each has a dispatcher pod.
 
     An additional function is rejected with an error that names the quota.
     """

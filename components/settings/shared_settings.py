@@ -10,6 +10,9 @@ class _Delivery(Protocol):
     @property
     def over_amqp(self) -> bool: ...
 
+    @property
+    def has_broker(self) -> bool: ...
+
 
 class _Functions(Protocol):
     @property

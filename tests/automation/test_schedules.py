@@ -1,10 +1,12 @@
 """Schedules are PingSources with Triggers, and CronJobs that send the same event without them."""
 
 import json
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 
+from automation.assembly import create_stack_cleanup
 from automation.events.configuration import Configuration, Schedule
 from components.manifests.containers import plain_values
 from monitor import event_sender, schedule
@@ -140,3 +142,16 @@ def test_cron_jobs_follow_the_control_planes_image(amqp):
     amqp.reconfigure(monitor_image="registry.test/service:next")
     amqp.cleanup.run_once()
     assert sender(amqp)["image"] == "registry.test/service:next"
+
+
+def test_switch_to_amqp_moves_schedules_and_broker_url_but_keeps_the_trigger(world):
+    deploy(world)
+    delivery = replace(world.settings.delivery, broker_uri="http://consumer.test")
+    world.reconfigure(switching_to="amqp", delivery=delivery)
+
+    create_stack_cleanup(world.automation.deps, world.automation.process_observation).run_once(lambda: False)
+
+    assert set(world.cluster.kinds()) - {"ConfigMap", "Service", "ServiceAccount"} == {"CronJob", "Trigger"}
+    assert "http://consumer.test" in json.dumps(
+        [world.cluster.the("Service"), world.cluster.the("ConfigMap")]
+    )

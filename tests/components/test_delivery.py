@@ -247,3 +247,43 @@ def test_sink_has_tokens_and_no_certificates_without_tls():
 )
 def test_client_certificate_is_sent_only_when_required(keys, shown):
     assert ("RABBITMQ_CERT_FILE" in container_env(environment_with(**keys), "dead-letters")) is shown
+
+
+@pytest.mark.parametrize("mode", ["amqp", "triggers"])
+def test_switch_runs_both_modes_and_one_reads_the_events_queue(mode):
+    declared = environment(eventingDelivery=mode, eventingSwitch="true")
+    consumer, service = (container_env(declared, program) for program in ("consumer", "service"))
+    kinds = {kind for kind in ("Broker", "Trigger", "RabbitmqSource") if declared.of_kind(kind)}
+
+    assert {"Broker", "Trigger"} <= kinds
+    assert read_consumer(consumer).route.is_draining == ("RabbitmqSource" in kinds) == (mode == "triggers")
+    assert ("consumer" in service.get("BROKER_URL", "")) == (mode == "amqp")
+    assert (service["SWITCHING_TO"], "FUNCTION_TRIGGERS" in service) == (mode, False)
+
+
+def test_switch_allows_the_traffic_and_the_pods_of_both_modes():
+    def allowed(declared):
+        policies = declared.of_kind("NetworkPolicy").values()
+        return {
+            str((policy["metadata"]["name"], peer, rule.get("ports")))
+            for policy in policies
+            for direction, side in (("ingress", "from"), ("egress", "to"))
+            for rule in policy["spec"].get(direction, ())
+            for peer in rule.get(side, ())
+        }
+
+    def pods(declared):
+        return int(declared["quotas-quota"]["spec"]["hard"]["pods"])
+
+    switching = environment(**AMQP, eventingSwitch="true")
+    for single in (environment(), environment(**AMQP)):
+        assert allowed(single) <= allowed(switching)
+        assert pods(single) < pods(switching)
+
+
+def test_consumer_replicas_raise_the_quota():
+    default, scaled = environment(**AMQP), environment(**AMQP, consumerReplicas="4")
+
+    assert scaled["consumer-deployment"]["spec"]["replicas"] == 4
+    pods = [int(declared["quotas-quota"]["spec"]["hard"]["pods"]) for declared in (default, scaled)]
+    assert pods[1] - pods[0] == 3

@@ -96,7 +96,7 @@ def test_quota_includes_mesh_sidecars():
     linkerd = environment_with(mesh="linkerd")["quotas-quota"]["spec"]["hard"]
     assert number(linkerd["limits.memory"]) == number(plain["limits.memory"]) + int(plain["pods"]) * 128
     istio = environment_with(mesh="istio", eventingDelivery="amqp")["quotas-quota"]["spec"]["hard"]
-    assert number(istio["limits.memory"]) == hard(consumer=True, rescanned=True)["limits.memory"]
+    assert number(istio["limits.memory"]) == hard(consumers=1, broker=False, rescanned=True)["limits.memory"]
 
 
 def test_limit_range_defaults_and_maximum():

@@ -322,3 +322,23 @@ def test_kills_and_a_restart_under_load_lose_no_accepted_event(replica, subscrib
     eventually(lambda: accepted <= set(subscriber.delivered()), 120)
     eventually(lambda: look[0]() == 0, 60)
     assert look[1]() == []
+
+
+def test_switch_to_triggers_loses_no_waiting_event(replica, subscriber, look, request):
+    subscriber.settings.update(busy={"concurrency": 1, "durable": False})
+    subscriber.answers["busy-5"] = [503]
+    subscriber.hold(path("busy"))
+    first = replica()
+    names = invoke(first, "busy", 20)
+    eventually(lambda: first.metric(DEFERRED) == 19 and subscriber.running[path("busy")])
+
+    first.process.kill()
+    source = request.getfixturevalue("taker")
+    draining = replica(DRAIN_ONLY="true")
+    names += invoke(draining, "new")
+    subscriber.release_all()
+
+    # The source gets the interrupted event, the retry and the new event. The consumer delivers the backlog.
+    for_broker = {"busy-0", "busy-5", "new-0"}
+    eventually(lambda: {message.headers["ce-id"] for message in source} == for_broker)
+    eventually(lambda: for_broker | set(subscriber.delivered()) == set(names) and look[0]() == 0)

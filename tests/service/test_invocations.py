@@ -17,7 +17,7 @@ from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text, eventually
-from tests.service.durable_helpers import wait_for_state
+from tests.service.durable_helpers import deploy_refunds, wait_for_state
 from tests.service.messages import CALL, NEWER, TRACE, binary, raw, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.tinyserver import Response
@@ -264,3 +264,38 @@ async def test_returns_503_while_sink_is_unavailable(sink, serve, unused_tcp_por
 
     for broker in (sink.broker, serve(refused_events_url=f"http://127.0.0.1:{unused_tcp_port}/")):
         assert error_text(await broker.post_event(binary(data={})), 503)
+
+
+async def test_consumer_gets_start_events_in_the_response(world):
+    consumer, accept = client_of(world, {}), {"accept": "application/jsonl"}
+    await consumer.post_event(binary(**INVOICE), CUSTOM_EVENTS_PATH)
+    (published,), world.starts.sent = world.starts.sent, []
+
+    response = await consumer.post_event(binary(**INVOICE), CUSTOM_EVENTS_PATH, **accept)
+
+    (returned,) = map(json.loads, response.content.splitlines())
+    assert (response.status_code, response.headers["content-type"]) == (200, accept["accept"])
+    assert returned | {"correlationid": ""} == published | {"correlationid": ""}
+    assert started(world) == []
+    large = await consumer.post_event(
+        binary(**INVOICE | {"data": "x" * 20_000}), CUSTOM_EVENTS_PATH, **accept
+    )
+    assert (large.status_code, started(world)) == (202, ["mail"])
+
+
+async def test_consumer_learns_which_types_have_no_subscribers(world):
+    consumer = client_of(world, {})
+    for event, is_marked in [({"type": RESPONSE_TYPE}, True), (INVOICE | {"thirdpartyid": "other"}, False)]:
+        response = await consumer.post_event(binary(**event), CUSTOM_EVENTS_PATH)
+
+        assert (response.status_code, "x-no-subscribers" in response.headers) == (202, is_marked)
+
+
+async def test_consumer_reads_delivery_settings(world):
+    await world.deploy()
+    await deploy_refunds(world)
+    consumer = client_of(world, {})
+
+    assert await consumer.json("/delivery/tp1/p1") == {"concurrency": 50, "durable": False}
+    assert (await consumer.json("/delivery/shop/refunds"))["durable"] is True
+    assert [await consumer.status(f"/delivery/tp1/{name}") for name in ("missing", "a%20b")] == [404, 404]

@@ -110,7 +110,7 @@ SIGN_IN_ROUTES = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POS
 """Public routes that return 401 for a wrong token in their form."""
 FUNCTION_ROUTES = {"POST /functions/{third_party_id}/{parser_id}", "POST /invocation-records"}
 """See test_invocations.py and test_invocation_records.py."""
-BROKER_ROUTES = {"POST /foreign-events", "POST /start-events"}
+BROKER_ROUTES = {"POST /foreign-events", "POST /start-events", "GET /delivery/{third_party_id}/{parser_id}"}
 
 TOKENS = {"reader": "read", "operator": "read operate", "deployer": "read operate deploy"}
 TOKENS["approver"] = "read approve"
@@ -155,7 +155,7 @@ def required_permissions(served):
         for permission, text in REQUIRED_PERMISSIONS.items()
         for line in text.strip().splitlines()
     }
-    reading = {name for name in served - SIGN_IN_ROUTES if name.startswith("GET ")}
+    reading = {name for name in served - SIGN_IN_ROUTES - BROKER_ROUTES if name.startswith("GET ")}
     return dict.fromkeys(reading, "read") | listed
 
 

@@ -122,7 +122,7 @@ class Scope:
     def consumed_queues(self) -> str:
         """Regular expression of the queues that need a consumer: of Triggers, publishers and the Broker."""
         return (
-            rf"{re.escape(self.namespace)}\..+|lambda-events-{self.environment}|"
+            rf"{re.escape(self.namespace)}\..+|lambda-events-{self.environment}(-backlog-.+)?|"
             rf"{self._broker_dead_letter_queue}"
         )
 
