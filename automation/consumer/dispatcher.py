@@ -120,7 +120,12 @@ class Dispatcher:
         return int(state.consumer_count)
 
     def _on_message(self, connection: AmqpConnection, queue: str, tag: int, message: Message) -> None:
-        if work := self._deliveries.start(Received(connection, queue, tag, message)):
+        try:
+            work = self._deliveries.start(Received(connection, queue, tag, message))
+        except Exception as error:  # One message must not close the connection that all share.
+            _reject(connection, tag, error)
+            return
+        if work:
             task = asyncio.create_task(work)
             self._tasks.add(task)
             task.add_done_callback(partial(self._on_done, connection, tag))
@@ -128,5 +133,9 @@ class Dispatcher:
     def _on_done(self, connection: AmqpConnection, tag: int, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
         if not task.cancelled() and (error := task.exception()):
-            logger.error("moved an event to the dead-letter queue after an unexpected error", exc_info=error)
-            connection.reject(tag, requeue=False)
+            _reject(connection, tag, error)
+
+
+def _reject(connection: AmqpConnection, tag: int, error: BaseException) -> None:
+    logger.error("moved an event to the dead-letter queue after an unexpected error", exc_info=error)
+    connection.reject(tag, requeue=False)

@@ -29,9 +29,13 @@ class Publisher:
         if connection is None or connection.closed.done():
             # Callers share one attempt. With a lock, each would wait for the timeouts of all before it.
             if self._connecting is None or self._connecting.done():
-                self._connecting = asyncio.create_task(AmqpConnection.open(self._server))
-            connection = self._connection = await asyncio.shield(self._connecting)
+                self._connecting = asyncio.create_task(self._connect())
+            connection = await asyncio.shield(self._connecting)
         await connection.publish(message, exchange, **options)
+
+    async def _connect(self) -> AmqpConnection:
+        self._connection = await AmqpConnection.open(self._server)
+        return self._connection
 
     async def close(self) -> None:
         """Close the connection."""
