@@ -113,6 +113,7 @@ class Configuration:
     default_concurrency: int | None = None
     """The default for `container_concurrency`. A new function's code sets it, and events cannot."""
     scale_down_delay_seconds: int | None = None
+    target_burst_capacity: int | None = None
     cpu_request: str = ""
     memory_request: str = ""
     cpu_limit: str = ""
@@ -221,6 +222,7 @@ SCALE_FIELDS: Final = (
     "target_concurrency",
     "container_concurrency",
     "scale_down_delay_seconds",
+    "target_burst_capacity",
 )
 """Names of the autoscaling fields."""
 

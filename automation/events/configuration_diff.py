@@ -22,6 +22,7 @@ _LABELS_AND_DEFAULTS: Final[Mapping[str, tuple[str, object]]] = {
     "target_concurrency": ("target concurrency", FunctionArgs.target_concurrency),
     "concurrency_limit": ("concurrency limit", FunctionArgs.container_concurrency),
     "scale_down_delay_seconds": ("scale-down delay in seconds", FunctionArgs.scale_down_delay_seconds),
+    "target_burst_capacity": ("target burst capacity", "Knative's default"),
     "cpu_request": ("CPU request", FunctionArgs.requests[0]),
     "memory_request": ("memory request", FunctionArgs.requests[1]),
     "cpu_limit": ("CPU limit", FunctionArgs.limits[0]),

@@ -34,6 +34,7 @@ _PATHS: Final[Mapping[str, str]] = {
     "target_concurrency": "scaling.targetConcurrency",
     "container_concurrency": "scaling.containerConcurrency",
     "scale_down_delay_seconds": "scaling.scaleDownDelaySeconds",
+    "target_burst_capacity": "scaling.targetBurstCapacity",
     "cpu_request": "resources.requests.cpu",
     "memory_request": "resources.requests.memory",
     "cpu_limit": "resources.limits.cpu",

@@ -93,7 +93,7 @@ def scaling_settings(scaling: Fields) -> dict[str, Any]:
         scaling,
         "spec.scaling",
         *("min_replicas", "min_scale", "max_replicas", "max_scale", "target_concurrency", "target"),
-        *("container_concurrency", "scale_down_delay_seconds"),
+        *("container_concurrency", "scale_down_delay_seconds", "target_burst_capacity"),
     )
     values = {
         "min_scale": scaling.integer("min_replicas", "min_scale", minimum=0, maximum=100),
@@ -101,6 +101,7 @@ def scaling_settings(scaling: Fields) -> dict[str, Any]:
         "target_concurrency": scaling.integer("target_concurrency", "target", minimum=1, maximum=10_000),
         "container_concurrency": scaling.integer("container_concurrency", minimum=0, maximum=1000),
         "scale_down_delay_seconds": scaling.integer("scale_down_delay_seconds", minimum=0, maximum=3600),
+        "target_burst_capacity": scaling.integer("target_burst_capacity", minimum=0, maximum=10_000),
     }
     min_scale, max_scale = values["min_scale"], values["max_scale"] or FunctionArgs.max_scale
     if min_scale is not None and min_scale > max_scale:

@@ -114,3 +114,9 @@ def test_reports_scheduling_and_admission_failures():
         rejection_message([LATE, EARLY])
         == "the cluster rejected the pod: exceeded quota: all, requested: pods=1"
     )
+
+
+@cases(unset=(None, None), direct=(0, "0"))
+def test_target_burst_capacity_is_set_only_on_request(capacity, annotation):
+    metadata = knative_service(args(target_burst_capacity=capacity))["spec"]["template"]["metadata"]
+    assert metadata["annotations"].get("autoscaling.knative.dev/target-burst-capacity") == annotation

@@ -130,6 +130,11 @@ FIELDS: Final = {
     "scaling.scaleDownDelaySeconds": Field(
         _code(FunctionArgs.scale_down_delay_seconds), "scaling: {scaleDownDelaySeconds: 300}"
     ),
+    "scaling.targetBurstCapacity": Field(
+        "Knative's setting, 211 unless the cluster changes it",
+        "scaling: {targetBurstCapacity: 0}",
+        "handlers.md#bypass-the-activator",
+    ),
     "http": Field("none; only a web application serves every request", "http: {}", "web-functions.md"),
     "http.public": Field("`false`", "http: {public: true}", "public-functions.md"),
     "http.tokenFrom": Field(
