@@ -16,7 +16,7 @@ from components.broker import BrokerArgs
 from components.consumer import ConsumerArgs
 from components.dead_letters import DeadLettersArgs
 from components.dependencies import Dependencies, tls_secret
-from components.gitops import GitopsArgs
+from components.gitops import GitopsArgs, consumer_webhooks
 from components.manifests import consumer as consumer_manifests
 from components.manifests import flux
 from components.manifests import stores as stores_manifests
@@ -347,6 +347,7 @@ def consumer(
         is_draining=not args.delivery.over_amqp,
         subscriber_url=args.delivery.subscriber_uri or f"http://{SERVICE}.{args.namespace}.svc.cluster.local",
         event_types=event_types(args),
+        webhooks=consumer_webhooks(gitops(args, namespace)) if args.gitops.triggers else "",
         credentials_secret=dependencies.amqp_consumer_secret,
     )
 
@@ -432,6 +433,7 @@ def gitops(args: PlatformSettings, namespace: pulumi.Output[str]) -> GitopsArgs:
         namespace=namespace,
         flux_namespace=args.gitops.namespace,
         broker_name=naming.broker_name(args.environment),
+        has_triggers=args.delivery.has_broker,
         image=args.gitops.image or args.functions_image,
     )
 

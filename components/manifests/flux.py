@@ -128,6 +128,8 @@ class GitopsArgs:
     """Existing namespace of Flux."""
     broker_name: str
     """Broker that delivers the events."""
+    has_triggers: bool = True
+    """Whether Triggers deliver the events. Otherwise the platform's consumer does."""
     receiver: str = GENERIC
     """Type of the Receivers, one of RECEIVER_TYPES."""
     token: "pulumi.Input[str] | None" = None

@@ -379,13 +379,19 @@ def _consumer_ingress(args: NetworkArgs) -> list[Manifest]:
 
 
 def _consumer_egress(args: NetworkArgs) -> list[Manifest]:
-    """Allow egress to RabbitMQ, the control plane or its override URL, and function gateways."""
+    """Allow egress to RabbitMQ, the control plane or its override URL, function gateways, and Flux."""
     return [
         _rabbitmq(args),
         _to([_local_peer(_component_selector("service"))], HTTP, BROKER_HTTP),
         _to(_function_gateways(args), *_GATEWAY),
+        *_flux_receivers(args),
         *_to_destinations(_destinations([args.subscriber_uri])),
     ]
+
+
+def _flux_receivers(args: NetworkArgs) -> list[Manifest]:
+    flux = _namespace_peer(args.flux_namespace, {"app": "notification-controller"})
+    return [_to([flux], _FLUX_RECEIVERS)] if args.flux_namespace else []
 
 
 def _function_gateways(args: NetworkArgs) -> list[Manifest]:
@@ -420,14 +426,13 @@ def _broker_ingress(args: NetworkArgs) -> list[Manifest]:
 
 def _dispatcher_egress(args: NetworkArgs) -> list[Manifest]:
     """Allow egress to queues, subscribers, the Broker (for replies) and configured override URLs."""
-    flux = _namespace_peer(args.flux_namespace, {"app": "notification-controller"})
     return [
         _rabbitmq(args),
         *_events(args),
         _to([_local_peer(_component_selector("service"))], HTTP, BROKER_HTTP),
         _to([_local_peer(_component_selector("dead-letters"))], HTTP),
         _to(_function_gateways(args), *_GATEWAY),
-        *([_to([flux], _FLUX_RECEIVERS)] if args.flux_namespace else []),
+        *_flux_receivers(args),
         *_to_destinations(_destinations([args.subscriber_uri, args.dead_letter_uri])),
     ]
 

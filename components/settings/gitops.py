@@ -8,7 +8,6 @@ import pulumi
 from components.manifests.flux import RECEIVER_TYPES, FluxResource, flux_resource, trigger_count
 from components.settings import values
 from components.settings.fields import SECRET, Group, setting
-from components.settings.shared_settings import SharedSettings
 
 ALERT_TYPES: Final = ("alertmanager", "discord", "generic", "googlechat", "msteams", "rocket", "slack")
 """Receivers of Flux's alerts: the types of its Provider that need only an address."""
@@ -48,7 +47,7 @@ class GitopsSettings(Group):
     """Type of the Receivers.
 
     `generic` accepts the platform's own events. `cdevents` accepts CDEvents 0.4. `generic-hmac` accepts
-    signed requests, which the Broker cannot send.
+    signed requests, which the platform cannot send.
     """
     token: pulumi.Output[str] | None = setting(SECRET, None)
     """Long random string from which the Receivers' webhook paths are derived.
@@ -58,7 +57,7 @@ class GitopsSettings(Group):
     token_secret: str = setting(values.label, "")
     """Existing Secret in Flux's namespace with the key `token`, as an alternative to `gitopsToken`.
 
-    If you use it, the Broker does not deliver events to the Receivers.
+    If you use it, the platform does not deliver events to the Receivers.
     """
     lifecycle_resources: tuple[FluxResource, ...] = setting(_resources, _LIFECYCLE)
     """Flux resources to reconcile when a function is rolled out or deleted.
@@ -103,13 +102,4 @@ class GitopsSettings(Group):
         return [
             "gitopsEnabled is true, but gitopsToken is not set: Flux's Receivers need a long random "
             "token; set it with `pulumi config set --secret gitopsToken`, or remove gitopsEnabled"
-        ]
-
-    def conflicts(self, settings: SharedSettings) -> list[str]:
-        """Reject Flux with AMQP delivery, because its Receivers need Triggers."""
-        if not (settings.delivery.over_amqp and self.enabled):
-            return []
-        return [
-            "gitopsEnabled is 'true', but Flux's Receivers require Triggers; set eventingDelivery to "
-            "triggers, or gitopsEnabled to false"
         ]

@@ -12,7 +12,7 @@ from service.dead_letters.settings import MAX_STORE_RETRY_SECONDS
 from service.dead_letters.settings import read as read_sink
 from service.settings import read as read_service
 from tests.components.manifest_assertions import RESTRICTED, labels, secret_at, that, variables
-from tests.components.pulumi_mocks import declare, environment, environment_with
+from tests.components.pulumi_mocks import declare, environment, environment_with, is_secret
 
 SINK = "knative-lambda-dlq-handler"
 SERVICE = "http://knative-lambda-builder.knative-lambda-dev.svc.cluster.local"
@@ -156,6 +156,21 @@ def test_without_start_replies_control_plane_has_no_start_trigger():
 def test_without_start_replies_consumer_delivers_only_to_function():
     variables = container_env(environment(parserStartReply="false", **AMQP), "consumer")
     assert set(variables["SUBSCRIBER_TYPES"].split(",")) == set(EVENT_TYPES) - {START_EVENT}
+
+
+def test_consumer_delivers_to_flux_what_triggers_would():
+    keys = {"gitopsEnabled": "true", "gitopsToken": "very-secret"}
+    with_triggers, with_consumer = environment(**keys), environment(**keys, **AMQP)
+    names = [name for name in with_triggers.requests if re.fullmatch("platform-gitops-.*-trigger", name)]
+    specs = [with_triggers[name]["spec"] for name in names]
+    expected = {spec["filter"]["attributes"]["type"]: spec["subscriber"]["uri"] for spec in specs}
+
+    routes = read_consumer(container_env(with_consumer, "consumer")).route.routes
+    assert (dict(routes.webhooks), len(expected)) == (expected, 7)
+    (deployment,) = (name for name in with_consumer.requests if name.endswith("consumer-deployment"))
+    (container,) = with_consumer.raw_inputs(deployment)["spec"]["template"]["spec"]["containers"]
+    assert [entry["name"] for entry in container["env"] if is_secret(entry.get("value"))] == ["WEBHOOKS"]
+    assert not set(names) & set(with_consumer.requests)
 
 
 def test_sink_variables_match_its_settings():

@@ -261,6 +261,8 @@ def test_consumer_replaces_broker_dispatchers_and_sources():
     check(policy_list, opens="consumer -> service 8080 8082, rabbitmq 5672, gateway 8081, activator 8012")
     check(policy_list, closes="consumer -> aws 443, api server 6443, dead letters 8080")
     check(policy_list, closes="dispatcher -> service 8080")
+    check(policy_list, closes="consumer -> flux 9292")
+    check(policies(consumer=True, flux_namespace="flux"), opens="consumer -> flux 9292")
     check(policy_list, closes="cron job -> service 8080 8081 8082, aws 443, rabbitmq 5672")
 
 

@@ -38,7 +38,6 @@ environment=staging -> environment is 'staging': expected one of
 environment=stg + serviceReplicas=6 + serviceMaxReplicas=5 -> serviceReplicas is 6 and serviceMaxReplicas is 5
 environment=local + tlsOnly=true -> tlsOnly is true, but tlsEnabled is false; set tlsEnabled
 eventingDelivery=amqp + environment=local -> the local environment has no RabbitMQ
-eventingDelivery=amqp + gitopsEnabled=true -> Receivers
 functionConnections={"functions": "10.0.0.5/32:80"} -> reserved for functions of the same tenant
 functionConnections={"Orders": "10.0.0.5/32:80"} -> lowercase letters
 functionConnections={"db": "db.example.com:5432"} -> functionConnections is .*: db: .*support host names; use
