@@ -39,7 +39,7 @@ def cluster(*, serving: bool = False) -> Iterator[Cluster]:
                 client.get("/apis/apps/v1/namespaces/knative-serving/deployments/activator")
         except NotFound:
             raise SystemExit("the cluster has no Knative Serving; install it, or name another one") from None
-        _install_definitions(client)
+        install_definitions(client)
         client.create(_NAMESPACES, {"metadata": {"name": namespace}})
         try:
             yield Cluster(path, namespace, client)
@@ -57,7 +57,7 @@ def _require_kubeconfig() -> str:
     return path
 
 
-def _install_definitions(client: Client) -> None:
+def install_definitions(client: Client) -> None:
     """Install missing CRDs from the test data, if there is any. They are not removed afterwards."""
     present = {item["metadata"]["name"] for item in client.list(_DEFINITIONS)["items"]}
     folder = external_data.find(external_data.CRDS)

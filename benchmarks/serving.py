@@ -132,19 +132,25 @@ def _with_fast_scale_down(service: Manifest) -> Manifest:
     return service
 
 
+def write_context(folder: Path, language: str, files: Mapping[str, bytes]) -> Path:
+    """Write a function's build context as the control plane does, and return its folder."""
+    code = in_memory(files)
+    tools = Toolchain(
+        base_image=f"localhost/tests/{language}", run_image="localhost/tests/python", runtime=language
+    )
+    wrapper = preparation.read_wrapper(ROOT / "runtimes" / language / "wrapper")
+    context = build_context.assemble(
+        code, build_context.Runtime(wrapper=wrapper, tools=tools), build_context.detect(code)
+    )
+    with context.archive as archive, tarfile.open(fileobj=archive) as tar:
+        tar.extractall(folder / language, filter="data")
+    return folder / language
+
+
 def write_contexts(folder: Path) -> dict[str, Path]:
-    """Write the functions' build contexts as the control plane does, and the plain server's."""
+    """Write the build contexts of the functions and of the plain server."""
     for language, files in CODE.items():
-        code = in_memory(files)
-        tools = Toolchain(
-            base_image=f"localhost/tests/{language}", run_image="localhost/tests/python", runtime=language
-        )
-        wrapper = preparation.read_wrapper(ROOT / "runtimes" / language / "wrapper")
-        context = build_context.assemble(
-            code, build_context.Runtime(wrapper=wrapper, tools=tools), build_context.detect(code)
-        )
-        with context.archive as archive, tarfile.open(fileobj=archive) as tar:
-            tar.extractall(folder / language, filter="data")
+        write_context(folder, language, files)
     (folder / PLAIN).mkdir(parents=True)
     (folder / PLAIN / "Dockerfile").write_text(_SERVER)
     command = ["go", "build", "-ldflags=-s -w", "-o", str(folder / PLAIN / "server"), str(BARE / "server.go")]

@@ -24,7 +24,16 @@ _CONTROLLER_FLAGS = (
 
 @contextlib.contextmanager
 def run_private_cluster(folder: Path) -> Iterator[Server]:
-    """Run etcd, an API server, the controller manager and the stand-ins on free loopback ports.
+    """Run a control plane with the stand-ins."""
+    with run_control_plane(folder) as kubeconfig:
+        source = Source(kubeconfig=kubeconfig)
+        with contextlib.closing(Client(functools.partial(connect, source))) as client, run_stand_ins(client):
+            yield Server(kubeconfig)
+
+
+@contextlib.contextmanager
+def run_control_plane(folder: Path) -> Iterator[str]:
+    """Run etcd, an API server and the controller manager on free loopback ports. Yield the kubeconfig.
 
     It shares only the cached programs with the test cluster.
     """
@@ -36,9 +45,7 @@ def run_private_cluster(folder: Path) -> Iterator[Server]:
     supervisor = Supervisor(layout.run)
     try:
         control_plane.start(layout, supervisor, *_CONTROLLER_FLAGS)
-        source = Source(kubeconfig=str(layout.kubeconfig))
-        with contextlib.closing(Client(functools.partial(connect, source))) as client, run_stand_ins(client):
-            yield Server(str(layout.kubeconfig))
+        yield str(layout.kubeconfig)
     finally:
         for name in reversed(control_plane.COMPONENTS):
             if process := supervisor.find(name):
