@@ -250,7 +250,7 @@ class _Installation:
         source, stored = Stack(session).cluster(), session.file.config.get(_TOKENS, "")
         lines = config_values.text_of(config_values.reveal(stored, session.decrypt)).splitlines()
         parsed = filter(None, (token_rules.token(line.strip()) for line in lines))
-        tokens = [line.token for line in parsed if token_rules.DEPLOY in line.rights]
+        tokens = [line.token for line in parsed if token_rules.DEPLOY in line.rights and not line.tenant]
         kube = {
             "context": source.context,
             "namespace": session.engine.outputs(session.stack).values["namespace"],

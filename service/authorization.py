@@ -32,6 +32,7 @@ from service.rate_limits import ReadRate
 from service.route_policy import BROKER_ONLY, Port, RoutePolicy
 from service.routing import Recheck
 from service.sessions import COOKIE, SCHEME, Sessions, require_same_origin
+from service.tenant_scope import enforce_scope
 from service.tokens import RIGHTS, Holder, Tokens, is_bearer
 
 INVOKE_PERMISSION: Final = DEPLOY
@@ -117,23 +118,27 @@ class EventAuthenticator:
         `authorize_event`). Raises Unauthorized, AccessDenied, or DependencyUnavailable if the signature keys
         cannot be read.
         """
+        self._authenticate(request, body, permission)
+        enforce_scope(request)
+
+    def _authenticate(self, request: Request, body: bytes, permission: str) -> None:
         holder, context = (
             self._authenticate_token(request.headers.get("authorization")),
             request.state.context,
         )
         context.reads = holder is not None
-        # An unnamed token that cannot send events does not identify the sender.
-        if holder is None or not (holder.name or holder.rights & _SEND_PERMISSIONS):
+        # An unnamed token that has no tenant and cannot send events does not identify the sender.
+        if holder is None or not (holder.name or holder.tenant or holder.rights & _SEND_PERMISSIONS):
             try:
                 paths, headers = _signed_paths(request.scope), request.headers.items()
-                context.message_id = self._signatures.check(paths, headers, body)
+                context.message_id, context.tenant = self._signatures.check(paths, headers, body)
                 return
             except InvalidSignature:
                 if holder is None:
                     raise
         if permission or not holder.rights & _REPLAY_PERMISSIONS:
             holder.require(permission or DEPLOY)
-        context.set_sender(holder.sender)
+        context.set_sender(holder.sender, holder.tenant)
 
     def _authenticate_token(self, authorization: str | None) -> Holder | None:
         """Return the holder of the request's token, or None if there is no token or no token file."""
@@ -176,9 +181,13 @@ class RequestAuthenticator:
             return None
         holder = await self._authenticate(request, policy)
         request.state.holder = holder
-        request.state.context.set_sender(holder.sender)
+        request.state.context.set_sender(holder.sender, holder.tenant)
         self._rate.admit()
-        return partial(self._authenticate, request, policy)
+        return partial(self._recheck, request, policy)
+
+    async def _recheck(self, request: Request, policy: RoutePolicy) -> None:
+        if (await self._authenticate(request, policy)).tenant != request.state.holder.tenant:
+            raise AccessDenied("the tenant of this token has changed; repeat the request")
 
     async def _authenticate(self, request: Request, policy: RoutePolicy) -> Holder:
         """Return the sender, and store the credentials for requests that are forwarded to other services."""
@@ -195,7 +204,7 @@ class RequestAuthenticator:
                     self._sessions, cookie, id_token, policy.requirement
                 )
                 if holder.identified:
-                    cookie = self._sessions.for_forwarding(policy.requirement, holder.rights)
+                    cookie = self._sessions.for_forwarding(policy.requirement, holder)
                 request.state.handed_on = f"{SCHEME}{cookie}"
                 return holder
         return self._tokens.check(authorization, policy.requirement)

@@ -151,7 +151,7 @@ def create_authenticator(tokens: Tokens) -> Admit:
         if policy.requirement in RIGHTS:
             authorization = _to_bearer_header(request.headers.get("authorization"))
             request.state.holder = holder = tokens.check(authorization, policy.requirement)
-            request.state.context.set_sender(holder.sender)
+            request.state.context.set_sender(holder.sender, holder.tenant)
 
     return admit
 

@@ -13,10 +13,10 @@ import hmac
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from automation.errors import DependencyUnavailable
-from components.settings.event_signature_keys import signature_key
+from components.settings.event_signature_keys import KeyLine, parse_key_line
 from service.errors import InvalidSignature
 from service.secret_files import SecretLines
 
@@ -48,34 +48,45 @@ UNSIGNED: Final = SignatureSettings()
 """No signatures are required."""
 
 
+class SignedMessage(NamedTuple):
+    """The result of verifying a message. Both fields are empty if no signature is required."""
+
+    id: str = ""
+    tenant: str = ""
+    """The tenant of the key. Empty means all tenants."""
+
+
 class Signatures:
     """Verifies signatures. `clock` returns a Unix timestamp."""
 
     def __init__(self, settings: SignatureSettings, clock: Callable[[], float]) -> None:
-        self._keys = SecretLines(settings.keys_file, signature_key) if settings.keys_file else None
+        self._keys = SecretLines(settings.keys_file, parse_key_line) if settings.keys_file else None
         self._paths = frozenset(settings.paths)
         self._clock = clock
 
-    def check(self, paths: Iterable[str], headers: Collection[tuple[str, str]], body: bytes) -> str:
+    def check(self, paths: Iterable[str], headers: Collection[tuple[str, str]], body: bytes) -> SignedMessage:
         """Verify a message with lowercase header names, if one of these paths requires a signature.
 
-        Returns its ID, or an empty string if no signature is required. Raises InvalidSignature, or
-        DependencyUnavailable if the keys cannot be read.
+        Raises InvalidSignature, or DependencyUnavailable if the keys cannot be read.
         """
         if self._keys is None or self._paths.isdisjoint(paths):
-            return ""
+            return SignedMessage()
         fields = _signature_headers(headers)
         text = f"{fields[ID]}.{self._check_timestamp(fields[TIMESTAMP])}."
         message = text.encode("latin-1") + signed_content(headers, body)
         offered = [_parse_signature(signature) for signature in fields[SIGNATURE].split()[:MAX_SIGNATURES]]
-        expected = [hmac.digest(key, message, "sha256") for key in self._load_keys(self._keys)]
-        # Every pair is compared, so that the time taken does not reveal a partial match.
-        matches = [
-            hmac.compare_digest(expected_digest, digest) for expected_digest in expected for digest in offered
+        expected = [
+            (hmac.digest(key, message, "sha256"), tenant) for key, tenant in self._load_keys(self._keys)
         ]
-        if not any(matches):
+        # Every pair is compared, so that the time taken does not reveal a partial match.
+        tenants = [
+            tenant for valid, tenant in expected for digest in offered if hmac.compare_digest(valid, digest)
+        ]
+        if not tenants:
             raise InvalidSignature(f"{SIGNATURE}: the signature does not match any known key; {_DOCS_HINT}")
-        return fields[ID]
+        tenant = max(tenants)  # If several keys match, one with a tenant takes precedence.
+        # Messages are deduplicated by ID, so one tenant's IDs must not collide with another's.
+        return SignedMessage(f"{tenant}/{fields[ID]}" if tenant else fields[ID], tenant)
 
     def _check_timestamp(self, timestamp: str) -> str:
         """Return the timestamp if it is within the tolerance. Raises InvalidSignature."""
@@ -88,7 +99,7 @@ class Signatures:
         return timestamp
 
     @staticmethod
-    def _load_keys(keys: SecretLines[bytes]) -> tuple[bytes, ...]:
+    def _load_keys(keys: SecretLines[KeyLine]) -> tuple[KeyLine, ...]:
         try:
             loaded = keys.current()
         except OSError as error:

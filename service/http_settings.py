@@ -4,12 +4,12 @@ This module must not import Pulumi, the engine or cryptography. Only `service.id
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from components.event_paths import EVENT_PATHS
 from components.settings.identity import IdentitySettings as IdentityOptions
-from components.settings.identity import rights_of
+from components.settings.identity import rights_of, tenant_problem
 from components.settings.service import ServiceSettings
 from service.event_signatures import UNSIGNED, SignatureSettings
 from service.rate_limits import DEFAULT_RATES, UNLIMITED, Rate
@@ -27,6 +27,10 @@ class IdentitySettings:
     """IDENTITY_AUDIENCE: the `aud` claim of ID tokens, which is the proxy's client ID."""
     rights: Mapping[str, frozenset[str]]
     """IDENTITY_RIGHTS: permissions by group, verified email address or `*`."""
+    tenant_claim: str = ""
+    """IDENTITY_TENANT_CLAIM: the claim that restricts a user to a tenant. Empty if there is none."""
+    tenant_rights: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """IDENTITY_TENANT_RIGHTS: the permissions of users who have that claim, in place of `rights`."""
     sign_out: str = ""
     """IDENTITY_SIGN_OUT: the proxy's sign-out URL. Empty if there is none."""
 
@@ -147,13 +151,21 @@ def read_http(
 def read_identity(variables: Variables) -> IdentitySettings | None:
     """Read the identity provider's settings, if any. Errors are collected in `variables`."""
     problem_count = len(variables.problems)
-    fields = ("issuer", "audience", "rights", "sign_out")
-    issuer, audience, rights, sign_out = (variables.option(IdentityOptions, field) for field in fields)
+    names = ("issuer", "audience", "rights", "sign_out", "tenant_claim", "tenant_rights")
+    options = [variables.option(IdentityOptions, name) or "" for name in names]
+    issuer, audience, rights, sign_out, tenant_claim, tenant_rights = options
     if issuer and audience and rights:
+        if problem := tenant_problem(rights, tenant_claim, tenant_rights):
+            variables.problems.append(f"IDENTITY_TENANT_CLAIM: {problem}")
         return IdentitySettings(
-            issuer=issuer, audience=audience, rights=rights_of(rights), sign_out=sign_out or ""
+            issuer=issuer,
+            audience=audience,
+            rights=rights_of(rights),
+            tenant_claim=tenant_claim,
+            tenant_rights=rights_of(tenant_rights) if tenant_rights else {},
+            sign_out=sign_out,
         )
-    if (issuer or audience or rights or sign_out) and len(variables.problems) == problem_count:
+    if any(options) and len(variables.problems) == problem_count:
         variables.problems.append(
             "IDENTITY_ISSUER, IDENTITY_AUDIENCE and IDENTITY_RIGHTS: set all of them or none"
         )

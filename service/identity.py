@@ -17,6 +17,7 @@ from joserfc.jws import JWSRegistry
 
 from automation.errors import DependencyUnavailable
 from components.settings.identity import EVERYBODY
+from components.settings.token_rules import TENANT_ALLOWED, is_tenant
 from service.errors import NotIdentified
 from service.http_settings import IdentitySettings
 from service.tokens import RIGHTS, Holder
@@ -97,7 +98,7 @@ class Identities:
     """Verifies one provider's ID tokens. `clock` returns a Unix timestamp."""
 
     def __init__(self, settings: IdentitySettings, keys: IssuerKeys, clock: Callable[[], float]) -> None:
-        self._rights = settings.rights
+        self._settings = settings
         self._keys = keys
         self._jws = JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
         self._claims = jwt.JWTClaimsRegistry(
@@ -127,13 +128,31 @@ class Identities:
             raise NotIdentified(
                 f"the identity provider's token was rejected: {_rejection_reason(error)}"
             ) from error
-        return holder_from_claims(claims, self._rights)
+        tenant = _read_tenant(claims, self._settings.tenant_claim)
+        permissions = self._settings.tenant_rights if tenant else self._settings.rights
+        return holder_from_claims(claims, permissions, tenant)
 
     def _decode(self, token: str, keys: KeySet) -> dict[str, Any]:
         return jwt.decode(token, keys, registry=self._jws).claims
 
 
-def holder_from_claims(claims: Mapping[str, Any], permissions: Mapping[str, frozenset[str]]) -> Holder:
+def _read_tenant(claims: Mapping[str, Any], claim: str) -> str:
+    """Return the tenant in a claim, or an empty string if the claim is absent. Raises NotIdentified."""
+    if not claim or claim not in claims:
+        return ""
+    value = claims[claim]
+    tenant = value[0] if isinstance(value, list) and len(value) == 1 else value
+    if not (isinstance(tenant, str) and is_tenant(tenant)):
+        raise NotIdentified(
+            f"the {claim} claim is {str(value)[:80]!r}; allowed: one tenant ID of {TENANT_ALLOWED}; ask an "
+            "administrator to correct it in the identity provider"
+        )
+    return tenant
+
+
+def holder_from_claims(
+    claims: Mapping[str, Any], permissions: Mapping[str, frozenset[str]], tenant: str = ""
+) -> Holder:
     """Return the user for verified claims, with the permissions of their email and groups.
 
     An unverified email address may be forged. It grants no permissions and is not used as the name, but it
@@ -149,8 +168,9 @@ def holder_from_claims(claims: Mapping[str, Any], permissions: Mapping[str, froz
     ]
     name = email or claims["sub"]
     if not grants:
+        variable = "IDENTITY_TENANT_RIGHTS" if tenant else "IDENTITY_RIGHTS"
         raise NotIdentified(
-            f"{name} has no permissions: IDENTITY_RIGHTS lists neither the email address nor any group of "
+            f"{name} has no permissions: {variable} lists neither the email address nor any group of "
             "this user"
         )
     granted = frozenset(implied for grant in grants for permission in grant for implied in RIGHTS[permission])
@@ -158,7 +178,7 @@ def holder_from_claims(claims: Mapping[str, Any], permissions: Mapping[str, froz
     aliases = tuple(
         alias[:_MAX_NAME_LENGTH] for alias in claim_names if isinstance(alias, str) and alias != name
     )
-    return Holder(name=name, also=aliases, rights=granted, identified=True)
+    return Holder(name=name, also=aliases, rights=granted, tenant=tenant, identified=True)
 
 
 def _rejection_reason(error: Exception) -> str:

@@ -59,9 +59,9 @@ class RejectedEvents:
         Only valid events from the Broker qualify, not those from other routes or with a token. Other senders
         see the error themselves, and a replay could process what they have no permission to send.
         """
-        is_from_broker = (
-            request.scope["route_policy"].requirement == BROKER_ONLY and not request.state.context.reads
-        )
+        context = request.state.context
+        has_credentials = context.reads or context.tenant
+        is_from_broker = request.scope["route_policy"].requirement == BROKER_ONLY and not has_credentials
         if not (self._sink and is_from_broker) or is_retryable_status(error.status):
             return
         error_fields = {"error_type": error.error_type, "error": "; ".join((error.message, *error.details))}

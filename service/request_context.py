@@ -58,6 +58,8 @@ class RequestContext:
     """Whether a function sent the request to invoke another function."""
     sender: Sender | None = None
     """The holder of the request's token, or None if it has no token."""
+    tenant: str = ""
+    """The only tenant that the request's token, session or signature key may access. Empty means all."""
     reads: bool = False
     """Whether the request has a token. Any token allows reading the platform's details."""
     message_id: str = ""
@@ -73,9 +75,9 @@ class RequestContext:
         """The correlation ID and trace context, keyed by their names in `EventMeta`."""
         return {name: getattr(self, name) for name in ("correlation_id", "traceparent", "tracestate")}
 
-    def set_sender(self, sender: Sender) -> None:
-        """Set the holder of the request's token."""
-        self.sender, self.reads = sender, True
+    def set_sender(self, sender: Sender, tenant: str) -> None:
+        """Set the holder of the request's token, and the token's tenant."""
+        self.sender, self.tenant, self.reads = sender, tenant, True
         self.log.update(user=sender.name or None)
 
     def use_attributes(self, attributes: Mapping[str, Any]) -> None:

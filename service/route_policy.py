@@ -7,7 +7,7 @@ every route has an explicit policy. `make docs` generates docs/reference/routes.
 import sys
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from enum import IntEnum
+from enum import IntEnum, StrEnum
 from pathlib import Path
 from typing import Final
 
@@ -43,6 +43,23 @@ FUNCTION_POD: Final = "the caller is a function's pod"
 _DEFAULT_PORTS: Final = (Port.HTTP, Port.HTTPS)
 
 
+class TenantScope(StrEnum):
+    """How a route restricts a credential that belongs to a tenant."""
+
+    DENIED = "denied"
+    """The route returns 403. This is the default."""
+    PATH = "path"
+    """The route serves only the tenant in its path. `service.tenant_scope` checks it before the handler."""
+    FILTERED = "filtered"
+    """The handler finds, lists and counts only the objects of the credential's tenant."""
+    EVENT = "event"
+    """The route accepts only the tenant's own events. See `service.tenant_events`."""
+    NO_TENANT_DATA = "no tenant data"
+    """The response is the same for all tenants."""
+    IGNORED = "ignored"
+    """The route does not read the credential."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class RoutePolicy:
     """The ports and required authorization of one method and path."""
@@ -53,6 +70,7 @@ class RoutePolicy:
     requirement: str
     """A permission in `token_rules.RIGHTS`, or one of the requirements above."""
     ports: tuple[Port, ...] = _DEFAULT_PORTS
+    scope: TenantScope = TenantScope.DENIED
     in_browsers: bool = False
     """Whether a browser session or an identity provider's token is enough.
 
@@ -61,12 +79,23 @@ class RoutePolicy:
 
 
 def _routes(
-    requirement: str, *names: str, ports: tuple[Port, ...] = _DEFAULT_PORTS, in_browsers: bool = False
+    requirement: str,
+    *names: str,
+    scope: TenantScope = TenantScope.DENIED,
+    ports: tuple[Port, ...] = _DEFAULT_PORTS,
+    in_browsers: bool = False,
 ) -> list[RoutePolicy]:
     """Return the policies for routes such as `GET /builds`."""
     pairs = (name.split(" ") for name in names)
     return [
-        RoutePolicy(method=method, path=path, requirement=requirement, ports=ports, in_browsers=in_browsers)
+        RoutePolicy(
+            method=method,
+            path=path,
+            requirement=requirement,
+            ports=ports,
+            scope=scope,
+            in_browsers=in_browsers,
+        )
         for method, path in pairs
     ]
 

@@ -15,6 +15,7 @@ from automation.durable.capability_keys import redact_keys
 from automation.errors import PlatformError
 from service.errors import AccessDenied, NotFound
 from service.route_policy import ANONYMOUS, Port, RoutePolicy
+from service.tenant_scope import enforce_scope
 from service.tokens import OPERATE, Holder
 
 Handle = Callable[[Request], Awaitable[Response]]
@@ -119,6 +120,7 @@ def _enforce_policy(
         request.scope["route_policy"], request.scope["ports"] = policy, port_roles
         started_at = time.monotonic()
         recheck = await admit(request, policy) if admit else None
+        enforce_scope(request)
         response = await endpoint.handle(request)
         if holder := getattr(request.state, "holder", None):
             response = redact_run_secrets(holder, response)

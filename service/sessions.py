@@ -9,6 +9,7 @@ import hashlib
 import hmac
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -32,6 +33,13 @@ PERMISSIONS_HEADER: Final = "x-sender-rights"
 """The header of a forwarded request that lists its sender's permissions, separated by commas.
 
 It restricts the permissions of the forwarded credentials.
+"""
+
+_TENANT_SEPARATOR: Final = "@"
+"""Precedes the tenant to which a forwarded session is restricted.
+
+The tenant is part of the session and not a separate header, because an earlier release would ignore a header.
+It rejects such a session instead.
 """
 
 _COOKIE_FORMAT: Final = re.compile(r"([0-9]{1,12})\.([0-9a-f]{64})")
@@ -74,19 +82,26 @@ class Sessions:
         expiry = str(int(self._clock()) + seconds)
         return f"{expiry}.{_signature(digest, expiry)}"
 
-    def for_forwarding(self, permission: str, user_permissions: frozenset[str]) -> str:
+    def for_forwarding(self, permission: str, user: Holder) -> str:
         """Return a session for forwarding the request of a user who signed in without a token.
 
         The session belongs to the token that has this permission and shares the most permissions with the
-        user. The result is empty if there is no such token. The session is sent together with
-        PERMISSIONS_HEADER. Browsers never receive it.
+        user. The result is empty if there is no such token. The session is restricted to the user's tenant,
+        and is sent together with PERMISSIONS_HEADER. Browsers never receive it.
         """
         try:
-            candidates = [entry for entry in self._tokens.entries() if permission in entry[1].rights]
+            candidates = [
+                (digest, holder)
+                for digest, holder in self._tokens.entries()
+                if permission in holder.rights and holder.may_access(user.tenant)
+            ]
         except AccessDenied:
             return ""
-        best = max(candidates, key=lambda entry: len(entry[1].rights & user_permissions), default=None)
-        return self._sign_cookie(best[0], FORWARDED_SECONDS) if best else ""
+        best = max(candidates, key=lambda entry: len(entry[1].rights & user.rights), default=None)
+        if best is None:
+            return ""
+        session = self._sign_cookie(best[0], FORWARDED_SECONDS)
+        return f"{session}{_TENANT_SEPARATOR}{user.tenant}" if user.tenant else session
 
     def check(self, authorization: str | None, permission: str) -> Holder:
         """Return the holder of a header's token or forwarded session.
@@ -94,9 +109,13 @@ class Sessions:
         A session is signed with its token's digest, so creating one requires the token. Raises Unauthorized
         or AccessDenied.
         """
-        if (authorization or "").startswith(SCHEME):
-            return self.holder((authorization or "").removeprefix(SCHEME), permission)
-        return self._tokens.check(authorization, permission)
+        if not (authorization and authorization.startswith(SCHEME)):
+            return self._tokens.check(authorization, permission)
+        session, _, tenant = authorization.removeprefix(SCHEME).partition(_TENANT_SEPARATOR)
+        holder = self.holder(session, permission)
+        if tenant and not holder.may_access(tenant):
+            raise AccessDenied("the session's token belongs to another tenant")
+        return replace(holder, tenant=tenant or holder.tenant)
 
     def holder(self, cookie: str, permission: str) -> Holder:
         """Return the holder of a session cookie. Raises Unauthorized or AccessDenied."""

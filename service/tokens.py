@@ -1,7 +1,7 @@
 """Bearer tokens and their permissions, from a file such as a mounted Secret.
 
-A line is a token, or `TOKEN name=ann rights=read,deploy`. All lines are valid at the same time, so a new
-token can be issued before the old one is removed. The file is reloaded after changes.
+A line is a token, or `TOKEN name=ann rights=read,deploy tenant=acme`. All lines are valid at the same time,
+so a new token can be issued before the old one is removed. The file is reloaded after changes.
 """
 
 import hmac
@@ -31,6 +31,8 @@ class Holder:
     also: tuple[str, ...] = ()
     """Other names of the same person."""
     rights: frozenset[str] = _DEFAULT_PERMISSIONS
+    tenant: str = ""
+    """The only tenant that the holder may access. Empty means all tenants."""
     identified: bool = False
     """Whether an identity provider signed the user in. That provider then also handles sign-out."""
 
@@ -54,6 +56,10 @@ class Holder:
             operates=OPERATE in self.rights,
             approves=APPROVE in self.rights,
         )
+
+    def may_access(self, tenant: str) -> bool:
+        """Return whether the holder may access a tenant."""
+        return self.tenant in ("", tenant)
 
     def require(self, permission: str) -> None:
         """Check that the token has a permission. Raises AccessDenied."""
@@ -112,4 +118,6 @@ def _parse_line(line: str) -> tuple[bytes, Holder] | None:
     Raises BadLine, whose message does not include the token.
     """
     parsed = token(line)
-    return (digest_of(parsed.token), Holder(name=parsed.name, rights=parsed.rights)) if parsed else None
+    if parsed is None:
+        return None
+    return digest_of(parsed.token), Holder(name=parsed.name, rights=parsed.rights, tenant=parsed.tenant)

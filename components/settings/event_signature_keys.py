@@ -5,14 +5,42 @@ An update validates them before its first change, and the control plane when it 
 
 import base64
 import binascii
-from typing import Final
+from typing import Final, NamedTuple
 
 from components.settings.fields import BadLine
+from components.settings.token_rules import TENANT_ALLOWED, is_tenant
 
 MIN_KEY_BYTES: Final = 24
 MAX_KEY_BYTES: Final = 64
 """Limits of Standard Webhooks for keys."""
 KEY_PREFIX: Final = "whsec_"
+
+
+class KeyLine(NamedTuple):
+    """A signature key and its tenant."""
+
+    key: bytes
+    tenant: str
+    """The only tenant whose events the key may sign. Empty means all tenants."""
+
+
+def parse_key_line(line: str) -> KeyLine | None:
+    """Parse a line such as `KEY tenant=acme`.
+
+    Return None for a blank line or a comment. Raises BadLine if the line is invalid.
+    """
+    text, *attributes = line.split() or [""]
+    key = signature_key(text)
+    if key is None:
+        return None
+    if not attributes:
+        return KeyLine(key, "")
+    name, _, tenant = attributes[0].partition("=")
+    if len(attributes) > 1 or name != "tenant":
+        raise BadLine("invalid signature key; only tenant= may follow a key, at most once")
+    if not is_tenant(tenant):
+        raise BadLine(f"tenant: expected {TENANT_ALLOWED}")
+    return KeyLine(key, tenant)
 
 
 def signature_key(line: str) -> bytes | None:

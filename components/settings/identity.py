@@ -72,6 +72,18 @@ def rights_of(text: str) -> Mapping[str, frozenset[str]]:
     return permissions
 
 
+def tenant_problem(rights: str, tenant_claim: str, tenant_rights: str) -> str:
+    """Return why the settings for users of tenants are incomplete or unsafe, or an empty string."""
+    if bool(tenant_claim) != bool(tenant_rights):
+        return "identityTenantClaim and identityTenantRights must be set together; set both or neither"
+    if tenant_claim and rights and EVERYBODY in rights_of(rights):
+        return (
+            "identityRights grants permissions to `*`, so a user without the claim in identityTenantClaim "
+            "could access all tenants; move `*` to identityTenantRights"
+        )
+    return ""
+
+
 def _address(accepts: Callable[[str], bool], allowed: str) -> Callable[[str], str]:
     """Return a parser that leaves the URL unchanged, because an issuer must match exactly."""
     return values.accepted(accepts, f"{allowed}")
@@ -106,6 +118,20 @@ class IdentitySettings(Group):
     Type: JSON object.
     Default: required with `identityIssuer`.
     """
+    tenant_claim: str = setting(values.text, "", variable="IDENTITY_TENANT_CLAIM")
+    """Claim of the ID tokens that names a user's tenant.
+
+    A user who has the claim can access only that tenant.
+
+    Default: none; users can access all tenants.
+    """
+    # A separate key, because an earlier release would apply `rights` to all tenants.
+    tenant_rights: str = setting(values.checked(rights_of), "", variable="IDENTITY_TENANT_RIGHTS")
+    """Permissions of users within their tenant, in the format of `identityRights`.
+
+    Type: JSON object.
+    Default: required with `identityTenantClaim`.
+    """
     sign_out: str = setting(_address(is_sign_out, SIGN_OUT_ALLOWED), "", variable="IDENTITY_SIGN_OUT")
     """Sign-out URL of the authenticating proxy, such as `/oauth2/sign_out`.
 
@@ -117,8 +143,8 @@ class IdentitySettings(Group):
     def problems(self, environment: str) -> list[str]:
         """Reject an incomplete identity provider."""
         required = (self.issuer, self.audience, self.rights)
-        if all(required) or not any((*required, self.sign_out)):
-            return []
+        if all(required) or not any((*required, self.sign_out, self.tenant_claim)):
+            return list(filter(None, [tenant_problem(self.rights, self.tenant_claim, self.tenant_rights)]))
         return [
             "identityIssuer, identityAudience and identityRights must be set together; set all of them "
             "or none"

@@ -9,7 +9,7 @@ from components.manifests.capacity import Capacity
 from components.manifests.containers import Compute
 from components.settings import values
 from components.settings.environment_defaults import CAPACITIES
-from components.settings.event_signature_keys import signature_key
+from components.settings.event_signature_keys import parse_key_line
 from components.settings.fields import SECRET, Group, setting
 from components.settings.token_rules import token
 
@@ -80,16 +80,17 @@ class ServiceSettings(Group):
     api_tokens: "pulumi.Output[str] | None" = setting(SECRET, None, lines=token)
     """API tokens, one per line, with permissions such as `read`, `deploy` and `approve`.
 
-    Creates the Secret `knative-lambda-api-tokens`.
+    `tenant=` restricts a token to one tenant. Creates the Secret `knative-lambda-api-tokens`.
 
     Default: none; no client can use the API.
     """
     console: bool = setting(values.flag, False, variable="CONSOLE")
     """Whether the web console is enabled."""
-    signature_keys: "pulumi.Output[str] | None" = setting(SECRET, None, lines=signature_key)
+    signature_keys: "pulumi.Output[str] | None" = setting(SECRET, None, lines=parse_key_line)
     """Keys that verify the signatures of events from external senders.
 
-    Each line is `whsec_` followed by a key in base64. Creates the Secret `knative-lambda-signature-keys`.
+    Each line is `whsec_` followed by a key in base64, and optionally by `tenant=`. Creates the Secret
+    `knative-lambda-signature-keys`.
 
     Default: none; unsigned events are accepted.
     """

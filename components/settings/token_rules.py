@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from components import naming
 from components.settings.fields import BadLine
 
 MIN_TOKEN_LENGTH: Final = 16
@@ -31,23 +32,35 @@ RIGHTS: Final[Mapping[str, frozenset[str]]] = {
 }
 """The permissions that each permission includes."""
 
+TENANT_ALLOWED: Final = (
+    "1 to 63 letters, digits, '.', '-' and '_', starting and ending with a letter or digit, without '..'"
+)
+
 _FIELDS: Final = re.compile(r"\s+(?=[a-z]+=)")
 _NAME: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9._@+-]{0,61}[A-Za-z0-9])?")
 
 
 @dataclass(frozen=True, kw_only=True)
 class TokenLine:
-    """A token with its holder's name and permissions."""
+    """A token with its holder's name, permissions and tenant."""
 
     token: str
     name: str
     rights: frozenset[str]
+    tenant: str = ""
+    """The only tenant that the token may access. Empty means all tenants."""
+
+
+def is_tenant(text: str) -> bool:
+    """Return whether a string is a valid tenant ID."""
+    return naming.is_label_value(text) and ".." not in text
 
 
 def token(line: str) -> TokenLine | None:
-    """Parse a line such as `TOKEN name=ann rights=read,deploy`.
+    """Parse a line such as `TOKEN name=ann rights=read,deploy tenant=acme`.
 
-    Return None for a blank line or a comment. Raises BadLine if the line is invalid.
+    Return None for a blank line or a comment. Raises BadLine if the line is invalid. An unknown attribute
+    must stay an error: a release that ignored `tenant=` would give the token access to all tenants.
     """
     if not line or line.split(maxsplit=1)[0] == "#":
         return None
@@ -55,8 +68,8 @@ def token(line: str) -> TokenLine | None:
     if len(secret) < MIN_TOKEN_LENGTH:
         raise BadLine(f"the token has {len(secret)} characters; expected at least {MIN_TOKEN_LENGTH}")
     attributes = dict(field.split("=", 1) for field in fields)
-    if len(attributes) != len(fields) or not attributes.keys() <= {"name", "rights"}:
-        raise BadLine("only name= and rights= may follow a token, each at most once")
+    if len(attributes) != len(fields) or not attributes.keys() <= {"name", "rights", "tenant"}:
+        raise BadLine("only name=, rights= and tenant= may follow a token, each at most once")
     name = attributes.get("name", "")
     rights = [permission.strip() for permission in attributes.get("rights", OPERATE).split(",")]
     if "name" in attributes and not _NAME.fullmatch(name):
@@ -68,10 +81,13 @@ def token(line: str) -> TokenLine | None:
         raise BadLine(f"rights: expected one or more of {', '.join(RIGHTS)}, separated by commas")
     if APPROVE in rights and not name:
         raise BadLine("rights: `approve` requires name=, because users may not approve their own plans")
+    if "tenant" in attributes and not is_tenant(attributes["tenant"]):
+        raise BadLine(f"tenant: expected {TENANT_ALLOWED}")
     return TokenLine(
         token=secret,
         name=name,
         rights=frozenset(implied for permission in rights for implied in RIGHTS[permission]),
+        tenant=attributes.get("tenant", ""),
     )
 
 

@@ -119,7 +119,7 @@ def create_authenticator(sessions: Sessions) -> routing.Admit:
             # A forwarded session may belong to a token with more permissions than its user has.
             permissions = holder.rights & frozenset(request.headers[PERMISSIONS_HEADER].split(","))
             holder = replace(holder, rights=permissions)
-        request.state.holder = holder
+        request.state.holder, request.state.context.tenant = holder, holder.tenant
 
     return admit
 

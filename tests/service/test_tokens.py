@@ -94,7 +94,7 @@ async def test_logs_invalid_line_number_without_token(client, tokens, logged):
     lines = {
         "short": "the token has 5 characters; expected at least 16",
         "secret-0123456789 rights=reed": "rights: expected one or more of read, operate, deploy, approve",
-        "secret-0123456789 role=read": "only name= and rights= may follow a token, each at most once",
+        "secret-0123456789 role=read": "only name=, rights= and tenant= may follow a token",
         "secret-0123456789 name=a name=b": "each at most once",
         "secret-0123456789 name=Ann Lee": "name: expected",
         "secret-0123456789 rights=approve": "`approve` requires name=",
