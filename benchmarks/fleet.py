@@ -265,13 +265,13 @@ async def measure_idle(fleet: Fleet, invoked_count: int, seconds: int) -> Measur
                 await asyncio.sleep(0.5)
             pids = {"service": service, "consumer": consumer, **_find_servers()}
             processes = await _measure_processes(pids, seconds)
-            queues = [queue["name"] for queue in rabbit.call("GET", f"queues/{_VHOST}")]
+            queues = rabbit.call("GET", f"queues/{_VHOST}")
     return {
         "objects": objects,
         "service_start_cpu_s": start_cpu_seconds,
         "invoked": len(invoked),
         **{f"idle_{name}": usage for name, usage in processes.items()},
-        "queues": queues,
+        "queues": {"count": len(queues), "messages": sum(queue.get("messages", 0) for queue in queues)},
     }
 
 
