@@ -67,7 +67,13 @@ class Broker(BaseComponent):
 
 
 def _triggers(args: BrokerArgs) -> dict[str, Manifest]:
-    """Return a Trigger for each event type, and an unfiltered one for custom events."""
+    """Return a Trigger for each event type, and an unfiltered one for custom events.
+
+    eventing-rabbitmq filters only by equal attributes (its pkg/rabbit/binding.go), so that Trigger cannot
+    exclude the platform's own types. Its dispatcher keeps two idle connections, and opens new ones for
+    further concurrent events. A parallelism of 2 would avoid that, but two events that are being retried
+    would then block all tenants.
+    """
     broker, namespace = args.broker_name, args.namespace
     platform_trigger = partial(trigger, namespace=namespace, labels=platform_labels("trigger"), broker=broker)
     triggers = {
