@@ -107,10 +107,10 @@ def npm(*packages):
         pytest.skip(str(error))
 
 
-def pypi(*packages):
+def pypi(functions, *packages):
     """Return the PYTHONPATH for packages of PyPI; without them the test is skipped."""
     try:
-        return str(versions.python_packages(*packages))
+        return str(versions.python_packages(functions.runtime("python").command[0], *packages))
     except versions.Missing as error:
         pytest.skip(str(error))
 

@@ -101,7 +101,9 @@ def get_all_at_once(request, count):
 def test_powertools_logs_and_routes_each_request_separately(functions, resolver, env):
     settings = {"HANDLER": "lambda_function.lambda_handler", "MAX_CONCURRENCY": "1", **env}
     files = {"lambda_function.py": POWERTOOLS.format(resolver=resolver)}
-    function = functions.run("python", files, PYTHONPATH=pypi("aws-lambda-powertools==3.22.0"), **settings)
+    function = functions.run(
+        "python", files, PYTHONPATH=pypi(functions, "aws-lambda-powertools==3.22.0"), **settings
+    )
     replies = get_all_at_once(lambda number: function.request("GET", f"/users/ada?n={number}").data, 3)
     assert replies == [["ada", "0"], ["ada", "1"], ["ada", "2"]]
     assert function.wait_for_record(message="routing", service="shop")["function_name"] == "lambda-acme-p1"
@@ -111,7 +113,7 @@ def test_powertools_logs_and_routes_each_request_separately(functions, resolver,
 @pytest.mark.downloads
 @pytest.mark.parametrize("env", [{}, FORMAT_1])
 def test_mangum_serves_first_request(functions, env):
-    packages = pypi("fastapi==0.120.0", "mangum==0.19.0")
+    packages = pypi(functions, "fastapi==0.120.0", "mangum==0.19.0")
     function = functions.run("python", {"parser.py": MANGUM}, PYTHONPATH=packages, **env)
     headers = {"host": "f.svc", "x-forwarded-for": "192.0.2.7"}
     assert function.request("POST", "/orders?n=3", b"tea", headers).data == [3, "tea", "192.0.2.7"]

@@ -51,6 +51,8 @@ SERVERS = (
     "gevent==25.9.1",
     "gunicorn==23.0.0",
     "hypercorn==0.17.3",
+    "httptools==0.7.1",
+    "uvicorn==0.38.0",
     "waitress==3.0.2",
 )
 UNKNOWN_SERVER = """
@@ -103,7 +105,9 @@ def test_server_sees_address_and_scheme_of_client(run, language):
     ],
 )
 def test_python_servers_see_address_and_scheme_of_client(functions, command):
-    assert_reports_client(functions.run("python", project(command), **OWN, PYTHONPATH=pypi(*SERVERS)))
+    assert_reports_client(
+        functions.run("python", project(command), **OWN, PYTHONPATH=pypi(functions, *SERVERS))
+    )
 
 
 def test_other_python_server_does_not_see_localhost(functions):

@@ -11,7 +11,6 @@ import platform
 import re
 import shutil
 import subprocess
-import sys
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
@@ -52,14 +51,15 @@ def packages(*wanted: str) -> Path:
     return _install(["npm", "install", "--no-save", "--no-audit", "--ignore-scripts", "--prefix"], wanted)
 
 
-def python_packages(*wanted: str) -> Path:
+def python_packages(interpreter: str, *wanted: str) -> Path:
     """Return a folder for PYTHONPATH with these packages of PyPI, such as mangum==0.19.0. Raises Missing."""
-    return _install([sys.executable, "-m", "pip", "install", "--quiet", "--target"], wanted)
+    tag = _output_of([interpreter, "-c", "import sys; print(sys.implementation.cache_tag)"]).strip()
+    return _install([interpreter, "-m", "pip", "install", "--quiet", "--target"], wanted, f"{tag}-")
 
 
-def _install(command: Sequence[str], wanted: Sequence[str]) -> Path:
+def _install(command: Sequence[str], wanted: Sequence[str], prefix: str = "") -> Path:
     """Install packages once into a folder, which is the last argument of the command."""
-    name = "-".join(re.sub("[@/=]+", "-", package) for package in wanted)
+    name = prefix + "-".join(re.sub("[@/=]+", "-", package) for package in wanted)
     folder = Path(tempfile.gettempdir()) / f"knative-lambda-{name}"
     if not folder.exists():
         staging = tempfile.mkdtemp(prefix=f"{folder.name}-")  # Others may install it at the same time.
