@@ -44,10 +44,10 @@ from automation.source.entry_points import AmbiguousEntryPoint
 from automation.source.go import GO_FOLDER, GO_MAIN
 from automation.source.go_files import HandlerLocation, locate_handler
 from automation.source.handler_analysis import reads_envelope, reads_payload_format_1
-from automation.source.handler_files import InvalidManifest
+from automation.source.handler_files import SCRIPTS, InvalidManifest
 from automation.source.language_versions import Toolchain
 from automation.source.start_commands import apply_command
-from components.manifests.function import COMMAND_PREFIX, WEB, health_path
+from components.manifests.function import COMMAND_PREFIX, OWN_SERVER, WEB, health_path
 from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
 from kn_lambda.dev_packages import find_venv_python, install_packages, reject_uninstalled_workspace
@@ -280,7 +280,9 @@ def _prepare_command(
         )
         if not (package_root / MODULES).exists():
             reject_uninstalled_workspace(folder, dependencies, "npm install")
-        return _nodejs_command(folder, work_dir, files, build, report, package_root), handler, defaults
+        is_own_server = detected.application == OWN_SERVER
+        command = _nodejs_command(folder, work_dir, files, build, report, package_root, is_own_server)
+        return command, handler, defaults
     environment = find_venv_python(search_folders)
     if environment is None:
         reject_uninstalled_workspace(
@@ -314,7 +316,8 @@ def _mirror_project(folder: Path, files: Mapping[str, Path], target: Path) -> No
     top_level = {path.name: path for path in folder.iterdir() if path.is_file()}
     for name, path in {**top_level, **files}.items():
         (target / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(path, target / name) if name.endswith(".py") else (target / name).symlink_to(path)
+        is_module = path.suffix in ("", ".py", ".jsx", ".tsx", *SCRIPTS)
+        shutil.copy(path, target / name) if is_module else (target / name).symlink_to(path)
 
 
 def _copy_files(files: Mapping[str, Path], target: Path) -> None:
@@ -381,6 +384,7 @@ def _nodejs_command(
     build: Mapping[str, bytes],
     report: Callable[[str], None],
     package_root: Path,
+    is_own_server: bool,
 ) -> list[str]:
     """Return the command that serves a Node.js function. Raises CommandError.
 
@@ -400,8 +404,12 @@ def _nodejs_command(
         return ["node", "--enable-source-maps", main]
     if warning := stale_build_warning(files):
         report(warning)
-    code.symlink_to(folder)
     app = None if (package_root / MODULES).exists() else install(text)
+    if app and is_own_server:  # Its processes resolve symlinks, and would not find the packages.
+        _mirror_project(folder, files, code)
+        (code / MODULES).symlink_to(app / "code" / MODULES)
+        return ["node", main]
+    code.symlink_to(folder)
     if app is None:
         return ["node", main]
     # Node.js looks for packages in the code's parent folders. Here, those are the symlink's parents.

@@ -21,6 +21,7 @@ from automation.events.configuration import (
 from automation.events.field_readers import spellings
 from automation.events.model import FunctionDeploy, FunctionEvent
 from automation.functions.state import FunctionState
+from components.manifests.function import COMMAND_PREFIX
 
 FILE: Final = "function.yaml"
 """The first item of `from_file`, so that an empty list means that no file was deployed yet."""
@@ -41,7 +42,7 @@ _PATHS: Final[Mapping[str, str]] = {
     "memory_limit": "resources.limits.memory",
     "failures": "rollout.failures",
     "public": "http.public",
-    HANDLER: "runtime.handler or runtime.command",
+    HANDLER: "runtime.handler",
 }
 _FLAGS: Final[Mapping[str, str]] = {
     "min_scale": "--min auto",
@@ -90,13 +91,13 @@ def apply_layers(state: FunctionState, before: Configuration, layers: Layers) ->
     )
     notes = [
         *(
-            f"{_path(name)} is removed because it is no longer in {FILE}"
+            f"{_path(name, state)} is removed because it is no longer in {FILE}"
             for name in sorted(removed - layers.unset)
         ),
-        *(_override_note(name) for name in sorted(overridden)),
+        *(_override_note(name, state) for name in sorted(overridden)),
         *(
-            f"{_path(name)} is set but is not in {FILE}: the next deployment will remove it unless the "
-            "file or a flag sets it"
+            f"{_path(name, state)} is set but is not in {FILE}: the next deployment will remove it unless "
+            "the file or a flag sets it"
             for name in sorted(unowned)
         ),
     ]
@@ -145,12 +146,14 @@ def _value(configuration: Configuration, name: str) -> object:
     return getattr(configuration, name, None)
 
 
-def _path(name: str) -> str:
-    """Return a setting's path in function.yaml, relative to `spec`."""
+def _path(name: str, state: FunctionState) -> str:
+    """Return the path in function.yaml of a function's setting, relative to `spec`."""
+    if name == HANDLER and (state.handler or "").startswith(COMMAND_PREFIX):
+        return "runtime.command"
     return name if name.startswith(ENV_PREFIX) else _PATHS.get(name) or spellings(name)[-1]
 
 
-def _override_note(name: str) -> str:
+def _override_note(name: str, state: FunctionState) -> str:
     flag = f"--unset {name.removeprefix(ENV_PREFIX)}" if name.startswith(ENV_PREFIX) else _FLAGS.get(name)
     remedy = f"; use {flag} to apply the value in the file" if flag else ""
-    return f"{_path(name)} was set outside {FILE} and overrides the value in the file{remedy}"
+    return f"{_path(name, state)} was set outside {FILE} and overrides the value in the file{remedy}"

@@ -170,6 +170,11 @@ def registries(tmp_path, monkeypatch):
     pip=returning("greeting.__name__", "import greeting") | {"requirements.txt": "greeting==1.0.0"},
     npm=COMMONJS | {"package.json": json.dumps(GREETING)},
     module=MODULE | {"package.json": json.dumps(GREETING | {"type": "module"})},
+    own_server={
+        "package.json": json.dumps(GREETING | {"scripts": {"start": "MODE=live node server.js"}}),
+        "server.js": "require('greeting'); require('http').createServer((q, r) => "
+        "r.setHeader('content-type', 'text/plain').end('greeting')).listen(process.env.PORT)",
+    },
 )
 def test_installs_packages_once_outside_project(files, dev, registries):
     assert dev(files) == (["greeting"], containing("installing the packages of hello\n"))

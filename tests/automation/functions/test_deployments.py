@@ -192,6 +192,7 @@ def test_variables_follow_file_and_flags(deployments, variables):
     ({"durable": {"retentionDays": 3}}, {}, "durable"),
     ({"jobs": {"tries": 1}}, {"jobs": object()}, "jobs"),
     ({"runtime": {"handler": "app.start"}}, {"handler": "app.start"}, "runtime.handler"),
+    ({"runtime": {"command": "serve"}}, {"handler": "web: serve"}, "runtime.command"),
 )
 def test_section_removed_from_file_is_reported(file, set_by_the_event, gone):
     after, notes = deployed(replace(deployed(factories.absent(), file)[0], **set_by_the_event), {})
