@@ -16,12 +16,12 @@ from automation.calls.messages import start_event_id
 from automation.dead_letters.model import SUBSCRIBER_DOWN, DeadLetterQueue
 from automation.dead_letters.redaction import redact_dead_letter
 from automation.errors import DependencyUnavailable, PlatformError
+from automation.events.trace_context import CORRELATION_HEADER
 from automation.runs.record import CALL, Run
 from automation.threads import BoundedExecutor
 from service.data_access import DataAccess
 from service.errors import AccessDenied, NotFound, StateConflict
 from service.request_body import read_body
-from service.request_context import CORRELATION_HEADER
 from service.responses import JSONResponse
 from service.routing import Endpoint
 from service.sessions import PERMISSIONS_HEADER

@@ -19,11 +19,13 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from automation import large_payloads
 from automation.app import Automation
+from automation.calls import routing_decisions
 from automation.calls.custom_events import TraceContext, to_invocation
+from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER
 from automation.dead_letters.model import DeadLetter, parse_dead_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import header_text, tenant_of
-from automation.events.http_binding import EVENT_LINES, HOLDS_EVENTS, NO_SUBSCRIBERS_HEADER, media_type
+from automation.events.http_binding import HOLDS_EVENTS, media_type
 from automation.events.model import EventMeta, FunctionId
 from automation.events.parser import ACCEPTED_TYPES
 from automation.events.types import NEWER
@@ -148,7 +150,7 @@ class EventEndpoints:
     async def _receive_custom_event(self, request: Request) -> Response:
         """Return 202 once the Broker has accepted the events that result from a custom event.
 
-        If the sender accepts EVENT_LINES, as the consumer does, the response may have them instead.
+        The consumer asks for the routing decision instead, and publishes those events itself.
         """
         custom_events, context = self._service.automation.foreign_events, request.state.context
         body, message = await self._read_message(request)
@@ -164,18 +166,20 @@ class EventEndpoints:
             if _is_platform_command(attributes["type"])
             else self._rejected.dead_letter_on_error(request, body)
         ):
-            trace, lines = TraceContext(**context.ids), None
-            if request.headers.get("accept") == EVENT_LINES:
-                functions = custom_events.subscribers_of(attributes)
-                lines = custom_events.encode_start_events(message, functions, trace)
-            if lines is None:
-                functions = await custom_events.route(message, trace)
+            functions: Sequence[FunctionId]
+            if request.headers.get("accept") == routing_decisions.MEDIA_TYPE:
+                decision = custom_events.decide(attributes)
+                functions = decision.functions
+                response = Response(decision.encode(), media_type=routing_decisions.MEDIA_TYPE)
+            else:
+                functions = await custom_events.route(message, TraceContext(**context.ids))
+                response = Response(status_code=202)
             context.log.update(starts=", ".join(map(str, functions)) or None)
             if not functions and (
                 other_tenants_functions := custom_events.subscribers_in_other_tenants(attributes)
             ):
                 self._report_withheld(attributes, other_tenants_functions)
-        return Response(lines, media_type=EVENT_LINES) if lines else Response(status_code=202)
+        return response
 
     async def _describe_delivery(self, request: Request) -> Response:
         """Return what the consumer needs instead of a function's Trigger."""

@@ -23,11 +23,12 @@ from starlette.types import ASGIApp, Lifespan, Message, Receive, Scope, Send
 
 from automation.errors import PlatformError
 from automation.events.http_binding import TRACE
+from automation.events.trace_context import CORRELATION_HEADER
 from service.errors import ShuttingDown, UnexpectedError, error_response, raise_routing_error
 from service.health import Health
 from service.logs import current_request, fields, level_of
 from service.request_body import has_body, linger
-from service.request_context import CORRELATION_HEADER, TRACE_HEADER, RequestContext, create_request_context
+from service.request_context import TRACE_HEADER, RequestContext, create_request_context
 
 REQUEST_BUCKETS: Final = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)
 """Histogram buckets in seconds. They are finest around 100 ms, which is the SLO for a reply."""

@@ -142,8 +142,9 @@ paths:
       responses:
         <<: *event_responses
         '200':
-          description: The resulting invocations, for a sender that accepts `application/jsonl` and publishes them itself.
-          content: {application/jsonl: {schema: {description: One structured event per line.}}}
+          description: The subscribers, for a sender that accepts this media type and publishes the invocations itself.
+          content:
+            application/vnd.knative-lambda.subscribers+json: {schema: {type: object, required: [functions, reusable]}}
         '202': {description: The Broker has accepted the resulting invocations.}
       requestBody: &any_event_body
         required: true

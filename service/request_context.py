@@ -4,7 +4,6 @@ It is created from the request's headers. The attributes of a structured event a
 are in the body.
 """
 
-import re
 import time
 import uuid
 from collections.abc import Mapping
@@ -16,24 +15,11 @@ from automation.errors import Fault, PlatformError
 from automation.events.field_readers import header_text
 from automation.events.http_binding import TRACE
 from automation.events.model import Batch, Event, Sender
+from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
 
-CORRELATION_HEADER: Final = "x-correlation-id"
 TRACE_HEADER: Final = "x-trace-id"
 
 _IDS: Final = ("id", "type")
-_CORRELATION_ID: Final = re.compile(r"[!-~]{1,128}")
-_TRACEPARENT: Final = re.compile(
-    r"(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}"
-)
-_TRACESTATE: Final = re.compile(r"[ -~]{1,512}")
-"""Trace Context requires forwarding a tracestate of up to 512 characters. Longer ones are dropped."""
-
-
-def correlation_id(*candidates: Any) -> str | None:
-    """Return the first candidate that is 1 to 128 printable ASCII characters without spaces."""
-    return next(
-        (text for text in candidates if isinstance(text, str) and _CORRELATION_ID.fullmatch(text)), None
-    )
 
 
 @dataclass
@@ -86,7 +72,7 @@ class RequestContext:
         if event_correlation_id:
             self.correlation_id, self.generated = event_correlation_id, False
         if not self.traceparent:
-            self.traceparent, self.tracestate = _parse_trace(attributes)
+            self.traceparent, self.tracestate = parse_trace(attributes)
 
     def describe_unread(self, attributes: Mapping[str, str]) -> None:
         """Apply an event's attributes without reading its data, and add its IDs to the log line."""
@@ -114,14 +100,6 @@ class RequestContext:
             self.log.update(cause=error.__cause__ and repr(error.__cause__))
 
 
-def _parse_trace(attributes: Mapping[str, Any]) -> tuple[str | None, str]:
-    """Return the W3C traceparent and tracestate. Both are dropped if the traceparent is invalid."""
-    parent, state = attributes.get("traceparent"), attributes.get("tracestate")
-    if not (isinstance(parent, str) and _TRACEPARENT.fullmatch(parent)):
-        return None, ""
-    return parent, state if isinstance(state, str) and _TRACESTATE.fullmatch(state) else ""
-
-
 def create_request_context(
     headers: Mapping[str, str], traces: Mapping[str, str] | None = None
 ) -> RequestContext:
@@ -131,10 +109,10 @@ def create_request_context(
     """
     attribute = header_text(headers.get("ce-correlationid", ""))
     provided = correlation_id(headers.get(CORRELATION_HEADER), attribute)
-    parent, state = _parse_trace(headers if traces is None else traces)
+    parent, state = parse_trace(headers if traces is None else traces)
     if not parent and "ce-traceparent" in headers:
         attributes = {name: header_text(headers.get(f"ce-{name}", "")) for name in TRACE}
-        parent, state = _parse_trace({name: unquote(text) for name, text in attributes.items()})
+        parent, state = parse_trace({name: unquote(text) for name, text in attributes.items()})
     return RequestContext(
         correlation_id=provided or str(uuid.uuid4()),
         traceparent=parent,

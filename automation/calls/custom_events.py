@@ -15,13 +15,14 @@ type. Delivery takes 1 ms longer with 2,000 filters than with 200.
 import base64
 import difflib
 import json
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final, Protocol
 
 from automation import large_payloads
 from automation.calls import subscribers as chains
 from automation.calls.messages import start_event_id
+from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
 from automation.dead_letters.model import (
     DeadLetter,
@@ -58,9 +59,6 @@ _UNREACHABLE_STATUS: Final = 424
 
 With a retryable status, it would be replayed automatically and lost.
 """
-_MAX_INLINE_BYTES: Final = 256 * 1024
-"""Maximum total size of the start events that are built on the event loop and returned to the consumer."""
-_START_EVENT_OVERHEAD_BYTES: Final = 1024
 MAX_CONCURRENT_DELIVERIES: Final = 8
 """Maximum number of events that are forwarded concurrently."""
 MAX_QUEUED_DELIVERIES: Final = 256
@@ -180,20 +178,17 @@ class CustomEventRouter:
             await self._deliveries.run(lambda: self._fan_out(event, functions, trace))
         return functions
 
-    def encode_start_events(
-        self, event: DeadLetter, functions: Sequence[FunctionId], trace: TraceContext
-    ) -> bytes | None:
-        """Return the subscribers' start events as EVENT_LINES, or None if the event needs `route`.
-
-        The consumer publishes them itself, which saves a thread and a request for each. Raises InvalidEvent.
-        """
-        size = len(functions) * (len(event.body) + _START_EVENT_OVERHEAD_BYTES)
-        is_large = size > _MAX_INLINE_BYTES or len(event.body) > large_payloads.SHORT_BYTES
-        if is_large or HOLDS_EVENTS in event.attributes:
-            return None
-        # In JSON, a line break can only be whitespace.
-        lines = (message.body.replace(b"\n", b" ") for message in outgoing_events(event, functions, trace))
-        return b"\n".join(lines)
+    def decide(self, attributes: Mapping[str, str]) -> RoutingDecision:
+        """Return an event's subscribers for the consumer. Raises DependencyUnavailable."""
+        functions = tuple(self.subscribers_of(attributes))
+        # Without subscribers, each event may have to be counted as withheld. Types of the platform have
+        # further rules.
+        is_reusable = (
+            bool(functions)
+            and is_custom_type(attributes["type"])
+            and all(map(filters_only_on_origin, self._subscribers.candidate_filters(attributes)))
+        )
+        return RoutingDecision(functions, is_reusable)
 
     async def route_response(self, invocation: Invocation, response: ResponseEvent) -> None:
         """Route the events in the response to a synchronous invocation. Raises PlatformError."""

@@ -100,6 +100,17 @@ class Subscribers:
         tenant = tenant_of(event)
         return self._match(event, lambda function: function.third_party_id != tenant)
 
+    def candidate_filters(self, event: Attributes) -> set[str]:
+        """Return the `spec.on` of each function that could match an event of this type, source and tenant."""
+        by_type, subscriptions = self._by_type, self._subscriptions
+        tenant, is_shared = tenant_of(event), self._is_shared_source(event)
+        return {
+            subscriptions.get(function, Subscription()).on
+            for name in _index_keys(event["type"])
+            for function in by_type.get(name, ())
+            if is_shared or function.third_party_id == tenant
+        }
+
     def _match(self, event: Attributes, is_eligible: Callable[[FunctionId], bool]) -> list[FunctionId]:
         by_type, event_type = self._by_type, event["type"]
         if event_type == START_EVENT or (event_type == PING and SCHEDULE_EXTENSION.items() <= event.items()):

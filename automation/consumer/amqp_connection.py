@@ -25,6 +25,8 @@ OnMessage = Callable[[int, Message], None]
 _PORTS: Final = {"amqp": 5672, "amqps": 5671}
 _CAPABILITIES: Final = ("authentication_failure_close", "basic.nack", "consumer_cancel_notify")
 _MISSED_HEARTBEATS: Final = 3
+_ACK_DELAY_SECONDS: Final = 0.005
+"""Acknowledgements within this time share one write."""
 _CHECK_SECONDS: Final = 1.0
 _METHOD_TIMEOUT_SECONDS: Final = 30.0
 """Declaring a quorum queue includes the election of its leader."""
@@ -46,6 +48,7 @@ class AmqpConnection(asyncio.Protocol):
         self._transport: asyncio.Transport
         self._received = b""
         self._unsent: list[bytes] = []
+        self._is_flushing = False
         self._responses: asyncio.Queue[Any] = asyncio.Queue()
         self._method_lock = asyncio.Lock()
         self._consumers: dict[bytes, OnMessage] = {}
@@ -118,7 +121,9 @@ class AmqpConnection(asyncio.Protocol):
 
     def acknowledge(self, delivery_tag: int) -> None:
         """Remove a message from its queue. If the connection is closed, RabbitMQ redelivers it."""
-        self._write([frames.encode_ack(delivery_tag)])
+        if not self._unsent:
+            self._loop.call_later(_ACK_DELAY_SECONDS, self._flush)
+        self._unsent.append(frames.encode_ack(delivery_tag))
 
     def reject(self, delivery_tag: int, *, requeue: bool) -> None:
         """Return a message to its queue, or else to the dead-letter exchange of the queue's policy."""
@@ -256,11 +261,12 @@ class AmqpConnection(asyncio.Protocol):
         self._write([pamqp.frame.marshal(frame, channel)])
 
     def _write(self, encoded: list[bytes]) -> None:
-        if not self._unsent:
+        if not self._is_flushing:
+            self._is_flushing = True
             self._loop.call_soon(self._flush)
         self._unsent += encoded
 
     def _flush(self) -> None:
-        unsent, self._unsent = self._unsent, []
-        if not self._transport.is_closing():
+        unsent, self._unsent, self._is_flushing = self._unsent, [], False
+        if unsent and not self._transport.is_closing():
             self._transport.write(b"".join(unsent))

@@ -8,12 +8,14 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, TypeVar
 
 from automation import large_payloads
+from automation.calls import routing_decisions
 from automation.consumer import messages
 from automation.consumer.amqp_connection import QueueFull
 from automation.consumer.config import DispatcherConfig
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.publisher import Publisher
 from automation.consumer.routes import CUSTOM_EVENTS, Destination
+from automation.consumer.subscriptions import RoutableEvent, Subscriptions, parse_routable, read_decision
 from automation.dead_letters.model import (
     REJECTED,
     DeadLetterStore,
@@ -24,16 +26,12 @@ from automation.dead_letters.model import (
     with_failure,
 )
 from automation.errors import DependencyUnavailable, InvalidEvent
-from automation.events.http_binding import EVENT_LINES, HOLDS_EVENTS, NO_SUBSCRIBERS_HEADER
-from automation.events.parser import is_custom_type
 from kn_common.state_storage.system import System
 
-NO_SUBSCRIBERS_SECONDS: Final = 1.0
-"""How long a type of the platform is known to have no subscribers. A new subscription starts this late."""
-_MAX_UNSUBSCRIBED_TYPES: Final = 1000
 _UNREADABLE_KEY: Final = "dlq.unreadable"
 _UNSENDABLE: Final = 400
 """Status recorded in the dead letter of an event that cannot be sent over HTTP."""
+_ROUTED: Final = HttpResponse(202, {}, b"")
 
 _T = TypeVar("_T")
 
@@ -56,46 +54,49 @@ class Attempts:
         self._publisher = publisher
         self._dead_letters = dead_letters
         self._config = config
-        self._unsubscribed_until: dict[str, float] = {}
+        self.subscriptions = Subscriptions(system)
 
-    def has_no_subscribers(self, attributes: Mapping[str, str]) -> bool:
-        """Return whether the control plane has just said that nothing subscribes to this event's type.
+    async def post(self, message: Message, destination: Destination) -> HttpResponse:
+        """Deliver an event. After a success, return once the events that result from it are published."""
+        headers, can_publish = messages.request_headers(message), bool(self._config.reply_exchange)
+        is_routed = destination.route == CUSTOM_EVENTS and can_publish
+        if is_routed and (routable := parse_routable(headers, message.body)):
+            return await self._route(routable, destination)
+        response = await self._request(destination, headers, message.body)
+        may_reply = response.is_success and can_publish
+        if may_reply and (
+            reply := messages.reply_message(response.headers, response.body, self._system.now())
+        ):
+            await self._publish_reply(reply)
+        return response
 
-        Every invocation produces a response event, and few of those have a subscriber.
-        """
-        until = self._unsubscribed_until.get(attributes.get("type", ""))
-        return until is not None and HOLDS_EVENTS not in attributes and self._system.monotonic() < until
+    async def _route(self, routable: RoutableEvent, destination: Destination) -> HttpResponse:
+        """Publish the start events of an event's subscribers."""
+        # A slow response is added to decisions that have already expired, and so is never reused.
+        event, decisions, response = routable.event, self.subscriptions.decisions, _ROUTED
+        functions = decisions.get(routing_decisions.origin_of(event.attributes))
+        if functions is None:
+            headers = {**routable.headers, "accept": routing_decisions.MEDIA_TYPE}
+            response = await self._request(destination, headers, event.body)
+            functions = read_decision(response, event, decisions) if response.is_success else ()
+        starts = self.subscriptions.start_messages(routable, functions) if functions else []
+        if len(starts) == 1:  # `gather` would create a task.
+            await self._publish_reply(starts[0])
+        else:
+            await asyncio.gather(*map(self._publish_reply, starts))
+        return response
 
-    async def post(self, message: Message, event_type: str, destination: Destination) -> HttpResponse:
-        """Deliver an event. After a success, return once the events in the response are published."""
-        headers, is_custom_route = messages.request_headers(message), destination.route == CUSTOM_EVENTS
-        if is_custom_route and self._config.reply_exchange:
-            headers["accept"] = EVENT_LINES
-        started_at = self._system.monotonic()
+    async def _request(
+        self, destination: Destination, headers: Mapping[str, str], body: bytes
+    ) -> HttpResponse:
         try:
-            response = await self._http.request(
-                "POST", destination.url, headers, message.body, destination.timeout_seconds
+            return await self._http.request(
+                "POST", destination.url, headers, body, destination.timeout_seconds
             )
         except ValueError as error:  # AMQP allows attributes that HTTP does not
             return HttpResponse(
                 _UNSENDABLE, {}, f"cannot encode the event as an HTTP request: {error}".encode()
             )
-        if not response.is_success:
-            return response
-        if is_custom_route and NO_SUBSCRIBERS_HEADER in response.headers and not is_custom_type(event_type):
-            if len(self._unsubscribed_until) >= _MAX_UNSUBSCRIBED_TYPES:
-                self._unsubscribed_until.clear()
-            self._unsubscribed_until[event_type] = started_at + NO_SUBSCRIBERS_SECONDS
-        if is_custom_route and response.headers.get("content-type") == EVENT_LINES:
-            replies = messages.start_messages(response.body, self._system.now())
-        else:
-            reply = messages.reply_message(response.headers, response.body, self._system.now())
-            replies = [reply] if reply and self._config.reply_exchange else []
-        if len(replies) == 1:
-            await self._publish_reply(replies[0])
-        elif replies:
-            await asyncio.gather(*map(self._publish_reply, replies))
-        return response
 
     async def _publish_reply(self, reply: Message) -> None:
         for failures in itertools.count(1):

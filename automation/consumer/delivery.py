@@ -93,7 +93,7 @@ class Deliveries:
             return self._process_large(received)
         attributes = messages.event_attributes(message)
         if destinations := self._find_destinations(received, attributes):
-            return self._process(received, attributes, destinations)
+            return self._process(received, destinations)
         received.connection.acknowledge(received.tag)
         return None
 
@@ -113,7 +113,10 @@ class Deliveries:
             destination
             for destination in routes.destinations(attributes)
             if only_route in (None, destination.route)
-            and not (destination is routes.custom_events and self._attempts.has_no_subscribers(attributes))
+            and not (
+                destination is routes.custom_events
+                and self._attempts.subscriptions.has_no_subscribers(attributes)
+            )
         ]
         if not destinations:
             self._metrics.count_delivery(NO_RECEIVER, DROPPED, 0.0)
@@ -130,24 +133,21 @@ class Deliveries:
                 if messages.is_structured_message(message)
                 else messages.event_attributes(message)
             )
-            await self._process(received, attributes, self._find_destinations(received, attributes))
+            await self._process(received, self._find_destinations(received, attributes))
         finally:
             self._held_bytes -= size
             connection.set_reading(self._held_bytes <= _MAX_HELD_BYTES)
 
-    async def _process(
-        self, received: Received, attributes: Mapping[str, str], destinations: list[Destination]
-    ) -> None:
-        event_type = attributes.get("type", "")
+    async def _process(self, received: Received, destinations: list[Destination]) -> None:
         if len(destinations) == 1:
-            await self._dispatch(received, event_type, destinations[0])
+            await self._dispatch(received, destinations[0])
         else:
             async with asyncio.TaskGroup() as group:
                 for destination in destinations:
-                    group.create_task(self._dispatch(received, event_type, destination))
+                    group.create_task(self._dispatch(received, destination))
         received.connection.acknowledge(received.tag)
 
-    async def _dispatch(self, received: Received, event_type: str, destination: Destination) -> None:
+    async def _dispatch(self, received: Received, destination: Destination) -> None:
         """Deliver an event within its subscriber's concurrency limit, or move it to a backlog queue."""
         subscriber, size, limit = destination.subscriber, len(received.message.body), MAX_PARALLELISM
         is_serial = False
@@ -163,12 +163,12 @@ class Deliveries:
         elif received.queue != self._config.queue:
             with self._queues.occupy(received.queue, subscriber):
                 await self._wait_for_slot(received, subscriber, limit)
-                await self._deliver(received, event_type, destination)
+                await self._deliver(received, destination)
         elif self._can_deliver_directly(size) and self._slots.try_acquire(subscriber, limit):
             self._direct_count += 1
             self._direct_bytes += size
             try:
-                await self._deliver(received, event_type, destination)
+                await self._deliver(received, destination)
             finally:
                 self._direct_count -= 1
                 self._direct_bytes -= size
@@ -190,12 +190,12 @@ class Deliveries:
         finally:
             del self._waiting[task]
 
-    async def _deliver(self, received: Received, event_type: str, destination: Destination) -> None:
+    async def _deliver(self, received: Received, destination: Destination) -> None:
         """Make one attempt with an acquired slot, record its outcome, and release the slot."""
         now = self._system.now().timestamp()
         progress, delay = messages.read_progress(received.message, now), 0.0
         try:
-            response = await self._attempts.post(received.message, event_type, destination)
+            response = await self._attempts.post(received.message, destination)
             if response.is_success:
                 self._count(destination, DELIVERED, progress)
                 return

@@ -12,12 +12,13 @@ from automation.consumer.amqp_frames import MAX_SHORT_STRING_BYTES
 from automation.dead_letters.model import DeadLetter, Message, structured_attributes
 from automation.events.field_readers import header_attributes
 from automation.events.http_binding import PREFIX, STRUCTURED, TRACE, UNQUOTED, is_structured
+from automation.events.trace_context import CORRELATION_HEADER
 from components.manifests.function import START_EVENT
 
 ATTRIBUTE_PREFIXES: Final = ("cloudEvents:", "cloudEvents_", PREFIX)
 """Attribute prefixes of the CloudEvents AMQP binding 1.0.2 and of eventing-rabbitmq."""
 _DATA_TYPE: Final = "datacontenttype"
-_FORWARDED: Final = frozenset((*TRACE, "x-correlation-id"))
+_FORWARDED: Final = frozenset((*TRACE, CORRELATION_HEADER))
 _NEEDS_QUOTING: Final = re.compile(f"[^{re.escape(UNQUOTED)}]")
 
 ROUTE_HEADER: Final = "x-consumer-route"
@@ -102,9 +103,9 @@ def reply_message(headers: Mapping[str, str], body: bytes, now: datetime.datetim
     return _new_message(headers["ce-type"], headers.get("content-type", ""), attributes, body, now)
 
 
-def start_messages(lines: bytes, now: datetime.datetime) -> list[Message]:
-    """Return the messages for the control plane's response to a custom event: one start event per line."""
-    return [_new_message(START_EVENT, STRUCTURED, {}, line, now) for line in lines.split(b"\n") if line]
+def start_message(body: bytes, now: datetime.datetime) -> Message:
+    """Return the message to publish for a start event in structured mode."""
+    return _new_message(START_EVENT, STRUCTURED, {}, body, now)
 
 
 def _new_message(

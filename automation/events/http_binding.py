@@ -8,13 +8,9 @@ from typing import Final
 
 STRUCTURED: Final = "application/cloudevents+json"
 BATCH: Final = "application/cloudevents-batch+json"
-EVENT_LINES: Final = "application/jsonl"
-"""One structured event per line. The consumer can split these without parsing them."""
 
 HOLDS_EVENTS: Final = "holdsevents"
 """Extension attribute of responses whose body is an event or a list of events."""
-NO_SUBSCRIBERS_HEADER: Final = "x-no-subscribers"
-"""Response header with which the control plane says that no function subscribes to an event's type."""
 
 REQUIRED: Final = ("id", "source", "specversion", "type")
 PREFIX: Final = "ce-"

@@ -28,7 +28,7 @@ from local.processes import Session
 from tests.rabbitmq.conftest import Rabbit, serving
 
 BASELINE: Final = "120b5d4d"
-PARTS: Final = ("amqp", "replicas", "backlog", "baseline", "triggers")
+PARTS: Final = ("amqp", "saturated", "replicas", "backlog", "baseline", "triggers")
 TARGETS: Final = {
     "ours_to_rabbitmq_cpu": "<= 1",
     "two_replicas_to_one_cpu": "<= 1",
@@ -83,6 +83,12 @@ async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) 
         async with paths.amqp_path(setup) as target:
             results |= await measure_kinds(sender, target, "amqp", args)
         results["ours_to_rabbitmq_cpu"] = round(ours("amqp") / total_cpu_ms(results, "amqp", "rabbitmq"), 2)
+    if "saturated" in parts:
+        async with paths.amqp_path(setup) as target:
+            saturating = argparse.Namespace(events=2 * args.events, senders=args.saturating)
+            results |= await measure_kinds(sender, target, "saturated", saturating)
+        rabbitmq = total_cpu_ms(results, "saturated", "rabbitmq")
+        results["saturated_ours_to_rabbitmq_cpu"] = round(ours("saturated") / rabbitmq, 2)
     if "replicas" in parts:
         async with paths.amqp_path(setup, replicas=2) as target:
             results |= await measure_kinds(sender, target, "two_replicas", args)
@@ -123,7 +129,8 @@ def main() -> None:
         __doc__,
         PARTS,
         events=(5000, "events of each kind"),
-        senders=(16, "events in flight"),
+        senders=(4, "events in flight"),
+        saturating=(40, "events in flight in the part `saturated`"),
         backlog=(10_000, "events that wait for the slow function"),
     )
     with tempfile.TemporaryDirectory(prefix="bench-delivery-") as name:

@@ -18,8 +18,9 @@ NAMED: Final = {"ce-type": START_EVENT, "ce-subject": ECHO}
 SUBSCRIBED: Final = {"ce-type": CUSTOM_TYPE, "ce-thirdpartyid": TENANT}
 _PADDING: Final = "x" * 500
 _TIMEOUT_SECONDS: Final = 120
-_SETTLE_SECONDS: Final = 0.5
-"""Time for the last responses to pass through the queues."""
+_SETTLE_SECONDS: Final = 2.0
+"""Time for the last responses, log lines and invocation records to be processed."""
+_REST_SECONDS: Final = 5.0
 
 
 @dataclass(frozen=True)
@@ -78,18 +79,21 @@ class Sender(asyncio.DatagramProtocol):
     async def measure_load(
         self, target: Target, attributes: Mapping[str, str], *, events: int, senders: int
     ) -> Measured:
-        """Return the rate, latency and CPU time per event, after a warm-up."""
+        """Return the rate, the latency, and the CPU time per event beyond that at rest."""
         await self.measure_latencies(target, attributes, events=2 * senders + 100, senders=senders)
         await asyncio.sleep(_SETTLE_SECONDS)
+        resting = target.cpu_seconds()
+        await asyncio.sleep(_REST_SECONDS)
         before, started = target.cpu_seconds(), time.perf_counter()
         latencies = await self.measure_latencies(target, attributes, events=events, senders=senders)
         seconds = time.perf_counter() - started
         await asyncio.sleep(_SETTLE_SECONDS)
-        after = target.cpu_seconds()
+        after, rests = target.cpu_seconds(), (time.perf_counter() - started) / _REST_SECONDS
+        used = {role: after[role] - before[role] - rests * (before[role] - resting[role]) for role in after}
         return {
             "events_per_second": round(events / seconds),
             "latency_ms": percentiles(latencies),
-            "cpu_ms": {role: round((after[role] - before[role]) / events * 1000, 3) for role in after},
+            "cpu_ms": {role: round(max(0.0, used[role]) / events * 1000, 3) for role in used},
         }
 
 

@@ -5,11 +5,13 @@ The exit status is 0 after a graceful shutdown, 2 for invalid settings, and 3 if
 
 import asyncio
 import contextlib
+import functools
 import sys
 from collections.abc import AsyncIterator
 from typing import Final
 
 from starlette.applications import Starlette
+from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import Response
 
@@ -21,6 +23,7 @@ from automation.consumer.routes import FUNCTION, NO_RECEIVER, SERVICE, WEBHOOK
 from automation.dead_letters.model import parse_dead_letter
 from automation.dead_letters.rabbitmq import RabbitmqDeadLetterStore
 from service.consumer.settings import Settings, read
+from service.consumer.small_events import SmallEventMiddleware
 from service.health import Health
 from service.middleware import RequestMetrics, create_application
 from service.request_body import ByteBudget
@@ -49,12 +52,14 @@ class Metrics(RequestMetrics):
         self.deferrals = self._counter("knative_lambda_delivery_deferrals_total", text, receiver=receivers)
         text = "Time to deliver or dead-letter an event, including retries."
         self.seconds = self._histogram("knative_lambda_delivery_seconds", text, DELIVERY_BUCKETS, receiver=())
+        # `labels` validates and locks on every call.
+        self._series = functools.cache(lambda metric, *labels: metric.labels(*labels))
 
     def count_delivery(self, receiver: str, outcome: str, seconds: float) -> None:
         """Count an event that was delivered, dead-lettered or dropped."""
-        self.deliveries.labels(receiver, outcome).inc()
+        self._series(self.deliveries, receiver, outcome).inc()
         if receiver != NO_RECEIVER:
-            self.seconds.labels(receiver).observe(seconds)
+            self._series(self.seconds, receiver).observe(seconds)
 
     def count_retry(self, receiver: str) -> None:
         """Count a delivery that failed and will be retried."""
@@ -108,7 +113,12 @@ def create_app(settings: Settings) -> Starlette:
 
     health = Health(check)
     endpoints = [Endpoint("POST", "/", publish), *health.endpoints(metrics.scrape)]
-    return create_application(build_routes(CONSUMER_ROUTES, endpoints), metrics, health, lifespan)
+    small_events = Middleware(
+        SmallEventMiddleware, ingress=ingress, metrics=metrics, max_body_bytes=http.max_body_bytes
+    )
+    return create_application(
+        build_routes(CONSUMER_ROUTES, endpoints), metrics, health, lifespan, small_events
+    )
 
 
 if __name__ == "__main__":

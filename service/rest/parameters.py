@@ -9,8 +9,8 @@ from starlette.requests import Request
 from automation.errors import InvalidEvent
 from automation.events.field_readers import NAME, Syntax, format_value
 from automation.events.model import FunctionId
+from automation.events.trace_context import correlation_id
 from service.errors import NotFound
-from service.request_context import correlation_id
 from service.responses import JSONResponse
 
 CORRELATION_ID: Final = Syntax(

@@ -9,7 +9,7 @@ from functools import partial
 import httpx
 import pytest
 
-from automation.events.http_binding import EVENT_LINES, NO_SUBSCRIBERS_HEADER
+from automation.calls.routing_decisions import MEDIA_TYPE, NO_SUBSCRIBERS_HEADER
 from components.manifests.function import START_EVENT
 from tests.rabbitmq.conftest import ARGS, TYPE, eventually
 
@@ -168,23 +168,43 @@ def test_durable_function_events_go_to_the_control_plane(replica, subscriber):
     eventually(lambda: subscriber.paths[-1] == path("flow"))
 
 
-def test_publishes_the_start_events_of_a_custom_event(replica, subscriber, look):
-    start = {"specversion": "1.0", "type": START_EVENT, "source": "network.notifi.acme"}
-    lines = [json.dumps({**start, "id": name, "subject": name}).encode() for name in ("a", "b")]
-    subscriber.replies["/foreign-events"] = {"content-type": EVENT_LINES}
-    subscriber.bodies["/foreign-events"] = b"\n".join(lines)
-
-    post(replica(), "e-1", "order.paid")
-
-    eventually(lambda: sorted(subscriber.paths) == ["/foreign-events", path("a"), path("b")])
-    assert sorted(body for *_, body in subscriber.seen[1:]) == lines
-    assert subscriber.seen[0][2]["accept"] == EVENT_LINES
+def decide(subscriber, path, *functions, reusable):
+    subscriber.replies[path] = {"content-type": MEDIA_TYPE}
+    decision = {"functions": [["acme", name] for name in functions], "reusable": reusable}
+    subscriber.bodies[path] = json.dumps(decision).encode()
 
 
-def test_function_cannot_return_start_events(replica, subscriber, look):
-    forged = {"specversion": "1.0", "id": "x", "type": START_EVENT, "source": "network.notifi.acme"}
-    subscriber.replies[path("f")] = {"content-type": EVENT_LINES}
-    subscriber.bodies[path("f")] = json.dumps({**forged, "subject": "victim"}).encode()
+def test_invokes_the_subscribers_of_each_custom_event(replica, subscriber):
+    decide(subscriber, "/foreign-events", "a", "b", reusable=False)
+    consumer = replica()
+
+    for number in range(5):
+        post(consumer, f"e-{number}", "order.paid", correlationid="order-17")
+
+    eventually(lambda: sorted(subscriber.paths) == sorted(["/foreign-events", path("a"), path("b")] * 5))
+    starts = [json.loads(body) for name, *_, body in subscriber.seen if not name.startswith("e-")]
+    assert {(start["type"], start["correlationid"]) for start in starts} == {(START_EVENT, "order-17")}
+
+
+def test_reuses_a_decision_briefly_and_only_for_its_origin(replica, subscriber):
+    decide(subscriber, "/foreign-events", "a", reusable=True)
+    consumer, names = replica(), (f"e-{number}" for number in itertools.count())
+
+    def is_reused():
+        post(consumer, next(names), "order.paid")
+        return subscriber.paths.count(path("a")) > subscriber.paths.count("/foreign-events")
+
+    eventually(is_reused)
+    post(consumer, "other-tenant", "order.paid", thirdpartyid="other")
+    post(consumer, "loop", "order.paid", hops="100")
+    decide(subscriber, "/foreign-events", "b", reusable=True)
+
+    eventually(lambda: post(consumer, next(names), "order.paid") and path("b") in subscriber.paths)
+    eventually(lambda: {"other-tenant", "loop"} <= set(subscriber.delivered()))
+
+
+def test_function_cannot_return_a_routing_decision(replica, subscriber, look):
+    decide(subscriber, path("f"), "victim", reusable=True)
     consumer = replica()
 
     invoke(consumer, "f")
@@ -194,7 +214,7 @@ def test_function_cannot_return_start_events(replica, subscriber, look):
     eventually(lambda: subscriber.paths == [path("f"), path("last")] and look[0]() == 0)
 
 
-def test_skips_unsubscribed_responses_but_no_custom_events(replica, subscriber):
+def test_skips_responses_without_subscribers(replica, subscriber):
     subscriber.replies["/foreign-events"] = {NO_SUBSCRIBERS_HEADER: "true"}
     consumer, numbers = replica(), itertools.count()
 
@@ -204,9 +224,7 @@ def test_skips_unsubscribed_responses_but_no_custom_events(replica, subscriber):
 
     eventually(is_skipped)
     post(consumer, "with-events", RESPONSE, holdsevents="true")
-    for name in ("custom-1", "custom-2"):
-        post(consumer, name, "order.paid")
-        eventually(lambda name=name: {name, "with-events"} <= set(subscriber.delivered()))
+    eventually(lambda: "with-events" in subscriber.delivered())
 
     del subscriber.replies["/foreign-events"]
     eventually(lambda: post(consumer, "subscribed", RESPONSE) and "subscribed" in subscriber.delivered())

@@ -10,19 +10,33 @@ from service.consumer import __main__ as consumer
 from service.consumer.settings import read
 from service.variables import SettingsError
 from tests.service.clients import Client
-from tests.service.messages import binary
+from tests.service.messages import TRACE, binary, structured
 from tests.service.server_process import RABBITMQ
 
 REQUIRED_VARIABLES = RABBITMQ | {"EVENTS_QUEUE": "events", "SUBSCRIBER_URL": "http://service.test"}
 
 
 async def test_event_is_queued_before_response(monkeypatch):
-    take = AsyncMock(side_effect=[None, DependencyUnavailable("RabbitMQ did not take it")])
+    take = AsyncMock(side_effect=[None, *[DependencyUnavailable("RabbitMQ did not take it")] * 2])
     monkeypatch.setattr(consumer.Ingress, "publish", take)
     client = Client(consumer.create_app(read(REQUIRED_VARIABLES)))
 
     assert [(await client.post_event(binary())).status_code for _ in range(2)] == [202, 503]
     assert take.await_args.args[0].attributes["id"] == "event-1"
+
+
+@pytest.mark.parametrize("mode", [binary, structured])
+async def test_small_and_large_events_get_the_same_response(monkeypatch, mode):
+    monkeypatch.setattr(consumer.Ingress, "publish", publish := AsyncMock())
+    client = Client(consumer.create_app(read(REQUIRED_VARIABLES)))
+    events = [mode(data="x" * size, correlationid="order-17", traceparent=TRACE) for size in (1, 20_000)]
+
+    small, large = [await client.post_event(event) for event in events]
+
+    assert (small.status_code, dict(small.headers)) == (large.status_code, dict(large.headers))
+    assert small.headers["x-correlation-id"] == "order-17"
+    assert [call.args[0].body for call in publish.await_args_list] == [event["content"] for event in events]
+    assert 'http_requests_total{method="POST",path="/",status="202"} 2.0' in await client.scrape()
 
 
 async def test_probes_and_metrics_follow_dispatcher(monkeypatch):

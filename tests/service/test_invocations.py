@@ -9,12 +9,15 @@ import pytest
 
 from automation import app
 from automation.calls.messages import FunctionResponse
+from automation.calls.routing_decisions import MEDIA_TYPE, RoutingDecision
 from automation.calls.subscribers import Subscription
+from automation.consumer.subscriptions import Subscriptions, parse_routable
 from automation.errors import DependencyUnavailable, SourceNotFound
 from automation.events.model import FunctionId
 from automation.outbox.outbox import EventRejected
 from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
+from kn_common.state_storage.system import REAL
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text, eventually
 from tests.service.durable_helpers import deploy_refunds, wait_for_state
@@ -266,21 +269,37 @@ async def test_returns_503_while_sink_is_unavailable(sink, serve, unused_tcp_por
         assert error_text(await broker.post_event(binary(data={})), 503)
 
 
-async def test_consumer_gets_start_events_in_the_response(world):
-    consumer, accept = client_of(world, {}), {"accept": "application/jsonl"}
-    await consumer.post_event(binary(**INVOICE), CUSTOM_EVENTS_PATH)
+@pytest.mark.parametrize("mode", [binary, structured])
+async def test_consumer_builds_the_same_start_event_as_the_service(world, mode):
+    consumer, sent = (
+        client_of(world, {}),
+        mode(**INVOICE, correlationid="order-17", traceparent=TRACE, hops="3"),
+    )
+    await consumer.post_event(sent, CUSTOM_EVENTS_PATH)
     (published,), world.starts.sent = world.starts.sent, []
 
-    response = await consumer.post_event(binary(**INVOICE), CUSTOM_EVENTS_PATH, **accept)
+    response = await consumer.post_event(sent, CUSTOM_EVENTS_PATH, accept=MEDIA_TYPE)
 
-    (returned,) = map(json.loads, response.content.splitlines())
-    assert (response.status_code, response.headers["content-type"]) == (200, accept["accept"])
-    assert returned | {"correlationid": ""} == published | {"correlationid": ""}
-    assert started(world) == []
-    large = await consumer.post_event(
-        binary(**INVOICE | {"data": "x" * 20_000}), CUSTOM_EVENTS_PATH, **accept
+    decision, routable = (
+        RoutingDecision.decode(response.content),
+        parse_routable(sent["headers"], sent["content"]),
     )
-    assert (large.status_code, started(world)) == (202, ["mail"])
+    (built,) = Subscriptions(REAL).start_messages(routable, decision.functions)
+    assert (json.loads(built.body), decision.is_reusable, started(world)) == (published, True, [])
+
+
+@cases(
+    ("tp1", '[{"type": "invoice.*", "source": "elsewhere"}]', True),
+    ("tp1", '[{"type": "invoice.made", "subject": "17"}]', False),
+    ("tp1", '[{"filters": [{"cesql": "EXISTS vip"}]}]', False),
+    ("tp2", '[{"type": "invoice.made", "subject": "17"}]', True),
+)
+async def test_decision_is_reusable_unless_a_filter_reads_other_attributes(tenant, on, is_reusable, world):
+    world.automation.subscribers.put(FunctionId(tenant, "picky"), Subscription(on))
+
+    response = await client_of(world, {}).post_event(binary(**INVOICE), CUSTOM_EVENTS_PATH, accept=MEDIA_TYPE)
+
+    assert RoutingDecision.decode(response.content) == ((FunctionId("tp1", "mail"),), is_reusable)
 
 
 async def test_consumer_learns_which_types_have_no_subscribers(world):

@@ -1,0 +1,51 @@
+"""The control plane's response when the consumer asks for the subscribers of an event.
+
+The consumer then publishes the start events itself. It reuses a decision briefly, so that a busy stream of
+events causes a few requests per second instead of one per event.
+"""
+
+import functools
+import json
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from automation.events.field_readers import tenant_of
+from automation.events.model import FunctionId
+
+MEDIA_TYPE: Final = "application/vnd.knative-lambda.subscribers+json"
+NO_SUBSCRIBERS_HEADER: Final = "x-no-subscribers"
+"""Response header that says that no function subscribes to an event's type."""
+REUSE_SECONDS: Final = 0.25
+"""How long the consumer reuses a decision. A changed subscription applies this much later."""
+
+_ORIGIN_ATTRIBUTES: Final = frozenset({"type", "source"})
+
+
+class RoutingDecision(NamedTuple):
+    """The subscribers of an event."""
+
+    functions: tuple[FunctionId, ...]
+    is_reusable: bool
+    """Whether all events with the same `origin_of` have these subscribers."""
+
+    def encode(self) -> bytes:
+        """Return the body of the response."""
+        functions = [[function.third_party_id, function.parser_id] for function in self.functions]
+        return json.dumps({"functions": functions, "reusable": self.is_reusable}).encode()
+
+    @classmethod
+    def decode(cls, body: bytes) -> "RoutingDecision":
+        """Parse the result of `encode`."""
+        fields = json.loads(body)
+        return cls(tuple(FunctionId(*names) for names in fields["functions"]), fields["reusable"])
+
+
+def origin_of(attributes: Mapping[str, str]) -> tuple[str, str, str]:
+    """Return an event's type, source and tenant."""
+    return attributes["type"], attributes["source"], tenant_of(attributes)
+
+
+@functools.lru_cache(maxsize=10_000)
+def filters_only_on_origin(on: str) -> bool:
+    """Return whether a function's `spec.on` reads no attributes except type and source."""
+    return all(entry.keys() <= _ORIGIN_ATTRIBUTES for entry in json.loads(on or "[]"))

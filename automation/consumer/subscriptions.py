@@ -1,0 +1,90 @@
+"""Builds the start events of a custom event, from the control plane's routing decisions."""
+
+from collections.abc import Hashable, Mapping
+from typing import Final, NamedTuple
+
+from automation import large_payloads
+from automation.calls import routing_decisions
+from automation.calls.custom_events import TraceContext, outgoing_events
+from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
+from automation.calls.subscribers import HOPS, MAX_HOPS
+from automation.consumer import messages
+from automation.consumer.http_client import HttpResponse
+from automation.dead_letters.model import DeadLetter, Message, parse_dead_letter
+from automation.errors import InvalidEvent
+from automation.events.http_binding import HOLDS_EVENTS
+from automation.events.model import FunctionId
+from automation.events.trace_context import CORRELATION_HEADER, correlation_id, parse_trace
+from kn_common.state_storage.system import System
+
+_VALID_HOPS: Final = frozenset(("", *map(str, range(MAX_HOPS))))
+
+
+class RoutableEvent(NamedTuple):
+    """An event whose start events the consumer can build."""
+
+    event: DeadLetter
+    headers: Mapping[str, str]
+
+
+class Subscriptions:
+    """Remembers recent routing decisions. Use it from one event loop only."""
+
+    def __init__(self, system: System) -> None:
+        self._system = system
+        self._decisions: dict[Hashable, tuple[FunctionId, ...]] = {}
+        """Subscribers by origin, or by type if it has none at all."""
+        self._expires_at = 0.0
+
+    @property
+    def decisions(self) -> dict[Hashable, tuple[FunctionId, ...]]:
+        """The current decisions. They expire together, which also bounds their memory."""
+        now = self._system.monotonic()
+        if now >= self._expires_at:
+            self._decisions, self._expires_at = {}, now + REUSE_SECONDS
+        return self._decisions
+
+    def has_no_subscribers(self, attributes: Mapping[str, str]) -> bool:
+        """Return whether nothing subscribes to an event's type, as is usual for functions' responses."""
+        return attributes.get("type") in self.decisions and HOLDS_EVENTS not in attributes
+
+    def start_messages(self, routable: RoutableEvent, functions: tuple[FunctionId, ...]) -> list[Message]:
+        """Return the messages that invoke an event's subscribers."""
+        event, headers = routable
+        traceparent, tracestate = parse_trace(headers)
+        if not traceparent:
+            traceparent, tracestate = parse_trace(event.attributes)
+        provided_id = correlation_id(headers.get(CORRELATION_HEADER), event.attributes.get("correlationid"))
+        trace = TraceContext(
+            correlation_id=provided_id or str(self._system.uuid()),
+            traceparent=traceparent,
+            tracestate=tracestate,
+        )
+        now = self._system.now()
+        return [messages.start_message(start.body, now) for start in outgoing_events(event, functions, trace)]
+
+
+def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | None:
+    """Return an event, or None if the control plane must route or reject it."""
+    if len(body) > large_payloads.SHORT_BYTES:
+        return None
+    try:
+        event = parse_dead_letter(headers.items(), body)
+    except InvalidEvent:
+        return None
+    is_plain = HOLDS_EVENTS not in event.attributes and event.attributes.get(HOPS, "") in _VALID_HOPS
+    return RoutableEvent(event, headers) if is_plain else None
+
+
+def read_decision(
+    response: HttpResponse, event: DeadLetter, decisions: dict[Hashable, tuple[FunctionId, ...]]
+) -> tuple[FunctionId, ...]:
+    """Return the functions that the consumer must invoke, and add a reusable decision to `decisions`."""
+    if NO_SUBSCRIBERS_HEADER in response.headers:
+        decisions[event.attributes["type"]] = ()
+    if response.headers.get("content-type") != routing_decisions.MEDIA_TYPE:
+        return ()  # A control plane of an earlier release has published the start events.
+    decision = RoutingDecision.decode(response.body)
+    if decision.is_reusable:
+        decisions[routing_decisions.origin_of(event.attributes)] = decision.functions
+    return decision.functions

@@ -1,0 +1,81 @@
+"""Accepts small, valid events without routing and general body handling, which take most of their time.
+
+Every other request, and every failure, goes to the application, which reports errors.
+"""
+
+import asyncio
+import contextlib
+import logging
+import time
+from typing import Final
+
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+from automation import large_payloads
+from automation.consumer.publisher import Ingress
+from automation.dead_letters.model import parse_dead_letter
+from automation.errors import PlatformError
+from automation.events.trace_context import CORRELATION_HEADER
+from service.middleware import SECURITY_HEADERS, RequestMetrics
+from service.request_context import TRACE_HEADER, create_request_context
+
+_BODY_SECONDS: Final = 0.1
+"""A small body follows its headers immediately. The application waits for a slower one."""
+_HEADERS: Final = ((b"content-length", b"0"), *SECURITY_HEADERS)
+
+logger = logging.getLogger(__name__)
+
+
+class SmallEventMiddleware:
+    """Responds like the application's `POST /`."""
+
+    def __init__(
+        self, app: ASGIApp, *, ingress: Ingress, metrics: RequestMetrics, max_body_bytes: int
+    ) -> None:
+        self._app = app
+        self._ingress = ingress
+        self._max_bytes = min(max_body_bytes, large_payloads.SHORT_BYTES)
+        self._requests = metrics.requests.labels("POST", "/", "202")
+        self._seconds = metrics.request_seconds.labels("POST", "/")
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Publish a small event, or pass the request on."""
+        started, received = time.perf_counter(), list[Message]()
+        if headers := self._read_headers(scope):
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_BODY_SECONDS):
+                    received.append(await receive())
+            if received and await self._publish(headers, received[0], send):
+                self._requests.inc()
+                self._seconds.observe(time.perf_counter() - started)
+                return
+
+        async def receive_again() -> Message:
+            return received.pop() if received else await receive()
+
+        await self._app(scope, receive_again, send)
+
+    def _read_headers(self, scope: Scope) -> dict[str, str] | None:
+        """Return the headers of a request that may have a small event."""
+        if scope.get("path") != "/" or scope.get("method") != "POST" or logger.isEnabledFor(logging.DEBUG):
+            return None
+        headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in scope["headers"]}
+        is_plain = len(headers) == len(scope["headers"]) and "content-encoding" not in headers
+        return headers if is_plain else None
+
+    async def _publish(self, headers: dict[str, str], request: Message, send: Send) -> bool:
+        body = request.get("body")
+        if body is None or request.get("more_body") or len(body) > self._max_bytes:
+            return False
+        try:
+            event = parse_dead_letter(headers.items(), body)
+            await self._ingress.publish(event)
+        except PlatformError:
+            return False
+        context = create_request_context(headers)
+        context.use_attributes(event.attributes)
+        ids = {CORRELATION_HEADER: context.correlation_id, TRACE_HEADER: context.trace_id}
+        id_headers = [(name.encode(), value.encode()) for name, value in ids.items() if value]
+        await send({"type": "http.response.start", "status": 202, "headers": [*_HEADERS, *id_headers]})
+        await send({"type": "http.response.body", "body": b""})
+        return True
