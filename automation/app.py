@@ -457,6 +457,10 @@ class Automation:
         """Return one page of the plans that wait for approval. Raises PlatformError."""
         return await self._readers.run(lambda: self.deps.plans.page(query))
 
+    async def find_plan_tenants(self, plan_id: str) -> set[str]:
+        """Return the tenants of the unexpired plans with an ID. Raises PlatformError."""
+        return await self._readers.run(lambda: self.deps.plans.find_tenants(plan_id))
+
     async def plan_end_reason(self, plan_id: str) -> str:
         """Return why a plan was not applied, or an empty string if unknown. Raises PlatformError."""
         return await self._readers.run(lambda: self.deps.plans.end_reason(plan_id))

@@ -122,6 +122,14 @@ class PendingPlanIndex:
         entries = self._entries(_sortable_time(self._clock()))
         return next((entry.function for entry in entries if entry.plan_id == plan_id), None)
 
+    def find_tenants(self, plan_id: str) -> set[str]:
+        """Return the tenants of the unexpired plans with an ID. Raises DependencyUnavailable.
+
+        Earlier releases could assign one ID to the plans of several functions.
+        """
+        entries = self._entries(_sortable_time(self._clock()))
+        return {entry.function.third_party_id for entry in entries if entry.plan_id == plan_id}
+
     def end_reason(self, plan_id: str) -> str:
         """Describe why a plan was not applied, or return "" if unknown. Raises DependencyUnavailable."""
         function = self.function_of(plan_id)

@@ -232,6 +232,12 @@ def own_source_prefix(third_party_id: str, parser_id: str) -> str:
     return f"third-party/{third_party_id}/parser/{parser_id}/"
 
 
+def is_own_source(key: str, third_party_id: str, parser_id: str, *, is_upload: bool) -> bool:
+    """Return whether a key is in a function's own folder. `is_upload` selects the context bucket."""
+    uploads = (context_folder(third_party_id, parser_id),) if is_upload else ()
+    return f"{key}/".startswith((own_source_prefix(third_party_id, parser_id), *uploads))
+
+
 def source_prefix(parser_id: str) -> str:
     """Return the folder of a function's shared code in the source bucket."""
     return f"global/parser/{parser_id}/"

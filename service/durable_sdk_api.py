@@ -16,6 +16,7 @@ from starlette.responses import Response
 
 from automation.app import Automation
 from automation.durable.operations import SUCCEEDED, Json, RequestRejected
+from automation.durable.run_cache import not_found_error
 from automation.durable.run_state import RUNNING, Execution
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
@@ -86,13 +87,20 @@ def endpoints(
             await runs().state(str(request.path_params["arn"]), token, *_parse_paging(request))
         )
 
+    async def find_own_run(request: Request) -> str:
+        """Return the ID of the requested run, unless it belongs to another tenant."""
+        run_id, tenant = _run_id(request), request.state.context.tenant
+        if tenant and (await runs().function_of(run_id)).third_party_id != tenant:
+            raise not_found_error()
+        return run_id
+
     async def describe(request: Request, raw: bytes) -> Response:
-        execution = await runs().describe(_run_id(request))
+        execution = await runs().describe(await find_own_run(request))
         return JSONResponse(_redact_execution(execution) if await is_restricted(request) else execution)
 
     async def history(request: Request, raw: bytes) -> Response:
         query = request.query_params
-        events = await runs().history(_run_id(request))
+        events = await runs().history(await find_own_run(request))
         if query.get("ReverseOrder") == "true":
             events.reverse()
         if query.get("IncludeExecutionData") == "false" or await is_restricted(request):
@@ -104,7 +112,7 @@ def endpoints(
 
     async def stop(request: Request, raw: bytes) -> Response:
         return JSONResponse(
-            {"StopTimestamp": await runs().stop(_run_id(request), _parse_object(raw) or None)}
+            {"StopTimestamp": await runs().stop(await find_own_run(request), _parse_object(raw) or None)}
         )
 
     async def invoke(request: Request, raw: bytes) -> Response:
@@ -113,7 +121,8 @@ def endpoints(
         name = headers.get("x-amz-durable-execution-name", "")
         payload = raw.decode("utf-8", "replace") or "{}"
         function, sender = request.path_params["function"], request.state.holder.sender
-        run = await runs().invoke(function, payload, name, sender=sender, waits=waits)
+        tenant = request.state.context.tenant
+        run = await runs().invoke(function, payload, name, sender=sender, waits=waits, tenant=tenant)
         run_headers = {"X-Amz-Durable-Execution-Arn": run.arn, "X-Amz-Executed-Version": "$LATEST"}
         if not waits:
             return Response(status_code=202, headers=run_headers)

@@ -44,6 +44,7 @@ from service.metrics import Metrics
 from service.rate_limits import RateLimited, RateLimits
 from service.request_context import RequestContext
 from service.settings import AppSettings
+from service.tenant_events import restrict_event
 
 logger = logging.getLogger(__name__)
 
@@ -179,6 +180,8 @@ class CloudEventHandler:
             meta = replace(meta, **overrides)
             event = replace(event, meta=meta)
         event = authorize_event(event, context.sender, again=is_replay)
+        if context.tenant:
+            event = restrict_event(event, context.tenant, self._automation)
         context.describe(event)
         # Dry runs are not deduplicated, because a repeated dry run does all its work again.
         dedup_key = None if meta.dry_run else (event.function, meta.source, meta.id)

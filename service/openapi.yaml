@@ -1778,7 +1778,8 @@ components:
       type: object
       properties:
         name: {anyOf: [{type: string}, {type: 'null'}]}
-        rights: {type: array, items: {type: string, enum: [read, operate, deploy, approve]}}
+        rights: {type: array, items: {type: string, enum: [read, operate, deploy, approve, data]}}
+        tenant: {type: string, description: The only tenant that the token can access. Absent if it can access all tenants.}
         environment: {type: string}
         namespace: {type: string, description: Namespace of the functions in the cluster.}
         version: {type: string}

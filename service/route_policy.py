@@ -101,19 +101,43 @@ def _routes(
 
 
 _PROBES: Final = _routes(
-    ANONYMOUS, "GET /health", "GET /healthz", "GET /ready", "GET /readyz", "GET /metrics"
+    ANONYMOUS,
+    "GET /health",
+    "GET /healthz",
+    "GET /ready",
+    "GET /readyz",
+    "GET /metrics",
+    scope=TenantScope.IGNORED,
 )
 _RUN: Final = "/2025-12-01/durable-executions/{arn:path}"
 _CALLBACK: Final = "/2025-12-01/durable-execution-callbacks/{callback:path}"
 
 CONTROL_PLANE_ROUTES: Final = (
     # Triggers and the consumer deliver to `/`. For gateways it is an alias of /events.
-    *_routes(BROKER_ONLY, "POST /", ports=(Port.HTTP,)),
-    *_routes(EVENT_SENDER, "POST /", ports=(Port.HTTPS,)),
-    *_routes(EVENT_SENDER, "POST /events", "POST /cloud-events", "POST /cloudevents", "POST /build"),
+    *_routes(BROKER_ONLY, "POST /", scope=TenantScope.EVENT, ports=(Port.HTTP,)),
+    *_routes(EVENT_SENDER, "POST /", scope=TenantScope.EVENT, ports=(Port.HTTPS,)),
+    *_routes(
+        EVENT_SENDER,
+        "POST /events",
+        "POST /cloud-events",
+        "POST /cloudevents",
+        "POST /build",
+        scope=TenantScope.EVENT,
+    ),
     # These invoke the functions of all tenants, so they must not be reachable from outside.
-    *_routes(BROKER_ONLY, "POST /foreign-events", "POST /start-events", ports=(Port.BROKER,)),
-    *_routes(BROKER_ONLY, "GET /delivery/{third_party_id}/{parser_id}", ports=(Port.BROKER,)),
+    *_routes(
+        BROKER_ONLY,
+        "POST /foreign-events",
+        "POST /start-events",
+        scope=TenantScope.DENIED,
+        ports=(Port.BROKER,),
+    ),
+    *_routes(
+        BROKER_ONLY,
+        "GET /delivery/{third_party_id}/{parser_id}",
+        scope=TenantScope.IGNORED,
+        ports=(Port.BROKER,),
+    ),
     *_PROBES,
     *_routes(
         ANONYMOUS,
@@ -127,6 +151,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "POST /schemas/{event_type}/{version}",
         "GET /asyncapi.json",
         "GET /openapi.json",
+        scope=TenantScope.IGNORED,
     ),
     *_routes(
         RUN_SECRET,
@@ -136,26 +161,24 @@ CONTROL_PLANE_ROUTES: Final = (
         f"POST {_CALLBACK}/succeed",
         f"POST {_CALLBACK}/fail",
         f"POST {_CALLBACK}/heartbeat",
+        scope=TenantScope.IGNORED,
         ports=(*_DEFAULT_PORTS, Port.FUNCTIONS),
     ),
-    *_routes(SAME_TENANT, "POST /functions/{third_party_id}/{parser_id}", ports=(Port.FUNCTIONS,)),
-    *_routes(FUNCTION_POD, f"POST {invocation_records.PATH}", ports=(Port.FUNCTIONS,)),
+    *_routes(
+        SAME_TENANT,
+        "POST /functions/{third_party_id}/{parser_id}",
+        scope=TenantScope.IGNORED,
+        ports=(Port.FUNCTIONS,),
+    ),
+    *_routes(
+        FUNCTION_POD, f"POST {invocation_records.PATH}", scope=TenantScope.IGNORED, ports=(Port.FUNCTIONS,)
+    ),
     *_routes(
         READ,
         f"GET {_RUN}",
         f"GET {_RUN}/history",
         "GET /whoami",
         "GET /functions",
-        "GET /functions/{third_party_id}/{parser_id}",
-        "HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}",
-        "GET /functions/{third_party_id}/{parser_id}/logs",
-        "GET /functions/{third_party_id}/{parser_id}/restore",
-        "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/code",
-        "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance",
-        "GET /functions/{third_party_id}/{parser_id}/trial",
-        "GET /functions/{third_party_id}/{parser_id}/waiting-runs",
-        "GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions",
-        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers",  # Read-only, despite POST.
         "GET /builds",
         "GET /builds/{build_id}",
         "GET /builds/{build_id}/attestation",
@@ -167,20 +190,35 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /runs/{run_id}/logs",
         "GET /logs",
         "GET /unknown-functions",
-        "GET /async-jobs/stats",
-        "GET /broker",  # Sends an event that has no subscribers.
         "GET /status",  # Also sends such an event.
         "GET /api/dlq",
         "GET /api/dlq/letters",
         "GET /api/dlq/letters/{letter}",
+        scope=TenantScope.FILTERED,
+    ),
+    *_routes(
+        READ,
+        "GET /functions/{third_party_id}/{parser_id}",
+        "HEAD /functions/{third_party_id}/{parser_id}/code/{sha256}",
+        "GET /functions/{third_party_id}/{parser_id}/logs",
+        "GET /functions/{third_party_id}/{parser_id}/restore",
+        "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/code",
+        "GET /functions/{third_party_id}/{parser_id}/revisions/{revision}/provenance",
+        "GET /functions/{third_party_id}/{parser_id}/trial",
+        "GET /functions/{third_party_id}/{parser_id}/waiting-runs",
+        "GET /functions/{third_party_id}/{parser_id}/waiting-runs/questions",
+        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/answers",  # Read-only, despite POST.
+        scope=TenantScope.PATH,
+    ),
+    *_routes(READ, "GET /async-jobs/stats", scope=TenantScope.DENIED),
+    *_routes(
+        READ,
+        "GET /broker",  # Sends an event that has no subscribers.
+        scope=TenantScope.NO_TENANT_DATA,
     ),
     *_routes(
         OPERATE,
         f"POST {_RUN}/stop",
-        "POST /functions/{third_party_id}/{parser_id}/drift",
-        "POST /functions/{third_party_id}/{parser_id}/restore",
-        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/check",
-        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/move",
         "POST /builds/{build_id}/cancel",
         "POST /builds/{build_id}/retry",
         "POST /runs/{run_id}/answer",
@@ -189,13 +227,21 @@ CONTROL_PLANE_ROUTES: Final = (
         "POST /api/dlq/letters/{letter}/replay",
         "POST /api/dlq/replay",
         "POST /api/dlq/purge",
+        scope=TenantScope.FILTERED,
     ),
     *_routes(
-        DEPLOY,
-        "POST /2015-03-31/functions/{function:path}/invocations",
-        "PUT /functions/{third_party_id}/{parser_id}/code/{sha256}",
+        OPERATE,
+        "POST /functions/{third_party_id}/{parser_id}/drift",
+        "POST /functions/{third_party_id}/{parser_id}/restore",
+        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/check",
+        "POST /functions/{third_party_id}/{parser_id}/waiting-runs/move",
+        scope=TenantScope.PATH,
     ),
-    *_routes(APPROVE, "POST /plans/{plan_id}/approve", "POST /plans/{plan_id}/reject"),
+    *_routes(DEPLOY, "POST /2015-03-31/functions/{function:path}/invocations", scope=TenantScope.FILTERED),
+    *_routes(DEPLOY, "PUT /functions/{third_party_id}/{parser_id}/code/{sha256}", scope=TenantScope.PATH),
+    *_routes(
+        APPROVE, "POST /plans/{plan_id}/approve", "POST /plans/{plan_id}/reject", scope=TenantScope.FILTERED
+    ),
     # The console
     *_routes(
         ANONYMOUS,
@@ -205,75 +251,107 @@ CONTROL_PLANE_ROUTES: Final = (
         "POST /console/sign-out",
         "GET /console/static/{name}",
         "GET /console/{rest:path}",
+        scope=TenantScope.IGNORED,
     ),
     *_routes(
         READ,
         "GET /builds/{build_id}/logs",
         "GET /console",
         "GET /console/builds/{build_id}",
-        "POST /console/changes",  # The event that it sends may require a higher permission.
         "GET /console/dead-letters",
         "GET /console/dead-letters/{letter}",
+        "GET /console/plans",
+        "GET /console/plans/{plan_id}",
+        "GET /console/runs/{run_id}",
+        "GET /console/runs/{run_id}/way",
+        scope=TenantScope.FILTERED,
+        in_browsers=True,
+    ),
+    *_routes(
+        READ,
+        "POST /console/changes",  # The event that it sends may require a higher permission.
+        scope=TenantScope.EVENT,
+        in_browsers=True,
+    ),
+    *_routes(
+        READ,
         "GET /console/functions/{third_party_id}/{parser_id}",
         "GET /console/functions/{third_party_id}/{parser_id}/code",
         "GET /console/functions/{third_party_id}/{parser_id}/runs",
         "GET /console/functions/{third_party_id}/{parser_id}/trial",
-        "GET /console/plans",
-        "GET /console/plans/{plan_id}",
-        "GET /console/platform",
-        "GET /console/runs/{run_id}",
-        "GET /console/runs/{run_id}/way",
+        scope=TenantScope.PATH,
         in_browsers=True,
     ),
+    *_routes(READ, "GET /console/platform", scope=TenantScope.DENIED, in_browsers=True),
     *_routes(
         OPERATE,
         "GET /console/dead-letters/purge",
         "POST /console/dead-letters/purge",
         "GET /console/dead-letters/replay",
         "POST /console/dead-letters/replay",
-        "POST /console/functions/{third_party_id}/{parser_id}/drift",
-        "GET /console/functions/{third_party_id}/{parser_id}/retry",
-        "POST /console/functions/{third_party_id}/{parser_id}/retry",
         "POST /console/runs/{run_id}/answer",
         "POST /console/runs/{run_id}/cancel",
         "POST /console/runs/{run_id}/retry",
+        scope=TenantScope.FILTERED,
+        in_browsers=True,
+    ),
+    *_routes(
+        OPERATE,
+        "POST /console/functions/{third_party_id}/{parser_id}/drift",
+        "GET /console/functions/{third_party_id}/{parser_id}/retry",
+        "POST /console/functions/{third_party_id}/{parser_id}/retry",
+        scope=TenantScope.PATH,
+        in_browsers=True,
+    ),
+    *_routes(DEPLOY, "POST /console/call", scope=TenantScope.EVENT, in_browsers=True),
+    *_routes(
+        DEPLOY,
+        "GET /console/events",
+        "POST /console/events",
+        "GET /console/new",
+        "POST /console/new",
+        scope=TenantScope.FILTERED,
         in_browsers=True,
     ),
     *_routes(
         DEPLOY,
-        "GET /console/call",
-        "POST /console/call",
-        "GET /console/events",
-        "POST /console/events",
         "POST /console/functions/{third_party_id}/{parser_id}/code",
-        "GET /console/new",
-        "POST /console/new",
+        scope=TenantScope.PATH,
         in_browsers=True,
     ),
+    *_routes(DEPLOY, "GET /console/call", scope=TenantScope.NO_TENANT_DATA, in_browsers=True),
     *_routes(
         APPROVE,
         "POST /console/plans/{plan_id}/approve",
         "POST /console/plans/{plan_id}/reject",
+        scope=TenantScope.FILTERED,
         in_browsers=True,
     ),
 )
 """Routes of the control plane. The console's routes exist only if it is enabled."""
 
 DEAD_LETTER_ROUTES: Final = (
-    *_routes(BROKER_ONLY, "POST /"),
+    *_routes(BROKER_ONLY, "POST /", scope=TenantScope.IGNORED),
     *_PROBES,
-    *_routes(READ, "GET /api/dlq", "GET /api/dlq/letters", "GET /api/dlq/letters/{letter}"),
+    *_routes(
+        READ,
+        "GET /api/dlq",
+        "GET /api/dlq/letters",
+        "GET /api/dlq/letters/{letter}",
+        scope=TenantScope.FILTERED,
+    ),
     *_routes(
         OPERATE,
         "POST /api/dlq/letters/{letter}/replay",
         "POST /api/dlq/replay",
         "POST /api/dlq/purge",
-        "POST /dlq/process",
+        scope=TenantScope.FILTERED,
     ),
+    *_routes(OPERATE, "POST /dlq/process", scope=TenantScope.DENIED),
 )
 """Routes of the dead-letter service. The control plane also posts events and forwards requests."""
 
-CONSUMER_ROUTES: Final = (*_routes(ANONYMOUS, "POST /"), *_PROBES)
+CONSUMER_ROUTES: Final = (*_routes(ANONYMOUS, "POST /", scope=TenantScope.IGNORED), *_PROBES)
 """Routes of the consumer. It replaces the Broker, so any client that reaches it can publish."""
 
 PROGRAMS: Final[Mapping[str, Iterable[RoutePolicy]]] = {
@@ -319,6 +397,19 @@ The servers enforce this same table. A server does not start if it has a route t
 - A function needs the `functions` connection to invoke another function of its tenant.
 - The `/console` routes exist only if the console is enabled.
 - The RabbitMQ consumer takes the place of the Broker. Any client that can reach it can publish events.
+
+## Tenant scope
+
+The last column applies to [credentials that belong to a tenant](../operations/authentication.md#tenants).
+
+| Scope | Meaning |
+|---|---|
+| {TenantScope.PATH} | The tenant in the path must be the credential's. Otherwise the response is 404. |
+| {TenantScope.FILTERED} | The route finds, lists and counts only the objects of the credential's tenant. |
+| {TenantScope.EVENT} | The route accepts only events of the credential's tenant. |
+| {TenantScope.NO_TENANT_DATA} | The response is the same for all tenants. |
+| {TenantScope.IGNORED} | The route does not read tokens or signatures. |
+| {TenantScope.DENIED} | The response is 403. |
 """
 
 
@@ -331,16 +422,15 @@ def _render_tables() -> str:
     """Return one table per server, with one row per path."""
     sections = []
     for program, policies in PROGRAMS.items():
-        methods: dict[tuple[str, str, str], list[str]] = {}
+        methods: dict[tuple[str, str, str, str], list[str]] = {}
         for policy in policies:
-            methods.setdefault((policy.path, _format_ports(policy), _format_requirement(policy)), []).append(
-                policy.method
-            )
+            row = policy.path, _format_ports(policy), _format_requirement(policy), policy.scope
+            methods.setdefault(row, []).append(policy.method)
         rows = [
-            f"| {', '.join(names)} | `{path}` | {ports} | {requirement} |\n"
-            for (path, ports, requirement), names in methods.items()
+            f"| {', '.join(names)} | `{path}` | {ports} | {requirement} | {scope} |\n"
+            for (path, ports, requirement, scope), names in methods.items()
         ]
-        header = "| Method | Path | Ports | Required authorization |\n|---|---|---|---|\n"
+        header = "| Method | Path | Ports | Required authorization | Tenant scope |\n|---|---|---|---|---|\n"
         sections.append(f"## {_HEADINGS[program]} routes\n\n{header}{''.join(rows)}")
     return "\n".join(sections)
 

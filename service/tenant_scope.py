@@ -5,7 +5,6 @@ from starlette.requests import Request
 from automation.errors import FunctionUnknown
 from automation.events.model import FunctionId
 from service.errors import AccessDenied, NotFound
-from service.rest.parameters import function_from_path
 from service.route_policy import TenantScope
 
 
@@ -20,7 +19,8 @@ def enforce_scope(request: Request) -> None:
             f"tenant {tenant}; use a token without a tenant"
         )
     if policy.scope is TenantScope.PATH:
-        require_own_function(tenant, function_from_path(request))
+        ids = request.path_params
+        require_own_function(tenant, FunctionId(ids["third_party_id"], ids["parser_id"]))
 
 
 def require_own_function(tenant: str, function: FunctionId) -> None:

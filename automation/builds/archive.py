@@ -257,10 +257,11 @@ class Archive:
         for _ in self._threads.map(lambda item: self.objects.put(*item), objects):
             pass  # raises the first error, after all writes were submitted
 
-    def find(self, build_id: str) -> Entry | None:
-        """Return the latest build with this ID, or None."""
+    def find(self, build_id: str, tenant: str = "") -> Entry | None:
+        """Return the latest build with this ID, or None. Senders choose IDs, so tenants may share one."""
         keys = islice(self.objects.keys(entries_folder(build_id)), _MAX_ENTRIES_PER_ID)
-        return max(self._load(keys), key=lambda entry: entry.requested_at, default=None)
+        entries = (entry for entry in self._load(keys) if tenant in ("", entry.third_party_id))
+        return max(entries, key=lambda entry: entry.requested_at, default=None)
 
     def correlated(self, correlation_id: str) -> list[Entry]:
         """Return the builds with a correlation id, newest first."""

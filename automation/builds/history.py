@@ -288,9 +288,12 @@ class BuildQueries:
         """Return builds, most recently requested first."""
         return await self._readers.run(lambda: [*islice(self._matching(query), query.limit)])
 
-    async def find(self, build_id: str, *, preview: bool = False) -> Entry | None:
-        """Return the latest build with this ID, or None. `preview` includes the end of its log."""
-        return await self._readers.run(lambda: self._find(build_id, preview=preview))
+    async def find(self, build_id: str, *, preview: bool = False, tenant: str = "") -> Entry | None:
+        """Return the latest build with this ID, or None. See `Archive.find`.
+
+        `preview` includes the end of its log.
+        """
+        return await self._readers.run(lambda: self._find(build_id, tenant, preview=preview))
 
     async def latest(self, function: FunctionId) -> Build | None:
         """Return a function's last build."""
@@ -312,8 +315,8 @@ class BuildQueries:
         self._logs.close()
         self._readers.close()
 
-    def _find(self, build_id: str, *, preview: bool) -> Entry | None:
-        stored = self._archive.find(build_id)
+    def _find(self, build_id: str, tenant: str, *, preview: bool) -> Entry | None:
+        stored = self._archive.find(build_id, tenant)
         entry = self._refresh(stored) if stored else None
         if entry and preview and not entry.logs_preview:
             with contextlib.suppress(PlatformError):

@@ -64,8 +64,7 @@ def source_locations(event: BuildRequest, settings: AutomationSettings) -> list[
     own_prefix, shared_prefix = naming.own_source_prefix(*ids), naming.source_prefix(event.function.parser_id)
     if event.source_prefix:
         is_upload = bucket == settings.context_bucket
-        allowed = (own_prefix, naming.context_folder(*ids)) if is_upload else (own_prefix,)
-        if policy == naming.OWN and not f"{event.source_prefix}/".startswith(allowed):
+        if policy == naming.OWN and not naming.is_own_source(event.source_prefix, *ids, is_upload=is_upload):
             raise InvalidEvent(
                 f"source location {event.source_prefix[:_MAX_SHOWN_CHARACTERS]!r} is not allowed; allowed: "
                 f"{own_prefix} and "

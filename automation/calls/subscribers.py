@@ -92,7 +92,7 @@ class Subscribers:
 
     def matching(self, event: Attributes) -> list[FunctionId]:
         """Return an event's subscribers, sorted."""
-        tenant, is_shared = tenant_of(event), self._is_shared_source(event)
+        tenant, is_shared = tenant_of(event), self.is_shared_source(event)
         return self._match(event, lambda function: is_shared or function.third_party_id == tenant)
 
     def matching_in_other_tenants(self, event: Attributes) -> list[FunctionId]:
@@ -135,7 +135,8 @@ class Subscribers:
             and any(function.third_party_id == tenant for function in subscribers)
         )
 
-    def _is_shared_source(self, event: Attributes) -> bool:
+    def is_shared_source(self, event: Attributes) -> bool:
+        """Return whether the functions of all tenants can receive an event."""
         source = event["source"]
         if source in self._shared or source.startswith(self._shared_prefixes):
             return True

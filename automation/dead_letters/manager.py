@@ -151,15 +151,21 @@ class DeadLetterManager:
         self._failed_ids: set[str] = set()
         """Dead letters whose scheduled replay failed. They are retried after all others."""
 
-    async def status(self, queue_kind: DeadLetterQueue = DeadLetterQueue.WAITING) -> dict[str, Any]:
-        """Return the dead-letter counts by category and cause, and the replay target's state, as JSON."""
+    async def status(
+        self, queue_kind: DeadLetterQueue = DeadLetterQueue.WAITING, tenant: str = ""
+    ) -> dict[str, Any]:
+        """Return the dead-letter counts by category and cause, and the replay target's state, as JSON.
+
+        With a tenant, only its dead letters are counted. The target is omitted, because all tenants share it.
+        """
         by_category: dict[str, int] = dict.fromkeys(CATEGORIES, 0)
         causes = defaultdict[str, CauseSummary](CauseSummary)
 
         def count(message: Message) -> Visit:
             stored = self._describe(message)
-            by_category[stored.category] += 1
-            causes[stored.cause].add(stored)
+            if not tenant or stored.owner == tenant:
+                by_category[stored.category] += 1
+                causes[stored.cause].add(stored)
             return Visit.PASS
 
         async with self._sessions.open(queue_kind) as session:
@@ -167,12 +173,13 @@ class DeadLetterManager:
             target = await session.target()
         largest_first = sorted(causes, key=lambda cause: (-causes[cause].count, cause))
         pressure = self._backpressure_reason(target.waiting, target.waiting, target.takers)
+        target_state = {"waiting": target.waiting, "takers": target.takers, "pressure": pressure}
         return {
             "waiting": sum(by_category.values()),
             "categories": by_category,
             "causes": [{"cause": cause, **causes[cause].document()} for cause in largest_first],
             "complete": complete,
-            "target": {"waiting": target.waiting, "takers": target.takers, "pressure": pressure},
+            **({} if tenant else {"target": target_state}),
         }
 
     async def list(self, queue_kind: DeadLetterQueue, query: Query, *, after: str = "") -> dict[str, Any]:
@@ -199,11 +206,13 @@ class DeadLetterManager:
             "complete": complete,
         }
 
-    async def show(self, queue_kind: DeadLetterQueue, letter_id: str) -> dict[str, Any] | None:
+    async def show(
+        self, queue_kind: DeadLetterQueue, letter_id: str, tenant: str = ""
+    ) -> dict[str, Any] | None:
         """Return one dead letter with its body as JSON, or None if it does not exist."""
         async with self._sessions.open(queue_kind) as session:
             selected, _ = await session.scan(
-                self._select_matching(Query(wanted={"letter": letter_id}, count=1))
+                self._select_matching(Query(wanted={"letter": letter_id}, tenant=tenant, count=1))
             )
         if not selected:
             return None
@@ -213,7 +222,10 @@ class DeadLetterManager:
         self, queue_kind: DeadLetterQueue, query: Query, *, admit: Admit = _admit_all, force: bool = False
     ) -> ReplayReport:
         """Replay the matching dead letters one by one. `force` ignores the replay target's load."""
-        return await self._replay(queue_kind, self._select_matching(query), admit, force=force)
+        report = await self._replay(queue_kind, self._select_matching(query), admit, force=force)
+        if query.tenant and report.stopped:  # The reason counts the events of all tenants.
+            report.stopped = "the target queue cannot accept events now"
+        return report
 
     async def purge(self, queue_kind: DeadLetterQueue, query: Query) -> dict[str, Any]:
         """Permanently delete the matching dead letters, and return their number."""

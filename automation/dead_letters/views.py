@@ -23,8 +23,10 @@ from automation.dead_letters.model import (
     structured_attributes,
 )
 from automation.errors import InvalidEvent
+from automation.events.field_readers import tenant_of
 from automation.events.http_binding import PREFIX, is_structured
 from automation.events.model import FunctionId
+from automation.events.types import LEGACY, NEWER
 from automation.functions import texts
 from components.manifests.function import START_EVENT, start_source
 
@@ -101,6 +103,17 @@ class DeadLetterInfo:
         source = self.attributes.get("source", "")
         suffix = source.removeprefix("network.notifi.").removeprefix("parsers.")
         return "" if suffix == source else suffix.partition(".")[0]
+
+    @property
+    def owner(self) -> str:
+        """The tenant whose credentials may access it. Empty unless its attributes name exactly one."""
+        if call := self.call:
+            return str(call["function"]).partition("/")[0]
+        tenants, subject = {tenant_of(self.attributes)}, self.attributes.get("subject", "")
+        if self.routing_key.startswith((LEGACY, NEWER)) and subject.count("/") == 1:
+            tenants.add(subject.partition("/")[0])
+        tenants.discard("")
+        return tenants.pop() if len(tenants) == 1 else ""
 
     @property
     def cause(self) -> str:
@@ -298,6 +311,8 @@ class Query:
 
     wanted: Mapping[str, str] = field(default_factory=dict)
     """Required values by key. All of them must match."""
+    tenant: str = ""
+    """The required owner. Empty means any."""
     max_age_seconds: float | None = None
     min_age_seconds: float = 0.0
     count: int = 10
@@ -305,6 +320,8 @@ class Query:
 
     def matches(self, info: DeadLetterInfo, now: datetime.datetime) -> bool:
         """Return whether a dead letter matches."""
+        if self.tenant and info.owner != self.tenant:
+            return False
         age = info.age_seconds(now)
         if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):
             return False

@@ -307,8 +307,11 @@ MAX_WAITERS: Final = 32
 class RunStarter(Protocol):
     """Starts runs of functions."""
 
-    def start(self, name: str, payload: str, run_name: str, sender: Sender) -> Execution:
-        """Start a run of a function by its AWS name. Raises PlatformError and RequestRejected."""
+    def start(self, name: str, payload: str, run_name: str, sender: Sender, tenant: str = "") -> Execution:
+        """Start a run of a function by its AWS name. With a tenant, only its functions are found.
+
+        Raises PlatformError and RequestRejected.
+        """
 
     def retry_run(self, run: str, step: str, by: str) -> Execution:
         """Start a run with an earlier run's input. With `step`, reuse all results before that step."""
@@ -498,10 +501,10 @@ class DurableRuns:
         return execution.ended_at or execution.now
 
     async def invoke(
-        self, function: str, payload: str, name: str, *, sender: Sender, waits: bool
+        self, function: str, payload: str, name: str, *, sender: Sender, waits: bool, tenant: str = ""
     ) -> Execution:
         """Start a run. With `waits`, return it when it ends or when the maximum wait has passed."""
-        run = await self._handlers.run(lambda: self._starter.start(function, payload, name, sender))
+        run = await self._handlers.run(lambda: self._starter.start(function, payload, name, sender, tenant))
         if waits:
             wait = partial(self._orchestrator.wait, run.id, self._seconds)
             return await self._waiters.run(wait, run.tenant)

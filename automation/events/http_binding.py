@@ -6,6 +6,8 @@ and the dead-letter sink accepts even invalid events.
 
 from typing import Final
 
+NESTED_EVENTS_PREFIX: Final = "application/cloudevents"
+"""Prefix of the content types whose data the Broker delivers as separate events."""
 STRUCTURED: Final = "application/cloudevents+json"
 BATCH: Final = "application/cloudevents-batch+json"
 

@@ -1,10 +1,11 @@
 """Admission checks for function specs: images, storage, Secrets, connections and more."""
 
+from collections.abc import Iterable
 from dataclasses import replace
 from urllib.parse import urlsplit
 
 from automation.errors import InvalidEvent
-from automation.events.configuration import Configuration
+from automation.events.configuration import Configuration, SecretVariable
 from automation.events.model import BuildComplete, FunctionDeploy, FunctionId
 from automation.functions import build_transitions
 from automation.functions.rollouts import NO_LIMIT
@@ -98,11 +99,17 @@ def _failure_limit_problems(configuration: Configuration, settings: AutomationSe
 
 
 def _secret_problems(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
-    prefix = naming.secret_prefix(event.function.third_party_id) if settings.functions.own_secrets else ""
+    variables = event.configuration.secrets if settings.functions.own_secrets else ()
+    return foreign_secret_problems(variables, event.function.third_party_id)
+
+
+def foreign_secret_problems(variables: Iterable[SecretVariable], tenant: str) -> list[str]:
+    """Return a problem for each variable whose Secret does not belong to the tenant."""
+    prefix = naming.secret_prefix(tenant)
     return [
         f"spec.env.{variable.name}: Secret {variable.secret!r} is not allowed; allowed: Secrets of tenant "
-        f"{event.function.third_party_id}, whose names start with {prefix}"
-        for variable in event.configuration.secrets
+        f"{tenant}, whose names start with {prefix}"
+        for variable in variables
         if not variable.secret.startswith(prefix)
     ]
 

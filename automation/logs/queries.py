@@ -383,15 +383,18 @@ class CorrelatedLogs:
             _MAX_CONCURRENT_SEARCHES, _MAX_WAITING, "log searches are in progress", system
         )
 
-    async def find(self, correlation_id: str, since: int, until: int) -> CorrelatedLines:
-        """Return the lines between two times in nanoseconds. Raises DependencyUnavailable, Saturated."""
-        return await self._searches.run(lambda: self._find(correlation_id, since, until))
+    async def find(self, correlation_id: str, since: int, until: int, tenant: str = "") -> CorrelatedLines:
+        """Return the lines between two times in nanoseconds, of one tenant or of all.
+
+        Raises DependencyUnavailable or Saturated.
+        """
+        return await self._searches.run(lambda: self._find(correlation_id, since, until, tenant))
 
     def close(self) -> None:
         """Stop accepting searches."""
         self._searches.close()
 
-    def _find(self, correlation_id: str, since: int, until: int) -> CorrelatedLines:
+    def _find(self, correlation_id: str, since: int, until: int, tenant: str) -> CorrelatedLines:
         deadline, unstored_since = (
             self._system.monotonic() + SEARCH_TIMEOUT_SECONDS,
             now_ns(self._system) - STORAGE_LAG_SECONDS * SECOND,
@@ -424,8 +427,10 @@ class CorrelatedLogs:
             lines = correlated((candidates[key] for key in sorted(candidates)), correlation_id)
             return [CorrelatedLine(function, line) for line in lines], complete
 
+        all_functions = {*self._function_list.ids(), *pods}
+        functions = [function for function in all_functions if tenant in ("", function.third_party_id)]
         with self._system.executor(_READERS, "event-way") as pool:
-            results = list(pool.map(search, {*self._function_list.ids(), *pods}))
+            results = list(pool.map(search, functions))
         if errors and not any(matches for matches, _ in results):
             raise errors[0]
         steps = sorted((step for matches, _ in results for step in matches), key=lambda step: step.line.at)

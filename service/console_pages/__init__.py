@@ -37,7 +37,7 @@ _COUNT_TIMEOUT_SECONDS: Final = 0.5
 def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
     """Return the console's endpoints. Errors are rendered as pages."""
     modules = (change, code, dead_letters, events, function, function_list, plans, platform, runs)
-    pending_count = SharedQuery(lambda: _count_pending_plans(console))
+    pending_count = SharedQuery(partial(_count_pending_plans, console))
     all_endpoints = [
         *(
             _with_pending_count(pending_count, endpoint)
@@ -61,15 +61,16 @@ def _with_pending_count(pending_count: SharedQuery[int], endpoint: Endpoint) -> 
         request.state.undecided = 0
         if is_navigation(request):
             with contextlib.suppress(TimeoutError):
-                request.state.undecided = await asyncio.wait_for(pending_count.get(), _COUNT_TIMEOUT_SECONDS)
+                count = pending_count.get(request.state.holder.tenant)
+                request.state.undecided = await asyncio.wait_for(count, _COUNT_TIMEOUT_SECONDS)
         return await endpoint.handle(request)
 
     return replace(endpoint, handle=handle)
 
 
-async def _count_pending_plans(console: Console) -> int:
+async def _count_pending_plans(console: Console, tenant: str) -> int:
     try:
-        return len((await console.automation.list_plans(Query(limit=MAX_LIMIT))).plans)
+        return len((await console.automation.list_plans(Query(third_party_id=tenant, limit=MAX_LIMIT))).plans)
     except PlatformError:
         return 0
 

@@ -31,6 +31,7 @@ from service.errors import NotFound
 from service.rest.functions import require_function
 from service.rest.parameters import function_from_path
 from service.routing import Endpoint
+from service.tenant_scope import select_tenant
 
 PATH: Final = "/console/functions/{third_party_id}/{parser_id}/code"
 MAX_EDITABLE_BYTES: Final = 256 * 1024
@@ -185,7 +186,8 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def show_new(request: Request) -> Response:
         fields = dict(request.query_params)
         if "name" not in fields:
-            fields["name"] = await _default_name_prefix(console)
+            tenant = request.state.holder.tenant
+            fields["name"] = f"{tenant}/" if tenant else await _default_name_prefix(console)
         selected = _displayed_starter(fields)
         schedule = next((entry["schedule"] for entry in selected.spec.get("schedules", ())), "")
         defaults = {
@@ -199,6 +201,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         fields = await console.form(request)
         try:
             function = _parse_function_id(fields.get("name", ""))
+            select_tenant(request, function.third_party_id)
             existing = await automation.describe(function)
             if existing and existing["phase"] != "deleted":
                 raise InvalidEvent(

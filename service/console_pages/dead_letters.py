@@ -106,7 +106,8 @@ def endpoints(console: Console) -> list[Endpoint]:
         return console.page(request, template, place="failed", **common, **values)
 
     async def failed_runs(request: Request) -> list[Json]:
-        run_page = await console.automation.runs.list(Query(limit=MAX_LIMIT))
+        query = Query(third_party_id=request.state.holder.tenant, limit=MAX_LIMIT)
+        run_page = await console.automation.runs.list(query)
         failed = [run for run in run_page.runs if run.state == FAILED]
         return [
             run.as_json() for run in await DataAccess.for_request(console.automation, request).runs(failed)

@@ -141,7 +141,10 @@ def _render_custom_form(
 ) -> Response:
     """Render the custom event form with the submitted values, and the subscribers of each type."""
     subscribers: dict[tuple[str, str], list[FunctionId]] = {}
+    holder = request.state.holder
     for function, declaration in sorted(console.automation.subscribers.subscriptions.items()):
+        if not holder.may_access(function.third_party_id):
+            continue
         for name in dict.fromkeys(filter(is_custom_type, parse_event_types(*declaration).takes)):
             subscribers.setdefault((name, function.third_party_id), []).append(function)
     return console.page(
@@ -151,7 +154,7 @@ def _render_custom_form(
         groups=_GROUPS,
         title_of=title_of,
         takers=sorted(subscribers.items()),
-        given={"team": next((tenant for _, tenant in subscribers), ""), **fields},
+        given={"team": next((tenant for _, tenant in subscribers), holder.tenant), **fields},
         event_id=uuid.uuid4(),  # Generate the ID now, so that a second click is recognised as a duplicate.
         **{"answer": None, **values},
     )
@@ -202,14 +205,14 @@ async def _render_form(
         texts=texts,
         text=text,
         problems=form.group_errors(problems, whole=text is not None),
-        functions=await _function_names(console),
+        functions=await _function_names(console, request.state.holder.tenant),
     )
 
 
-async def _function_names(console: Console) -> list[str]:
+async def _function_names(console: Console, tenant: str) -> list[str]:
     """Return the function names to suggest. Errors are ignored, because users can type a name."""
     try:
-        page = await console.automation.list_functions(Query(limit=MAX_LIMIT))
+        page = await console.automation.list_functions(Query(third_party_id=tenant, limit=MAX_LIMIT))
     except PlatformError:
         return []
     return [f"{function['third_party_id']}/{function['parser_id']}" for function in page.functions]

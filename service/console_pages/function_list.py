@@ -132,11 +132,11 @@ def endpoints(console: Console) -> list[Endpoint]:
     async def list_functions(request: Request) -> Response:
         parameters = dict(without_empty(request.query_params))
         after = parameters.pop(_AFTER, "")
-        query = functions.parse_query(QueryParams(parameters))
+        query = functions.parse_query(request, QueryParams(parameters))
         summaries, day, conditions = await asyncio.gather(
             lists.get(replace(query, text="", after="", limit=MAX_FUNCTIONS)),
             load_day_statistics(automation),
-            console.conditions(),
+            console.conditions(request.state.holder.tenant),
         )
         summaries = await DataAccess.for_request(automation, request).summaries(summaries)
         groups = FunctionGroups.of(

@@ -23,7 +23,7 @@ def endpoints(console: Console) -> list[Endpoint]:
 
     async def list_pending(request: Request) -> Response:
         parameters = without_empty(request.query_params)
-        query = plans.parse_query(parameters)
+        query = plans.parse_query(request, parameters)
         page = await automation.list_plans(query)
         return console.page(
             request,

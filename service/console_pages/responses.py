@@ -95,8 +95,8 @@ def page_after(path: str, parameters: Mapping[str, str], after: str, name: str =
 class Console(ServiceDependencies):
     """The control plane's dependencies, with helpers for pages."""
 
-    conditions: Callable[[], Awaitable[Sequence[Condition]]]
-    """Returns the environment's conditions."""
+    conditions: Callable[[str], Awaitable[Sequence[Condition]]]
+    """Returns the environment's conditions that a tenant may see. An empty string means all of them."""
 
     @property
     def sign_out(self) -> str:

@@ -87,7 +87,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         after = {"continue": parameters["continue"]} if parameters.get("continue") else {}
         query = QueryParams({**vars(function), **filters, **after, "limit": PAGE_SIZE})
         access = DataAccess.for_request(automation, request)
-        page = await query_runs(automation, query, with_data=access.sees_data)
+        page = await query_runs(automation, request, query)
         address = request.url.path
         return console.page(
             request,

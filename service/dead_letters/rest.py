@@ -24,8 +24,10 @@ from automation.dead_letters.manager import Admit, DeadLetterManager, NotAllowed
 from automation.dead_letters.model import DeadLetterQueue, Message, structured_attributes
 from automation.dead_letters.views import MAX_COUNT, Query, parse_query
 from automation.errors import InvalidEvent
-from automation.events.http_binding import PREFIX, is_structured
-from automation.events.parser import MUTATING_TYPES
+from automation.events.http_binding import NESTED_EVENTS_PREFIX, PREFIX, is_structured
+from automation.events.model import Event, Invocation, JobStart
+from automation.events.parser import MUTATING_TYPES, is_custom_type
+from components.manifests.function import START_EVENT
 from components.settings.token_rules import DEPLOY, OPERATE
 from service import routing
 from service.authorization import required_permission
@@ -37,6 +39,7 @@ from service.responses import JSONResponse
 from service.route_policy import RoutePolicy
 from service.routing import Endpoint
 from service.sessions import PERMISSIONS_HEADER, Sessions
+from service.tenant_scope import select_tenant
 from service.tokens import RIGHTS, Holder
 
 _DEFAULT_LIST_COUNT: Final = 50
@@ -44,23 +47,22 @@ _DEFAULT_REPLAY_COUNT: Final = 10
 _EXAMPLE: Final = '{"count": 10}'
 _NOT_FOUND_MESSAGE: Final = "dead letter not found in this queue; GET /api/dlq/letters lists all dead letters"
 
-_CLOUDEVENTS_PREFIX: Final = "application/cloudevents"
-"""Prefix of the content types of single events and batches."""
-
 
 def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
-        return JSONResponse(await manager.status(_parse_queue(request.query_params)))
+        return JSONResponse(await manager.status(_parse_queue(request.query_params), select_tenant(request)))
 
     async def list_dead_letters(request: Request) -> Response:
         fields = dict(request.query_params)
         query = parse_query(fields, count=_DEFAULT_LIST_COUNT, also=frozenset(("place", "after")))
+        query = replace(query, tenant=select_tenant(request))
         return JSONResponse(await manager.list(_parse_queue(fields), query, after=fields.get("after", "")))
 
     async def show(request: Request) -> Response:
-        dead_letter = await manager.show(_parse_queue(request.query_params), request.path_params["letter"])
+        queue, letter_id = _parse_queue(request.query_params), request.path_params["letter"]
+        dead_letter = await manager.show(queue, letter_id, select_tenant(request))
         if dead_letter is None:
             raise NotFound(_NOT_FOUND_MESSAGE)
         return JSONResponse(dead_letter)
@@ -86,13 +88,14 @@ def endpoints(manager: DeadLetterManager) -> list[Endpoint]:
         query = parse_query(fields, count=MAX_COUNT, also=frozenset(("place", "confirm")))
         if fields.get("confirm") is not True:
             raise InvalidEvent('purged dead letters cannot be restored; confirm with "confirm": true')
+        query = replace(query, tenant=select_tenant(request))
         return JSONResponse(await manager.purge(_parse_queue(fields), query))
 
     async def process(request: Request) -> Response:
         return JSONResponse((await manager.replay_due(_replay_authorizer(request))).document())
 
     async def run_replay(request: Request, fields: Mapping[str, Any], query: Query) -> ReplayReport:
-        force = fields.get("force") is True
+        force, query = fields.get("force") is True, replace(query, tenant=select_tenant(request))
         return await manager.replay(
             _parse_queue(fields), query, admit=_replay_authorizer(request), force=force
         )
@@ -131,6 +134,8 @@ def _replay_authorizer(request: Request) -> Admit:
     def admit(event: Message) -> None:
         try:
             holder.require(replay_permission(event))
+            if holder.tenant:
+                _require_tenant_replay(event, holder.tenant)
         except AccessDenied as error:
             raise NotAllowed(error.message) from None
 
@@ -150,21 +155,48 @@ def replay_permission(event: Message) -> str:
     Only events that can change a function are parsed, because invocations can be large and this process has
     little memory.
     """
+    if _contains_events(event):
+        return DEPLOY
+    if event.routing_key not in MUTATING_TYPES:
+        return OPERATE
+    parsed = _parse_event(event)
+    # Another version of the control plane may process an event that cannot be parsed here.
+    return DEPLOY if parsed is None else required_permission(parsed, again=True)
+
+
+def _require_tenant_replay(event: Message, tenant: str) -> None:
+    """Allow only invocations of the tenant's functions and its custom events. Raises AccessDenied.
+
+    A replay passes through the Broker, so the control plane does not apply the tenant's restrictions to it.
+    """
+    is_allowed = event.routing_key == START_EVENT or is_custom_type(event.routing_key)
+    if not is_allowed:
+        parsed = _parse_event(event)  # Its data may name another function than its attributes do.
+        is_allowed = isinstance(parsed, Invocation | JobStart) and parsed.function.third_party_id == tenant
+    if not is_allowed or _contains_events(event):
+        raise AccessDenied(
+            f"a credential of tenant {tenant} can replay only its invocations and custom events; send this "
+            "event to the control plane again instead"
+        )
+
+
+def _contains_events(event: Message) -> bool:
+    """Return whether the Broker would deliver an event's data as separate events."""
     content_type = event.content_type or ""
     data_type = (
         structured_attributes(event.body).get("datacontenttype", "")
         if is_structured(content_type)
         else content_type
     )
-    if data_type.strip().lower().startswith(_CLOUDEVENTS_PREFIX):
-        return DEPLOY  # The Broker delivers data of this type as separate events.
-    if event.routing_key not in MUTATING_TYPES:
-        return OPERATE
-    attributes = {name: text for name, text in event.headers.items() if name.startswith(PREFIX)}
-    headers = {name: quote(str(text)) for name, text in attributes.items()} | {"content-type": content_type}
+    return data_type.strip().lower().startswith(NESTED_EVENTS_PREFIX)
+
+
+def _parse_event(event: Message) -> Event | None:
+    """Parse an event as the control plane would. Return None if it is invalid."""
+    headers = {name: quote(str(text)) for name, text in event.headers.items() if name.startswith(PREFIX)}
+    headers["content-type"] = event.content_type or ""
     try:
         parsed = read_event(headers.items(), event.body, create_request_context({})).event
-    except InvalidEvent as error:
-        parsed = error
-    # Another version of the control plane may process an event that cannot be parsed here.
-    return DEPLOY if isinstance(parsed, InvalidEvent) else required_permission(parsed, again=True)
+    except InvalidEvent:
+        return None
+    return None if isinstance(parsed, InvalidEvent) else parsed

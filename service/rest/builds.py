@@ -33,6 +33,7 @@ from service.rest.logs import (
 )
 from service.rest.parameters import function_from_path, parameter_errors, revision_from_path
 from service.routing import Endpoint
+from service.tenant_scope import select_tenant
 
 _LARGE_FIELDS: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
@@ -59,6 +60,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     async def list_builds(request: Request) -> Response:
         started_at = time.monotonic()
         filters: dict[str, Any] = parameters.validate(request.query_params, _PARAMETERS)
+        filters["third_party_id"] = select_tenant(request, filters.get("third_party_id", ""))
         query = Query(**filters | {"limit": int(filters.get("limit", DEFAULT_LIMIT))})
         builds = await automation.builds.list(query)
         return JSONResponse(
@@ -125,7 +127,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     async def search(request: Request) -> Response:
         name, value = _parse_search(request.query_params)
         evidence = automation.provenance
-        chains = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
+        matches = await (evidence.by_digest(value) if name == "digest" else evidence.by_event(value))
+        chains = [chain for chain in matches if request.state.holder.may_access(chain["third_party_id"])]
         return JSONResponse({"revisions": [dict(chain) for chain in chains], "count": len(chains)})
 
     async def attestation(request: Request) -> Response:
@@ -164,7 +167,9 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 async def get_requested_build(automation: Automation, request: Request, *, preview: bool = False) -> Entry:
     """Return the build in the path. Raises NotFound, DependencyUnavailable or Saturated."""
     build_id = request.path_params["build_id"]
-    build = await automation.builds.find(build_id, preview=preview) if BUILD_ID.accepts(build_id) else None
+    build = None
+    if BUILD_ID.accepts(build_id):
+        build = await automation.builds.find(build_id, preview=preview, tenant=select_tenant(request))
     if build is None:
         raise NotFound("build not found, or it has expired; GET /builds lists all builds")
     return build

@@ -45,14 +45,14 @@ class EnvironmentStatus:
         self._checked_at = -math.inf
         self._running_check: asyncio.Task[None] | None = None
 
-    async def conditions(self) -> tuple[Condition, ...]:
-        """Return the environment's conditions, most severe first."""
+    async def conditions(self, tenant: str = "") -> tuple[Condition, ...]:
+        """Return the environment's conditions, most severe first. With a tenant, omit those of others."""
         if self._running_check is None and time.monotonic() - self._checked_at > CACHE_SECONDS:
             self._running_check = asyncio.create_task(self._check())
         if self._running_check:
             # The check continues for other requests if this one is cancelled.
             await asyncio.wait([self._running_check])
-        return environment_conditions(self._latest)
+        return environment_conditions(_restrict(self._latest, tenant) if tenant else self._latest)
 
     async def _check(self) -> None:
         try:
@@ -105,13 +105,26 @@ class EnvironmentStatus:
         )
 
 
+def _restrict(observed: EnvironmentObservations, tenant: str) -> EnvironmentObservations:
+    """Return the observations about shared components and about one tenant's functions.
+
+    The errors of background tasks may name any function, and dead letters are counted for all tenants.
+    """
+    return EnvironmentObservations(
+        away=observed.away,
+        broker=observed.broker,
+        unready_triggers=observed.unready_triggers,
+        backlog={name: count for name, count in observed.backlog.items() if name.startswith(f"{tenant}/")},
+        unknown=[name for name in observed.unknown if name.startswith(f"{tenant}/")],
+    )
+
+
 def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> list[Endpoint]:
     """Return the endpoints."""
 
     async def status(request: Request) -> Response:
-        return JSONResponse(
-            {"conditions": [condition.as_json() for condition in await environment.conditions()]}
-        )
+        conditions = await environment.conditions(request.state.holder.tenant)
+        return JSONResponse({"conditions": [condition.as_json() for condition in conditions]})
 
     async def broker(request: Request) -> Response:
         problem = await service.automation.probe_broker()
@@ -126,6 +139,7 @@ def endpoints(service: ServiceDependencies, environment: EnvironmentStatus) -> l
             {
                 "name": holder.name or None,
                 "rights": holder.sorted_permissions,
+                **({"tenant": holder.tenant} if holder.tenant else {}),
                 "environment": service.settings.environment,
                 "namespace": service.settings.namespace,
                 "version": VERSION,

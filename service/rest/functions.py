@@ -5,6 +5,7 @@ import hashlib
 import time
 import uuid
 from collections.abc import Awaitable, Callable, Container, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -15,7 +16,7 @@ from automation.app import Automation
 from automation.background.drift_checker import Restoration
 from automation.events.field_readers import NAME, OBJECT_NAME, Syntax
 from automation.events.model import EventMeta, FunctionId
-from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Query
+from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
 from service.data_access import DataAccess
 from service.dependencies import ServiceDependencies
@@ -24,6 +25,7 @@ from service.responses import JSONResponse
 from service.rest import parameters
 from service.rest.parameters import function_from_path
 from service.routing import Endpoint
+from service.tenant_scope import select_tenant
 
 FUNCTION_PATH: Final = "/functions/{third_party_id}/{parser_id}"
 
@@ -58,7 +60,12 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     long_poll = LongPoll(lambda function: automation.describe(function), lambda: service.health.draining)
 
     async def list_functions(request: Request) -> Response:
-        page = await automation.list_functions(parse_query(request.query_params))
+        query = parse_query(request, request.query_params)
+        page = await (
+            _list_with_own_cursor(automation, query)
+            if request.state.holder.tenant
+            else automation.list_functions(query)
+        )
         summaries = await DataAccess.for_request(automation, request).summaries(page.functions)
         return parameters.page_response("functions", summaries, page.after)
 
@@ -92,9 +99,9 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def list_unknown(request: Request) -> Response:
         """List the functions that are in the cluster but not in the state."""
-        return JSONResponse(
-            {"functions": [vars(function) for function in sorted(automation.health_monitor.unknown)]}
-        )
+        unknown, holder = sorted(automation.health_monitor.unknown), request.state.holder
+        visible = [vars(function) for function in unknown if holder.may_access(function.third_party_id)]
+        return JSONResponse({"functions": visible})
 
     async def plan_restoration(request: Request) -> Response:
         function_id = function_from_path(request)
@@ -144,9 +151,21 @@ async def get_replay_test(
     return {**replay_test, "calls": invocations}
 
 
-def parse_query(query_params: QueryParams) -> Query:
-    """Parse the query parameters. Raises InvalidEvent."""
+async def _list_with_own_cursor(automation: Automation, query: Query) -> Page:
+    """Return a page whose cursor is one of its functions, and never the stack of another tenant."""
+    page = await automation.list_functions(query)
+    while page.after and not page.functions:
+        page = await automation.list_functions(replace(query, after=page.after))
+    if not page.after:
+        return page
+    last = page.functions[-1]
+    return replace(page, after=FunctionId(last["third_party_id"], last["parser_id"]).stack)
+
+
+def parse_query(request: Request, query_params: QueryParams) -> Query:
+    """Parse the query parameters, and restrict them to the request's tenant. Raises PlatformError."""
     values = parameters.validate_paged(query_params, _LIST_PARAMETERS, DEFAULT_LIMIT)
+    values["third_party_id"] = select_tenant(request, values.get("third_party_id", ""))
     return Query(text=values.pop("q", ""), **values)
 
 

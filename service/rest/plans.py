@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from starlette.datastructures import QueryParams
@@ -23,6 +24,7 @@ from service.request_context import RequestContext
 from service.responses import JSONResponse
 from service.rest import parameters
 from service.routing import Endpoint
+from service.tenant_scope import select_tenant
 
 MAX_REASON_CHARACTERS: Final = 2048
 
@@ -39,7 +41,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     automation = service.automation
 
     async def list_plans(request: Request) -> Response:
-        page = await automation.list_plans(parse_query(request.query_params))
+        page = await automation.list_plans(parse_query(request, request.query_params))
         return parameters.page_response("plans", page.plans, page.after)
 
     async def approve(request: Request) -> Response:
@@ -61,21 +63,21 @@ async def resolve_plan_id(automation: Automation, request: Request) -> str:
     """Return the full ID of the plan in the path, which may be a prefix. Raises NotFound."""
     requested: str = request.path_params["plan_id"]
     prefix = _ID_PREFIX.fullmatch(requested)
-    matches = (
-        (await automation.list_plans(Query(plan_id=f"plan-{prefix[1]}", limit=2))).plans if prefix else ()
-    )
-    if len(matches) == 1:
-        return str(matches[0]["plan_id"])
-    if not PLAN_ID.accepts(requested):
+    tenant, matches = select_tenant(request), tuple[dict[str, Any], ...]()
+    if prefix:
+        query = Query(third_party_id=tenant, plan_id=f"plan-{prefix[1]}", limit=2)
+        matches = (await automation.list_plans(query)).plans
+    plan_id = str(matches[0]["plan_id"]) if len(matches) == 1 else requested
+    if not PLAN_ID.accepts(plan_id) or (tenant and await automation.find_plan_tenants(plan_id) != {tenant}):
         raise NotFound(
             "no pending plan has this ID, or the ID prefix is ambiguous; GET /plans lists all pending plans"
         )
-    if matches:
+    if len(matches) > 1:
         raise NotFound(
             "an earlier release assigned this ID to plans of several functions; resubmit each change to "
             "get a unique ID"
         )
-    return requested
+    return plan_id
 
 
 async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[Event, Reply]:
@@ -107,7 +109,10 @@ async def approve_plan(service: ServiceDependencies, request: Request) -> tuple[
 async def resend_event(
     service: ServiceDependencies, context: RequestContext, plan_id: str, extensions: Mapping[str, Any]
 ) -> tuple[Event, Reply]:
-    """Process the event of a plan again, with additional attributes. Raises NotFound."""
+    """Process the event of a plan again, with additional attributes. Raises NotFound.
+
+    `plan_id` must come from `resolve_plan_id`, which checks the plan's tenant.
+    """
     message = await service.automation.read_plan_event(plan_id)
     if message is None:
         raise NotFound(
@@ -116,8 +121,10 @@ async def resend_event(
             "event from a batch, resend it with the planid attribute"
         )
     incoming = await large_payloads.run(len(message), read_stored, message, extensions, context)
+    # The event's content was authorized for its sender. It may be one that the approver could not send.
+    unrestricted = replace(context, tenant="") if context.tenant else context
     # Any reader may see what a pending plan would change.
-    return await service.cloud_events.process(incoming, context, again="dryrun" in extensions)
+    return await service.cloud_events.process(incoming, unrestricted, again="dryrun" in extensions)
 
 
 async def reject_plan(automation: Automation, request: Request, reason: str) -> dict[str, Any]:
@@ -142,9 +149,11 @@ async def reject_plan(automation: Automation, request: Request, reason: str) -> 
     }
 
 
-def parse_query(query_params: QueryParams) -> Query:
-    """Parse the query parameters. Raises InvalidEvent."""
-    return Query(**parameters.validate_paged(query_params, _PARAMETERS, DEFAULT_LIMIT))
+def parse_query(request: Request, query_params: QueryParams) -> Query:
+    """Parse the query parameters, and restrict them to the request's tenant. Raises PlatformError."""
+    values = parameters.validate_paged(query_params, _PARAMETERS, DEFAULT_LIMIT)
+    values["third_party_id"] = select_tenant(request, values.get("third_party_id", ""))
+    return Query(**values)
 
 
 def _parse_reason(body: dict[str, Any]) -> str:

@@ -41,6 +41,7 @@ from service.rest.failure_lines import LOG_TIMEOUT_SECONDS, MAX_LOG_DELAY, with_
 from service.rest.logs import log_response
 from service.rest.parameters import function_from_path
 from service.routing import Endpoint
+from service.tenant_scope import select_tenant
 
 _ID: Final = re.compile(r"[0-9a-f]{6,16}")
 _PROGRESS_LINES: Final = 200
@@ -76,7 +77,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
 
     async def list_runs(request: Request) -> Response:
         access = DataAccess.for_request(automation, request)
-        page = await query_runs(automation, request.query_params, with_data=access.sees_data)
+        page = await query_runs(automation, request, request.query_params)
         dropped = {"dropped_records": page.dropped_records} if page.dropped_records else {}
         return parameters.page_response("runs", await access.describe_runs(page.runs), page.after, **dropped)
 
@@ -153,16 +154,17 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     ]
 
 
-async def query_runs(automation: Automation, query_params: QueryParams, *, with_data: bool) -> Page:
-    """Return a page of runs. Raises PlatformError.
+async def query_runs(automation: Automation, request: Request, query_params: QueryParams) -> Page:
+    """Return a page of the runs that a request may access. Raises PlatformError.
 
     With `all`, `slowest` or `text`, the page includes recorded invocations.
     """
     values = parameters.validate_paged(query_params, _PARAMETERS, DEFAULT_LIMIT)
     include_all, slowest, text = (values.pop(name, "") for name in ("all", "slowest", "text"))
+    values["third_party_id"] = select_tenant(request, values.get("third_party_id", ""))
     query = Query(**values)
     if include_all or slowest or text:
-        run_filter = RunFilter(with_data=with_data, text=text, slowest=bool(slowest))
+        run_filter = RunFilter(with_data=request.state.holder.sees_data, text=text, slowest=bool(slowest))
         page = await automation.list_invocations(query, run_filter)
     else:
         page = await automation.runs.list(query)
@@ -183,7 +185,7 @@ async def get_requested_run(automation: Automation, request: Request) -> Run:
         run = await automation.runs.find(run_id) or await automation.find_invocation(
             run_id, with_data=with_data
         )
-    if run is None:
+    if run is None or not request.state.holder.may_access(run.function.third_party_id):
         raise NotFound(
             "run not found: it does not exist, it has expired, or the ID prefix is ambiguous; GET "
             "/runs lists all runs"

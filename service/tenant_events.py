@@ -1,0 +1,146 @@
+"""Restricts the events that a tenant's credential may send.
+
+The checks read only the event and the settings. An event that waits for approval therefore still names only
+the tenant's own code, images and Secrets when someone else approves it.
+"""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from automation.app import Automation
+from automation.dead_letters.model import REJECTION_ATTRIBUTE
+from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
+from automation.events.http_binding import HOLDS_EVENTS, NESTED_EVENTS_PREFIX
+from automation.events.model import (
+    BuildCancel,
+    BuildRequest,
+    BuildStart,
+    CustomEvent,
+    Event,
+    FunctionDeploy,
+    FunctionPromote,
+    FunctionRestart,
+    FunctionRollback,
+    Invocation,
+    JobStart,
+    ServiceDelete,
+)
+from automation.functions.admission import foreign_secret_problems
+from automation.settings import AutomationSettings
+from components import naming
+from service.errors import AccessDenied
+from service.tenant_scope import require_own_function
+
+_ALLOWED_EVENTS: Final = (
+    BuildCancel,
+    BuildStart,
+    FunctionDeploy,
+    FunctionPromote,
+    FunctionRestart,
+    FunctionRollback,
+    Invocation,
+    JobStart,
+    ServiceDelete,
+)
+"""Build results are missing because they can name any image, and responses because they can name any run."""
+
+
+def restrict_event(event: Event, tenant: str, automation: Automation) -> Event:
+    """Return the event to process for a tenant's credential. Raises AccessDenied or a 404 error."""
+    if isinstance(event, CustomEvent):
+        return _restrict_custom_event(event, tenant, automation)
+    if event.function:
+        require_own_function(tenant, event.function)
+    if not isinstance(event, _ALLOWED_EVENTS):
+        raise AccessDenied(
+            f"a credential of tenant {tenant} cannot send {event.meta.type}; allowed: commands, invocations "
+            "and custom events"
+        )
+    if isinstance(event, BuildRequest):
+        settings = automation.deps.settings
+        problems = list(_find_source_problems(event, settings))
+        if isinstance(event, FunctionDeploy):
+            problems += [*_find_image_problems(event, settings), *_find_secret_problems(event)]
+        if problems:
+            raise AccessDenied(problems[0], details=tuple(problems))
+    return event
+
+
+def _restrict_custom_event(event: CustomEvent, tenant: str, automation: Automation) -> CustomEvent:
+    """Return the event with the tenant set, if only that tenant's functions can receive it."""
+    source = event.meta.source
+    for named in (tenant_of(event.attributes), tenant_of({"source": source})):
+        if named not in ("", tenant):
+            raise AccessDenied(
+                f"the event names tenant {format_value(named)}, but this credential is restricted to tenant "
+                f"{tenant}; correct {TENANT_ATTRIBUTE} or source"
+            )
+    attributes = {**event.attributes, TENANT_ATTRIBUTE: tenant}
+    if automation.subscribers.is_shared_source(attributes):
+        raise AccessDenied(
+            f"source: {format_value(source)} is shared with all tenants, but this credential is restricted "
+            f"to tenant {tenant}; use another source"
+        )
+    content_type = str(attributes.get("datacontenttype", "")).strip().lower()
+    if (
+        content_type.startswith(NESTED_EVENTS_PREFIX)
+        or {HOLDS_EVENTS, REJECTION_ATTRIBUTE} & attributes.keys()
+    ):
+        raise AccessDenied(
+            f"a credential of tenant {tenant} cannot send an event that contains other events; send them "
+            "as a batch"
+        )
+    return replace(event, attributes=attributes)
+
+
+def _find_source_problems(event: BuildRequest, settings: AutomationSettings) -> Iterator[str]:
+    ids = event.function.third_party_id, event.function.parser_id
+    own_folder = naming.own_source_prefix(*ids)
+    if event.source_prefix:
+        if not naming.is_own_source(
+            event.source_prefix, *ids, is_upload=event.source_bucket == settings.context_bucket
+        ):
+            yield (
+                f"source location {format_value(event.source_prefix)} is not allowed for a tenant's "
+                f"credential; allowed: {own_folder} and uploads for this function; move the code there"
+            )
+    elif _reads_default_location(event) and settings.build.source_place != naming.OWN:
+        yield (
+            "the event names no source location, and all tenants share the default location; send "
+            f"s3_prefix: {own_folder}, or use `kn-lambda deploy`"
+        )
+
+
+def _reads_default_location(event: BuildRequest) -> bool:
+    """Return whether an event without a source location reads code from a location that it does not name."""
+    if isinstance(event, BuildStart):
+        return bool(event.source_bucket) or not event.retry
+    return event.has_source and event.code is None and not event.image
+
+
+def _find_image_problems(event: FunctionDeploy, settings: AutomationSettings) -> Iterator[str]:
+    """Allow only the tenant's own path in the platform's registry.
+
+    The rest of that registry holds all tenants' builds and cached layers. Admission checks other registries.
+    """
+    image, registry = event.image.lower(), settings.registry.lower()
+    host = registry.partition("/")[0].partition(":")[0]
+    if not image.startswith((f"{host}/", f"{host}:")):
+        return
+    own_path = f"{settings.registry}/{event.function.third_party_id}/"
+    # A public registry may hold both the platform's repositories and images that the operator has allowed.
+    is_outside = "/" in registry and f"/{registry.partition('/')[2]}/" not in image
+    is_own = event.image.startswith(own_path) and not event.image.startswith(settings.image_repository)
+    if not (is_own or is_outside):
+        yield (
+            f"spec.source.image: {event.image!r} is not allowed for a tenant's credential; allowed in "
+            f"{settings.registry}: images under {own_path}; to run an earlier build, roll back"
+        )
+
+
+def _find_secret_problems(event: FunctionDeploy) -> Iterator[str]:
+    # A layer's variable takes effect later, when the one that overrides it is removed.
+    layers = (event.layers.file, event.layers.flags) if event.layers else ()
+    variables = (variable for layer in (event.configuration, *layers) for variable in layer.secrets)
+    yield from foreign_secret_problems(dict.fromkeys(variables), event.function.third_party_id)
