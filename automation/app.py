@@ -46,6 +46,7 @@ from automation.events.model import (
     ResponseEvent,
     ServiceDelete,
 )
+from automation.function_secrets import FunctionSecrets
 from automation.function_stacks import records
 from automation.function_stacks.function_list import Page, Query
 from automation.functions import program, replies
@@ -71,6 +72,7 @@ from automation.runs.receiver import RecordReceiver
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked
 from automation.runs.store import Runs
+from automation.stored_tokens import StoredTokens
 from automation.threads import BoundedExecutor
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
@@ -134,6 +136,8 @@ class Automation:
             process_exits=self.process_exits,
         )
         self._statistics = InvocationStatistics(deps.calls, system) if deps.calls else None
+        self._stored_tokens = StoredTokens(deps.token_storage, system) if deps.token_storage else None
+        self._secrets = FunctionSecrets(deps.secret_storage, system) if deps.secret_storage else None
 
         self.subscribers = Subscribers(settings.functions.shared_sources)
         self.subscriptions = SubscriptionWatcher(deps.subscriptions, self.subscribers, system)
@@ -495,6 +499,20 @@ class Automation:
             )
         return self._statistics
 
+    @property
+    def stored_tokens(self) -> StoredTokens:
+        """The tokens that users have created. Raises DependencyUnavailable without a storage."""
+        if self._stored_tokens is None:
+            raise DependencyUnavailable("this control plane has no storage for tokens")
+        return self._stored_tokens
+
+    @property
+    def secrets(self) -> FunctionSecrets:
+        """The Secrets of functions. Raises DependencyUnavailable without a storage."""
+        if self._secrets is None:
+            raise DependencyUnavailable("this control plane has no storage for secrets")
+        return self._secrets
+
     async def ready(self) -> Mapping[str, str]:
         """Return `ok` or the problem for each dependency."""
         self.periodic_tasks.start()
@@ -511,6 +529,8 @@ class Automation:
             self.correlated_logs,
             self.function_logs,
             self._statistics,
+            self._stored_tokens,
+            self._secrets,
         )
         for component in (
             self.foreign_events,

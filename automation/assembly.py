@@ -88,8 +88,10 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     from automation.adapters.kubernetes.job_runs import KubernetesJobRuns
     from automation.adapters.kubernetes.rabbitmq_topology import KubernetesTopology
     from automation.adapters.kubernetes.rollouts import KubernetesRollouts
+    from automation.adapters.kubernetes.secret_storage import KubernetesSecretStorage
     from automation.adapters.kubernetes.subscriptions import KubernetesSubscriptions
     from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
+    from automation.adapters.kubernetes.token_storage import KubernetesTokenStorage
     from automation.adapters.observability import Loki, PrometheusCalls
     from automation.adapters.s3 import ConditionalWriteCheck, S3Objects, S3Store
     from automation.builds import preparation
@@ -126,6 +128,8 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         collected_logs=Loki(settings, lambda function: records.read(stacks, function).state)
         if loki
         else None,
+        token_storage=KubernetesTokenStorage(settings),
+        secret_storage=KubernetesSecretStorage(settings),
         not_durable=ConditionalWriteCheck(settings).unsupported_reason,
     )
 

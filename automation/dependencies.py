@@ -24,6 +24,7 @@ from automation.calls.subscribers import SubscriptionSource
 from automation.compat.replicas import ReplicaLister
 from automation.durable.journal import OpenRuns
 from automation.events.model import FunctionId
+from automation.function_secrets import SecretStorage
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList
 from automation.functions.state import FunctionState
@@ -50,6 +51,7 @@ from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.store import RunStore
 from automation.settings import AutomationSettings
+from automation.stored_tokens import TokenStorage
 from kn_common.state_storage.system import REAL, System
 
 STACKS_GRACE_SECONDS: Final = 5.0
@@ -114,6 +116,8 @@ class Dependencies:
     calls: StatisticsSource | None = None
     collected_logs: CollectedLogs | None = None
     """Function logs that another system collects. None means that the control plane stores them."""
+    token_storage: TokenStorage | None = None
+    secret_storage: SecretStorage | None = None
     system: System = REAL
     """Clocks, sleep, threads and locks."""
     not_durable: Callable[[], str] = lambda: ""
@@ -195,6 +199,8 @@ class Dependencies:
             self.collected_logs,
             self.call_counts,
             self.calls,
+            self.token_storage,
+            self.secret_storage,
         ]
         for client in filter(None, (*clients, self.dead_letters, *self._cursors)):
             client.close()

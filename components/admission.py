@@ -35,6 +35,7 @@ class Admission(BaseComponent):
             "functions": manifests.function_policy(f"{args.namespace}-functions", registries, audience),
             "builds": manifests.build_policy(f"{args.namespace}-builds", registries),
             "labels": manifests.label_policy(f"{args.namespace}-labels", args.namespace),
+            "secrets": manifests.secret_policy(f"{args.namespace}-secrets", args.namespace),
         }
         for key, policy in policies.items():
             resource = self._add(f"{key}-policy", policy)

@@ -14,6 +14,8 @@ from typing import Final
 
 FUNCTION: Final = "lambda-"
 """The prefix of function names."""
+SECRET_PREFIX: Final = "function-"  # noqa: S105 - of a name
+"""Prefix of Secrets for functions. It keeps events from using the platform's own Secrets."""
 MAX_LABEL: Final = 63
 """Maximum length of a DNS-1123 label and of a label value, in characters."""
 
@@ -163,7 +165,7 @@ def secret_prefix(third_party_id: str) -> str:
     """
     alphanumeric = sanitize(third_party_id, MAX_LABEL).replace("-", "")
     part = alphanumeric if alphanumeric == third_party_id else f"{alphanumeric}.{digest(third_party_id)}"
-    return f"function-{part}-"
+    return f"{SECRET_PREFIX}{part}-"
 
 
 def function_secret(third_party_id: str, parser_id: str) -> str:

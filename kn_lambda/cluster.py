@@ -1,4 +1,4 @@
-"""Accesses the Kubernetes API as the user, because the control plane cannot read Secrets."""
+"""Accesses the Kubernetes API as the user, to read and write Secrets."""
 
 import http.client
 import json

@@ -44,6 +44,10 @@ COMMANDS = {
     ),
     "secret ls": ("list a function's secret keys, without their values", "secret:list_keys"),
     "secret rm": ("delete a secret", "secret:remove"),
+    "token": ("create, list and revoke API tokens", ""),
+    "token create": ("create a token and print it", "token:create"),
+    "token ls": ("list the tokens that `token create` has created", "token:list_tokens"),
+    "token revoke": ("revoke a token", "token:revoke"),
     "dlq": ("inspect, replay and purge the dead-letter queue", ""),
     "dlq ls": ("list dead letters", "dlq:list_dead_letters"),
     "dlq show": ("show a dead letter", "dlq:show"),
@@ -91,6 +95,7 @@ ALIASES = {
     "runs list": "runs ls",
     "context list": "context ls",
     "secret list": "secret ls",
+    "token list": "token ls",
 }
 FORMER_COMMANDS = ("get", "dead", "dead ls", "dead show", "dead replay", "dead purge")
 """Former command names. They are hidden from the help, but older control planes mention them in hints."""

@@ -344,6 +344,28 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("check that the secret can be deleted without deleting it"),
         *_CLUSTER,
     ),
+    "token create": (
+        _positional("token_name", "a name for the token, such as ci", "NAME"),
+        _flag(
+            "--rights",
+            "comma-separated permissions: read, operate, data, deploy or approve (default: read)",
+            "LIST",
+            default="read",
+        ),
+        _flag(
+            "--tenant",
+            "the only tenant that the token can access (default: the same tenants as your token)",
+            "TENANT",
+            default=None,
+            dest="token_tenant",
+        ),
+        _dry_run("check that the token can be created without creating it"),
+    ),
+    "token ls": (_flag("--tenant", "list only the tokens of this tenant", "TENANT", dest="token_tenant"),),
+    "token revoke": (
+        _positional("token_id", "the token's ID, as shown by `token ls`", "ID"),
+        _dry_run("show which token would be revoked without revoking it"),
+    ),
     "dlq ls": (_CAUSE, _POISON),
     "dlq show": (_LETTER, _POISON),
     "dlq replay": (_OPTIONAL_LETTER, _CAUSE, _POISON, _DLQ_DRY_RUN, _YES),
@@ -404,6 +426,7 @@ EXAMPLES = {
     "runs retry": ("runs retry 3f9a01c2", "runs retry --all hello"),
     "runs callback": ("runs callback 3fa1b2c4 true", "runs callback 3fa1b2c4 approval --fail 'too late'"),
     "secret set": ("secret set hello API_KEY", "secret set hello API_KEY < file"),
+    "token create": ("token create ci --tenant acme --rights deploy",),
     "context set": ("context set dev --server https://lambda.example.com --token-stdin < token",),
     "completion": (
         "completion bash > ~/.local/share/bash-completion/completions/kn-lambda",

@@ -29,7 +29,8 @@ from service.rate_limits import ReadRate
 from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
-from service.rest import builds, code, environment, functions, logs, plans, runs
+from service.rest import builds, code, environment, functions, logs, plans, runs, secrets
+from service.rest import tokens as token_endpoints
 from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.sessions import Sessions
 from service.settings import AppSettings
@@ -74,7 +75,8 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             arriving=InFlightBodies(MAX_IN_FLIGHT_BYTES),
         ),
     )
-    tokens, read_rate = Tokens(settings.api_tokens_file), ReadRate(settings.read_rate, time.monotonic)
+    tokens = Tokens(settings.api_tokens_file, lambda: automation.stored_tokens)
+    read_rate = ReadRate(settings.read_rate, time.monotonic)
     event_authenticator = EventAuthenticator(tokens, Signatures(settings.signatures, time.time))
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
@@ -82,7 +84,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         RejectedEvents(settings.refused_events_url),
         environment.EnvironmentStatus(service),
     )
-    modules = (event_schemas, code, plans, functions, builds, logs, runs)
+    modules = (event_schemas, code, plans, functions, builds, logs, runs, secrets, token_endpoints)
     endpoints = [
         *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
         *RecordEndpoint(service).endpoints(),

@@ -5,6 +5,7 @@ depends on what the event does and not on its name. Every component that accepts
 module: the event routes, the REST API, the console, the dead-letter service and AWS's Invoke.
 """
 
+import time
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -29,7 +30,7 @@ from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ
 from service.errors import AccessDenied, InvalidSignature, Unauthorized
 from service.event_signatures import Signatures
 from service.rate_limits import ReadRate
-from service.route_policy import BROKER_ONLY, Port, RoutePolicy
+from service.route_policy import BROKER_ONLY, EVENT_SENDER, Port, RoutePolicy
 from service.routing import Recheck
 from service.sessions import COOKIE, SCHEME, Sessions, require_same_origin
 from service.tenant_scope import enforce_scope
@@ -174,9 +175,12 @@ class RequestAuthenticator:
         self._rate = rate
         self._sessions = sessions
         self._identities = identities
+        self._forwarding = sessions or Sessions(tokens, time.time)
 
     async def admit(self, request: Request, policy: RoutePolicy) -> Recheck | None:
         """Check the permission that a route requires. Raises Unauthorized, AccessDenied or RateLimited."""
+        if policy.requirement in (EVENT_SENDER, BROKER_ONLY):
+            await self._tokens.load(request.headers.get("authorization"))  # For `EventAuthenticator`.
         if policy.requirement not in RIGHTS:
             return None
         holder = await self._authenticate(request, policy)
@@ -192,7 +196,6 @@ class RequestAuthenticator:
     async def _authenticate(self, request: Request, policy: RoutePolicy) -> Holder:
         """Return the sender, and store the credentials for requests that are forwarded to other services."""
         authorization = request.headers.get("authorization")
-        request.state.handed_on = authorization or ""
         if self._sessions and policy.in_browsers:
             cookie = request.cookies.get(COOKIE, "")
             id_token = self._identities.extract_token(authorization) if self._identities else ""
@@ -203,16 +206,24 @@ class RequestAuthenticator:
                 holder = await self._authenticate_browser(
                     self._sessions, cookie, id_token, policy.requirement
                 )
-                if holder.identified:
-                    cookie = self._sessions.for_forwarding(policy.requirement, holder)
-                request.state.handed_on = f"{SCHEME}{cookie}"
+                request.state.handed_on = self._forward(holder, policy, f"{SCHEME}{cookie}")
                 return holder
-        return self._tokens.check(authorization, policy.requirement)
+        await self._tokens.load(authorization)
+        holder = self._tokens.check(authorization, policy.requirement)
+        request.state.handed_on = self._forward(holder, policy, authorization or "")
+        return holder
+
+    def _forward(self, holder: Holder, policy: RoutePolicy, authorization: str) -> str:
+        """Return the Authorization header for other services, which know only the token file."""
+        if holder.identified or holder.stored:
+            return f"{SCHEME}{self._forwarding.for_forwarding(policy.requirement, holder)}"
+        return authorization
 
     async def _authenticate_browser(
         self, sessions: Sessions, cookie: str, id_token: str, permission: str
     ) -> Holder:
         """Return a session's user. A token session takes precedence, as it may have more permissions."""
+        await sessions.load(cookie)
         try:
             return sessions.holder(cookie, permission)
         except Unauthorized:

@@ -159,6 +159,7 @@ def create_authenticator(tokens: Tokens) -> Admit:
     async def admit(request: Request, policy: RoutePolicy) -> None:
         if policy.requirement in RIGHTS:
             authorization = _to_bearer_header(request.headers.get("authorization"))
+            await tokens.load(authorization)
             request.state.holder = holder = tokens.check(authorization, policy.requirement)
             request.state.context.set_sender(holder.sender, holder.tenant)
 

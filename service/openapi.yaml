@@ -501,6 +501,111 @@ paths:
       in: path
       required: true
       schema: *name
+  /functions/{third_party_id}/{parser_id}/secrets:
+    get:
+      operationId: listSecrets
+      summary: List the keys of a function's Secret
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKeys'}}}}
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+    parameters: *function
+  /functions/{third_party_id}/{parser_id}/secrets/{key}:
+    put:
+      operationId: setSecret
+      summary: Set a key of a function's Secret. Running instances keep the old value until they restart
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKey'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: &dry_run
+      - {name: dry_run, in: query, schema: {type: string, enum: ['true', 'false']}, description: Check the request without changing anything.}
+      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB and without NUL bytes.}
+    delete:
+      operationId: deleteSecret
+      summary: Delete a key of a function's Secret
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKey'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+    parameters:
+    - *third_party_in_path
+    - *parser_in_path
+    - {name: key, in: path, required: true, schema: {type: string, pattern: '^[A-Za-z_][A-Za-z0-9_]{0,252}$'}}
+  /tokens:
+    get:
+      operationId: listTokens
+      summary: List the tokens that were created through the API
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Tokens'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters:
+      - {name: third_party_id, in: query, schema: *name}
+    post:
+      operationId: createToken
+      summary: Create a token with at most the permissions and the tenant of the request's token
+      responses:
+        '200': {description: The dry run succeeded., content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}}
+        '201': {description: The token was created., content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '408': *late_body
+        '409': *conflict
+        '413': *long_body
+        '415': *packed_body
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/NewToken'}}}}
+  /tokens/{token_id}:
+    delete:
+      operationId: revokeToken
+      summary: Revoke a token
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Token'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+    parameters:
+    - {name: token_id, in: path, required: true, schema: {type: string, pattern: '^[0-9a-f]{12}$'}}
   /functions/{third_party_id}/{parser_id}/logs:
     get:
       operationId: functionLogs
@@ -1784,6 +1889,37 @@ components:
         namespace: {type: string, description: Namespace of the functions in the cluster.}
         version: {type: string}
       required: [name, rights, environment, namespace, version]
+      additionalProperties: false
+    NewToken:
+      type: object
+      properties:
+        name: {type: string, maxLength: 63}
+        rights: {type: array, minItems: 1, items: {type: string, enum: [read, operate, deploy, approve, data]}}
+        tenant: {anyOf: [{type: string}, {type: 'null'}], description: The default is the tenant of the request's token.}
+      required: [name, rights]
+      additionalProperties: false
+    Token:
+      type: object
+      properties:
+        id: {anyOf: [{type: string}, {type: 'null'}], description: Null in the dry run of a creation.}
+        name: {type: string, description: The name as ISSUER/NAME.}
+        rights: {type: array, items: {type: string}}
+        tenant: {anyOf: [{type: string}, {type: 'null'}]}
+        created_by: {type: string}
+        created_at: {type: string, format: date-time}
+        token: {type: string, description: The token itself. It is returned only when it is created.}
+      required: [id, name, rights, tenant, created_by, created_at]
+      additionalProperties: false
+    Tokens:
+      type: object
+      properties: {tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}, count: {type: integer}}
+      required: [tokens, count]
+      additionalProperties: false
+    SecretKey: {type: object, properties: {secret: {type: string}, key: {type: string}}, required: [secret, key], additionalProperties: false}
+    SecretKeys:
+      type: object
+      properties: {secret: {type: string}, keys: {type: array, items: {type: string}}}
+      required: [secret, keys]
       additionalProperties: false
     Reason:
       type: object

@@ -242,6 +242,14 @@ CONTROL_PLANE_ROUTES: Final = (
     *_routes(
         APPROVE, "POST /plans/{plan_id}/approve", "POST /plans/{plan_id}/reject", scope=TenantScope.FILTERED
     ),
+    *_routes(READ, "GET /functions/{third_party_id}/{parser_id}/secrets", scope=TenantScope.PATH),
+    *_routes(
+        DEPLOY,
+        "PUT /functions/{third_party_id}/{parser_id}/secrets/{key}",
+        "DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}",
+        scope=TenantScope.PATH,
+    ),
+    *_routes(DEPLOY, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
     # The console
     *_routes(
         ANONYMOUS,

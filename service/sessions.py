@@ -1,12 +1,10 @@
 """Browser sessions: a token is exchanged for a cookie, because pages cannot send the token.
 
 Sessions are stateless. A cookie contains its expiry time and is signed with its token's digest. Every replica
-accepts it, and removing the token from the file ends its sessions. Signing out deletes the browser's cookie,
+accepts it, and revoking the token ends its sessions. Signing out deletes the browser's cookie,
 but a copy stays valid until it expires.
 """
 
-import hashlib
-import hmac
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import replace
@@ -15,6 +13,7 @@ from urllib.parse import urlsplit
 
 from service import sign_in_links
 from service.errors import AccessDenied, Unauthorized
+from service.token_proofs import create_proof, find_token_id, format_id_prefix
 from service.tokens import READ, Holder, Tokens, digest_of
 
 COOKIE: Final = "__Host-knative-lambda"
@@ -53,10 +52,14 @@ class Sessions:
         self._clock = clock
         self._redeemed: dict[str, int] = {}
 
+    async def load(self, credential: str) -> None:
+        """Prepare the check of a token, a ticket or a cookie. See `Tokens.load`."""
+        await self._tokens.load(credential)
+
     def create(self, token: str) -> str:
         """Return the cookie for a token with the read permission. Raises Unauthorized or AccessDenied."""
-        self._tokens.check(f"Bearer {token}")
-        return self._sign_cookie(digest_of(token), SESSION_SECONDS)
+        holder = self._tokens.check(f"Bearer {token}")
+        return self._sign_cookie(digest_of(token), holder, SESSION_SECONDS)
 
     def redeem(self, ticket: str) -> str:
         """Exchange a sign-in link's ticket for a cookie. Raises Unauthorized or AccessDenied.
@@ -64,26 +67,28 @@ class Sessions:
         Each replica remembers the tickets that it has redeemed until they expire. This state is not shared
         between replicas.
         """
-        now, match = self._clock(), sign_in_links.TICKET.fullmatch(ticket)
+        now, (token_id, match) = self._clock(), _parse_credential(sign_in_links.TICKET, ticket)
         self._redeemed = {redeemed: expiry for redeemed, expiry in self._redeemed.items() if expiry > now}
-        if match and int(match[1]) > now and ticket not in self._redeemed:
-            for digest, holder in self._tokens.entries():
-                if hmac.compare_digest(sign_in_links.signature(digest, match[1], match[2]), match[3]):
-                    holder.require(READ)
-                    self._redeemed[ticket] = int(match[1])
-                    return self._sign_cookie(digest, SESSION_SECONDS)
+        if match and int(match[1]) > now and match[0] not in self._redeemed:
+            message = sign_in_links.format_message(match[1], match[2])
+            if signer := self._tokens.verify_proof(token_id, message, match[3]):
+                signer[1].require(READ)
+                self._redeemed[match[0]] = int(match[1])
+                return self._sign_cookie(*signer, SESSION_SECONDS)
         raise Unauthorized(
             f"this sign-in link is no longer valid: it can be used once, within "
             f"{sign_in_links.VALID_MINUTES} "
             "minutes"
         )
 
-    def _sign_cookie(self, digest: bytes, seconds: int) -> str:
+    def _sign_cookie(self, digest: bytes, holder: Holder, seconds: int) -> str:
         expiry = str(int(self._clock()) + seconds)
-        return f"{expiry}.{_signature(digest, expiry)}"
+        token_id = holder.stored.id if holder.stored else ""
+        proof = create_proof(digest, _format_message(expiry), is_stored=bool(token_id))
+        return f"{format_id_prefix(token_id)}{expiry}.{proof}"
 
     def for_forwarding(self, permission: str, user: Holder) -> str:
-        """Return a session for forwarding the request of a user who signed in without a token.
+        """Return a session for forwarding the request of a user whose credential is not in the token file.
 
         The session belongs to the token that has this permission and shares the most permissions with the
         user. The result is empty if there is no such token. The session is restricted to the user's tenant,
@@ -100,7 +105,7 @@ class Sessions:
         best = max(candidates, key=lambda entry: len(entry[1].rights & user.rights), default=None)
         if best is None:
             return ""
-        session = self._sign_cookie(best[0], FORWARDED_SECONDS)
+        session = self._sign_cookie(*best, FORWARDED_SECONDS)
         return f"{session}{_TENANT_SEPARATOR}{user.tenant}" if user.tenant else session
 
     def check(self, authorization: str | None, permission: str) -> Holder:
@@ -119,18 +124,14 @@ class Sessions:
 
     def holder(self, cookie: str, permission: str) -> Holder:
         """Return the holder of a session cookie. Raises Unauthorized or AccessDenied."""
-        match = _COOKIE_FORMAT.fullmatch(cookie)
-        is_valid = match and int(match[1]) > self._clock() and self._tokens.is_configured
-        tokens = self._tokens.entries() if is_valid else ()
-        holders = [
-            holder
-            for digest, holder in tokens
-            if match and hmac.compare_digest(_signature(digest, match[1]), match[2])
-        ]
-        if not holders:
+        token_id, match = _parse_credential(_COOKIE_FORMAT, cookie)
+        signer = None
+        if match and int(match[1]) > self._clock() and self._tokens.is_configured:
+            signer = self._tokens.verify_proof(token_id, _format_message(match[1]), match[2])
+        if signer is None:
             raise Unauthorized("the session has expired; sign in again")
-        holders[0].require(permission)
-        return holders[0]
+        signer[1].require(permission)
+        return signer[1]
 
 
 def require_same_origin(headers: Mapping[str, str]) -> None:
@@ -144,5 +145,11 @@ def require_same_origin(headers: Mapping[str, str]) -> None:
         raise AccessDenied("cross-site request rejected; open the console and try again there")
 
 
-def _signature(digest: bytes, expiry: str) -> str:
-    return hmac.new(digest, f"session until {expiry}".encode(), hashlib.sha256).hexdigest()
+def _parse_credential(pattern: re.Pattern[str], text: str) -> tuple[str, re.Match[str] | None]:
+    """Return the ID of the stored token that a cookie or ticket names, and the match of the rest."""
+    token_id = find_token_id(text)
+    return token_id, pattern.fullmatch(text.removeprefix(format_id_prefix(token_id)))
+
+
+def _format_message(expiry: str) -> str:
+    return f"session until {expiry}"

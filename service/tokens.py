@@ -1,18 +1,21 @@
-"""Bearer tokens and their permissions, from a file such as a mounted Secret.
+"""Bearer tokens and their permissions, from a file such as a mounted Secret, and from the token storage.
 
 A line is a token, or `TOKEN name=ann rights=read,deploy tenant=acme`. All lines are valid at the same time,
 so a new token can be issued before the old one is removed. The file is reloaded after changes.
 """
 
 import hmac
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
 from automation.events.model import Sender
+from automation.stored_tokens import StoredToken, StoredTokens
 from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, READ, RIGHTS, digest_of, token
 from service.errors import AccessDenied, Unauthorized
 from service.secret_files import SecretLines
+from service.token_proofs import create_proof, find_token_id, recover_digest, stored_hash
 
 __all__ = ["APPROVE", "DEPLOY", "OPERATE", "READ", "RIGHTS", "Holder", "Tokens", "digest_of", "is_bearer"]
 
@@ -33,6 +36,8 @@ class Holder:
     rights: frozenset[str] = _DEFAULT_PERMISSIONS
     tenant: str = ""
     """The only tenant that the holder may access. Empty means all tenants."""
+    stored: StoredToken | None = None
+    """The record of a token that was created through the API."""
     identified: bool = False
     """Whether an identity provider signed the user in. That provider then also handles sign-out."""
 
@@ -74,9 +79,10 @@ class Holder:
 
 
 class Tokens:
-    """The tokens of one file. Without a file, every request is rejected."""
+    """The tokens of one file, and the stored ones. Without a file, every request is rejected."""
 
-    def __init__(self, path: Path | None) -> None:
+    def __init__(self, path: Path | None, get_stored: Callable[[], StoredTokens] | None = None) -> None:
+        self._get_stored = get_stored
         self._lines = None if path is None else SecretLines(path, _parse_line)
 
     @property
@@ -84,21 +90,47 @@ class Tokens:
         """Whether a token file is configured."""
         return self._lines is not None
 
+    async def load(self, credential: str | None) -> None:
+        """Prepare the check of an Authorization header, token, session or ticket. Raises PlatformError."""
+        text = credential or ""
+        token_id = find_token_id(text[len(_SCHEME) :] if is_bearer(text) else text)
+        if token_id and self._get_stored and self.is_configured:
+            await self._get_stored().load(token_id)
+
     def check(self, authorization: str | None, permission: str = READ) -> Holder:
         """Return the holder of an Authorization header's token. Raises Unauthorized or AccessDenied."""
         if self._lines is not None and not is_bearer(authorization):
             raise Unauthorized("missing token; send the header Authorization: Bearer <token>")
         entries = self.entries()
-        digest = digest_of((authorization or "")[len(_SCHEME) :])
+        secret = (authorization or "")[len(_SCHEME) :]
+        digest = digest_of(secret)
         # Compare the digest of every token in constant time, so that timing reveals nothing.
         holders = [holder for candidate, holder in entries if hmac.compare_digest(digest, candidate)]
+        stored = self._find_stored(find_token_id(secret))
+        if stored and hmac.compare_digest(stored_hash(digest).hex(), stored.hash):
+            holders.append(_holder_of(stored))
         if not holders:
             raise Unauthorized("invalid token; request a new one")
         holders[0].require(permission)
         return holders[0]
 
+    def verify_proof(self, token_id: str, message: str, proof: str) -> tuple[bytes, Holder] | None:
+        """Return the digest and holder of the token that signed a message, or None. Raises AccessDenied."""
+        if stored := self._find_stored(token_id):
+            recovered = recover_digest(proof, message, bytes.fromhex(stored.hash))
+            return (recovered, _holder_of(stored)) if recovered else None
+        matches = [
+            (digest, holder)
+            for digest, holder in self.entries()
+            if hmac.compare_digest(create_proof(digest, message, is_stored=bool(token_id)), proof)
+        ]
+        return matches[0] if matches else None
+
+    def _find_stored(self, token_id: str) -> StoredToken | None:
+        return self._get_stored().cached.get(token_id) if token_id and self._get_stored else None
+
     def entries(self) -> tuple[tuple[bytes, Holder], ...]:
-        """Return the digest of each token with its holder. Raises AccessDenied."""
+        """Return the digest of each token in the file with its holder. Raises AccessDenied."""
         if self._lines is None:
             raise AccessDenied("the REST API is disabled; set API_TOKENS_FILE to the path of a token file")
         try:
@@ -110,6 +142,17 @@ class Tokens:
 def is_bearer(authorization: str | None) -> bool:
     """Return whether an Authorization header contains a bearer token."""
     return (authorization or "")[: len(_SCHEME)].lower() == _SCHEME
+
+
+def _holder_of(stored: StoredToken) -> Holder:
+    """Return the holder of a stored token. Its issuer has seen it, so approvals treat both as one person."""
+    return Holder(
+        name=stored.full_name,
+        also=(stored.issuer,),
+        rights=frozenset(stored.rights),
+        tenant=stored.tenant,
+        stored=stored,
+    )
 
 
 def _parse_line(line: str) -> tuple[bytes, Holder] | None:

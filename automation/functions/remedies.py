@@ -15,7 +15,7 @@ _MISSING_SECRET: Final = re.compile(
 def secret_remedies(description: Json, number: int, failure: str) -> tuple[Remedy, ...]:
     """Return the commands that set the Secrets that the kubelet reports as missing.
 
-    The control plane cannot read Secrets itself.
+    The control plane does not look up the Secrets that a function references.
     """
     missing = _MISSING_SECRET.search(failure)
     if missing is None:

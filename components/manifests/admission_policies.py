@@ -5,7 +5,7 @@ the list is not empty, the API server rejects the object. Its message lists the 
 and the fix.
 
 The platform's labels identify function pods and build pods. The third policy enforces these labels on all
-objects that the control plane creates.
+objects that the control plane creates. The fourth restricts the Secrets that it writes.
 """
 
 import json
@@ -17,6 +17,7 @@ from components.manifests.kaniko import EXECUTOR, EXECUTOR_CAPABILITIES
 from components.manifests.kaniko import SERVICE_ACCOUNT as BUILD_ACCOUNT
 from components.manifests.metadata import Manifest, manifest_of, platform_labels
 from components.manifests.rbac import SERVICE_ACCOUNT
+from components.naming import SECRET_PREFIX
 
 API_VERSION: Final = "admissionregistration.k8s.io/v1"
 
@@ -54,6 +55,8 @@ class Target:
     """CEL expression that selects the objects."""
     subject: str
     """Noun for the objects in messages."""
+    has_spec: bool = True
+    """Whether updates that leave the spec unchanged pass. If not, every update is checked."""
 
 
 def function_policy(name: str, registries: Iterable[str], audience: str = "") -> Manifest:
@@ -113,7 +116,6 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
 
 def label_policy(name: str, namespace: str) -> Manifest:
     """Return the policy that requires labels of functions or builds on the control plane's objects."""
-    user = f"system:serviceaccount:{namespace}:{SERVICE_ACCOUNT}"
     is_cron_job = 'request.resource.resource == "cronjobs"'
     # `dyn` turns off type checking, which would expect every kind to have both fields.
     spec = f"({is_cron_job} ? dyn(object.spec).jobTemplate.spec : dyn(object.spec))"
@@ -127,7 +129,7 @@ def label_policy(name: str, namespace: str) -> Manifest:
             _resources("serving.knative.dev", "services"),
             _resources("batch", "cronjobs"),
         ),
-        condition=f'request.userInfo.username == "{user}"',
+        condition=_is_control_plane(namespace),
         subject="object",
     )
     rule = Rule(
@@ -138,6 +140,39 @@ def label_policy(name: str, namespace: str) -> Manifest:
         "labelled schedule, and Knative Services labelled function; set the label in the pod template",
     )
     return _policy(name, target, [rule])
+
+
+def secret_policy(name: str, namespace: str) -> Manifest:
+    """Return the policy that restricts the control plane to the Secrets of functions.
+
+    A patch returns the whole Secret, so even a patch that changes nothing is checked.
+    """
+    target = Target(
+        resources=(_resources("", "secrets"),),
+        condition=_is_control_plane(namespace),
+        subject="Secret",
+        has_spec=False,
+    )
+    rules = [
+        Rule(
+            name="names",
+            offenders=f'[object.metadata.name].filter(n, !n.startsWith("{SECRET_PREFIX}"))',
+            problem="name",
+            remedy=f"{SERVICE_ACCOUNT} may only write Secrets whose names start with {SECRET_PREFIX}",
+        ),
+        # Kubernetes fills a Secret of another type with the token of a service account.
+        Rule(
+            name="secretTypes",
+            offenders='[object.type].filter(t, t != "Opaque")',
+            problem="type",
+            remedy=f"{SERVICE_ACCOUNT} may only write Secrets of the type Opaque",
+        ),
+    ]
+    return _policy(name, target, rules)
+
+
+def _is_control_plane(namespace: str) -> str:
+    return f'request.userInfo.username == "system:serviceaccount:{namespace}:{SERVICE_ACCOUNT}"'
 
 
 def binding(name: str, namespace: str) -> Manifest:
@@ -157,7 +192,7 @@ def _policy(name: str, target: Target, rules: list[Rule]) -> Manifest:
         "matchConstraints": {"resourceRules": list(target.resources)},
         "matchConditions": [
             {"name": "is-ours", "expression": target.condition},
-            {"name": "changes-spec", "expression": _CHANGES_SPEC},
+            *([{"name": "changes-spec", "expression": _CHANGES_SPEC}] if target.has_spec else []),
         ],
         "variables": [{"name": rule.name, "expression": rule.offenders} for rule in rules],
         "validations": [_validation(rule, target.subject) for rule in rules],

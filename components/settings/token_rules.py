@@ -32,6 +32,7 @@ RIGHTS: Final[Mapping[str, frozenset[str]]] = {
 }
 """The permissions that each permission includes."""
 
+NAME_ALLOWED: Final = "up to 63 letters, digits and . _ @ + -, starting and ending with a letter or digit"
 TENANT_ALLOWED: Final = (
     "1 to 63 letters, digits, '.', '-' and '_', starting and ending with a letter or digit, without '..'"
 )
@@ -49,6 +50,11 @@ class TokenLine:
     rights: frozenset[str]
     tenant: str = ""
     """The only tenant that the token may access. Empty means all tenants."""
+
+
+def is_name(text: str) -> bool:
+    """Return whether a string is a valid token name."""
+    return _NAME.fullmatch(text) is not None
 
 
 def is_tenant(text: str) -> bool:
@@ -72,11 +78,8 @@ def token(line: str) -> TokenLine | None:
         raise BadLine("only name=, rights= and tenant= may follow a token, each at most once")
     name = attributes.get("name", "")
     rights = [permission.strip() for permission in attributes.get("rights", OPERATE).split(",")]
-    if "name" in attributes and not _NAME.fullmatch(name):
-        raise BadLine(
-            "name: expected up to 63 letters, digits and . _ @ + -, starting and ending with a "
-            "letter or digit"
-        )
+    if "name" in attributes and not is_name(name):
+        raise BadLine(f"name: expected {NAME_ALLOWED}")
     if not set(rights) <= RIGHTS.keys():
         raise BadLine(f"rights: expected one or more of {', '.join(RIGHTS)}, separated by commas")
     if APPROVE in rights and not name:

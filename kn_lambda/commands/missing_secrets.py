@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from automation.functions.texts import secret_set_command
 from kn_lambda.client import Service, build_path, function_path
-from kn_lambda.commands.secret import locate_secrets
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_secrets import locate_secrets
 from kn_lambda.function_yaml import variables_of
 from kn_lambda.output import Output
 

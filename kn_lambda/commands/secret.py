@@ -1,93 +1,22 @@
 """`secret set|ls|rm`: manage a function's secret environment variables.
 
-Each function has one Secret, which is written with the user's own account. The control plane never sees the
-values.
+Each function has one Secret. See `kn_lambda.function_secrets` for how it is written.
 """
 
-import base64
 import shlex
 from argparse import Namespace
-from collections.abc import Callable
-from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME
 from kn_lambda import conditions, prompts, rollout
-from kn_lambda.client import Service, build_path, connect_service, function_path
-from kn_lambda.cluster import Cluster, Conflict
+from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.secret_rotation import Restart, find_consumers, preview_restarts, restart_consumers
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
+from kn_lambda.function_secrets import FunctionSecret, function_secret_name, open_secret
 from kn_lambda.output import Output
 
-_MAX_ATTEMPTS: Final = 5
-
-
-def function_secret_name(name: str) -> str:
-    """Return the name of a function's own Secret."""
-    from components import naming
-
-    return naming.function_secret(*name.split("/"))
-
-
-def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str]:
-    """Return the control plane's cluster, namespace and Secrets API path. Raises CommandError."""
-    location = {"context": args.kube_context} if args.kube_context else dict(service.settings.cluster)
-    if not location:  # kubectl's default cluster may be a different one.
-        raise CommandError(
-            f"cannot determine the cluster of {service.url}: pass --kube-context NAME to this command or "
-            "to `context set`",
-            Exit.USAGE_ERROR,
-            "to list kubeconfig contexts: kubectl config get-contexts",
-        )
-    namespace = args.namespace or location.get("namespace") or service.get("/whoami").get("namespace") or ""
-    if not namespace:
-        raise CommandError(
-            "the control plane does not report its namespace; specify --namespace", Exit.USAGE_ERROR
-        )
-    return Cluster(location), namespace, build_path("api", "v1", "namespaces", namespace, "secrets")
-
-
-class FunctionSecret:
-    """The Secret of one function."""
-
-    def __init__(self, args: Namespace, service: Service) -> None:
-        self.function = service.qualify_name(args.name)
-        self.name = function_secret_name(self.function)
-        self._cluster, self._namespace, self._path = locate_secrets(args, service)
-        # With a server-side dry run, the API server authorizes and validates a write without storing it.
-        self._write_options = "?dryRun=All" if getattr(args, "plan", False) else ""
-
-    def __str__(self) -> str:
-        return f"the Secret {self._namespace}/{self.name} {self._cluster}"
-
-    def read(self) -> dict[str, str]:
-        """Return the base64-encoded values by key."""
-        return (self._cluster.request("get", f"{self._path}/{self.name}") or {}).get("data") or {}
-
-    def update(self, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
-        """Update the values, retrying on conflicts. A Secret without values is deleted."""
-        for _ in range(_MAX_ATTEMPTS):
-            existing: dict[str, Any] | None = self._cluster.request("get", f"{self._path}/{self.name}")
-            document = existing or {
-                "apiVersion": "v1",
-                "kind": "Secret",
-                "metadata": {"name": self.name, "labels": {"app.kubernetes.io/managed-by": "kn-lambda"}},
-            }
-            document["data"] = edit(document.get("data") or {})
-            try:
-                if existing and not document["data"]:
-                    self._cluster.request("delete", f"{self._path}/{self.name}{self._write_options}")
-                elif existing:
-                    self._cluster.request(
-                        "replace", f"{self._path}/{self.name}{self._write_options}", document
-                    )
-                elif document["data"]:
-                    self._cluster.request("create", f"{self._path}{self._write_options}", document)
-                return
-            except Conflict:
-                continue
-        raise CommandError(f"cannot update {self} because of concurrent changes; try again", Exit.FAILED)
+__all__ = ["function_secret_name", "list_keys", "remove", "set_value"]
 
 
 def set_value(args: Namespace, output: Output) -> None:
@@ -109,13 +38,13 @@ def set_value(args: Namespace, output: Output) -> None:
         )
     rollout.deadline(args.timeout)  # Reject an invalid timeout before the value is stored.
     with connect_service(args) as service:
-        secret = FunctionSecret(args, service)
+        secret = open_secret(args, service)
         value = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
         if b"\0" in value:
             raise CommandError(
                 "environment variables cannot contain NUL bytes; encode the value in base64", Exit.USAGE_ERROR
             )
-        secret.update(lambda data: {**data, args.key: base64.b64encode(value).decode()})
+        secret.write(args.key, value)
         if args.plan:
             _preview_set(service, secret, args, output)
             return
@@ -162,8 +91,8 @@ def _apply_value(service: Service, secret: FunctionSecret, args: Namespace, outp
 def list_keys(args: Namespace, output: Output) -> None:
     """List the keys, without their values."""
     with connect_service(args) as service:
-        secret = FunctionSecret(args, service)
-        keys = sorted(secret.read())
+        secret = open_secret(args, service)
+        keys = secret.list_keys()
     output.result(keys, "\n".join(keys), keys)
     if not keys:
         output.info(f"{secret.function} has no secrets")
@@ -172,8 +101,8 @@ def list_keys(args: Namespace, output: Output) -> None:
 def remove(args: Namespace, output: Output) -> None:
     """Delete a value that the function does not use."""
     with connect_service(args) as service:
-        secret = FunctionSecret(args, service)
-        if args.key not in secret.read():
+        secret = open_secret(args, service)
+        if args.key not in secret.list_keys():
             raise CommandError(
                 f"key {args.key} not found in {secret}",
                 Exit.UNKNOWN,
@@ -185,7 +114,7 @@ def remove(args: Namespace, output: Output) -> None:
                 Exit.USAGE_ERROR,
                 f"deploy {folder_of(args.name)} --unset {args.key}",
             )
-        secret.update(lambda data: {key: value for key, value in data.items() if key != args.key})
+        secret.write(args.key, None)
     if args.plan:
         message = f"{args.key} would be deleted from {secret}"
         print_dry_run(output, message, f"{secret.name}/{args.key}", secret=secret.name, key=args.key)

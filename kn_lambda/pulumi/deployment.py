@@ -19,9 +19,9 @@ from kn_common.kubernetes_client import progress
 from kn_lambda import git, rollout
 from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
 from kn_lambda.commands.missing_secrets import require_secrets
-from kn_lambda.commands.secret import function_secret_name
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import default_flags
+from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, sanitize
 from kn_lambda.plans import other_user_flag, send_change, show_plan

@@ -24,8 +24,8 @@ from engine.state import urns
 from engine.values.model import UNKNOWN, contains_unknown, unwrap
 from kn_common.kubernetes_client import progress
 from kn_lambda.client import function_path
-from kn_lambda.commands.secret import function_secret_name
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.output import sanitize_lines
 from kn_lambda.pulumi.connection import Connection, check_config
 from kn_lambda.pulumi.deployment import (

@@ -25,7 +25,8 @@ _REDIRECT_TARGET: Final = re.compile(r"/console([/?][\x21-\x7e]*)?")
 def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
     """Return the endpoints."""
 
-    def is_signed_in(request: Request) -> bool:
+    async def is_signed_in(request: Request) -> bool:
+        await sessions.load(request.cookies.get(COOKIE, ""))
         try:
             sessions.holder(request.cookies.get(COOKIE, ""), READ)
         except Unauthorized:
@@ -35,7 +36,7 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
     async def arrive(request: Request) -> Response:
         """Redirect to the requested page, or report that the browser did not store the cookie."""
         address = _safe_redirect(request.query_params.get("next", HOME))
-        if not is_signed_in(request):
+        if not await is_signed_in(request):
             problem = "Your browser did not store the session cookie. Use HTTPS and allow cookies."
             return sign_in_form(request, address, problem=problem if "next" in request.query_params else "")
         return redirect_to(address)
@@ -45,10 +46,11 @@ def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endp
         fields = await console.form(request)
         address = _safe_redirect(fields.get("next", HOME))
         ticket = fields.get("ticket")
+        await sessions.load(ticket or fields.get("token", ""))
         try:
             value = sessions.redeem(ticket) if ticket else sessions.create(fields.get("token", ""))
         except (Unauthorized, AccessDenied) as error:
-            if ticket and is_signed_in(request):  # The user clicked the link a second time.
+            if ticket and await is_signed_in(request):  # The user clicked the link a second time.
                 return redirect_to(address)
             request.state.context.add_error(error)
             return sign_in_form(request, address, problem=error.message, status=error.status)

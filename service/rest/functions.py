@@ -51,7 +51,7 @@ Describe = Callable[[FunctionId], Awaitable[Mapping[str, Any] | None]]
 
 RESTORE_PATH: Final = f"{FUNCTION_PATH}/restore"
 
-_RESTORE_PARAMETERS: Final = {"renew": Syntax("true, false", {"true", "false"}.__contains__)}
+_RESTORE_PARAMETERS: Final = {"renew": parameters.BOOLEAN}
 
 
 def endpoints(service: ServiceDependencies) -> list[Endpoint]:

@@ -17,6 +17,8 @@ CORRELATION_ID: Final = Syntax(
     "1 to 128 printable ASCII characters without spaces", lambda text: correlation_id(text) is not None
 )
 
+BOOLEAN: Final = Syntax("true, false", {"true", "false"}.__contains__)
+
 MAX_REVISION: Final = 10**9
 _MAX_SHOWN_CHARACTERS: Final = 100
 
@@ -47,6 +49,11 @@ def validate_paged(parameters: QueryParams, allowed: Mapping[str, Syntax], limit
     values = validate(parameters, allowed)
     after = values.pop("continue", "")
     return {**values, "after": after, "limit": int(values.get("limit", limit))}
+
+
+def is_dry_run(request: Request) -> bool:
+    """Return the value of `dry_run`, for a request that has no other parameter. Raises InvalidEvent."""
+    return validate(request.query_params, {"dry_run": BOOLEAN}).get("dry_run") == "true"
 
 
 def page_response(name: str, items: Sequence[Any], after: str, **fields: Any) -> JSONResponse:

@@ -120,6 +120,43 @@ class MemoryObjects(Fake):
         yield from matches
 
 
+class MemoryTokenStorage(Fake):
+    """See TokenStorage. While `down` is set, it is unavailable."""
+
+    def __init__(self) -> None:
+        self.document, self.version, self.down, self.reads = "", "", False, 0
+
+    def read(self) -> tuple[str, str]:
+        self.reads += 1
+        if self.down:
+            raise DependencyUnavailable("the API server is unavailable")
+        return self.document, self.version
+
+    def write(self, document: str, version: str) -> bool:
+        if version != self.version:
+            return False
+        self.document, self.version = document, f"{version}+"
+        return True
+
+
+class MemorySecretStorage(Fake):
+    """See SecretStorage."""
+
+    def __init__(self) -> None:
+        self.values: dict[tuple[str, str], bytes] = {}
+
+    def list_keys(self, name: str) -> list[str]:
+        return sorted(key for secret, key in self.values if secret == name)
+
+    def write(self, name: str, key: str, value: bytes | None, *, dry_run: bool) -> None:
+        if dry_run:
+            return
+        if value is None:
+            self.values.pop((name, key), None)
+        else:
+            self.values[name, key] = value
+
+
 class MemoryScanCursor(Fake):
     """See ScanCursor: for several replicas in one process."""
 

@@ -24,11 +24,14 @@ MAY = [
     (SERVICE, "watch", "", "pods"),
     (SERVICE, "list", "", "events"),
     (SERVICE, "get", "", "pods/log"),
+    (SERVICE, "create", "", "secrets"),
+    (SERVICE, "patch", "", "secrets"),
     (MONITOR, "get", "", "pods"),
     (MONITOR, "get", "", "pods/log"),
 ]
 MAY_NOT = [
-    *((who, verb, "", "secrets") for who in (SERVICE, MONITOR, CODE) for verb in ("get", "list", "create")),
+    *((who, verb, "", "secrets") for who in (MONITOR, CODE) for verb in ("get", "list", "create", "patch")),
+    *((SERVICE, verb, "", "secrets") for verb in ("get", "list", "watch", "update", "delete")),
     *(
         (who, verb, "rbac.authorization.k8s.io", what)
         for who in (SERVICE, MONITOR, CODE)

@@ -174,6 +174,7 @@ def test_rbac_roles_grant_least_privilege(name):
             - {{apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [{apply}]}}
             - {{apiGroups: [batch], resources: [jobs], verbs: [{apply}, list]}}
             - {{apiGroups: [batch], resources: [cronjobs], verbs: [{apply}]}}
+            - {{apiGroups: [""], resources: [secrets], verbs: [create, patch]}}
             - {{apiGroups: [""], resources: [events], verbs: [list]}}
             - {{apiGroups: [""], resources: [pods], verbs: [list, watch]}}
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
@@ -190,7 +191,7 @@ def test_rbac_roles_grant_least_privilege(name):
 
 def test_automation_api_engine_gets_list_permission():
     rules = service_rules("automation-api")
-    applied = [rule["verbs"] for rule in rules if "create" in rule["verbs"]]
+    applied = [rule["verbs"] for rule in rules if "delete" in rule["verbs"]]
     assert {" ".join(verbs) for verbs in applied} == {"get create patch delete watch list"}
     assert at(rules, "*", "resources") == at(service_rules("embedded"), "*", "resources")
 
@@ -207,6 +208,7 @@ def test_automation_api_engine_gets_list_permission():
             ["jobs", "services", "cronjobs"],
             '-stg:knative-lambda-builder"',
         ),
+        ("secrets", [""], ["secrets"], '-stg:knative-lambda-builder"'),
     ],
 )
 def test_admission_policy_is_bound_to_environment(key, groups, resources, condition):
@@ -234,6 +236,12 @@ def test_admission_policy_is_bound_to_environment(key, groups, resources, condit
         assert validation["expression"] == f"size(variables.{rule}) == 0"
         assert f'variables.{rule}.join(", ")' in validation["messageExpression"], "names the offenders"
         assert "; " in validation["message"], "and the remedy"
+
+
+def test_secret_policy_also_checks_patches_that_change_nothing():
+    spec = admission_policies.secret_policy("p", "n")["spec"]
+    assert at(spec, "matchConditions", "*", "name") == ["is-ours"]
+    assert '!n.startsWith("function-")' in at(spec, "variables", "names", "expression")
 
 
 def test_admission_allows_registries_in_any_order():

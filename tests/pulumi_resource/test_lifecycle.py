@@ -9,7 +9,7 @@ from argparse import Namespace
 import pytest
 
 from kn_lambda.client import connect_service
-from kn_lambda.commands.secret import FunctionSecret
+from kn_lambda.function_secrets import ClusterSecret
 from tests.kn_lambda.cli_helpers import write_files
 from tests.on_the_path import needs
 from tests.pulumi_resource.stacks import ENGINE, PULUMI, files_containing, wait_until
@@ -200,7 +200,7 @@ def test_variable_that_becomes_secret(stack, kn):
 
     flags = Namespace(name="shop", kube_context="", namespace="", server="", context="", quiet=True)
     with connect_service(flags) as service:
-        FunctionSecret(flags, service).update(lambda values: {})
+        ClusterSecret(flags, service).update(lambda values: {})
     stack.run("up", "--refresh")
     assert kn("secret ls shop") == ["pulumi.VALUE.1"], "a refresh detects the deleted Secret"
 

@@ -9,6 +9,7 @@ from automation.events.model import FunctionId
 from components.settings.approval_rules import GateSettings
 from service.app import create_app
 from tests.automation.conftest import CODE, World
+from tests.automation.memory_stores import MemorySecretStorage, MemoryTokenStorage
 from tests.service.clients import Client, eventually, settings_of_app
 
 TOKEN, OTHER = "0123456789abcdef", "fedcba9876543210"
@@ -34,7 +35,9 @@ class RestHarness(World):
     """
 
     def __init__(self, folder, *, holder="", gates=NO_GATES, settings=None, parts=None, **changes):
-        self._other_parts = parts or {}
+        self.token_storage, self.secret_storage = MemoryTokenStorage(), MemorySecretStorage()
+        storages = {"token_storage": self.token_storage, "secret_storage": self.secret_storage}
+        self._other_parts = storages | (parts or {})
         super().__init__(folder / "state", gates=gates, **{"build_limit": 0, **(settings or {})})
         self.put()
         self.tokens = folder / "tokens"

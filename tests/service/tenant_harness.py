@@ -60,7 +60,11 @@ async def _populate(world):
     # Sent without a token, so that every approver may approve it.
     plan = (await Client(world.app).post_event(deletion(PAYROLL), "/")).json()
     build = world.latest_build(PAYROLL)
+    await root.put(f"/functions/{PAYROLL}/secrets/API_KEY", content=b"payroll")
+    token = await root.post("/tokens", json={"name": "payroll", "rights": ["read"], "tenant": "shop"})
     return {
+        "key": "API_KEY",
+        "token_id": token.json()["id"],
         "third_party_id": PAYROLL.third_party_id,
         "parser_id": PAYROLL.parser_id,
         "revision": "1",

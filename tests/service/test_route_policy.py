@@ -90,6 +90,11 @@ REQUIRED_PERMISSIONS = {
     "deploy": """
         PUT /functions/{third_party_id}/{parser_id}/code/{sha256}
         POST /2015-03-31/functions/{function:path}/invocations
+        PUT /functions/{third_party_id}/{parser_id}/secrets/{key}
+        DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}
+        GET /tokens
+        POST /tokens
+        DELETE /tokens/{token_id}
         GET /console/call
         POST /console/call
         GET /console/events
@@ -133,6 +138,8 @@ PATH_PARAMETERS = {
     "third_party_id": "acme",
     "parser_id": "hello",
     "revision": "1",
+    "key": "API_KEY",
+    "token_id": "0" * 12,
     "sha256": "0" * 64,
     "letter": "0" * 32,
     "name": "console.css",

@@ -34,11 +34,13 @@ MISSING = {
     "arn:path": "arn/durable-execution/x/" + "3" * 16,
     "function:path": "lambda-shop-absent",
     "digest": "4" * 64,
+    "token_id": "5" * 12,
 }
 """IDs of objects that do not exist, by path parameter."""
 REQUESTS = {
     "GET /logs": {"params": {"correlation_id": CORRELATION_ID}},
     "GET /provenance": {"params": {"digest": "{digest}"}},
+    "POST /tokens": {"json": {"name": "ci", "rights": ["read"], "tenant": "shop"}},
     "POST /api/dlq/purge": {"json": {"confirm": True}},
     "POST /console/call": {"data": {"function": "shop/{parser_id}"}},
     "POST /console/changes": {"data": {"type": DELETE, "subject": "shop/{parser_id}", "do": "send"}},
@@ -52,12 +54,15 @@ REQUESTS = {
 """The queries and bodies with which routes reach shop's objects, if the path is not enough."""
 WITHOUT_OBJECTS = {"GET /whoami"}
 """Filtered routes that show none of shop's objects even to shop."""
-NEED_MORE_STATE = re.compile(r"/trial$|/sbom$|^HEAD ")
-"""Routes that return 404 even to shop, because it has no replay test, scan or upload."""
+NEED_MORE_STATE = re.compile(r"/trial$|/sbom$")
+"""Routes that return 404 even to shop, because it has no replay test and no scan."""
 SHOP_DATA = re.compile("payroll|refunds")
 _VOLATILE = re.compile(
-    r'[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|"timestamp":"[^"]+"|"duration":[0-9.e-]+|value="[0-9]{10}"'
+    r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
+    r'|"timestamp":"[^"]+"|"duration":[0-9.e-]+|value="[0-9]{10}"'
+    r"|<time.*?</time>|[0-9]{2}:[0-9]{2}(:[0-9]{2})?"
 )
+"""Matches generated IDs and times, which differ between two requests."""
 
 
 def name_of(policy):
@@ -100,10 +105,21 @@ async def request_route(app, policy, headers, ids):
 async def snapshot(world):
     """Return everything that a request could change."""
     root = client_for(world)
-    lists = [(await root.get(path)).json() for path in ("/plans", "/functions")]
+    lists = [(await root.get(path)).json() for path in ("/plans", "/functions", "/tokens")]
+    lists.append(dict(world.secret_storage.values))
     states = [(run["id"], run["state"]) for run in (await root.get("/runs")).json()["runs"]]
     letters = sorted(world.letters.folder.rglob("*.json"))
     return world.snapshot_all(), lists, states, letters, [*world.functions.called, *world.letters.sent]
+
+
+def expected_status(policy):
+    if policy.scope is TenantScope.DENIED or name_of(policy) == "POST /tokens":
+        return 403
+    names_function = policy.scope is TenantScope.EVENT or name_of(policy) in (
+        "POST /console/events",
+        "POST /console/new",
+    )
+    return 404 if "{" in policy.path or names_function else 200
 
 
 async def find_violations(world, app, policies, headers):
@@ -112,25 +128,25 @@ async def find_violations(world, app, policies, headers):
     for policy in filter(reads_credentials, policies):
         existing = await request_route(app, policy, headers, world.ids)
         missing = await request_route(app, policy, headers, world.ids | MISSING)
-        names_object = "{" in policy.path or policy.scope is TenantScope.EVENT
-        if policy.scope is TenantScope.DENIED:
-            expected = 403
-        else:
-            expected = (
-                404
-                if names_object or name_of(policy) in ("POST /console/events", "POST /console/new")
-                else 200
-            )
-        if existing.status != expected or existing != missing or SHOP_DATA.search(existing.text):
+        if (
+            existing.status != expected_status(policy)
+            or existing != missing
+            or SHOP_DATA.search(existing.text)
+        ):
             diff = difflib.unified_diff(missing.text.splitlines(), existing.text.splitlines(), n=0)
             violations.append((name_of(policy), existing.status, SHOP_DATA.findall(existing.text), *diff))
     return violations
 
 
-@pytest.mark.parametrize("credential", ["token", "session", "ID token"])
+@pytest.mark.parametrize("credential", ["token", "stored token", "session", "ID token"])
 async def test_no_route_reveals_or_changes_another_tenant(world, issuer, credential):
     policies, headers = CONTROL_PLANE_ROUTES, bearer(ACME)
-    if credential != "token":
+    if credential == "stored token":
+        created = await client_for(world, ACME).post(
+            "/tokens", json={"name": "ci", "rights": ["deploy", "approve"]}
+        )
+        headers = bearer(created.json()["token"])
+    elif credential != "token":
         policies = [policy for policy in policies if policy.in_browsers]
         cookie = (await sign_in(browser_of(world), ACME)).headers["set-cookie"].partition(";")[0]
         headers = {"cookie": cookie} if credential == "session" else issuer.bearer(org="acme")
@@ -153,12 +169,7 @@ async def test_the_same_requests_reach_the_objects_of_their_own_tenant(world):
     for policy in CONTROL_PLANE_ROUTES:
         name = name_of(policy)
         is_scoped = policy.scope in (TenantScope.PATH, TenantScope.FILTERED)
-        if (
-            not is_scoped
-            or policy.method == "POST"
-            or NEED_MORE_STATE.search(name)
-            or name in WITHOUT_OBJECTS
-        ):
+        if not is_scoped or policy.method != "GET" or NEED_MORE_STATE.search(name) or name in WITHOUT_OBJECTS:
             continue
         existing = await request_route(world.app, policy, bearer(SHOP), world.ids)
         other = await request_route(world.app, policy, bearer(ACME), world.ids)

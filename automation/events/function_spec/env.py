@@ -13,9 +13,7 @@ from automation.events.field_readers import (
     section,
 )
 from components.manifests.function_variables import RESERVED, reserved_name_message
-
-SECRET_PREFIX: Final = "function-"  # noqa: S105 - of a name
-"""Prefix of Secrets for functions. It keeps events from using the platform's own Secrets."""
+from components.naming import SECRET_PREFIX
 
 MAX_VARIABLES: Final = 100
 

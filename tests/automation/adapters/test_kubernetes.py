@@ -12,8 +12,10 @@ from automation.adapters.kubernetes.function_logs import KubernetesFunctionLogs
 from automation.adapters.kubernetes.job_runs import KubernetesJobRuns
 from automation.adapters.kubernetes.rabbitmq_topology import KubernetesTopology
 from automation.adapters.kubernetes.rollouts import KubernetesRollouts
+from automation.adapters.kubernetes.secret_storage import KubernetesSecretStorage
 from automation.adapters.kubernetes.subscriptions import KubernetesSubscriptions
 from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
+from automation.adapters.kubernetes.token_storage import KubernetesTokenStorage
 from automation.adapters.observability import PodMetrics
 from automation.calls.subscribers import Subscription
 from automation.errors import DependencyUnavailable
@@ -75,6 +77,32 @@ class Cluster:
 def cluster():
     with serving(ApiServer(Store(), Tokens())) as server, contextlib.ExitStack() as adapters:
         yield Cluster(server, lambda adapter: adapters.enter_context(contextlib.closing(adapter)))
+
+
+def test_token_storage_rejects_a_write_over_a_newer_version(cluster):
+    storage = cluster.adapter(KubernetesTokenStorage)
+    assert storage.read() == ("", "")
+    assert [storage.write(document, "") for document in ("first", "late")] == [True, False]
+    _, version = storage.read()
+    assert [storage.write(document, version) for document in ("second", "late")] == [True, False]
+    assert storage.read()[0] == "second"
+
+
+def test_secret_storage_changes_one_key_at_a_time(cluster):
+    storage, name = cluster.adapter(KubernetesSecretStorage), "function-acme-hello"
+    storage.write(name, "A", b"1", dry_run=True)
+    storage.write(name, "A", None, dry_run=False)
+    assert storage.list_keys(name) == []
+    for key, value, dry_run in (
+        ("A", b"1", False),
+        ("B", b"2", False),
+        ("C", b"3", True),
+        ("A", None, False),
+    ):
+        storage.write(name, key, value, dry_run=dry_run)
+    assert storage.list_keys(name) == ["B"]
+    secret = cluster.client.get(f"/api/v1/namespaces/{cluster.settings.namespace}/secrets/{name}")
+    assert secret["data"] == {"B": "Mg=="}
 
 
 def labels_for(parser, component="function"):

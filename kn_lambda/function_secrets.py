@@ -1,0 +1,157 @@
+"""Lists and writes the keys of a function's Secret, in the cluster or through the control plane."""
+
+import base64
+import contextlib
+from argparse import Namespace
+from collections.abc import Callable
+from typing import Any, Final, Protocol
+
+from kn_lambda.client import Service, build_path, function_path
+from kn_lambda.cluster import Cluster, Conflict
+from kn_lambda.errors import CommandError, Exit
+from kn_lambda.responses import error_from_response
+
+_MAX_ATTEMPTS: Final = 5
+
+
+class FunctionSecret(Protocol):
+    """The Secret of one function. Methods raise CommandError. Its string form is for messages."""
+
+    function: str
+    name: str
+
+    def list_keys(self) -> list[str]:
+        """Return the keys, sorted."""
+
+    def write(self, key: str, value: bytes | None) -> None:
+        """Set a key, or delete it if the value is None. A dry run only checks the change."""
+
+
+def open_secret(args: Namespace, service: Service) -> FunctionSecret:
+    """Return the Secret of the function that a command names. Raises CommandError.
+
+    If a cluster is known, the user's own account is used, so that the control plane never sees the value.
+    """
+    if args.kube_context or args.namespace or (service.settings.cluster and not _has_tenant(service)):
+        return ClusterSecret(args, service)
+    return ServiceSecret(args, service)
+
+
+def _has_tenant(service: Service) -> bool:
+    """Return whether the token belongs to a tenant. Such a user may only be able to forward a port."""
+    with contextlib.suppress(CommandError):  # The cluster can be used without the control plane.
+        return bool(service.get("/whoami").get("tenant"))
+    return False
+
+
+def function_secret_name(name: str) -> str:
+    """Return the name of a function's own Secret."""
+    from components import naming
+
+    return naming.function_secret(*name.split("/"))
+
+
+def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str]:
+    """Return the control plane's cluster, namespace and Secrets API path. Raises CommandError."""
+    location = {"context": args.kube_context} if args.kube_context else dict(service.settings.cluster)
+    if not location:  # kubectl's default cluster may be a different one.
+        raise _unknown_cluster_error(service)
+    namespace = args.namespace or location.get("namespace") or service.get("/whoami").get("namespace") or ""
+    if not namespace:
+        raise CommandError(
+            "the control plane does not report its namespace; specify --namespace", Exit.USAGE_ERROR
+        )
+    return Cluster(location), namespace, build_path("api", "v1", "namespaces", namespace, "secrets")
+
+
+def _unknown_cluster_error(service: Service) -> CommandError:
+    return CommandError(
+        f"cannot determine the cluster of {service.url}: pass --kube-context NAME to this command or "
+        "to `context set`",
+        Exit.USAGE_ERROR,
+        "to list kubeconfig contexts: kubectl config get-contexts",
+    )
+
+
+class ServiceSecret:
+    """A Secret that the control plane writes. See FunctionSecret."""
+
+    def __init__(self, args: Namespace, service: Service) -> None:
+        self.function = service.qualify_name(args.name)
+        self.name = function_secret_name(self.function)
+        self._service = service
+        self._query = {"dry_run": getattr(args, "plan", False) and "true"}
+        # Read first, so that a rejected token or an older control plane is reported before any prompt.
+        path = function_path(self.function, "secrets")
+        response = service.request("GET", path, accept=(404, 405))
+        if response.is_unsupported:
+            raise _unknown_cluster_error(service)
+        if response.status != 200:
+            raise error_from_response(response, path)
+        self._keys: list[str] = response.json()["keys"]
+
+    def __str__(self) -> str:
+        return f"the Secret {self.name} at {self._service.url}"
+
+    def list_keys(self) -> list[str]:
+        """See FunctionSecret."""
+        return self._keys
+
+    def write(self, key: str, value: bytes | None) -> None:
+        """See FunctionSecret."""
+        method, path = "DELETE" if value is None else "PUT", function_path(self.function, "secrets", key)
+        headers = {"Content-Type": "application/octet-stream"}
+        self._service.request(method, path, value, query=self._query, headers=headers)
+
+
+class ClusterSecret:
+    """A Secret that is written with the user's cluster account. See FunctionSecret."""
+
+    def __init__(self, args: Namespace, service: Service) -> None:
+        self.function = service.qualify_name(args.name)
+        self.name = function_secret_name(self.function)
+        self._cluster, self._namespace, self._path = locate_secrets(args, service)
+        # With a server-side dry run, the API server authorizes and validates a write without storing it.
+        self._write_options = "?dryRun=All" if getattr(args, "plan", False) else ""
+
+    def __str__(self) -> str:
+        return f"the Secret {self._namespace}/{self.name} {self._cluster}"
+
+    def list_keys(self) -> list[str]:
+        """See FunctionSecret."""
+        return sorted(self.read())
+
+    def read(self) -> dict[str, str]:
+        """Return the base64-encoded values by key."""
+        return (self._cluster.request("get", f"{self._path}/{self.name}") or {}).get("data") or {}
+
+    def write(self, key: str, value: bytes | None) -> None:
+        """See FunctionSecret."""
+        if value is None:
+            self.update(lambda data: {name: text for name, text in data.items() if name != key})
+        else:
+            self.update(lambda data: {**data, key: base64.b64encode(value).decode()})
+
+    def update(self, edit: Callable[[dict[str, str]], dict[str, str]]) -> None:
+        """Update the values, retrying on conflicts. A Secret without values is deleted."""
+        for _ in range(_MAX_ATTEMPTS):
+            existing: dict[str, Any] | None = self._cluster.request("get", f"{self._path}/{self.name}")
+            document = existing or {
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "metadata": {"name": self.name, "labels": {"app.kubernetes.io/managed-by": "kn-lambda"}},
+            }
+            document["data"] = edit(document.get("data") or {})
+            try:
+                if existing and not document["data"]:
+                    self._cluster.request("delete", f"{self._path}/{self.name}{self._write_options}")
+                elif existing:
+                    self._cluster.request(
+                        "replace", f"{self._path}/{self.name}{self._write_options}", document
+                    )
+                elif document["data"]:
+                    self._cluster.request("create", f"{self._path}{self._write_options}", document)
+                return
+            except Conflict:
+                continue
+        raise CommandError(f"cannot update {self} because of concurrent changes; try again", Exit.FAILED)

@@ -1,0 +1,56 @@
+"""Secrets that the control plane writes for `kn-lambda secret`."""
+
+import pytest
+
+from tests.service.tenant_harness import ACME, TOKEN_FILE, client_for
+
+PATH = "/functions/acme/hello/secrets"
+
+
+@pytest.fixture
+def world(make):
+    world = make()
+    world.write_tokens(*TOKEN_FILE)
+    return world
+
+
+async def test_secret_commands_need_no_cluster(world, terminal, monkeypatch):
+    kn, stored = await terminal(world), world.secret_storage.values
+    monkeypatch.setenv("KN_LAMBDA_TOKEN", ACME)
+    monkeypatch.setattr("kn_lambda.prompts.read_secret", lambda label, may_ask: b"s3cret")
+
+    assert ((await kn("secret", "set", "acme/hello", "API_KEY", "--dry-run"))[0], stored) == (0, {})
+    assert (await kn("secret", "set", "shop/payroll", "API_KEY"))[0] == 6
+    assert (await kn("secret", "set", "acme/hello", "API_KEY"))[0] == 0
+    assert (await kn("secret", "rm", "acme/hello", "API_KEY", "--dry-run"))[0] == 0
+    assert stored == {("function-acme-hello", "API_KEY"): b"s3cret"}
+    assert (await kn("secret", "ls", "acme/hello"))[:2] == (0, "API_KEY\n")
+    assert ((await kn("secret", "rm", "acme/hello", "API_KEY"))[0], stored) == (0, {})
+
+
+async def test_control_plane_without_the_routes_needs_a_cluster(world, terminal):
+    world.app.router.routes[:] = [route for route in world.app.routes if "/secrets" not in route.path]
+
+    status, _, error = await (await terminal(world))("secret", "ls", "acme/hello")
+
+    assert (status, "pass --kube-context NAME" in error) == (2, True)
+
+
+async def test_value_is_not_returned_or_logged(world, logged):
+    client = client_for(world, ACME)
+
+    responses = [await client.put(f"{PATH}/API_KEY", content=b"s3cret"), await client.get(PATH)]
+
+    assert responses[1].json() == {"secret": "function-acme-hello", "keys": ["API_KEY"]}
+    assert "s3cret" not in f"{logged()} {responses[0].text}"
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "status"),
+    [("1A", b"x", 400), ("A?dryrun=true", b"x", 400), ("A", b"a\0", 400), ("A", b"x" * 2**17, 413)],
+    ids=["key", "parameter", "NUL", "size"],
+)
+async def test_invalid_secret_is_rejected(world, key, value, status):
+    response = await client_for(world, ACME).put(f"{PATH}/{key}", content=value)
+
+    assert (response.status_code, world.secret_storage.values) == (status, {})
