@@ -42,9 +42,8 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     async def delete(request: Request) -> Response:
         function, key, dry_run = function_from_path(request), request.path_params["key"], is_dry_run(request)
         if key not in await automation.secrets.list_keys(function):
-            raise NotFound(
-                f"{function} has no secret {format_value(key)}; GET /functions/{function}/secrets lists its keys"
-            )
+            path = PATH.format(**vars(function))
+            raise NotFound(f"{function} has no secret {format_value(key)}; GET {path} lists its keys")
         await automation.secrets.write(function, key, None, dry_run=dry_run)
         return JSONResponse({"secret": secret_name_of(function), "key": key})
 

@@ -27,7 +27,7 @@ from tests.cluster.pods import (
     schedule_objects,
     with_linkerd,
 )
-from tests.cluster.server import Manifest, RequestRejected, Server, rejection_message
+from tests.cluster.server import Manifest, RequestRejected, Server, eventually, rejection_message
 
 
 def of_first(change: Callable[[Manifest], object]) -> Callable[[Manifest], object]:
@@ -281,6 +281,19 @@ def test_control_plane_cannot_bypass_policies_with_labels(server: Server, guarde
     unlabelled["spec"]["template"]["metadata"] = {}
     assert message.format("none") in rejection_message(server, unlabelled, token)
     assert rejection_message(server, relabelled(job, "other")) == ""
+
+
+def test_control_plane_writes_only_the_secrets_of_functions(server: Server, guarded: str) -> None:
+    token = server.token(guarded, "knative-lambda-builder")
+
+    def secret(name: str, secret_type: str = "Opaque") -> Manifest:
+        metadata = {"name": name, "namespace": guarded}
+        return {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "type": secret_type}
+
+    eventually(lambda: "Secret: name: other;" in rejection_message(server, secret("other"), token))
+    assert "Secret: type: custom;" in rejection_message(server, secret("function-a-b", "custom"), token)
+    assert rejection_message(server, secret("function-a-b"), token) == ""
+    assert rejection_message(server, secret("other")) == ""
 
 
 def test_cron_jobs_of_the_control_plane_are_guarded(server: Server, guarded: str) -> None:
