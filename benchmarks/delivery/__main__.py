@@ -6,7 +6,8 @@ the Git history for the baseline. Triggers are measured if EVENTING_RABBITMQ nam
 eventing-rabbitmq's `ingress` and `dispatcher`.
 
 A `named` event is a `parser.start`. A `subscribed` event is a custom event that the function subscribes to.
-The CPU time of both includes publishing the event and the function's response.
+The CPU time of both includes publishing the event and the function's response. The ratios are for one event
+of each kind. An `api` event is an `invoke.async` that the control plane validates and then publishes.
 """
 
 import argparse
@@ -20,7 +21,7 @@ import uvloop
 
 from benchmarks.delivery import paths
 from benchmarks.delivery.functions import SLOW, deploy_functions
-from benchmarks.delivery.load import NAMED, SUBSCRIBED, Sender, Target, open_sender, repeat
+from benchmarks.delivery.load import NAMED, SUBSCRIBED, THROUGH_API, Sender, Target, open_sender, repeat
 from benchmarks.delivery.paths import Setup
 from benchmarks.measure import Measured, options, percentiles, publish
 from local.commands import CACHE
@@ -41,9 +42,10 @@ _LATENCY_SAMPLES: Final = 1000
 
 
 async def measure_kinds(sender: Sender, target: Target, prefix: str, args: argparse.Namespace) -> Measured:
-    """Measure both kinds of events. The keys of the result start with `prefix`."""
+    """Measure each kind of event. The keys of the result start with `prefix`."""
     results = Measured()
-    for kind, attributes in _KINDS.items():
+    kinds = {**_KINDS, **({"api": THROUGH_API} if prefix in ("amqp", "baseline") else {})}
+    for kind, attributes in kinds.items():
         load = await sender.measure_load(target, attributes, events=args.events, senders=args.senders)
         results |= {f"{prefix}_{kind}_{name}": value for name, value in load.items()}
     return results
@@ -128,7 +130,7 @@ def main() -> None:
     args = options(
         __doc__,
         PARTS,
-        events=(5000, "events of each kind"),
+        events=(3000, "events of each kind"),
         senders=(4, "events in flight"),
         saturating=(40, "events in flight in the part `saturated`"),
         backlog=(10_000, "events that wait for the slow function"),

@@ -16,6 +16,7 @@ from components.manifests.function import START_EVENT, start_source
 
 NAMED: Final = {"ce-type": START_EVENT, "ce-subject": ECHO}
 SUBSCRIBED: Final = {"ce-type": CUSTOM_TYPE, "ce-thirdpartyid": TENANT}
+THROUGH_API: Final = {"ce-type": "io.knative.lambda.invoke.async", "ce-subject": f"{TENANT}/{ECHO}"}
 _PADDING: Final = "x" * 500
 _TIMEOUT_SECONDS: Final = 120
 _SETTLE_SECONDS: Final = 2.0
@@ -29,6 +30,8 @@ class Target:
 
     urls: Sequence[str]
     """The URLs that accept events. Senders alternate between them."""
+    service_url: str
+    """The control plane, which accepts THROUGH_API events."""
     processes: Mapping[str, Sequence[int]]
     """Process IDs by role."""
 
@@ -60,6 +63,8 @@ class Sender(asyncio.DatagramProtocol):
         number = next(self._numbers)
         headers = {"ce-specversion": "1.0", "ce-id": str(number), "ce-source": start_source(TENANT)}
         url = target.urls[number % len(target.urls)]
+        if attributes is THROUGH_API:
+            url, data = target.service_url, {"payload": data}
         async with self._http.post(url, json=data, headers={**headers, **attributes}) as response:
             response.raise_for_status()
 

@@ -138,7 +138,9 @@ async def amqp_path(setup: Setup, *, root: Path = ROOT, replicas: int = 1) -> As
             )
             for port in ports
         ]
-        yield Target(urls, {"service": [service], "consumer": consumers, **setup.common_processes()})
+        yield Target(
+            urls, service_url, {"service": [service], "consumer": consumers, **setup.common_processes()}
+        )
 
 
 def _consumer_variables(setup: Setup, vhost: str, service_url: str, *, is_baseline: bool) -> dict[str, str]:
@@ -185,7 +187,11 @@ async def triggers_path(setup: Setup) -> AsyncIterator[Target]:
             broker.subscribe(triggers[naming.function_name(TENANT, ECHO)], setup.function_url)
             children = psutil.Process().children()
             knative = [child.pid for child in children if _name(child) in ("ingress", "dispatcher")]
-            yield Target([broker.url], {"service": [service], "knative": knative, **setup.common_processes()})
+            yield Target(
+                [broker.url],
+                service_url,
+                {"service": [service], "knative": knative, **setup.common_processes()},
+            )
 
 
 def export_release(commit: str, folder: Path) -> Path:
