@@ -159,6 +159,7 @@ async def test_custom_event_reaches_only_the_senders_tenant(world, send):
         {"source": "billing"},
         {"holdsevents": "true"},
         {"deadletter": "true"},
+        {"datacontenttype": "application/cloudevents+json"},
     ]:
         assert (await send("order.paid", {}, **attributes)).status_code == 403, attributes
     assert world.starts.sent == []
