@@ -103,7 +103,7 @@ class Subscribers:
     def candidate_filters(self, event: Attributes) -> set[str]:
         """Return the `spec.on` of each function that could match an event of this type, source and tenant."""
         by_type, subscriptions = self._by_type, self._subscriptions
-        tenant, is_shared = tenant_of(event), self._is_shared_source(event)
+        tenant, is_shared = tenant_of(event), self.is_shared_source(event)
         return {
             subscriptions.get(function, Subscription()).on
             for name in _index_keys(event["type"])
