@@ -5,6 +5,7 @@ several times as long as the cases here.
 """
 
 import datetime
+import functools
 import struct
 from collections.abc import Mapping
 from typing import Any, Final
@@ -53,6 +54,7 @@ def _frame(kind: int, payload: bytes) -> bytes:
     return FRAME_START.pack(kind, CHANNEL, len(payload)) + payload + _END
 
 
+@functools.lru_cache(maxsize=1024)  # Names of headers, exchanges and types repeat in every message.
 def _short_string(text: str) -> bytes:
     encoded = text.encode()
     if len(encoded) > MAX_SHORT_STRING_BYTES:

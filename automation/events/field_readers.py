@@ -134,9 +134,9 @@ def header_text(value: str) -> str:
 
     Percent-encoded attributes (CloudEvents, HTTP binding, 3.1.3.2) are not decoded here.
     """
-    if quoted := _QUOTED.fullmatch(value):
+    if value.startswith('"') and (quoted := _QUOTED.fullmatch(value)):
         value = _ESCAPED.sub(r"\1", quoted[1])
-    return as_utf8(value)
+    return value if value.isascii() else as_utf8(value)
 
 
 def header_attributes(headers: Mapping[str, str]) -> dict[str, str]:

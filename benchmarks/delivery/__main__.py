@@ -5,6 +5,8 @@ builds the function and provides the API server and the storage. Requires `rabbi
 the Git history for the baseline. Triggers are measured if EVENTING_RABBITMQ names a folder with
 eventing-rabbitmq's `ingress` and `dispatcher`.
 
+The consumer connects with TLS, as in a default stack. Knative's programs connect without it.
+
 A `named` event is a `parser.start`. A `subscribed` event is a custom event that the function subscribes to.
 The CPU time of both includes publishing the event and the function's response. The ratios are for one event
 of each kind. An `api` event is an `invoke.async` that the control plane validates and then publishes.
@@ -29,7 +31,7 @@ from local.processes import Session
 from tests.rabbitmq.conftest import Rabbit, serving
 
 BASELINE: Final = "120b5d4d"
-PARTS: Final = ("amqp", "saturated", "replicas", "backlog", "baseline", "triggers")
+PARTS: Final = ("amqp", "without_tls", "saturated", "replicas", "backlog", "baseline", "triggers")
 TARGETS: Final = {
     "ours_to_rabbitmq_cpu": "<= 1",
     "two_replicas_to_one_cpu": "<= 1",
@@ -81,16 +83,22 @@ async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) 
     def ours(prefix: str) -> float:
         return total_cpu_ms(results, prefix, "service", "consumer")
 
+    def ours_to_rabbitmq(prefix: str) -> float:
+        return round(ours(prefix) / total_cpu_ms(results, prefix, "rabbitmq"), 2)
+
     if "amqp" in parts or "replicas" in parts:
         async with paths.amqp_path(setup) as target:
             results |= await measure_kinds(sender, target, "amqp", args)
-        results["ours_to_rabbitmq_cpu"] = round(ours("amqp") / total_cpu_ms(results, "amqp", "rabbitmq"), 2)
+        results["ours_to_rabbitmq_cpu"] = ours_to_rabbitmq("amqp")
+    if "without_tls" in parts:
+        async with paths.amqp_path(setup, tls=False) as target:
+            results |= await measure_kinds(sender, target, "without_tls", args)
+        results["without_tls_ours_to_rabbitmq_cpu"] = ours_to_rabbitmq("without_tls")
     if "saturated" in parts:
         async with paths.amqp_path(setup) as target:
             saturating = argparse.Namespace(events=2 * args.events, senders=args.saturating)
             results |= await measure_kinds(sender, target, "saturated", saturating)
-        rabbitmq = total_cpu_ms(results, "saturated", "rabbitmq")
-        results["saturated_ours_to_rabbitmq_cpu"] = round(ours("saturated") / rabbitmq, 2)
+        results["saturated_ours_to_rabbitmq_cpu"] = ours_to_rabbitmq("saturated")
     if "replicas" in parts:
         async with paths.amqp_path(setup, replicas=2) as target:
             results |= await measure_kinds(sender, target, "two_replicas", args)
@@ -99,8 +107,7 @@ async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) 
         root = paths.export_release(BASELINE, setup.folder / BASELINE)
         async with paths.amqp_path(setup, root=root) as target:
             results |= await measure_kinds(sender, target, "baseline", args)
-        rabbitmq = total_cpu_ms(results, "baseline", "rabbitmq")
-        results["baseline_ours_to_rabbitmq_cpu"] = round(ours("baseline") / rabbitmq, 2)
+        results["baseline_ours_to_rabbitmq_cpu"] = ours_to_rabbitmq("baseline")
     if "triggers" in parts and not paths.has_trigger_programs():
         results["triggers"] = "skipped: EVENTING_RABBITMQ is not set"
     elif "triggers" in parts:

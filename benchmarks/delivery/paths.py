@@ -124,7 +124,9 @@ async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterat
 
 
 @asynccontextmanager
-async def amqp_path(setup: Setup, *, root: Path = ROOT, replicas: int = 1) -> AsyncIterator[Target]:
+async def amqp_path(
+    setup: Setup, *, root: Path = ROOT, replicas: int = 1, tls: bool = True
+) -> AsyncIterator[Target]:
     """Run the control plane and the consumers of the release in `root`, as a new stack configures them."""
     ports = [free_port(0) for _ in range(replicas)]
     urls = [f"http://127.0.0.1:{port}" for port in ports]
@@ -132,6 +134,9 @@ async def amqp_path(setup: Setup, *, root: Path = ROOT, replicas: int = 1) -> As
         vhost = stack.enter_context(setup.virtual_host())
         service_url, service = await stack.enter_async_context(_run_service(setup, root, urls[0]))
         variables = _consumer_variables(setup, vhost, service_url, is_baseline=root != ROOT)
+        if not tls:
+            variables["RABBITMQ_URL"] = f"amqp://127.0.0.1:{setup.rabbit.amqp_port}/{vhost}"
+            del variables["RABBITMQ_CA_FILE"]
         consumers = [
             await stack.enter_async_context(
                 _run(setup, root, "service.consumer", variables | {"PORT": str(port)})
@@ -148,7 +153,8 @@ def _consumer_variables(setup: Setup, vhost: str, service_url: str, *, is_baseli
     return {
         "PATH": os.environ["PATH"],
         "HOST": "127.0.0.1",
-        "RABBITMQ_URL": f"amqp://127.0.0.1:{setup.rabbit.amqp_port}/{vhost}",
+        "RABBITMQ_URL": f"amqps://127.0.0.1:{setup.rabbit.tls_port}/{vhost}",
+        "RABBITMQ_CA_FILE": str(setup.rabbit.authority),
         "RABBITMQ_USERNAME_FILE": str(setup.folder / "guest"),
         "RABBITMQ_PASSWORD_FILE": str(setup.folder / "guest"),
         "DLQ_EXCHANGE": "knative-lambda-dlq",
