@@ -12,7 +12,7 @@ from starlette.responses import Response
 
 from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterResponse
 from automation.app import Automation
-from automation.calls.messages import start_event_id
+from automation.calls.start_events import start_event_id
 from automation.dead_letters.model import SUBSCRIBER_DOWN, DeadLetterQueue
 from automation.dead_letters.redaction import redact_dead_letter
 from automation.errors import DependencyUnavailable, PlatformError

@@ -20,8 +20,9 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from automation import large_payloads
 from automation.app import Automation
 from automation.calls import routing_decisions
-from automation.calls.custom_events import TraceContext, to_invocation
+from automation.calls.custom_events import to_invocation
 from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER
+from automation.calls.start_events import TraceContext
 from automation.dead_letters.model import DeadLetter, parse_dead_letter
 from automation.errors import InvalidEvent, PlatformError
 from automation.events.field_readers import header_text, tenant_of

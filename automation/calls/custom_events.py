@@ -16,13 +16,13 @@ import base64
 import difflib
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from automation import large_payloads
 from automation.calls import subscribers as chains
-from automation.calls.messages import start_event_id
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
+from automation.calls.start_events import TraceContext, event_content, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
 from automation.dead_letters.model import (
     DeadLetter,
@@ -32,7 +32,7 @@ from automation.dead_letters.model import (
 )
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.field_readers import TENANT_ATTRIBUTE, format_value, tenant_of
-from automation.events.http_binding import HOLDS_EVENTS, media_type
+from automation.events.http_binding import HOLDS_EVENTS, STRUCTURED, media_type
 from automation.events.model import (
     CustomEvent,
     EventMeta,
@@ -63,27 +63,6 @@ MAX_CONCURRENT_DELIVERIES: Final = 8
 """Maximum number of events that are forwarded concurrently."""
 MAX_QUEUED_DELIVERIES: Final = 256
 """Maximum number of events being forwarded or queued. The Broker redelivers further ones."""
-
-_CORE_ATTRIBUTES: Final = frozenset({"specversion", "id", "source", "type", "subject", "time", "dataschema"})
-_RESTORED_ATTRIBUTES: Final = ("id", "source", "type", "subject")
-"""Attributes that the start event overwrites. The runtime wrappers restore them."""
-
-
-@dataclass(frozen=True, kw_only=True)
-class TraceContext:
-    """The correlation ID and trace context that related events share."""
-
-    correlation_id: str
-    traceparent: str | None
-    tracestate: str
-
-    def attributes(self) -> dict[str, str | None]:
-        """Return the extension attributes."""
-        return {
-            "correlationid": self.correlation_id,
-            "traceparent": self.traceparent,
-            "tracestate": self.tracestate or None,
-        }
 
 
 class DeadLetterSink(Protocol):
@@ -237,7 +216,13 @@ class CustomEventRouter:
             if not (problem.is_cut_off and has_other_targets and self._dead_letters):
                 self._triggers.require_ready(function)
         for function, problem in blocked.items():
-            self._dead_letter(start_event(function, event.attributes, _content(event), trace), problem.why)
+            self._dead_letter(
+                Message(
+                    body=start_event_body(function, event.attributes, event_content(event), trace),
+                    content_type=STRUCTURED,
+                ),
+                problem.why,
+            )
         self._send(
             outgoing_events(
                 event, [subscriber for subscriber in functions if subscriber not in blocked], trace
@@ -283,31 +268,11 @@ def outgoing_events(
     """
     if HOLDS_EVENTS in event.attributes:
         yield from returned_events(event, trace)
-    content = _content(event) if functions else {}
+    content = event_content(event) if functions else {}
     for function in functions:
-        yield start_event(function, event.attributes, content, trace)
-
-
-def start_event(
-    function: FunctionId, attributes: Mapping[str, str], content: Mapping[str, Any], trace: TraceContext
-) -> Message:
-    """Return the event for the function's Trigger, including the original event's attributes."""
-    extensions = {name: value for name, value in attributes.items() if name not in _CORE_ATTRIBUTES}
-    return structured(
-        {
-            **extensions,
-            chains.HOPS: chains.next_hop(function, attributes),
-            "id": start_event_id(function, attributes["source"], attributes["id"]),
-            "type": START_EVENT,
-            "source": start_source(function.third_party_id),
-            "subject": function.parser_id,
-            "time": attributes.get("time"),
-            "dataschema": attributes.get("dataschema"),
-            **trace.attributes(),
-            "invocation": json.dumps({name: attributes.get(name) for name in _RESTORED_ATTRIBUTES}),
-            **content,
-        }
-    )
+        yield Message(
+            body=start_event_body(function, event.attributes, content, trace), content_type=STRUCTURED
+        )
 
 
 def contains_events(response: ResponseEvent) -> bool:
@@ -365,21 +330,6 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
     explicit = {name: value for name, value in event.items() if value is not None}
     inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, chains.HOPS, "causationid")}
     return structured({**defaults, **explicit, **inherited, **trace.attributes()})
-
-
-def _content(event: DeadLetter) -> dict[str, Any]:
-    """Return an event's data with its content type.
-
-    Binary-mode data is always base64-encoded, because embedding invalid JSON could inject attributes into the
-    start event.
-    """
-    if not event.structured:
-        content_type = event.content_type or "application/json"
-        data = {"data_base64": base64.b64encode(event.body).decode()} if event.body else {}
-        return {"datacontenttype": content_type, **data}
-    document = json.loads(event.body)
-    data_fields = {name: document[name] for name in ("data", "data_base64") if document.get(name) is not None}
-    return {"datacontenttype": document.get("datacontenttype") or "application/json", **data_fields}
 
 
 # Converts events that name a durable function into invocations that start runs.

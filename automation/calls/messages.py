@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from automation.calls.start_events import start_event_id
 from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.events.encoding import to_binary_headers
 from automation.events.model import (
-    FunctionId,
     Invocation,
     JsonText,
     ResponseEvent,
@@ -246,11 +246,6 @@ def start_event(invocation: Invocation, **attributes: str | None) -> Message:
         invocation=json.dumps({name: value for name, value in original.items() if value} | attributes),
         data=invocation.payload,
     )
-
-
-def start_event_id(function: FunctionId, source: str, event_id: str) -> str:
-    """Return the ID of the start event that an invocation with this source and ID becomes."""
-    return derive_event_id(str(function), source, event_id, START_EVENT)
 
 
 def direct_request(invocation: Invocation, deadline: datetime.datetime | None) -> Message:

@@ -5,8 +5,8 @@ from typing import Final, NamedTuple
 
 from automation import large_payloads
 from automation.calls import routing_decisions
-from automation.calls.custom_events import TraceContext, outgoing_events
 from automation.calls.routing_decisions import NO_SUBSCRIBERS_HEADER, REUSE_SECONDS, RoutingDecision
+from automation.calls.start_events import TraceContext, event_content, start_event_body
 from automation.calls.subscribers import HOPS, MAX_HOPS
 from automation.consumer import messages
 from automation.consumer.http_client import HttpResponse
@@ -60,8 +60,9 @@ class Subscriptions:
             traceparent=traceparent,
             tracestate=tracestate,
         )
-        now = self._system.now()
-        return [messages.start_message(start.body, now) for start in outgoing_events(event, functions, trace)]
+        content, now = event_content(event), self._system.now()
+        bodies = (start_event_body(function, event.attributes, content, trace) for function in functions)
+        return [messages.start_message(body, now) for body in bodies]
 
 
 def parse_routable(headers: Mapping[str, str], body: bytes) -> RoutableEvent | None:

@@ -13,8 +13,8 @@ from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.build import follow_build
 from kn_lambda.commands.missing_secrets import require_secrets
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
-from kn_lambda.commands.secret import function_secret_name
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.function_yaml import read_manifest, variables_of
 from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output

@@ -13,10 +13,8 @@ from kn_lambda.commands.secret_rotation import Restart, find_consumers, preview_
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
-from kn_lambda.function_secrets import FunctionSecret, function_secret_name, open_secret
+from kn_lambda.function_secrets import FunctionSecret, open_secret
 from kn_lambda.output import Output
-
-__all__ = ["function_secret_name", "list_keys", "remove", "set_value"]
 
 
 def set_value(args: Namespace, output: Output) -> None:

@@ -22,6 +22,7 @@ from tests.service.rest_harness import BEARER, RestHarness, client_of
 
 pytest_plugins = ["schemathesis.pytest.plugin"]
 FAILED, DONE = "known-failed", "known-done"
+schemathesis.serializer.alias("application/jsonl", "application/json")
 
 
 async def create_populated_world(folder):

@@ -11,7 +11,8 @@ from urllib.parse import quote
 
 import pytest
 
-from automation.calls.custom_events import CustomEventRouter, TraceContext, start_event, to_invocation
+from automation.calls.custom_events import CustomEventRouter, to_invocation
+from automation.calls.start_events import TraceContext, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription
 from automation.dead_letters.model import is_retryable_status, parse_dead_letter
 from automation.errors import DependencyUnavailable, InvalidEvent
@@ -171,8 +172,8 @@ def from_custom_event(**content):
     """Returns the start event that a custom event produces for that function."""
     order = {"specversion": "1.0", "id": "17", "source": "shop/näh", "type": "order.paid", "subject": "17"}
     trace = replace(TRACE, correlation_id="c", traceparent=None)
-    message = start_event(FunctionId("shop", "refunds"), order, content, trace)
-    return {"content-type": message.content_type}, message.body
+    body = start_event_body(FunctionId("shop", "refunds"), order, content, trace)
+    return {"content-type": "application/cloudevents+json"}, body
 
 
 def parse_via_wrapper(headers, body):

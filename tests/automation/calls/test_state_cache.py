@@ -37,7 +37,9 @@ def test_reads_again_after_expiry_or_a_change(system):
 
 @pytest.mark.parametrize("changes", [{"deployment": None}, {"rollout": "pending"}])
 def test_function_that_is_not_settled_is_always_read(system, changes):
-    cache = InvocationStateCache(Mock(side_effect=[SimpleNamespace(**vars(SERVING) | changes), SERVING]), system)
+    cache = InvocationStateCache(
+        Mock(side_effect=[SimpleNamespace(**vars(SERVING) | changes), SERVING]), system
+    )
     cache.get(FUNCTION)
 
     assert cache.get(FUNCTION) is SERVING

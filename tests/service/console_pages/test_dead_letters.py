@@ -9,7 +9,7 @@ from itertools import product
 
 import pytest
 
-from automation.calls.messages import start_event_id
+from automation.calls.start_events import start_event_id
 from components.manifests.function import START_EVENT
 from service.sessions import COOKIE, SCHEME
 from tests.service.clients import Client, error_text
