@@ -1,12 +1,17 @@
-"""Stands in for Knative's controllers on a real API server, so that rollouts take no time."""
+"""Stands in for Knative's controllers and gateway, so that rollouts on a real API server take no time."""
 
 import asyncio
 import threading
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any, Final
 
+from aiohttp import web
+
+from components import naming
 from components.manifests.function import PENDING, ROLLOUT
+from components.manifests.trigger import trigger
+from components.settings import EVENT_TYPES
 from kn_common.kubernetes_client.rest import Client, NotFound
 
 SERVICES: Final = "/apis/serving.knative.dev/v1/namespaces/{}/services"
@@ -40,6 +45,18 @@ def fake_knative(client: Client, namespace: str, *, has_triggers: bool = True) -
         thread.join()
 
 
+def create_platform_triggers(client: Client, namespace: str) -> None:
+    """Create the control plane's own Triggers, and mark them as ready."""
+    path = TRIGGERS.format(namespace)
+    for name in (naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, EVENT_TYPES)):
+        subscriber = {"uri": "http://none.invalid"}
+        manifest = trigger(
+            name=name, namespace=namespace, labels={}, broker="none", attributes=None, subscriber=subscriber
+        )
+        metadata = client.create(path, manifest)["metadata"]
+        client.patch(f"{path}/{name}/status", {"status": _ready_status(metadata)}, "merge")
+
+
 def _ready_status(metadata: dict[str, Any]) -> dict[str, Any]:
     revision, at = f"{metadata['name']}-{metadata['generation']:05}", metadata["creationTimestamp"]
     return {
@@ -55,3 +72,23 @@ async def wait_until_ready(client: Client, namespace: str, functions: int) -> No
     path, pending = SERVICES.format(namespace), f"{ROLLOUT}={PENDING}"
     while any(client.pages(path, labels=pending)) or len([*client.pages(path)]) < functions:
         await asyncio.sleep(1)
+
+
+@asynccontextmanager
+async def serve_functions(port: int) -> AsyncIterator[set[str]]:
+    """Respond for all functions. Yield the names of those that have received an event."""
+    invoked = set[str]()
+
+    async def respond(request: web.BaseRequest) -> web.Response:
+        await request.read()
+        if request.method == "POST":
+            invoked.add(request.path)
+        return web.Response()
+
+    runner = web.ServerRunner(web.Server(respond))
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", port).start()
+    try:
+        yield invoked
+    finally:
+        await runner.cleanup()

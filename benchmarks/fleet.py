@@ -24,10 +24,9 @@ from typing import Final
 
 import aiohttp
 import psutil
-from aiohttp import web
 
 from benchmarks.cluster import install_definitions
-from benchmarks.fake_knative import SERVICES, TRIGGERS, fake_knative, wait_until_ready
+from benchmarks.fake_knative import SERVICES, TRIGGERS, fake_knative, serve_functions, wait_until_ready
 from benchmarks.main import UNLIMITED
 from benchmarks.measure import Measured, cpu_seconds, options, publish, rss_mib, wait_until_idle
 from components.manifests import rabbitmq_topology
@@ -149,26 +148,6 @@ async def _is_ready(url: str) -> bool:
     return False
 
 
-@contextlib.asynccontextmanager
-async def _serve_functions(port: int) -> AsyncIterator[set[str]]:
-    """Respond for all functions. Yield the names of those that have received an event."""
-    invoked = set[str]()
-
-    async def respond(request: web.BaseRequest) -> web.Response:
-        await request.read()
-        if request.method == "POST":
-            invoked.add(request.path)
-        return web.Response()
-
-    runner = web.ServerRunner(web.Server(respond))
-    await runner.setup()
-    await web.TCPSite(runner, "127.0.0.1", port).start()
-    try:
-        yield invoked
-    finally:
-        await runner.cleanup()
-
-
 async def _send_events(port: int, event_type: str, numbers: Iterable[int], data: Mapping[str, str]) -> None:
     """Send one event for each function, and retry those that are rejected temporarily."""
     remaining = iter(numbers)
@@ -197,7 +176,7 @@ async def _send_events(port: int, event_type: str, numbers: Iterable[int], data:
 async def deploy(fleet: Fleet, functions: int) -> Measured:
     """Deploy the functions, and wait until all are ready."""
     built = {"status": "success", "image_uri": f"{fleet.registry}/knative-lambdas:one"}
-    async with _serve_functions(fleet.functions_port), fleet.run("service", fleet.service_variables()) as pid:
+    async with serve_functions(fleet.functions_port), fleet.run("service", fleet.service_variables()) as pid:
         began, cpu_before = time.monotonic(), cpu_seconds(pid)
         with fake_knative(fleet.client, NAMESPACE, has_triggers=False):
             for first in range(0, functions, _WAVE):
@@ -254,7 +233,7 @@ async def measure_idle(fleet: Fleet, invoked_count: int, seconds: int) -> Measur
     objects = await asyncio.to_thread(_count_objects, fleet.client)
     with _run_rabbitmq(fleet.folder / "rabbitmq") as rabbit:
         async with (
-            _serve_functions(fleet.functions_port) as invoked,
+            serve_functions(fleet.functions_port) as invoked,
             fleet.run("service", fleet.service_variables()) as service,
             fleet.run("service.consumer", fleet.consumer_variables(rabbit)) as consumer,
         ):

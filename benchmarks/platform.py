@@ -12,12 +12,20 @@ from functools import partial
 from typing import Final
 
 from benchmarks.cluster import Cluster, cluster
-from benchmarks.fake_knative import SERVICES, TRIGGERS, fake_knative, wait_until_ready
+from benchmarks.fake_knative import (
+    SERVICES,
+    TRIGGERS,
+    create_platform_triggers,
+    fake_knative,
+    serve_functions,
+    wait_until_ready,
+)
 from benchmarks.main import Bench, with_platform
 from benchmarks.measure import Measured, options, publish, timed
 from benchmarks.scale import STATES, states_in_bucket
 from local.api_tokens import tokens_file
 from local.emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
+from local.emulator.ports import free_port
 
 _TEMPLATE: Final = "function-0000"
 _BUILT: Final = "network.notifi.lambda.build.complete"
@@ -29,9 +37,15 @@ _OBJECTS: Final = (
 )
 
 
-async def restore(target: Cluster, functions: int, bench: Bench) -> Measured:
+async def restore(target: Cluster, functions: int, gateway_port: int, bench: Bench) -> Measured:
     """Measure the restoration of functions of which only the state remains."""
+    async with serve_functions(gateway_port):  # a rollout ends only when its function responds
+        return await _restore(target, functions, bench)
+
+
+async def _restore(target: Cluster, functions: int, bench: Bench) -> Measured:
     client, namespace = target.client, target.namespace
+    create_platform_triggers(client, namespace)
     with fake_knative(client, namespace):
         built_elsewhere = {"status": "success", "image_uri": f"{REGISTRY}/knative-lambdas:one"}
         await bench.send(_BUILT, {"third_party_id": "bench", "parser_id": _TEMPLATE, **built_elsewhere}, {})
@@ -78,5 +92,7 @@ if __name__ == "__main__":
     with cluster() as target:
         settings, ports = states_in_bucket()
         settings |= {"KUBECONFIG": target.kubeconfig, "NAMESPACE": target.namespace}
-        results = asyncio.run(with_platform((), partial(restore, target, functions), settings, ports))
+        port = free_port(0)
+        settings["FUNCTION_URL"] = f"http://127.0.0.1:{port}/{{name}}"
+        results = asyncio.run(with_platform((), partial(restore, target, functions, port), settings, ports))
     publish("platform", results, {})
