@@ -86,6 +86,7 @@ class Dependencies(BaseComponent):
             source_annotations=compute_annotations(DISPATCHER),
             stored_credentials=secrets.holds(external_secrets.RABBITMQ),
             consumer=settings.delivery.has_consumer,
+            backlog_bytes=SIZES[environment].backlog_bytes,
             source=not settings.delivery.over_amqp,
         )
         if secrets.store:

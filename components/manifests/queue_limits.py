@@ -20,8 +20,6 @@ EVENTS: Final[Mapping[str, Any]] = {
     "overflow": "reject-publish",
     "delivery-limit": 20,
 }
-WAITING: Final[Mapping[str, Any]] = {"max-length-bytes": _MAX_BYTES // 4}
-"""Limit of each backlog and retry queue of the consumer. It is what one function can put on the volume."""
 FORWARDING: Final[Mapping[str, Any]] = {
     "message-ttl": 0,
     "max-length-bytes": _MAX_BYTES // 10,

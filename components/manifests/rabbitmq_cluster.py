@@ -53,6 +53,8 @@ class Size:
     """CPU and memory limit of a node."""
     storage: str
     """Size of a node's volume."""
+    backlog_bytes: int = 480_000_000
+    """Size of each backlog and retry queue of the consumer. All fit on the volume with the other queues."""
     log_bytes: int = 512 * 1024**2
     """Size of the quorum queues' write-ahead log in memory.
 
@@ -64,7 +66,12 @@ _CLUSTERED: Final = Size(replicas=3, requests=("500m", "2Gi"), limits=("1000m", 
 
 SIZES: Final[Mapping[str, Size]] = {
     "dev": Size(
-        replicas=1, requests=("100m", "512Mi"), limits=("500m", "1Gi"), storage="10Gi", log_bytes=64_000_000
+        replicas=1,
+        requests=("100m", "512Mi"),
+        limits=("500m", "1Gi"),
+        storage="10Gi",
+        log_bytes=64_000_000,
+        backlog_bytes=85_000_000,
     ),
     "stg": _CLUSTERED,
     "prd": _CLUSTERED,

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Final
 from components import naming
 from components.manifests import queue_limits
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
+from components.manifests.rabbitmq_cluster import SIZES
 
 if TYPE_CHECKING:
     import pulumi
@@ -98,6 +99,8 @@ class TopologyArgs:
     """Annotations with the resources of the RabbitmqSource's pod."""
     consumer: bool = False
     """Whether the platform's consumer has a user and a policy for its queues."""
+    backlog_bytes: int = SIZES["dev"].backlog_bytes
+    """Size of each of those queues."""
     source: bool | None = None
     """Whether a RabbitmqSource reads the events. By default, it does unless there is a consumer."""
     stored_credentials: bool = False
@@ -135,7 +138,9 @@ def topology(args: TopologyArgs) -> dict[str, Manifest]:
 
 def _waiting_policy(args: TopologyArgs) -> Manifest:
     """Return the policy of the consumer's queues. A retry queue's arguments override its dead-lettering."""
-    policy = _policy(args, f"{args.events_queue}-waiting", {**_EVENTS_POLICY, **queue_limits.WAITING})
+    policy = _policy(
+        args, f"{args.events_queue}-waiting", {**_EVENTS_POLICY, "max-length-bytes": args.backlog_bytes}
+    )
     policy["spec"]["pattern"] = _exact_match_pattern(_waiting_queues(args))
     return policy
 

@@ -4,6 +4,8 @@ import re
 
 import pytest
 
+from automation.consumer.config import DispatcherConfig
+from automation.consumer.queues import WaitingQueues
 from components.manifests.knative import KnativeArgs, serving
 from components.manifests.rabbitmq_cluster import SIZES
 from tests.components.manifest_assertions import at, labels, that, variables
@@ -184,13 +186,16 @@ def test_queue_limits_fit_memory_and_disk(name):
     # RabbitMQ sees 80% of the memory limit. It blocks publishers at 60% of that, or at 2 GB of free disk.
     assert 3 * size.log_bytes <= 0.8 * 0.6 * memory
     assert len(lengths) == 5
-    assert sum(lengths) <= volume - 2e9
+    waiting = environment(name, eventingDelivery="amqp")["backing-topology-waiting-policy"]["spec"]
+    queues = WaitingQueues("events", DispatcherConfig.backlog_queues).names
+    assert sum(lengths) + len(queues) * waiting["definition"]["max-length-bytes"] <= volume - 2e9
     that(declared["backing-topology-dead-letters-policy"]).has(
         f"spec definition message-ttl: {7 * 86_400_000}"
     )
 
 
 BOTH, LETTERS = "^(knative-lambda-dlq|cloud-events)$", "^(lambda-dlq-queue-dev|lambda-dlq-queue-dev-poison)$"
+WAITING = "lambda-events-dev(-backlog-|-retry-).+"
 
 
 @pytest.mark.parametrize(
@@ -199,7 +204,13 @@ BOTH, LETTERS = "^(knative-lambda-dlq|cloud-events)$", "^(lambda-dlq-queue-dev|l
         ("secretsStore", "knative-lambda-dead-letters", "^knative-lambda-dlq[.]desk$", BOTH, LETTERS),
         ("secretsStore", "notifi-publisher", "^$", "^(cloud-events|knative-broker)$", "^$"),
         ("secretsStore", "knative-lambda-source", "^$", "^$", "^lambda-events-dev$"),
-        ("eventingDelivery", "knative-lambda-consumer", "^$", BOTH, "^lambda-events-dev$"),
+        (
+            "eventingDelivery",
+            "knative-lambda-consumer",
+            f"^{WAITING}$",
+            "^(knative-lambda-dlq|cloud-events|amq[.]default)$",
+            f"^(lambda-events-dev|{WAITING})$",
+        ),
     ],
 )
 def test_rabbitmq_users_have_least_privilege(key, user, configure, write, read):

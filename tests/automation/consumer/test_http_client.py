@@ -27,6 +27,11 @@ async def exchange():
         except (OSError, asyncio.IncompleteReadError):
             writer.close()
 
+    async def close_connections():
+        for writer in connections:
+            writer.transport.abort()
+        await asyncio.gather(*(writer.wait_closed() for writer in connections), return_exceptions=True)
+
     async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
         url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
 
@@ -37,8 +42,7 @@ async def exchange():
 
         yield run
         client.close()
-        for writer in connections:
-            writer.close()
+        await close_connections()
 
 
 @cases(

@@ -25,6 +25,7 @@ from automation.durable.orchestrator import Orchestrator
 from automation.durable.runs import DurableRuns
 from automation.errors import PlatformError
 from service import durable_sdk_api
+from service.request_context import create_request_context
 from service.route_policy import CONTROL_PLANE_ROUTES
 from service.routing import build_routes
 from service.tokens import Holder
@@ -42,7 +43,7 @@ GRACE_LEASES = 2
 
 async def admit(request, door):
     """Admits every request."""
-    request.state.holder = Holder()
+    request.state.holder, request.state.context = Holder(), create_request_context({})
 
 
 async def is_restricted(request):
