@@ -88,7 +88,7 @@ class Starter:
         self.executions = executions
         self.outcomes = {}
 
-    def start(self, name, payload, run_name, sender):
+    def start(self, name, payload, run_name, sender, tenant):
         return self.executions.start(run_name, begin_data(payload=json.loads(payload), name=run_name))
 
 
