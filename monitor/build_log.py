@@ -41,9 +41,10 @@ _KEYWORDS = (
 
 def clean(text: str) -> str:
     """Remove terminal sequences, control characters and Kaniko's usage, and mask secrets."""
-    text = _ANSI.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
-    text = _USAGE.sub("", text)
-    text = _CONTROL.sub("", text)
+    if not text.isprintable():  # Most lines of functions have no control characters or line breaks.
+        text = _ANSI.sub("", text.replace("\r\n", "\n").replace("\r", "\n"))
+        text = _USAGE.sub("", text)
+        text = _CONTROL.sub("", text)
     # Only ASCII is skipped, because the patterns treat some other letters as variants of ASCII letters.
     if text.isascii() and not any(map(text.lower().__contains__, _KEYWORDS)):
         return text

@@ -35,6 +35,7 @@ PARTS: Final = ("amqp", "without_tls", "saturated", "replicas", "backlog", "base
 TARGETS: Final = {
     "ours_to_rabbitmq_cpu": "<= 1",
     "two_replicas_to_one_cpu": "<= 1",
+    "two_replicas_twice_the_senders_to_one_cpu": "<= 1",
     "backlog_to_quiet_p99": "< 2",
 }
 _KINDS: Final = {"named": NAMED, "subscribed": SUBSCRIBED}
@@ -102,6 +103,10 @@ async def measure_parts(setup: Setup, sender: Sender, args: argparse.Namespace) 
     if "replicas" in parts:
         async with paths.amqp_path(setup, replicas=2) as target:
             results |= await measure_kinds(sender, target, "two_replicas", args)
+            doubled = argparse.Namespace(events=2 * args.events, senders=2 * args.senders)
+            results |= await measure_kinds(sender, target, "doubled", doubled)
+        # A process with fewer events in flight handles fewer in each system call.
+        results["two_replicas_twice_the_senders_to_one_cpu"] = round(ours("doubled") / ours("amqp"), 2)
         results["two_replicas_to_one_cpu"] = round(ours("two_replicas") / ours("amqp"), 2)
     if "baseline" in parts:
         root = paths.export_release(BASELINE, setup.folder / BASELINE)

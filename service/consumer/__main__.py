@@ -6,6 +6,7 @@ The exit status is 0 after a graceful shutdown, 2 for invalid settings, and 3 if
 import asyncio
 import contextlib
 import functools
+import gc
 import sys
 from collections.abc import AsyncIterator
 from typing import Final
@@ -31,6 +32,7 @@ from service.route_policy import CONSUMER_ROUTES
 from service.routing import Endpoint, build_routes
 from service.server import run
 
+_YOUNG_OBJECTS: Final = 20_000
 DELIVERY_BUCKETS: Final = (0.01, 0.05, 0.25, 1, 5, 30, 120, 600)
 """Histogram buckets in seconds. A delivery's duration includes retries and backoff delays."""
 
@@ -122,4 +124,7 @@ def create_app(settings: Settings) -> Starlette:
 
 
 if __name__ == "__main__":
+    # Every event allocates dozens of containers, almost none of them in cycles.
+    gc.freeze()
+    gc.set_threshold(_YOUNG_OBJECTS)
     sys.exit(run(read, create_app))
