@@ -10,7 +10,8 @@ from botocore.config import Config
 
 @contextmanager
 def serving(store):
-    loop = asyncio.new_event_loop()
+    runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
+    loop = runner.get_loop()
     thread = threading.Thread(target=loop.run_forever)
     thread.start()
     try:
@@ -20,7 +21,7 @@ def serving(store):
         asyncio.run_coroutine_threadsafe(store.stop(), loop).result(10)
         loop.call_soon_threadsafe(loop.stop)
         thread.join(10)
-        loop.close()
+        runner.close()  # Unlike the loop's own `close`, it finishes connections that arrived during the stop.
 
 
 def client(url, secret="local-secret", access="local", **config):
