@@ -12,7 +12,12 @@ from botocore.config import Config
 def serving(store):
     runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)
     loop = runner.get_loop()
-    thread = threading.Thread(target=loop.run_forever)
+
+    def run():
+        loop.run_forever()
+        runner.close()  # Unlike the loop's own `close`, it finishes connections that arrived during the stop.
+
+    thread = threading.Thread(target=run)
     thread.start()
     try:
         asyncio.run_coroutine_threadsafe(store.start(), loop).result(10)
@@ -21,7 +26,6 @@ def serving(store):
         asyncio.run_coroutine_threadsafe(store.stop(), loop).result(10)
         loop.call_soon_threadsafe(loop.stop)
         thread.join(10)
-        runner.close()  # Unlike the loop's own `close`, it finishes connections that arrived during the stop.
 
 
 def client(url, secret="local-secret", access="local", **config):
