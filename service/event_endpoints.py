@@ -183,7 +183,7 @@ class EventEndpoints:
         return response
 
     async def _describe_delivery(self, request: Request) -> Response:
-        """Return what the consumer needs instead of a function's Trigger."""
+        """Return a function's delivery settings to the consumer."""
         return JSONResponse(await self._service.automation.delivery_settings(function_from_path(request)))
 
     async def _receive_start_event(self, request: Request) -> Response:

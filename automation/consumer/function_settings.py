@@ -20,7 +20,7 @@ _MAX_FUNCTIONS: Final = 50_000
 
 
 class FunctionSettings(NamedTuple):
-    """What a function's Trigger would say. The defaults apply while the settings are unknown."""
+    """A function's delivery settings. The defaults apply while they are unknown."""
 
     concurrency: int = MAX_PARALLELISM
     """Maximum number of concurrent deliveries, in all replicas together."""
@@ -52,7 +52,7 @@ class FunctionSettingsCache:
         return settings if settings is not None and age < _MAX_STALE_SECONDS else await asyncio.shield(read)
 
     def expire(self, url: str) -> None:
-        """Call this after a failed delivery. A function that was durable may no longer be."""
+        """Expire a durable function's settings after a failed delivery, which may mean they changed."""
         if (entry := self._entries.get(url)) and entry[0].durable:
             self._entries[url] = entry[0], self._system.monotonic() - _MAX_STALE_SECONDS
 

@@ -300,7 +300,7 @@ def schedule_image(state: FunctionState, settings: AutomationSettings) -> str:
 def delivery_settings(
     state: FunctionState, deployment: Deployment, settings: AutomationSettings
 ) -> dict[str, object]:
-    """Return what a function's Trigger would say about its events, for the consumer."""
+    """Return a function's concurrency limit and whether its events start durable runs."""
     return {
         "concurrency": max_concurrent_events(function_args(state, deployment, settings)),
         "durable": state.is_durable and settings.functions.durable_events == SERVICE,
