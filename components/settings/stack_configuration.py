@@ -47,6 +47,7 @@ from components.settings.scan import DATABASE, SCANNER_IMAGE, ScanSettings
 from components.settings.service import ServiceSettings
 from components.settings.storage import StorageSettings
 from components.settings.stores import CLUSTER, StoresSettings, derive_store_keys
+from components.settings.tenants import TenantSettings
 
 
 class SettingsError(pulumi.RunError, ValueError):
@@ -158,6 +159,7 @@ class PlatformSettings(Group):
     secrets: SecretsSettings
     storage: StorageSettings
     stores: StoresSettings = dataclasses.field(default_factory=StoresSettings)
+    tenants: TenantSettings = dataclasses.field(default_factory=TenantSettings)
     tls: TlsSettings
 
     def __post_init__(self) -> None:

@@ -198,6 +198,7 @@ TABLE = {
     "storesStorageClass": ("", "fast"),
     "storesVolumeGib": (10, "50"),
     "subscriberUri": ("", "http://127.0.0.1:1"),
+    "tenantIsolation": (False, "true"),
     "tlsAuthorityNamespace": ("cert-manager", "certificates"),
     "tlsClientCertificates": (False, ""),
     "tlsEnabled": (True, "true"),

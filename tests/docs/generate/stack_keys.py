@@ -88,6 +88,7 @@ SECTIONS = (
         "See [Networking](../operations/networking.md) and [Security](../operations/security.md) for the\n"
         "policies that these keys configure.",
     ),
+    Section("Tenants", "tenant", "See the [security model](../operations/security.md)."),
     Section(
         "Events and dead letters",
         "eventing|consumer|parserStart|subscriber|broker|emits|sink|scheduler|deadLetter",
