@@ -71,6 +71,7 @@ class Dependencies(BaseComponent):
                 replicas=REPLICAS[environment],
                 eventing=settings.delivery.has_broker,
                 node_selectors=bool(settings.functions.architecture),
+                pod_fields=settings.tenants.function_pod_fields,
             )
             knative_components.append(Knative(f"{name}-knative", knative, self._child()))
         if args.operators:

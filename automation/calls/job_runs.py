@@ -45,6 +45,7 @@ from components.manifests import job_run
 from components.manifests.function import CONTAINER, NUMBER
 from components.prices import CORE_HOUR, GIB_HOUR
 from components.settings import approval_rules
+from components.settings.tenant_placement import Workload
 
 Json = Mapping[str, Any]
 
@@ -263,6 +264,7 @@ class JobRuns:
                 memory=limits.memory,
                 devices=limits.devices,
                 node_selector=limits.node_selector,
+                placement=self._settings.tenants.placement_of(state.function.third_party_id, Workload.JOBS),
                 monitor_image=self._settings.monitor_image,
                 priority_class=self._settings.functions.job_priority_class,
                 suspended=True,

@@ -4,6 +4,7 @@ The stack's outputs are the recorded state and values for users. They depend on 
 never records a state that was not reached.
 """
 
+import json
 from dataclasses import replace
 from typing import Any, Final
 
@@ -35,6 +36,7 @@ from components.manifests.observability import telemetry
 from components.manifests.public_address import PublicAddress
 from components.settings.delivery import AMQP
 from components.settings.functions import SERVICE
+from components.settings.tenant_placement import Workload
 
 START_EVENTS: Final = "start_events"
 """Stack output with the URL that receives a durable function's start events."""
@@ -42,6 +44,8 @@ SWITCHING_TO: Final = "switching_to"
 """Output with the new delivery mode, while the environment runs both."""
 SCHEDULE_IMAGE: Final = "schedule_image"
 """Stack output with the image of a function's CronJobs."""
+PLACEMENT: Final = "placement"
+"""Stack output with the pod fields that `tenantPlacement` sets for the function, as JSON."""
 PUBLIC_URL: Final = "public_url"
 """Output of a stack whose public address is open."""
 ADDRESS_TYPE: Final = type_token(public_address.API_VERSION, public_address.KIND)
@@ -104,11 +108,13 @@ def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict
 
 def environment_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
     """Return the outputs that follow the environment. A stack with other values must be updated."""
+    placement = settings.tenants.placement_of(state.function.third_party_id, Workload.FUNCTIONS).pod_fields()
     return {
         START_EVENTS: start_events_url(state, settings),
         SCHEDULE_IMAGE: schedule_image(state, settings),
         # Functions must get the new BROKER_URL while the old one still exists.
         SWITCHING_TO: settings.switching_to if state.deployment else "",
+        PLACEMENT: json.dumps(placement) if placement and state.applied else "",
     }
 
 
@@ -152,6 +158,7 @@ def build_args(state: FunctionState, build: Build, settings: AutomationSettings)
         start_grace_seconds=settings.build.start_grace_seconds,
         executor=settings.build.executor,
         architecture=build.architecture,
+        placement=settings.tenants.placement_of(state.function.third_party_id, Workload.BUILDS),
         finished=build.status is BuildStatus.SUCCEEDED,
         suspended=build.is_queued,
         scan=settings.scanner if settings.scans.builds else None,
@@ -235,6 +242,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         client_address_header=settings.functions.trusted_address_header,
         number=deployment.number,
         architecture=deployment.architecture,
+        placement=settings.tenants.placement_of(state.function.third_party_id, Workload.FUNCTIONS),
         pending=rollout is not None,
         restarted=state.restarted or 0,
         percent=percent,
@@ -267,8 +275,14 @@ def replay_test_job(state: FunctionState, settings: AutomationSettings) -> dict[
     old, new = (
         function_args(state, deployment, settings) for deployment in (state.serving, state.trial.candidate)
     )
-    name = replay_test_job_name(state)
-    return trial.job(trial.TrialArgs(name=name, old=old, new=new, monitor_image=settings.monitor_image))
+    args = trial.TrialArgs(
+        name=replay_test_job_name(state),
+        old=old,
+        new=new,
+        monitor_image=settings.monitor_image,
+        placement=settings.tenants.placement_of(state.function.third_party_id, Workload.JOBS),
+    )
+    return trial.job(args)
 
 
 def replay_test_job_name(state: FunctionState) -> str:

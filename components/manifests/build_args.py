@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from components.manifests.containers import Compute
+from components.manifests.placement import ANYWHERE, Placement
 from components.manifests.scan import ScanArgs
 
 EXECUTOR_COMPUTE: Final = Compute(cpu_requests=500, memory_requests=1024, cpu_limits=2000, memory_limits=4096)
@@ -89,5 +90,7 @@ class BuildArgs:
     """Image scanner that runs before the monitor reports the result. None disables the scan."""
     architecture: str = ""
     """CPU architecture of the node, and therefore of the image. If empty, any node is used."""
+    placement: Placement = ANYWHERE
+    """RuntimeClass, node selector and tolerations of the build's pod."""
     executor: Compute = EXECUTOR_COMPUTE
     """The executor's requests and limits."""

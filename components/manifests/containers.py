@@ -1,6 +1,6 @@
 """Shared building blocks of pod and container specs.
 
-They cover variables, arguments, resources, security contexts and placement. Kubernetes expands `$(NAME)` in
+They cover variables, arguments, resources and security contexts. Kubernetes expands `$(NAME)` in
 variables and arguments, and reads `$$` as one dollar sign (core/v1, EnvVar.value). Each dollar sign is
 therefore doubled.
 """
@@ -86,11 +86,6 @@ def read_only(volume: str, folder: str) -> Manifest:
 def plain_values(container: Mapping[str, Any]) -> dict[str, str]:
     """Return a container's plain variables, unescaped. Values from other sources are empty."""
     return {entry["name"]: entry.get("value", "").replace("$$", "$") for entry in container.get("env") or ()}
-
-
-def architecture_selector(architecture: str) -> Manifest:
-    """Return the node selector for an architecture, or no selector if `architecture` is empty."""
-    return {"nodeSelector": {"kubernetes.io/arch": architecture}} if architecture else {}
 
 
 def restricted(user: int = 1000) -> Manifest:

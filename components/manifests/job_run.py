@@ -28,6 +28,7 @@ from components.manifests.function import (
     variables_from,
 )
 from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, object_meta
+from components.manifests.placement import ANYWHERE, Placement
 
 COMPONENT: Final = "run"
 RUN: Final = "build.notifi.network/run"
@@ -67,6 +68,9 @@ class RunArgs:
     devices: tuple[tuple[str, int], ...] = ()
     """Extended node resources, such as `nvidia.com/gpu`, with their quantities."""
     node_selector: tuple[tuple[str, str], ...] = ()
+    """The node labels that the tenant requests. They apply only if there is no `placement`."""
+    placement: Placement = ANYWHERE
+    """The placement that the environment sets."""
     monitor_image: str
     """The control plane's image, which contains the program that calls the function."""
     priority_class: str = ""
@@ -151,15 +155,13 @@ def _is_job_controller_label(label: str) -> bool:
 
 
 def _pod(args: RunArgs) -> Manifest:
-    selector = dict(args.node_selector)
-    if args.function.architecture:
-        selector["kubernetes.io/arch"] = args.function.architecture
+    placement = Placement(node_selector=args.node_selector) if args.placement == ANYWHERE else args.placement
     return {
         "restartPolicy": "Never",
         **({"priorityClassName": args.priority_class} if args.priority_class else {}),
         "serviceAccountName": args.function.function_name,
         **NO_API_ACCESS,
-        **({"nodeSelector": selector} if selector else {}),
+        **placement.pod_fields(args.function.architecture),
         "initContainers": [_function(args)],
         "containers": [_caller(args)],
         "volumes": [{"name": "tmp", "emptyDir": {}}],

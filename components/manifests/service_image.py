@@ -17,7 +17,6 @@ from components.manifests.build_args import EXECUTOR_COMPUTE
 from components.manifests.containers import (
     NO_API_ACCESS,
     Compute,
-    architecture_selector,
     compute_resources,
     from_field,
     literal,
@@ -28,6 +27,7 @@ from components.manifests.containers import (
 )
 from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.network_policies import IMAGE_BUILD
+from components.manifests.placement import ANYWHERE
 from components.manifests.rbac import SERVICE_ACCOUNT
 
 if TYPE_CHECKING:
@@ -107,7 +107,7 @@ def job(args: ServiceImageArgs, name: str, image: str, parts: Sequence[str]) -> 
     ]
     pod = {
         "restartPolicy": "Never",
-        **architecture_selector(args.architecture),
+        **ANYWHERE.pod_fields(args.architecture),
         "serviceAccountName": SERVICE_ACCOUNT,
         **NO_API_ACCESS,
         "securityContext": {"fsGroup": build_monitor.USER, "seccompProfile": {"type": "RuntimeDefault"}},

@@ -12,13 +12,13 @@ from typing import Final
 from components.manifests import invocation_history, invocation_records
 from components.manifests.containers import (
     NO_API_ACCESS,
-    architecture_selector,
     resources,
     restricted,
     variables,
 )
 from components.manifests.function import HEALTH, FunctionArgs, environment
 from components.manifests.metadata import Manifest, function_labels, manifest_of, object_meta
+from components.manifests.placement import ANYWHERE, Placement
 
 COMPONENT: Final = "trial"
 GUARD: Final = "guard"
@@ -48,6 +48,7 @@ class TrialArgs:
     old: FunctionArgs
     new: FunctionArgs
     monitor_image: str
+    placement: Placement = ANYWHERE
 
 
 def job(args: TrialArgs) -> Manifest:
@@ -97,7 +98,7 @@ def _pod(args: TrialArgs) -> Manifest:
         # No DNS server listens there, so lookups fail immediately instead of timing out.
         "dnsPolicy": "None",
         "dnsConfig": {"nameservers": ["127.0.0.1"]},
-        **architecture_selector(args.new.architecture),
+        **args.placement.pod_fields(args.new.architecture),
         "initContainers": [_monitor_container(GUARD, args, "guard")],
         "containers": [*map(_function, functions, functions.values()), {**caller, "volumeMounts": [_MOUNT]}],
         "volumes": [

@@ -1,15 +1,17 @@
-"""Isolation between the tenants of an environment."""
+"""Isolation and placement of the tenants of an environment."""
 
 from dataclasses import dataclass
 from typing import ClassVar
 
-from components.settings import values
+from components.manifests.placement import Placement
+from components.settings import tenant_placement, values
 from components.settings.fields import Group, setting
+from components.settings.tenant_placement import Workload
 
 
 @dataclass(frozen=True, kw_only=True)
 class TenantSettings(Group):
-    """Whether tenants have to trust each other."""
+    """Whether tenants have to trust each other, and where their pods run."""
 
     PREFIX: ClassVar[str] = "tenant"
 
@@ -19,3 +21,28 @@ class TenantSettings(Group):
     `kn-lambda env up` and `env new` set it to `true` for a new stack. For an existing stack,
     `kn-lambda env doctor` lists what would stop working.
     """
+    placement: str = setting(values.checked(tenant_placement.parse), "", variable="TENANT_PLACEMENT")
+    """The `runtimeClassName`, `nodeSelector` and `tolerations` of functions, Jobs and builds, by tenant.
+
+    An example is `{"*": {"runtimeClassName": "gvisor"}, "acme": {"nodeSelector": {"pool": "acme"}}}`. `*` has
+    the defaults. A change also applies to running functions.
+
+    Type: JSON object.
+    Default: any node, and its default runtime.
+    """
+
+    def placement_of(self, tenant: str, workload: Workload) -> Placement:
+        """Return where a tenant's pods of one kind run."""
+        return tenant_placement.resolve(self.placement, tenant, workload)
+
+    @property
+    def placements(self) -> dict[tuple[str, Workload], Placement]:
+        """The placement of each workload, for the defaults and for each tenant with overrides."""
+        tenants = tenant_placement.parse(self.placement)
+        return {(tenant, kind): self.placement_of(tenant, kind) for tenant in tenants for kind in Workload}
+
+    @property
+    def function_pod_fields(self) -> tuple[str, ...]:
+        """The pod fields that the placement of any tenant's functions sets. Knative must allow them."""
+        placements = [place for (_, kind), place in self.placements.items() if kind is Workload.FUNCTIONS]
+        return tuple(sorted({name for placement in placements for name in placement.pod_fields()}))

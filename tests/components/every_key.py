@@ -199,6 +199,7 @@ TABLE = {
     "storesVolumeGib": (10, "50"),
     "subscriberUri": ("", "http://127.0.0.1:1"),
     "tenantIsolation": (False, "true"),
+    "tenantPlacement": ("", '{"*": {"runtimeClassName": "gvisor"}}'),
     "tlsAuthorityNamespace": ("cert-manager", "certificates"),
     "tlsClientCertificates": (False, ""),
     "tlsEnabled": (True, "true"),

@@ -1,0 +1,39 @@
+"""The pod fields that select a pod's nodes and its container runtime."""
+
+from dataclasses import dataclass
+from typing import Final
+
+from components.manifests.metadata import Manifest
+
+ARCHITECTURE_LABEL: Final = "kubernetes.io/arch"
+KNATIVE_FLAGS: Final = {
+    "runtimeClassName": "kubernetes.podspec-runtimeclassname",
+    "nodeSelector": "kubernetes.podspec-nodeselector",
+    "tolerations": "kubernetes.podspec-tolerations",
+}
+"""For each pod field, the flag in `config-features` without which Knative rejects it."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Placement:
+    """Where a pod runs. By default, it runs on any node with the node's default runtime."""
+
+    runtime_class: str = ""
+    """Name of a RuntimeClass, such as one for gVisor or Kata Containers."""
+    node_selector: tuple[tuple[str, str], ...] = ()
+    """Labels that the node must have."""
+    tolerations: tuple[tuple[tuple[str, str | int], ...], ...] = ()
+    """Tolerations, each as the pairs of its Kubernetes fields."""
+
+    def pod_fields(self, architecture: str = "") -> Manifest:
+        """Return the fields of a pod spec. `architecture` is that of the pod's image, if it is known."""
+        selector = dict(self.node_selector) | ({ARCHITECTURE_LABEL: architecture} if architecture else {})
+        fields = {
+            "runtimeClassName": self.runtime_class,
+            "nodeSelector": selector,
+            "tolerations": [dict(toleration) for toleration in self.tolerations],
+        }
+        return {name: value for name, value in fields.items() if value}
+
+
+ANYWHERE: Final = Placement()
