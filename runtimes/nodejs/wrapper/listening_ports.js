@@ -1,7 +1,9 @@
 'use strict';
-// Finds the ports of a server that ignores $PORT.
+// Finds the ports of a server, which may ignore $PORT.
 
+const { once } = require('node:events');
 const fs = require('node:fs');
+const net = require('node:net');
 const path = require('node:path');
 
 const READS_PORT = /['"`]PORT['"`]|\$\{?PORT\b|\benv\??\.PORT\b|\bPORT\b[^{}]{0,200}\}\s*=\s*(?:process\.)?env\b/;
@@ -29,9 +31,41 @@ function expectsAssignedPort(command = '') {
 
 /** Return the TCP ports on which the processes of a session listen. Empty without Linux's /proc. */
 function portsOfSession(session) {
+  return portsOfProcesses((pid) => readStatus(pid).session === session);
+}
+
+/**
+ * Return whether a server listens on a port, and is not known to belong to an unrelated process. The port in $PORT is
+ * not reserved. Outside of a pod, any process on the machine can take it.
+ */
+async function isServedBySession(port, session) {
+  if (!(await acceptsConnections(port))) return false;
+  if (portsOfProcesses((pid) => pid !== process.pid && !descendsFrom(pid, session)).includes(port)) return false;
+  return acceptsConnections(port); // an unrelated listener may have closed during the search
+}
+
+async function acceptsConnections(port) {
+  const socket = net.connect(port, 'localhost');
+  const isConnected = await once(socket, 'connect').catch(() => false);
+  socket.destroy();
+  return Boolean(isConnected);
+}
+
+/** Return whether a process or one of its ancestors is in a session. Process managers start new ones. */
+function descendsFrom(pid, session) {
+  const status = readStatus(pid);
+  return status.session === session || (status.parent > 0 && descendsFrom(status.parent, session));
+}
+
+function readStatus(pid) {
+  const [, parent, , session] = readText(`/proc/${pid}/stat`).split(') ').at(-1).split(' ').map(Number);
+  return { parent, session };
+}
+
+function portsOfProcesses(isSelected) {
   const list = (folder) => attempt(() => fs.readdirSync(folder), []);
-  const sessionOf = (pid) => Number(readText(`/proc/${pid}/stat`).split(') ').at(-1).split(' ')[3]);
-  const members = list('/proc').filter((pid) => /^\d+$/.test(pid) && sessionOf(pid) === session);
+  const members = list('/proc').filter((pid) => /^\d+$/.test(pid) && isSelected(Number(pid)));
+  if (!members.length) return [];
   const sockets = new Set(members.flatMap((pid) => list(`/proc/${pid}/fd`).map((fd) => attempt(() => fs.readlinkSync(`/proc/${pid}/fd/${fd}`)))));
   const rows = ['tcp', 'tcp6'].flatMap((table) => readText(`/proc/net/${table}`).split('\n')).map((line) => line.trim().split(/\s+/));
   const listening = rows.filter((row) => row[3] === LISTEN_STATE && sockets.has(`socket:[${row[9]}]`));
@@ -51,4 +85,4 @@ function attempt(read, fallback) {
   }
 }
 
-module.exports = { expectsAssignedPort, portsOfSession };
+module.exports = { expectsAssignedPort, isServedBySession, portsOfSession };

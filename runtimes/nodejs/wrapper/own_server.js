@@ -15,7 +15,7 @@ const { pipeline } = require('node:stream/promises');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { adaptApplication } = require('./applications');
 const { HandlerError } = require('./handlers');
-const { expectsAssignedPort, portsOfSession } = require('./listening_ports');
+const { expectsAssignedPort, isServedBySession, portsOfSession } = require('./listening_ports');
 const logs = require('./logs');
 
 const NAME = 'Procfile';
@@ -78,10 +78,7 @@ async function waitUntilListening(child, port, command) {
   for (let deadline = Date.now() + LISTEN_SECONDS * 1000; Date.now() < deadline; await sleep(20)) {
     const status = child.exitCode ?? child.signalCode;
     if (status !== null) return { reason: `exited with status ${status}` };
-    const socket = net.connect(port, 'localhost');
-    const listens = await once(socket, 'connect').catch(() => false);
-    socket.destroy();
-    if (listens) return { port };
+    if (await isServedBySession(port, child.pid)) return { port };
     if (Date.now() < nextSearch) continue;
     nextSearch = portsOfSession(child.pid).length ? Infinity : Date.now() + SEARCH_MILLISECONDS;
     if (nextSearch === Infinity && !expectsAssignedPort(command)) deadline = Date.now() + SETTLE_MILLISECONDS;

@@ -105,7 +105,7 @@ def _wait_until_listening(process: "subprocess.Popen[bytes]", port: int, command
     deadline, is_searching = time.monotonic() + _LISTEN_SECONDS, True
     next_search = time.monotonic() + _POLL_SECONDS
     while process.poll() is None and time.monotonic() < deadline:
-        with contextlib.suppress(OSError), socket.create_connection(("localhost", port), timeout=1):
+        if listening_ports.is_served_by_session(port, process.pid):
             return port
         if is_searching and time.monotonic() > next_search:
             next_search = time.monotonic() + _POLL_SECONDS

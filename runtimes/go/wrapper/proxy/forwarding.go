@@ -54,7 +54,7 @@ func newForwarder(p *program, address string) *forwarder {
 func (f *forwarder) preferAssignedPort() {
 	address := f.program.assignedAddress()
 	for start := time.Now(); time.Since(start) < startTimeout; time.Sleep(latePollInterval) {
-		if isListening(address) {
+		if f.program.servesAssignedPort() {
 			f.address.Store(&address)
 			return
 		}
