@@ -90,7 +90,7 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
 def build_policy(name: str, registries: Iterable[str]) -> Manifest:
     """Return the policy for builds' pods. Only the executor may run as root with Kaniko's capabilities.
 
-    docs/operations/security.md has the reason for each capability.
+    docs/operations/build-security.md has the reason for each capability.
     """
     executor = f'c.name == "{EXECUTOR}"'
     account = 'object.spec.?serviceAccountName.orValue("default")'

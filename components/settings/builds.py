@@ -24,7 +24,7 @@ EXECUTOR_IMAGE: Final = (
 
 The digest is that of the image's index. Three public repositories that are independent of each other pin it
 for this tag: kubevela/kubevela.github.io, ai-lab-tech/triton-control and hitmakers-games/aof-agent.
-docs/operations/security.md shows how to verify its signature.
+docs/operations/build-security.md shows how to verify its signature.
 """
 
 INDEX_URL: Final = re.compile(r"https?://[A-Za-z0-9][A-Za-z0-9.-]*(?::[0-9]{1,5})?(?:/[A-Za-z0-9._~+-]*)*")

@@ -39,4 +39,4 @@ def test_failure_table_lists_every_reason():
 
 
 def test_documented_executor_digest_is_current():
-    assert EXECUTOR_IMAGE.partition("@")[2] in read_page("operations/security.md")
+    assert EXECUTOR_IMAGE.partition("@")[2] in read_page("operations/build-security.md")
