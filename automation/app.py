@@ -68,6 +68,7 @@ from automation.provenance import ProvenanceQueries
 from automation.runs import store as run_list
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.invocation_history import RunFilter
+from automation.runs.pods import Peer
 from automation.runs.receiver import RecordReceiver
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked
@@ -103,6 +104,7 @@ class Automation:
             system=system,
         )
         self._readers = BoundedExecutor(system=system)
+        self._pod_lookups = BoundedExecutor(what="events of this pod are being published", system=system)
         self._readiness = ReadinessChecks({"storage": deps.store.check, "state": deps.stacks.check}, system)
         self._background_tasks: set[asyncio.Task[None]] = set()
         """Follow-up work for invocations that have already responded."""
@@ -139,7 +141,9 @@ class Automation:
         self._stored_tokens = StoredTokens(deps.token_storage, system) if deps.token_storage else None
         self._secrets = FunctionSecrets(deps.secret_storage, system) if deps.secret_storage else None
 
-        self.subscribers = Subscribers(settings.functions.shared_sources)
+        self.subscribers = Subscribers(
+            settings.functions.shared_sources, isolates_tenants=settings.tenants.isolation
+        )
         self.subscriptions = SubscriptionWatcher(deps.subscriptions, self.subscribers, system)
         event_ports = deps.broker, self.subscriptions, deps.triggers, deps.dead_letters
         self.foreign_events = CustomEventRouter(self.subscribers, *event_ports, system)
@@ -152,9 +156,13 @@ class Automation:
         self.durable_checks = CompatibilityChecker(durable, self.state, system)
         self._invocation_states = InvocationStateCache(self.state, system)
         caller_ports = self._invocation_states.get, deps.broker, deps.functions, self.process_exits, clock
-        require_trigger = deps.triggers.require_ready
         self._caller = Invoker(
-            *caller_ports, seconds=seconds, durable=durable, require_trigger=require_trigger, system=system
+            *caller_ports,
+            seconds=seconds,
+            durable=durable,
+            require_trigger=deps.triggers.require_ready,
+            checks_responses=settings.tenants.isolation,
+            system=system,
         )
         self._signed_calls = SignedInvocations(deps.objects, clock, seconds=2 * seconds, system=system)
         self.job_runs = JobRuns(deps.jobs, deps.runs, self.state, settings, clock)
@@ -348,6 +356,19 @@ class Automation:
             FunctionId.from_labels(pod).third_party_id == third_party_id
             and FUNCTIONS in function_connections.names_from_labels(pod["metadata"]["labels"])
             for pod in pods
+        )
+
+    async def is_pod_of(self, peer: Peer, function: FunctionId) -> bool:
+        """Return whether a request comes from one of a function's pods. Raises PlatformError.
+
+        The local platform trusts every request, because its functions share one address.
+        """
+        if self.deps.settings.environment == "local":
+            return True
+        if peer.service_account:
+            return peer.service_account == function.name
+        return bool(
+            await self._pod_lookups.run(lambda: self.deps.pod_logs.pods(function, peer.address), peer.address)
         )
 
     async def delivery_settings(self, function: FunctionId) -> dict[str, object]:
@@ -553,6 +574,7 @@ class Automation:
             await asyncio.to_thread(self.deps.outbox.close, remaining_seconds)
         await asyncio.to_thread(self.collector.close)
         self._readers.close()
+        self._pod_lookups.close()
         self._readiness.close()
         self.observations.close()
         self.deps.close()

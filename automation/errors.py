@@ -42,6 +42,13 @@ class InvalidEvent(PlatformError):
     error_type = "validation_error"
 
 
+class EventNotAllowed(InvalidEvent):
+    """A function may not publish or return this event."""
+
+    status = 403
+    error_type = "forbidden"
+
+
 class SourceNotFound(PlatformError):
     """There is no code at the location that the event names."""
 

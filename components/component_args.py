@@ -344,6 +344,7 @@ def consumer(
     return ConsumerArgs(
         **_amqp_program(args, capacity, namespace) | {"replicas": _consumer_replicas(args, capacity)},
         queue=naming.events_queue(args.environment),
+        tenant_isolation=args.tenants.isolation,
         is_draining=not args.delivery.over_amqp,
         subscriber_url=args.delivery.subscriber_uri or f"http://{SERVICE}.{args.namespace}.svc.cluster.local",
         event_types=event_types(args),
@@ -415,6 +416,7 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         mesh=args.joined_mesh,
         flux_namespace=args.gitops.namespace if args.gitops.triggers else "",
         sink_uris=tuple(filter(None, (*sinks, args.identity.issuer))),
+        tenant_isolation=args.tenants.isolation,
         consumer=delivery.has_consumer,
         broker=delivery.has_broker,
         connections=functions.places,

@@ -18,7 +18,7 @@ from rich.text import Text
 from automation.source.languages import detect
 from kn_lambda import local_platforms
 from kn_lambda.settings import state_folder
-from local import start_message
+from local import stack, start_message
 from local.api_tokens import admin_token
 from local.client import Client, ClientError
 from local.deploy import DeployFailed, Deployment, Example
@@ -288,6 +288,8 @@ def _print_addresses(addresses: Addresses, console: Console) -> None:
     )
     for name, value in start_message.labeled_addresses(addresses).items():
         console.print(literal_text(f"  {name:<20} {value}"), soft_wrap=True)
+    if stack.isolates_tenants():
+        console.print(literal_text(f"\n{start_message.ISOLATION_NOTICE}", "yellow"))
     console.print(
         f"\nPress Ctrl-C to stop. Functions are preserved; `{start_message.FRESH_COMMAND}` starts without "
         f"them."

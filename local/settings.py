@@ -61,6 +61,7 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "PULUMI_ENGINE": stack.setting("engine"),
         "FUNCTION_SHARED_SOURCES": stack.setting("functionSharedSources"),
         "BUILD_PACKAGES_SECRET": stack.setting("buildPackagesSecret"),
+        "TENANT_ISOLATION": stack.setting("tenantIsolation"),
         "DEAD_LETTERS_URL": addresses.dead_letter_api,
         "API_TOKENS_FILE": str(write_token_list(addresses)),
         "CONSOLE": "true",

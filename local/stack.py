@@ -92,6 +92,11 @@ def setting(key: str) -> str:
     return _read_stack_config().get(f"{PROJECT}:{key}", "")
 
 
+def isolates_tenants() -> bool:
+    """Return whether the stack file sets `tenantIsolation`."""
+    return setting("tenantIsolation").lower() == "true"
+
+
 def _program() -> None:
     runpy.run_path(str(ROOT / "__main__.py"))["main"]()
 

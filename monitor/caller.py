@@ -41,8 +41,9 @@ def main(environ: Mapping[str, str]) -> int:
         return 2
     text = body[:MAX_BODY_BYTES].decode("utf-8", "replace")
     _log.info(RESPONSE_LOG_MESSAGE, extra={"status": status, "body": text, "cut": len(body) > MAX_BODY_BYTES})
-    if url := environ.get("BROKER_URL", ""):
-        event_sender.deliver(url, Message(_attributes(headers, environ), body), stop)
+    if (url := environ.get("BROKER_URL", "")) and "ce-type" in headers:
+        # The function chose the event, so a rejection is final. Retries would last until the Job's deadline.
+        event_sender.deliver(url, Message(_attributes(headers, environ), body), stop, retries_rejected=False)
     return 0 if status < 400 else 1
 
 

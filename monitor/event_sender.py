@@ -46,8 +46,8 @@ class DeliveryResult:
         )
 
 
-def deliver(url: str, message: Message, stop: Stop) -> bool:
-    """Send the event until the Broker accepts it.
+def deliver(url: str, message: Message, stop: Stop, *, retries_rejected: bool = True) -> bool:
+    """Send the event until the Broker accepts it, or rejects it unless `retries_rejected` is set.
 
     After a stop request there is one last attempt. Return whether it succeeded.
     """
@@ -62,6 +62,7 @@ def deliver(url: str, message: Message, stop: Stop) -> bool:
                 extra={"event_id": message.headers["ce-id"], "tries": attempts},
             )
             return True
+        is_last_attempt |= result.is_rejected and not retries_rejected
         delay = delay_seconds(attempts, result, random.random())  # noqa: S311  jitter needs no secrecy
         _log.log(
             logging.ERROR if result.is_rejected or is_last_attempt else logging.WARNING,

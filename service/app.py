@@ -17,6 +17,7 @@ from automation.ports import NULL_TRACER, Tracer
 from service import durable_sdk_api, event_schemas, routing
 from service.authorization import EventAuthenticator, RequestAuthenticator
 from service.dead_letter_client import DeadLetterGateway
+from service.delivery_endpoint import DeliveryEndpoint
 from service.dependencies import ServiceDependencies
 from service.event_endpoints import EventEndpoints, UnsubscribedEventMiddleware
 from service.event_handler import CloudEventHandler
@@ -25,6 +26,7 @@ from service.health import Health
 from service.http_settings import IdentitySettings
 from service.metrics import Metrics
 from service.middleware import create_application
+from service.publish_endpoint import PublishEndpoint
 from service.rate_limits import ReadRate
 from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
@@ -77,16 +79,21 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     )
     tokens = Tokens(settings.api_tokens_file, lambda: automation.stored_tokens)
     read_rate = ReadRate(settings.read_rate, time.monotonic)
-    event_authenticator = EventAuthenticator(tokens, Signatures(settings.signatures, time.time))
+    event_authenticator = EventAuthenticator(
+        tokens, Signatures(settings.signatures, time.time), allows_anonymous=settings.allows_anonymous_events
+    )
     sessions = Sessions(tokens, time.time) if settings.console else None
     identities = _create_identities(settings.identity) if sessions and settings.identity else None
     rejected_events, environment_status = (
         RejectedEvents(settings.refused_events_url),
         environment.EnvironmentStatus(service),
     )
+    deliveries = DeliveryEndpoint(service, event_authenticator, rejected_events)
     modules = (event_schemas, code, plans, functions, builds, logs, runs, secrets, token_endpoints)
     endpoints = [
         *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
+        *deliveries.endpoints(),
+        *PublishEndpoint(service).endpoints(),
         *RecordEndpoint(service).endpoints(),
         *health.endpoints(scrape),
         *(endpoint for module in modules for endpoint in module.endpoints(service)),
@@ -130,6 +137,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
             await asyncio.to_thread(tracer.close, flush_seconds)
         rejected_events.close()  # Close these last, because the final events may still use them.
         service.letters.close()
+        deliveries.close()
 
     event_middleware = Middleware(UnsubscribedEventMiddleware, automation=automation, ports=ports)
     app = create_application(routes, metrics, health, lifespan, event_middleware)

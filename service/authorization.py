@@ -108,7 +108,8 @@ def authorize_event(event: Event, sender: Sender | None, *, again: bool = False)
 class EventAuthenticator:
     """Checks tokens and signatures of messages."""
 
-    def __init__(self, tokens: Tokens, signatures: Signatures) -> None:
+    def __init__(self, tokens: Tokens, signatures: Signatures, *, allows_anonymous: bool = True) -> None:
+        self._allows_anonymous = allows_anonymous
         self._tokens = tokens
         self._signatures = signatures
 
@@ -133,10 +134,18 @@ class EventAuthenticator:
             try:
                 paths, headers = _signed_paths(request.scope), request.headers.items()
                 context.message_id, context.tenant = self._signatures.check(paths, headers, body)
-                return
             except InvalidSignature:
                 if holder is None:
                     raise
+            else:
+                is_from_broker = request.scope["route_policy"].requirement == BROKER_ONLY
+                if context.message_id or is_from_broker or self._allows_anonymous:
+                    return
+            if holder is None:
+                raise Unauthorized(
+                    "tenants are isolated in this environment, so an event needs a token or a signature; "
+                    "send a token in the header `Authorization: Bearer <token>`"
+                )
         if permission or not holder.rights & _REPLAY_PERMISSIONS:
             holder.require(permission or DEPLOY)
         context.set_sender(holder.sender, holder.tenant)

@@ -129,9 +129,11 @@ class EventEndpoints:
             response = await self._service.cloud_events.handle(
                 request.headers.items(), body, request.state.context
             )
-        # While draining, clients have to open new connections, which go to other replicas.
-        close_header = {"connection": "close"} if self._service.health.draining else {}
-        return Response(response.body, response.status, headers={**response.headers, **close_header})
+        return Response(
+            response.body,
+            response.status,
+            headers={**response.headers, **self._service.health.connection_headers},
+        )
 
     async def _handshake(self, request: Request) -> Response:
         """Accept the webhook handshake of known origins (`cloudevents/http-webhook.md`, 4).

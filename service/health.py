@@ -32,6 +32,11 @@ class Health:
         """Whether the process is shutting down and accepts no new work."""
         return self._draining_since is not None
 
+    @property
+    def connection_headers(self) -> dict[str, str]:
+        """Response headers that make clients reconnect, and so reach another replica, while draining."""
+        return {"connection": "close"} if self.draining else {}
+
     def drain(self) -> float:
         """Start draining, if not already started. Return the monotonic start time in seconds."""
         if self._draining_since is None:

@@ -160,6 +160,8 @@ class ErrorMiddleware:
 
     def _record(self, exchange: "_Exchange") -> None:
         scope, method = exchange.scope, exchange.scope["method"]
+        if scope.get("relayed"):  # The status and the duration are a function's, not this server's.
+            return
         seconds = (exchange.ended or time.perf_counter()) - exchange.began
         status = exchange.status or CLIENT_GONE
         path = scope.get("template") or scope["path"]

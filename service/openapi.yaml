@@ -717,6 +717,12 @@ paths:
                   concurrency: {type: integer, description: The maximum number of concurrent deliveries.}
                   durable: {type: boolean, description: Whether the events go to /start-events.}
         '404': *not_found
+    post:
+      operationId: deliver
+      summary: Forward an event to a function and check its response (called by the function's Trigger, with `tenantIsolation`)
+      responses:
+        default: {description: "The function's status and response, 403 if its event is not allowed, or 502 if it did not respond."}
+      requestBody: *any_event_body
     parameters: *function
   /functions/{third_party_id}/{parser_id}/trial:
     get:
@@ -921,6 +927,26 @@ paths:
       parameters:
       - {name: Knative-Lambda-Pod, in: header, required: true, schema: {type: string}, description: The name of the sending pod.}
       requestBody: {content: {application/jsonl: {}}, description: 'A header line, followed by one line for each record.'}
+  /publish/{third_party_id}/{parser_id}:
+    post: &publish
+      operationId: publish
+      summary: Publish an event from a function's pod
+      description: The control plane sets the function's tenant on the event, and rejects the platform's event types.
+      responses:
+        '202': {description: The Broker has accepted the event.}
+        '400': *bad_request
+        '403': *forbidden
+        '404': *not_found
+        '413': {description: The event is larger than 10 MiB., content: {application/json: {}}}
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      parameters: *function
+      requestBody: *any_event_body
+  /publish/{third_party_id}/{parser_id}/:
+    post:
+      <<: *publish
+      operationId: publishWithSlash
   /runs:
     get:
       operationId: runs

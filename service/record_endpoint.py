@@ -5,7 +5,6 @@ function is taken from the sending pod. Each pod and each tenant has a rate limi
 time of a replica.
 """
 
-import ipaddress
 import time
 from collections import OrderedDict
 from dataclasses import dataclass, field
@@ -20,7 +19,7 @@ from automation.events.model import FunctionId
 from automation.runs import batches
 from automation.runs.pods import Peer, Pod
 from components.manifests import invocation_records
-from service.client_address import client_address
+from service.client_address import client_address, mesh_service_account
 from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied
 from service.rate_limits import Bucket, Rate, touch
@@ -46,8 +45,6 @@ _BUSY_RATE: Final = 100
 """Invocations per second from which a runtime's buffer could overflow in the long interval."""
 _UNKNOWN_PEER_RATE: Final = Rate(5, 50)
 _POD_CACHE_SECONDS: Final = 60.0
-_LINKERD_IDENTITY: Final = "l5d-client-id"
-"""Linkerd's proxy sets this header to `{service account}.{namespace}.serviceaccount.identity.…`."""
 
 
 @dataclass
@@ -103,9 +100,10 @@ class RecordEndpoint:
         if batch.id != sender.last_batch:
             await self._accept(sender, batch)
         sender.interval = _next_interval(sender, tenant, batch, now)
-        # While draining, clients have to open new connections, which go to other replicas.
-        close_header = {"connection": "close"} if self._service.health.draining else {}
-        return Response(status_code=204, headers={INTERVAL_HEADER: str(sender.interval), **close_header})
+        return Response(
+            status_code=204,
+            headers={INTERVAL_HEADER: str(sender.interval), **self._service.health.connection_headers},
+        )
 
     async def _accept(self, sender: _Sender, batch: batches.Batch) -> None:
         automation, metrics = self._service.automation, self._service.metrics
@@ -144,17 +142,8 @@ class RecordEndpoint:
         return sender
 
     def _peer_of(self, request: Request) -> Peer:
-        address, service_account = client_address(request), ""
-        if identity := request.headers.get(_LINKERD_IDENTITY):
-            # Only the proxy in this pod connects from these addresses. Other clients can invent the header.
-            own_address, _ = request.scope.get("server") or ("", None)
-            is_proxy = (
-                ipaddress.ip_address(address).is_loopback or own_address.removeprefix("::ffff:") == address
-            )
-            name, _, rest = identity.partition(".")
-            if is_proxy and rest.startswith(f"{self._service.automation.deps.settings.namespace}."):
-                service_account = name
-        return Peer(address, service_account, request.headers.get(POD_HEADER, ""))
+        service_account = mesh_service_account(request, self._service.automation.deps.settings.namespace)
+        return Peer(client_address(request), service_account, request.headers.get(POD_HEADER, ""))
 
 
 def _next_interval(sender: _Sender, tenant: Bucket, batch: batches.Batch, now: float) -> int:

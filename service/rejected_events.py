@@ -50,25 +50,28 @@ class RejectedEvents:
         try:
             yield
         except PlatformError as error:
-            await self._dead_letter(request, body, error)
+            error_fields = {
+                "error_type": error.error_type,
+                "error": "; ".join((error.message, *error.details)),
+            }
+            reason = json.dumps(error_fields, ensure_ascii=False).encode()
+            await self.store(request, body, error.status, _DESTINATION, reason)
             raise
 
-    async def _dead_letter(self, request: Request, body: bytes, error: PlatformError) -> None:
-        """Post an event to the sink if it qualifies. Raises DependencyUnavailable.
+    async def store(self, request: Request, body: bytes, status: int, receiver: str, response: bytes) -> None:
+        """Post an event that a receiver has rejected to the sink, if it qualifies.
 
         Only valid events from the Broker qualify, not those from other routes or with a token. Other senders
-        see the error themselves, and a replay could process what they have no permission to send.
+        see the error themselves, and a replay could process what they have no permission to send. Raises
+        DependencyUnavailable.
         """
         context = request.state.context
         has_credentials = context.reads or context.tenant
         is_from_broker = request.scope["route_policy"].requirement == BROKER_ONLY and not has_credentials
-        if not (self._sink and is_from_broker) or is_retryable_status(error.status):
+        if not (self._sink and is_from_broker) or is_retryable_status(status):
             return
-        error_fields = {"error_type": error.error_type, "error": "; ".join((error.message, *error.details))}
         try:
-            error_attributes = failure_attributes(
-                error.status, _DESTINATION, json.dumps(error_fields, ensure_ascii=False).encode()
-            )
+            error_attributes = failure_attributes(status, receiver, response)
             dead_letter = await large_payloads.run(
                 len(body), add_failure_attributes, dict(request.headers.items()), body, error_attributes
             )

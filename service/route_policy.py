@@ -11,6 +11,7 @@ from enum import IntEnum, StrEnum
 from pathlib import Path
 from typing import Final
 
+from components.event_paths import PUBLISH_PATH
 from components.manifests import invocation_records, network_policies
 from components.settings.token_rules import APPROVE, DEPLOY, OPERATE, READ, RIGHTS
 
@@ -129,6 +130,7 @@ CONTROL_PLANE_ROUTES: Final = (
         BROKER_ONLY,
         "POST /foreign-events",
         "POST /start-events",
+        "POST /delivery/{third_party_id}/{parser_id}",
         scope=TenantScope.DENIED,
         ports=(Port.BROKER,),
     ),
@@ -171,7 +173,12 @@ CONTROL_PLANE_ROUTES: Final = (
         ports=(Port.FUNCTIONS,),
     ),
     *_routes(
-        FUNCTION_POD, f"POST {invocation_records.PATH}", scope=TenantScope.IGNORED, ports=(Port.FUNCTIONS,)
+        FUNCTION_POD,
+        f"POST {invocation_records.PATH}",
+        f"POST {PUBLISH_PATH}",
+        f"POST {PUBLISH_PATH}/",
+        scope=TenantScope.IGNORED,
+        ports=(Port.FUNCTIONS,),
     ),
     *_routes(
         READ,
@@ -398,7 +405,7 @@ The servers enforce this same table. A server does not start if it has a route t
 - "Token or session" means that the route also accepts a console session or an identity provider's token.
   With these credentials, requests other than GET must come from a console page.
 - A signature is required only if the stack sets `serviceSignatureKeys`. If it also sets `serviceSignedPaths`,
-  only those paths require one.
+  only those paths require one. With `tenantIsolation`, an event without a signature needs a token.
 - The Broker cannot sign its requests, so its routes require no credentials. Network policies must keep other
   clients away from those ports.
 - Most events require the `deploy` permission. This also applies to an event that the console sends.

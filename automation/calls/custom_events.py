@@ -21,6 +21,7 @@ from typing import Any, Final, Protocol
 
 from automation import large_payloads
 from automation.calls import subscribers as chains
+from automation.calls.function_events import CheckedEvent, check_attributes
 from automation.calls.routing_decisions import RoutingDecision, filters_only_on_origin
 from automation.calls.start_events import TraceContext, event_content, start_event_body
 from automation.calls.subscribers import Subscribers, Subscription, SubscriptionWatcher
@@ -186,12 +187,18 @@ class CustomEventRouter:
             correlation_id=meta.correlation_id, traceparent=meta.traceparent, tracestate=meta.tracestate
         )
         attributes = {**event.attributes, **trace.attributes(), "data": event.payload}
+        await self._deliveries.run(lambda: self._publish(structured(attributes)))
 
-        def send() -> None:
-            self._triggers.require_subscriptions()
-            self._send([structured(attributes)])
+    async def publish_checked(self, event: CheckedEvent, tenant: str) -> None:
+        """Publish the event of a tenant's function to the Broker. Raises PlatformError."""
+        headers = dict(event.headers)
+        content_type = headers.pop("content-type", _JSON)
+        message = Message(body=event.body, content_type=content_type, headers=headers)
+        await self._deliveries.run(lambda: self._publish(message), tenant)
 
-        await self._deliveries.run(send)
+    def _publish(self, message: Message) -> None:
+        self._triggers.require_subscriptions()
+        self._send([message])
 
     def close(self) -> None:
         """Stop accepting events."""
@@ -329,7 +336,8 @@ def _complete_event(event: Any, index: int, response: Mapping[str, str], trace: 
     }
     explicit = {name: value for name, value in event.items() if value is not None}
     inherited = {name: response.get(name) for name in (TENANT_ATTRIBUTE, chains.HOPS, "causationid")}
-    return structured({**defaults, **explicit, **inherited, **trace.attributes()})
+    completed = {"specversion": "1.0", **defaults, **explicit, **inherited, **trace.attributes()}
+    return structured(check_attributes(completed.items()))
 
 
 # Converts events that name a durable function into invocations that start runs.

@@ -11,6 +11,7 @@ from typing import Any, Final, Protocol
 
 from automation import large_payloads
 from automation.calls import messages
+from automation.calls.function_events import check_event, parsing_cost
 from automation.calls.messages import (
     MAX_RESPONSE_BYTES,
     FunctionResponse,
@@ -286,7 +287,7 @@ class Invoker:
     """Invokes functions. Use it from one event loop only.
 
     `find_state` reads a function's state and raises PlatformError. `require_trigger` raises PlatformError
-    while the Broker would lose the function's events.
+    while the Broker would lose the function's events. `checks_responses` applies `check_event` to responses.
     """
 
     def __init__(
@@ -300,8 +301,10 @@ class Invoker:
         seconds: float,
         durable: DurableInvoker | None = None,
         require_trigger: Callable[[FunctionId], None] = lambda function: None,
+        checks_responses: bool = False,
         system: System = REAL,
     ) -> None:
+        self._checks_responses = checks_responses
         self._find_state = find_state
         self._broker = broker
         self._functions = functions
@@ -393,6 +396,8 @@ class Invoker:
             if seconds:
                 request = messages.direct_request(invocation, deadline)
                 response = self._functions.call(name, request, seconds + MARGIN_SECONDS)
+            if response and self._checks_responses and "ce-type" in response.headers:
+                response = _check_response(invocation.function, response)
         except ResponseWithheld as error:
             return _to_reply(invocation, messages.withheld_error(invocation, name, str(error), self._now()))
         except InvocationInterrupted as error:
@@ -425,6 +430,19 @@ class Invoker:
                 length, messages.response_as_event, invocation, name, *response_fields, self._now()
             ),
         )
+
+
+def _check_response(function: FunctionId, response: FunctionResponse) -> FunctionResponse:
+    """Return a response whose event may be routed, or returned to a Trigger. Raises ResponseWithheld."""
+    headers, body = response.headers, response.body
+    try:
+        event = large_payloads.run_blocking(
+            parsing_cost(headers, body), check_event, function, headers, body, is_response=True
+        )
+    except InvalidEvent as error:
+        raise ResponseWithheld(f"the function's response was rejected: {error.message}") from error
+    retry_after = {"retry-after": headers["retry-after"]} if "retry-after" in headers else {}
+    return FunctionResponse(status=response.status, headers=event.headers | retry_after, body=event.body)
 
 
 def require_known(state: FunctionState) -> None:

@@ -46,9 +46,14 @@ _MAX_PREFIX_LENGTH: Final = 64
 
 
 class Subscribers:
-    """The subscribers of an environment. `shared` lists shared sources, which may end in `*`."""
+    """The subscribers of an environment. `shared` lists shared sources, which may end in `*`.
 
-    def __init__(self, shared: Iterable[str] = ()) -> None:
+    If tenants are isolated, a tenant's event is shared only if its source also belongs to that tenant.
+    Otherwise a function could reach all tenants by naming a shared source.
+    """
+
+    def __init__(self, shared: Iterable[str] = (), *, isolates_tenants: bool = False) -> None:
+        self._isolates_tenants = isolates_tenants
         self._shared = frozenset(shared)
         self._shared_prefixes = tuple(
             source[:-1] for source in self._shared if source.endswith("*") and source != "*"
@@ -138,6 +143,8 @@ class Subscribers:
     def is_shared_source(self, event: Attributes) -> bool:
         """Return whether the functions of all tenants can receive an event."""
         source = event["source"]
+        if self._isolates_tenants and tenant_of(event) != tenant_of({"source": source}):
+            return False
         if source in self._shared or source.startswith(self._shared_prefixes):
             return True
         return ANY_SOURCE in self._shared and not tenant_of(event)

@@ -12,6 +12,7 @@ from automation.calls import routing_decisions
 from automation.consumer import messages
 from automation.consumer.amqp_connection import QueueFull
 from automation.consumer.config import DispatcherConfig
+from automation.consumer.function_responses import check_response
 from automation.consumer.http_client import HttpClient, HttpResponse
 from automation.consumer.publisher import Publisher
 from automation.consumer.routes import CUSTOM_EVENTS, Destination
@@ -26,6 +27,7 @@ from automation.dead_letters.model import (
     with_failure,
 )
 from automation.errors import DependencyUnavailable, InvalidEvent
+from automation.events.model import FunctionId
 from kn_common.state_storage.system import System
 
 _UNREADABLE_KEY: Final = "dlq.unreadable"
@@ -63,12 +65,20 @@ class Attempts:
         if is_routed and (routable := parse_routable(headers, message.body)):
             return await self._route(routable, destination)
         response = await self._request(destination, headers, message.body)
+        if self._config.checks_responses and destination.function and response.is_success:
+            response = await self._check(destination.function, response)
         may_reply = response.is_success and can_publish
         if may_reply and (
             reply := messages.reply_message(response.headers, response.body, self._system.now())
         ):
             await self._publish_reply(reply)
         return response
+
+    async def _check(self, function: FunctionId, response: HttpResponse) -> HttpResponse:
+        return await self._retry_while_unavailable(
+            lambda: check_response(function, response),
+            lambda reason: logger.warning("failed to check a response; will retry: %s", reason),
+        )
 
     async def _route(self, routable: RoutableEvent, destination: Destination) -> HttpResponse:
         """Publish the start events of an event's subscribers."""
@@ -89,9 +99,10 @@ class Attempts:
     async def _request(
         self, destination: Destination, headers: Mapping[str, str], body: bytes
     ) -> HttpResponse:
+        tenant = destination.function.third_party_id if destination.function else ""
         try:
             return await self._http.request(
-                "POST", destination.url, headers, body, destination.timeout_seconds
+                "POST", destination.url, headers, body, destination.timeout_seconds, tenant
             )
         except ValueError as error:  # AMQP allows attributes that HTTP does not
             return HttpResponse(

@@ -22,6 +22,8 @@ class DispatcherConfig:
     routes: Routes
     reply_exchange: str = ""
     """Exchange for replies, with their type as routing key. If it is empty, replies are dropped."""
+    checks_responses: bool = False
+    """Whether functions may respond only with their tenant's events, as `tenantIsolation` requires."""
     prefetch: int = 10
     """Maximum number of unacknowledged events from `queue`."""
     backlog_queues: int = 16

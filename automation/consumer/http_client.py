@@ -11,12 +11,16 @@ import ssl
 from collections.abc import Mapping
 from typing import Final, NamedTuple, cast
 from urllib.parse import urlsplit
+from weakref import WeakValueDictionary
 
 import httptools
 
 MAX_HEAD_BYTES: Final = 64 * 1024
 MAX_BODY_BYTES: Final = 16 * 1024 * 1024 - 1
 """Limits of a response. RabbitMQ does not accept a larger message."""
+LARGE_RESPONSE_BYTES: Final = 256 * 1024
+MAX_LARGE_RESPONSES: Final = 2
+"""Larger responses that are read concurrently for one tenant, so that no tenant can exhaust the memory."""
 _IDLE_SECONDS: Final = 4.0
 """Unused connections are closed before a server does so. Node.js does after five seconds."""
 _HEADER_NAMES: Final = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]*")
@@ -49,7 +53,9 @@ def _parse_url(method: str, url: str) -> tuple[_Origin, str]:
     parts = urlsplit(url)
     is_secure = parts.scheme == "https"
     target = (parts.path or "/") + (f"?{parts.query}" if parts.query else "")
-    origin = _Origin(parts.hostname or "", parts.port or (443 if is_secure else 80), is_secure)
+    # Functions of the local platform have such names (RFC 6761, 6.3), and not every system resolves them.
+    host = "127.0.0.1" if (parts.hostname or "").endswith(".localhost") else parts.hostname or ""
+    origin = _Origin(host, parts.port or (443 if is_secure else 80), is_secure)
     return origin, f"{method} {target} HTTP/1.1\r\nhost: {parts.netloc}\r\n"
 
 
@@ -64,8 +70,13 @@ class _Connection(asyncio.Protocol):
         self._status = self._size = 0
         self._headers: dict[str, str] = {}
         self._body: list[bytes] = []
+        self._large_responses: asyncio.Semaphore | None = None
+        self._large_read: asyncio.Task[None] | None = None
 
-    async def send(self, request: bytes, seconds: float) -> HttpResponse:
+    async def send(
+        self, request: bytes, seconds: float, large_responses: asyncio.Semaphore | None
+    ) -> HttpResponse:
+        self._large_responses = large_responses
         loop = asyncio.get_running_loop()
         response: asyncio.Future[HttpResponse] = loop.create_future()
         self._response = response
@@ -79,6 +90,15 @@ class _Connection(asyncio.Protocol):
             raise
         finally:
             timer.cancel()
+            if self._large_read:
+                self._large_read.cancel()
+            self._large_responses = self._large_read = None
+
+    async def _read_in_turn(self, large_responses: asyncio.Semaphore) -> None:
+        """Resume reading once a slot is free, and hold the slot until `send` cancels this task."""
+        async with large_responses:
+            self.transport.resume_reading()
+            await asyncio.get_running_loop().create_future()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self.transport = cast(asyncio.Transport, transport)
@@ -98,6 +118,14 @@ class _Connection(asyncio.Protocol):
             # The status still says whether the event was processed.
             self._finish(HttpResponse(self._status, {}, b"the response is too large"))
             self.transport.abort()
+        elif (
+            self._size > LARGE_RESPONSE_BYTES
+            and self._response
+            and self._large_responses
+            and not self._large_read
+        ):
+            self.transport.pause_reading()
+            self._large_read = asyncio.create_task(self._read_in_turn(self._large_responses))
 
     def connection_lost(self, exc: Exception | None) -> None:
         has_length = "content-length" in self._headers or "transfer-encoding" in self._headers
@@ -144,25 +172,26 @@ class HttpClient:
     def __init__(self) -> None:
         self._idle: dict[_Origin, list[_Connection]] = {}
         self._cleanup: asyncio.TimerHandle | None = None
+        self._large_responses = WeakValueDictionary[str, asyncio.Semaphore]()
 
     async def request(
-        self, method: str, url: str, headers: Mapping[str, str], body: bytes, seconds: float
+        self, method: str, url: str, headers: Mapping[str, str], body: bytes, seconds: float, tenant: str = ""
     ) -> HttpResponse:
         """Return the response. Raises ValueError for an invalid header name.
 
-        Header values must be percent-encoded.
+        Header values must be percent-encoded, or come from an HTTP message. `tenant` owns the receiver.
         """
         if not _HEADER_NAMES.fullmatch("".join(headers)):
             name = next(name for name in headers if not _HEADER_NAMES.fullmatch(name))
             raise ValueError(f"{name!a} is not a valid header name")
         origin, start = _parse_url(method, url)
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
-        request = f"{start}{lines}content-length: {len(body)}\r\n\r\n".encode() + body
+        request = f"{start}{lines}content-length: {len(body)}\r\n\r\n".encode("latin-1") + body
         try:
             connection = self._take_idle(origin) or await self._connect(origin, seconds)
         except OSError as error:
             return HttpResponse(0, {}, f"cannot connect to {origin.host}:{origin.port}: {error!r}".encode())
-        response = await connection.send(request, seconds)
+        response = await connection.send(request, seconds, self._find_slots(tenant) if tenant else None)
         if not connection.transport.is_closing():
             self._put_idle(origin, connection)
         return response
@@ -172,6 +201,10 @@ class HttpClient:
         if self._cleanup:
             self._cleanup.cancel()
         self._close_idle(0)
+
+    def _find_slots(self, tenant: str) -> asyncio.Semaphore:
+        slots = self._large_responses.get(tenant)
+        return slots or self._large_responses.setdefault(tenant, asyncio.Semaphore(MAX_LARGE_RESPONSES))
 
     async def _connect(self, origin: _Origin, seconds: float) -> _Connection:
         async with asyncio.timeout(seconds):

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple
 from urllib.parse import quote, urljoin
 
+from automation.events.model import FunctionId
 from components.event_paths import FOREIGN_EVENTS_PATH, FUNCTION_DELIVERY_PATH, START_EVENTS_PATH
 from components.manifests.function import START_EVENT, start_source
 from components.naming import function_name
@@ -38,6 +39,8 @@ class Destination(NamedTuple):
     """Maximum wait for one response."""
     settings_url: str = ""
     """URL of a function's delivery settings."""
+    function: FunctionId | None = None
+    """The function that responds, if the receiver is one."""
 
     @property
     def public_url(self) -> str:
@@ -130,6 +133,7 @@ def _build_destination(routes: Routes, tenant: str, function: str) -> Destinatio
         timeout_seconds=routes.function_timeout_seconds,
         # The path is appended, because urljoin would resolve a name such as `..`.
         settings_url=urljoin(routes.custom_events.url, "/").removesuffix("/") + path,
+        function=FunctionId(tenant, function),
     )
 
 

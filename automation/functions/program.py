@@ -42,6 +42,8 @@ START_EVENTS: Final = "start_events"
 """Stack output with the URL that receives a durable function's start events."""
 SWITCHING_TO: Final = "switching_to"
 """Output with the new delivery mode, while the environment runs both."""
+TENANT_ISOLATION: Final = "tenant_isolation"
+"""Stack output of a function that publishes and responds through the control plane's check."""
 SCHEDULE_IMAGE: Final = "schedule_image"
 """Stack output with the image of a function's CronJobs."""
 PLACEMENT: Final = "placement"
@@ -114,6 +116,7 @@ def environment_outputs(state: FunctionState, settings: AutomationSettings) -> d
         SCHEDULE_IMAGE: schedule_image(state, settings),
         # Functions must get the new BROKER_URL while the old one still exists.
         SWITCHING_TO: settings.switching_to if state.deployment else "",
+        TENANT_ISOLATION: "true" if state.deployment and settings.tenants.isolation else "",
         PLACEMENT: json.dumps(placement) if placement and state.applied else "",
     }
 
@@ -214,7 +217,9 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         parser_id=state.function.parser_id,
         image=deployment.image,
         broker=settings.broker_name,
-        broker_url=settings.delivery.broker_uri,
+        broker_url=settings.broker_url_of(state.function),
+        schedule_url=settings.delivery.broker_uri,
+        delivery_url=settings.delivery_url_of(state.function),
         handler=handler,
         timeout_seconds=timeout,
         log_level=settings.function_log_level,
@@ -223,7 +228,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         trigger=settings.triggers,
         start_events_url=start_events_url(state, settings),
         report_context=bool(settings.delivery.scheduler_uri),
-        report_refused=settings.function_report_refused,
+        report_refused=settings.function_report_refused and not settings.tenants.isolation,
         sends_records=records is RecordSupport.KNOWN,
         variables=tuple(variables.items()),
         secret_variables=tuple((name, *reference) for name, reference in secrets.items()),

@@ -2,7 +2,7 @@
 
 import datetime
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from automation import schemas
@@ -245,6 +245,8 @@ class Message:
 
     body: bytes
     content_type: str
+    headers: Mapping[str, str] = field(default_factory=dict)
+    """Further headers, such as the attributes of an event in binary mode."""
 
 
 def structured(event: Mapping[str, Any]) -> Message:

@@ -162,6 +162,8 @@ class NetworkArgs:
     """URLs of package indexes. Builds may connect to their ports."""
     image_build_registry: str = ""
     """Registry of the base image, if the control plane's image is built in the cluster."""
+    tenant_isolation: bool = False
+    """Whether tenants' code has no path to the Broker. It then reaches only the control plane's port 8081."""
 
 
 def network_policies(args: NetworkArgs, pods: Mapping[str, Any] | None = None) -> dict[str, Manifest]:
@@ -294,7 +296,8 @@ def _function_egress(args: NetworkArgs) -> list[Manifest]:
     collector = _destinations([args.otlp_endpoint, over_http(args.otlp_endpoint)])
     service = _to([_local_peer(_component_selector("service"))], DURABLE_HTTP)
     https = [_to(_blocks(args.functions_https), HTTPS)] if args.functions_https else []
-    return [*https, *_events(args), service, notifi, *_to_destinations(collector)]
+    events = [] if args.tenant_isolation else _events(args)
+    return [*https, *events, service, notifi, *_to_destinations(collector)]
 
 
 def _connection_egress(connection: Connection, pods: Any) -> Manifest:
@@ -347,9 +350,9 @@ def _delivery_peers(args: NetworkArgs, broker_roles: list[str]) -> list[Manifest
 def _service_ingress(args: NetworkArgs) -> list[Manifest]:
     # Requests through the gateway carry a token or a signature, so they use TLS. A gateway in Knative's
     # namespace may use the plain port if TLS is off, or if `subscriberUri` routes the Broker's events through
-    # it.
+    # it. Events on that port need no credentials, so isolated tenants must not reach it through a gateway.
     allows_plain_http = args.ingress_namespace == args.serving_namespace and (
-        args.subscriber_uri or not args.rabbitmq_tls
+        args.subscriber_uri or not (args.rabbitmq_tls or args.tenant_isolation)
     )
     plain = (HTTP,) if allows_plain_http else ()
     return [
@@ -373,8 +376,13 @@ def _service_egress(args: NetworkArgs) -> list[Manifest]:
     ]
 
 
+def _tenant_senders(args: NetworkArgs) -> tuple[str, ...]:
+    """Return the components with tenants' code that may send events without a check."""
+    return ("build",) if args.tenant_isolation else ("function", "build")
+
+
 def _consumer_ingress(args: NetworkArgs) -> list[Manifest]:
-    senders = map(_component_selector, ("function", "build", "service", "dead-letters", "schedule"))
+    senders = map(_component_selector, (*_tenant_senders(args), "service", "dead-letters", "schedule"))
     return [_from([_local_peer(pods) for pods in senders], HTTP), _metrics(args, HTTP)]
 
 
@@ -410,8 +418,7 @@ def _dead_letters_ingress(args: NetworkArgs) -> list[Manifest]:
 
 def _broker_ingress(args: NetworkArgs) -> list[Manifest]:
     senders = [
-        _component_selector("function"),
-        _component_selector("build"),
+        *map(_component_selector, _tenant_senders(args)),
         _component_selector("service"),
         _component_selector("dead-letters"),
         _source(args),

@@ -225,6 +225,12 @@ class PlatformSettings(Group):
             for kind, is_in_cluster in ((REGISTRY, self.runs_registry), (STORAGE, self.runs_storage))
             if is_in_cluster and self.secrets.holds(kind)
         ]
+        if self.tenants.isolation and self.joined_mesh:
+            errors.append(
+                f"tenantIsolation is true, but mesh is {self.mesh!r}; network policies cannot distinguish "
+                "ports inside a mesh, so functions could bypass the check of their events; remove one of "
+                "the two keys"
+            )
         registry = self.registry_address
         default_remedy = "add its registry, or move the image to an allowed registry"
         remedies = {

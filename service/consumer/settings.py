@@ -54,6 +54,7 @@ def read(environ: Mapping[str, str]) -> Settings:
         queue=variables.required("EVENTS_QUEUE", QUEUE),
         routes=_read_routes(variables, environment),
         reply_exchange=variables.text("REPLY_EXCHANGE", QUEUE),
+        checks_responses=variables.flag("TENANT_ISOLATION") or False,
         prefetch=variables.integer("PREFETCH", 10, minimum=1, maximum=1000),
         backlog_queues=variables.integer("BACKLOG_QUEUES", 16, minimum=1, maximum=256),
         is_draining=variables.flag("DRAIN_ONLY") or False,

@@ -43,7 +43,8 @@ class Broker(Fake):
     def send(self, message):
         if self.error:
             raise self.error
-        self.sent.append(json.loads(message.body))
+        attributes = {name.removeprefix("ce-"): value for name, value in message.headers.items()}
+        self.sent.append({**attributes, "data": message.body} if attributes else json.loads(message.body))
 
 
 class Functions(Fake):

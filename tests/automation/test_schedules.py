@@ -9,6 +9,7 @@ import pytest
 from automation.assembly import create_stack_cleanup
 from automation.events.configuration import Configuration, Schedule
 from components.manifests.containers import plain_values
+from components.settings.tenants import TenantSettings
 from monitor import event_sender, schedule
 from tests.automation.tables import cases
 from tests.automation.test_reconciler import IMAGE, reconcile
@@ -142,6 +143,12 @@ def test_cron_jobs_follow_the_control_planes_image(amqp):
     amqp.reconfigure(monitor_image="registry.test/service:next")
     amqp.cleanup.run_once()
     assert sender(amqp)["image"] == "registry.test/service:next"
+
+
+def test_cron_jobs_of_isolated_tenants_still_send_to_the_consumer(amqp):
+    amqp.reconfigure(tenants=TenantSettings(isolation=True))
+    deploy(amqp)
+    assert plain_values(sender(amqp))["BROKER_URL"] == amqp.settings.delivery.broker_uri
 
 
 def test_switch_to_amqp_moves_schedules_and_broker_url_but_keeps_the_trigger(world):

@@ -316,3 +316,14 @@ def test_caller_publishes_and_logs_response(status, code, world, capsys):
         status,
     ]
     assert caller.main(variables) == 2, "the function is gone"
+
+
+def test_caller_ends_if_the_response_cannot_be_published(world):
+    event = {"specversion": "1.0", "id": "e1", "source": "shop", "type": "t"}
+    world.broker.answers.append(Response(403))
+    with TinyServer() as function:
+        function.answers += [Response(200, [1], {"ce-type": "forbidden"}), Response(200, "not an event")]
+        call = {"CALL": json.dumps(event), "TIMEOUT_SECONDS": "5", "PORT": str(function.port)}
+        assert [caller.main(world.variables | call) for _ in range(2)] == [0, 0]
+
+    assert [request.headers["ce-type"] for request in world.broker.requests] == ["forbidden"]

@@ -160,6 +160,29 @@ def test_function_reply_is_published(consume, publish, subscriber, look):
     assert consumer.metric(delivered + '"service"}') == 3
 
 
+def test_checks_responses_of_isolated_functions(consume, publish, subscriber, look):
+    envelope = {"ce-specversion": "1.0", "ce-source": "network.notifi.globex"}
+    subscriber.replies["/lambda-acme-greeter"] = envelope | {"ce-id": "r-1", "ce-type": "order.paid"}
+    subscriber.replies["/lambda-acme-forger"] = envelope | {"ce-id": "r-2", "ce-type": TYPE}
+    consume(
+        TENANT_ISOLATION="true",
+        SUBSCRIBER_TYPES=TYPE,
+        FUNCTION_URL=f"http://127.0.0.1:{subscriber.server_port}/{{name}}",
+        REPLY_EXCHANGE="cloud-events",
+    )
+    publish("e-1", type=START, subject="greeter")
+    publish("e-2", type=START, subject="forger")
+
+    (dead_letter,) = eventually(lambda: look[1]())
+    (headers,) = eventually(lambda: [headers for name, _, headers, _ in subscriber.seen if name == "r-1"])
+
+    stored = dead_letter["properties"]["headers"]
+    assert (stored["ce-id"], stored["ce-knativeerrorcode"]) == ("e-2", "403")
+    assert headers["ce-thirdpartyid"] == "acme"
+    eventually(lambda: look[0]() == 0)
+    assert sorted(name for name, *_ in subscriber.seen) == ["e-1", "e-2", "r-1"]
+
+
 def test_function_failure_alone_causes_dead_letter(consume, publish, subscriber, look):
     consume(FUNCTION_URL="http://127.0.0.1:1/{name}", DELIVERY_RETRIES="1")
     publish("e-1", type=START, subject="greeter")

@@ -113,9 +113,19 @@ REQUIRED_PERMISSIONS = {
 """The permission that each route requires, independent of the route table. Other GETs need `read`."""
 SIGN_IN_ROUTES = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POST /console/sign-out"}
 """Public routes that return 401 for a wrong token in their form."""
-FUNCTION_ROUTES = {"POST /functions/{third_party_id}/{parser_id}", "POST /invocation-records"}
-"""See test_invocations.py and test_invocation_records.py."""
-BROKER_ROUTES = {"POST /foreign-events", "POST /start-events", "GET /delivery/{third_party_id}/{parser_id}"}
+FUNCTION_ROUTES = {
+    "POST /functions/{third_party_id}/{parser_id}",
+    "POST /invocation-records",
+    "POST /publish/{third_party_id}/{parser_id}",
+    "POST /publish/{third_party_id}/{parser_id}/",
+}
+"""See test_invocations.py, test_invocation_records.py and test_publishing.py."""
+BROKER_ROUTES = {
+    "POST /foreign-events",
+    "POST /start-events",
+    "POST /delivery/{third_party_id}/{parser_id}",
+    "GET /delivery/{third_party_id}/{parser_id}",
+}
 
 TOKENS = {"reader": "read", "operator": "read operate", "deployer": "read operate deploy"}
 TOKENS["approver"] = "read approve"

@@ -36,6 +36,7 @@ class HttpSink:
 
     def send(self, message: Message) -> None:
         headers = {"Content-Type": message.content_type, "User-Agent": "knative-lambda-builder"}
+        headers |= message.headers
         try:
             response = self._connections.urlopen(
                 "POST", self._target, message.body, headers, redirect=False, timeout=self._seconds

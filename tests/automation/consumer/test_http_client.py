@@ -8,6 +8,7 @@ import pytest_asyncio
 from automation.consumer import http_client
 from automation.consumer.http_client import HttpClient
 from tests.automation.tables import cases
+from tests.service.clients import eventually
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 CLOSE = b"close"
@@ -89,3 +90,36 @@ async def test_large_response_keeps_only_its_status(exchange, monkeypatch):
 async def test_rejects_invalid_header_name():
     with pytest.raises(ValueError, match="not a valid header name"):
         await HttpClient().request("POST", "http://127.0.0.1:1", {"a\r\nb": "c"}, b"", 1)
+
+
+async def test_large_responses_of_one_tenant_are_read_in_turns():
+    size = 4 * http_client.LARGE_RESPONSE_BYTES
+    head, client, may_finish = (
+        f"HTTP/1.1 200 OK\r\ncontent-length: {size}\r\n\r\n",
+        HttpClient(),
+        asyncio.Event(),
+    )
+
+    async def serve(reader, writer):
+        request = await reader.readuntil(b"\r\n\r\n")
+        writer.write(head.encode() + bytes(size - 1))
+        if b"/slow" in request:
+            await may_finish.wait()
+        writer.write(b"!")
+        writer.close()
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server, asyncio.timeout(20):
+        url = f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+
+        def post(path, tenant):
+            return asyncio.create_task(client.request("POST", url + path, {}, b"", 20, tenant))
+
+        slow = [post("/slow", "acme") for _ in range(http_client.MAX_LARGE_RESPONSES)]
+        await eventually(lambda: client._find_slots("acme").locked())
+        waiting = post("/", "acme")
+        for _ in range(3):
+            assert len((await post("/", "globex")).body) == size
+        assert not waiting.done()
+        may_finish.set()
+        assert {len(response.body) for response in await asyncio.gather(*slow, waiting)} == {size}
+    client.close()

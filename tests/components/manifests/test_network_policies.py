@@ -10,6 +10,7 @@ from components.manifests.function_connections import Connection, NoPods, servic
 from components.manifests.mesh import MESHES
 from components.manifests.metadata import function_labels, platform_labels
 from components.manifests.network_policies import network_policies
+from components.settings import SettingsError
 from tests.components.manifest_assertions import that
 from tests.components.netpol import OURS, Address, Pod, allows, network_args
 from tests.components.pulumi_mocks import environment, environment_with, parse
@@ -154,6 +155,27 @@ def check(policy_list, *, opens="", closes=""):
 def test_allows_only_documented_connections():
     assert allowed_rows(policies(), ALLOWED + DENIED) == ALLOWED
     assert allowed_rows([], DENIED) == DENIED, "the denials come from the policies, not from the evaluator"
+
+
+def test_isolated_functions_reach_only_their_port_of_the_control_plane():
+    check(
+        policies(tenant_isolation=True, consumer=True, broker=True, ingress_namespace="knative-serving"),
+        opens="""
+            function -> service 8081, aws 443
+            cron job -> consumer 8080
+            service -> consumer 8080, broker ingress 8080, activator 8012
+            dispatcher -> service 8080 8082
+        """,
+        closes="""
+            function -> broker ingress 8080, consumer 8080, service 8080 8082, dead letters 8080
+            activator -> service 8080
+        """,
+    )
+
+
+def test_isolation_is_rejected_in_a_mesh():
+    with pytest.raises(SettingsError, match="tenantIsolation is true, but mesh is 'istio'"):
+        parse(tenantIsolation="true", mesh="istio")
 
 
 @pytest.mark.parametrize("values", [{}, {"mesh": MESHES["istio"]}, {"mesh": MESHES["linkerd"]}])
