@@ -1,4 +1,4 @@
-"""A stand-in for the control plane's endpoint for invocation records."""
+"""A stand-in for the control plane's endpoints for invocation records and published events."""
 
 import contextlib
 import json
@@ -28,6 +28,10 @@ class RecordServer(ThreadingHTTPServer):
         """The accepted requests."""
         self.clients: set[tuple[int, str]] = set()
         """The port and the stated pod of each connection."""
+        self.events: list[dict[str, Any]] = []
+        """Every attempt to publish an event."""
+        self.rejections: list[tuple[int, dict[str, str]]] = []
+        """The status and headers of the responses to the next attempts."""
 
     def records(self, kind: str) -> list[Any]:
         """Return the accepted records of a kind: failed, samples or succeeded."""
@@ -47,6 +51,9 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         server, body = self.server, self.rfile.read(int(self.headers["content-length"]))
+        if self.path == "/publish/acme/p1":
+            self._publish(body)
+            return
         assert self.path == invocation_records.PATH
         assert len(body) <= MAX_BYTES
         server.requests.append(batch := parse_batch(body))
@@ -60,6 +67,17 @@ class _Handler(BaseHTTPRequestHandler):
         )
         self.end_headers()
         self.close_connection = server.closes_connections
+
+    def _publish(self, body: bytes) -> None:
+        assert self.headers["content-type"] == "application/cloudevents+json"
+        self.server.events.append(json.loads(body))
+        status, headers = self.server.rejections.pop(0) if self.server.rejections else (202, {})
+        content = b"{}" if status == 202 else b'{"error": "rejected", "details": ["for a reason"]}'
+        self.send_response(status)
+        for name, value in {**headers, "content-length": str(len(content))}.items():
+            self.send_header(name, value)
+        self.end_headers()
+        self.wfile.write(content)
 
     def log_message(self, *_: Any) -> None:
         pass

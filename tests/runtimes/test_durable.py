@@ -140,9 +140,11 @@ WITH_SDKS = {
     "parser.py": """
 from aws_durable_execution_sdk_python import durable_execution
 from aws_durable_execution_sdk_python.config import Duration
+from kn_lambda import emit
 
 @durable_execution
 def handler(event, context):
+    emit("order.seen")  # It would fail without a control plane, unless it publishes nothing.
     context.step(lambda _: print("it ran", flush=True), name="charge")
     context.wait(Duration.from_seconds(60), name="pause")
     return context.step(lambda _: print("it ran", flush=True), name="ship")
@@ -151,6 +153,7 @@ def handler(event, context):
 const { withDurableExecution } = require('@aws/durable-execution-sdk-js');
 
 exports.handler = withDurableExecution(async (event, context) => {
+  await knLambda.emit('order.seen');
   await context.step('charge', async () => console.log('it ran'));
   await context.wait('pause', { seconds: 60 });
   return context.step('ship', async () => console.log('it ran'));

@@ -65,7 +65,7 @@ type invocationKey struct{}
 // Value exposes metadata under string keys, so that a handler needs no import. The keys are the event's attribute names
 // ("id", "source", "type", ...); "correlation_id", "invocation_id", "function_name", "function_namespace",
 // "third_party_id", "parser_id", "traceparent" and "tracestate" (strings); "cold_start" (bool); and "metadata" of an
-// invocation event (map[string]any).
+// invocation event (map[string]any). The key "emit" has the method emit.
 func (c *invocation) Value(key any) any {
 	if key == (invocationKey{}) {
 		return c
@@ -93,6 +93,8 @@ func (c *invocation) Value(key any) any {
 		return c.trace.tracestate
 	case "cold_start":
 		return c.coldStart
+	case "emit":
+		return c.emit
 	case "metadata":
 		return c.event.metadata
 	}

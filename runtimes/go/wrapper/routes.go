@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -153,6 +154,9 @@ func (a *app) logAndReply(c *invocation, out outcome) *response {
 func (a *app) logOutcome(c *invocation, out outcome, web *httpLogFields) {
 	defer records.add(c, out, web)
 	if out.failure == nil {
+		if c.event.attribute("source") == directSource && containsEvents(out.result) {
+			warnAboutUnpublishedEvent()
+		}
 		a.log.Handler().(*logHandler).logSuccess(c, out.duration, web)
 		return
 	}
@@ -168,6 +172,11 @@ func (a *app) logOutcome(c *invocation, out outcome, web *httpLogFields) {
 	}
 	a.log.LogAttrs(c, slog.LevelError, "the event was not handled", attrs...)
 }
+
+// warnAboutUnpublishedEvent warns once. The caller may be the event's intended receiver.
+var warnAboutUnpublishedEvent = sync.OnceFunc(func() {
+	logger("wrapper").Warn("the return value looks like an event, but a response to an HTTP request is not published; use `emit`")
+})
 
 func errorResponse(status int, message, allow string) *response {
 	resp := jsonResponse(status, map[string]string{"error": message})

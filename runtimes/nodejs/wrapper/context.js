@@ -2,6 +2,7 @@
 // The invocation context that handlers receive, and the IDs for log lines.
 
 const { logger } = require('./logs');
+const { emit } = require('./publishing');
 
 const TRACEPARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})(?:(?<!^00.{53})-[\x21-\x7e]*)?$/;
 const TRACESTATE = /^[\t\x20-\x7e]{0,512}$/; // W3C requires 512 characters; longer values are dropped
@@ -33,6 +34,18 @@ class Context {
   /** How much time the handler has left, in seconds; never negative. */
   remainingSeconds() {
     return Math.max(0, (this.#deadline - now()) / 1000);
+  }
+
+  /** `emit(type, data, attributes)` publishes an event, and resolves to its ID once it is stored. It can be destructured. */
+  get emit() {
+    return (type, data, attributes) => emit(type, data, attributes, this.emitOptions());
+  }
+
+  /** Return the attributes that link a published event to this invocation, and the signal. For the wrapper only. */
+  emitOptions() {
+    const { correlationId: correlationid, event, trace: { traceparent, tracestate } } = this;
+    const attributes = { correlationid, causationid: event.id, hops: event.extensions.hops, traceparent, tracestate };
+    return { inherited: Object.fromEntries(Object.entries(attributes).filter(([, value]) => value)), signal: this.signal };
   }
 
   /** Alias of `invocationId`. The members up to `signal` provide AWS Lambda compatibility. */

@@ -9,6 +9,7 @@ const { once } = require('node:events');
 const { createServer } = require('node:http');
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 const { trackInvocation } = require('./durable_calls');
+const { defineGlobal } = require('./publishing');
 
 const CHECKS = 'DurableExecutionChecks'; // the data key with which the control plane requests replays
 const PLUGIN_LOAD_TIMEOUT_MS = 5000; // how long the SDK may take to load its plugins
@@ -41,6 +42,7 @@ async function check(request, signal) {
 
 async function replayAll({ calls, wanted, code }) {
   process.env.AWS_ENDPOINT_URL_LAMBDA = await startNullServer();
+  defineGlobal(() => ({ isReplayCheck: true }));
   const handler = await require('./handlers').load(wanted, code);
   const { Replay, isLoaded } = require('./durable_plugin');
   const timeout = new Promise((resolve) => setTimeout(resolve, PLUGIN_LOAD_TIMEOUT_MS, false));
@@ -65,7 +67,7 @@ function withRenamedSteps(call) {
   return { ...call, InitialExecutionState: { Operations } };
 }
 
-const CONTEXT = { awsRequestId: 'replay', getRemainingTimeInMillis: () => 60_000 };
+const CONTEXT = { awsRequestId: 'replay', getRemainingTimeInMillis: () => 60_000, emit: (...args) => globalThis.knLambda.emit(...args) };
 
 function failedOutput({ name, message }) {
   return { Status: 'FAILED', Error: { ErrorType: name, ErrorMessage: message } };

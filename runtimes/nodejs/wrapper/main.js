@@ -15,6 +15,7 @@ const handlers = require('./handlers');
 const { InvocationRecorder, readRecordingSettings } = require('./kept_calls');
 const logs = require('./logs');
 const { Guard } = require('./public_requests');
+const publishing = require('./publishing');
 const records = require('./records');
 const { Server } = require('./server');
 const { InvalidSettings, readSettings } = require('./settings');
@@ -38,6 +39,7 @@ async function main() {
   const isPlain = !settings.web && settings.durable === 'false';
   const recording = isPlain && records.sender ? readRecordingSettings(process.env) : null;
   let app = null;
+  publishing.defineGlobal(() => app?.invoker.current()?.context.emitOptions());
   // Patch the HTTP clients before the function's code captures them.
   if (recording?.requests) require('./outgoing_requests').startRecording(() => app?.invoker.current()?.context);
   const replayPath = process.env.KNATIVE_LAMBDA_TRIAL;

@@ -17,6 +17,7 @@ const { adaptApplication } = require('./applications');
 const { HandlerError } = require('./handlers');
 const { expectsAssignedPort, isServedBySession, portsOfSession } = require('./listening_ports');
 const logs = require('./logs');
+const { ATTRIBUTES_HEADER } = require('./publishing');
 
 const NAME = 'Procfile';
 const LISTEN_SECONDS = 60;
@@ -37,7 +38,7 @@ async function startServer(settings) {
   // Reserve the wrapper's port. A server that bound it would be reachable without authentication.
   const reservation = await reservePort(settings.host, settings.port);
   const PATH = [process.env.PATH, ...workspaceBinFolders(), path.dirname(process.execPath)].join(path.delimiter);
-  const NODE_OPTIONS = `--require ${JSON.stringify(path.join(__dirname, 'forwarded_clients.js'))} ${process.env.NODE_OPTIONS ?? ''}`;
+  const NODE_OPTIONS = `--require ${JSON.stringify(path.join(__dirname, 'preload.js'))} ${process.env.NODE_OPTIONS ?? ''}`;
   const env = { ...process.env, NODE_OPTIONS, PATH, HOST: '127.0.0.1', HOSTNAME: '127.0.0.1', PORT: assignedPort }; // Next.js listens on HOSTNAME
   const child = spawn('/bin/sh', ['-c', SHELL_PREFIX + command], { env, stdio: ['pipe', 'inherit', 'inherit'], detached: true });
   const { port, reason } = await waitUntilListening(child, assignedPort, command);
@@ -48,7 +49,7 @@ async function startServer(settings) {
     process.kill(-child.pid, 'SIGTERM');
     return Promise.race([once(child.off('exit', exitWithServer), 'exit'), sleep(Math.max(milliseconds, 0))]);
   };
-  return { ...adaptApplication(NAME, (incoming, outgoing) => proxyRequest(port, incoming, outgoing)), end };
+  return { ...adaptApplication(NAME, (incoming, outgoing, context) => proxyRequest(port, incoming, outgoing, context)), end };
 }
 
 /** A workspace installs its members' programs in a parent folder. */
@@ -93,10 +94,11 @@ function exitWithServer(status, signal) {
   exit(1);
 }
 
-async function proxyRequest(port, incoming, outgoing) {
+async function proxyRequest(port, incoming, outgoing, context) {
   const body = await buffer(incoming);
   const headers = Object.fromEntries(Object.entries(incoming.headers).filter(([name]) => !HOP_BY_HOP_HEADERS.test(name)));
   if (body.length) headers['content-length'] = body.length;
+  headers[ATTRIBUTES_HEADER] = Buffer.from(JSON.stringify(context.emitOptions().inherited)).toString('base64');
   const request = http.request({ host: 'localhost', port, method: incoming.method, path: incoming.url, headers, agent: false });
   outgoing.once('close', () => request.destroy());
   const [response] = await once(request.on('error', () => {}).end(body), 'response');

@@ -108,4 +108,4 @@ function time() {
   return secondText;
 }
 
-module.exports = { milliseconds, quote, buildReply };
+module.exports = { containsEvents, milliseconds, quote, buildReply };

@@ -19,12 +19,17 @@ const STALE_FETCH_HEADERS = new Set(['content-encoding', 'content-length', 'tran
  * JSON.stringify for bytes, invalid dates and most opaque objects.
  */
 function outcomeOf(value, isLegacy = false) {
+  const { json, fault } = serialize(value, isLegacy);
+  return fault ? notJsonOutcome(fault) : { result: json };
+}
+
+/** Return { json }, or { fault } with the reason why a value is not JSON-serializable. */
+function serialize(value, isLegacy = false) {
   try {
-    const result = JSON.stringify(value === undefined ? null : value);
-    const fault = result === undefined || SUSPECT.test(result) ? findInvalidValue(value, isLegacy) : '';
-    return fault ? notJsonOutcome(fault) : { result };
+    const json = JSON.stringify(value === undefined ? null : value);
+    return { json, fault: json === undefined || SUSPECT.test(json) ? findInvalidValue(value, isLegacy) : '' };
   } catch (error) {
-    return notJsonOutcome(reasonOf(value, isLegacy, error));
+    return { fault: reasonOf(value, isLegacy, error) || 'it cannot be converted' };
   }
 }
 
@@ -116,4 +121,4 @@ function bodyOf(bytes, type) {
   return { body: bytes.toString('base64'), isBase64Encoded: true };
 }
 
-module.exports = { STALE_FETCH_HEADERS, enforceSizeLimit, outcomeOf, resultFromResponse };
+module.exports = { MAX_RESULT_BYTES, STALE_FETCH_HEADERS, enforceSizeLimit, outcomeOf, resultFromResponse, serialize };

@@ -5,7 +5,7 @@ const { randomUUID } = require('node:crypto');
 const { Context, correlationId, parseTrace } = require('./context');
 const durable = require('./durable');
 const { createVerifier } = require('./durable_calls');
-const { InvalidEvent, decode, envelopeForLogging, isForm } = require('./events');
+const { DIRECT_SOURCE, InvalidEvent, decode, envelopeForLogging, isForm } = require('./events');
 const failures = require('./call_failures');
 const { Invoker } = require('./invoker');
 const logs = require('./logs');
@@ -13,7 +13,7 @@ const { CONTENT_TYPE, OPENMETRICS_CONTENT_TYPE, Metrics, memoryMb } = require('.
 const { attachRejectedEvent } = require('./dead_letters');
 const { watchConnections } = require('./pending_connections');
 const records = require('./records');
-const { milliseconds, buildReply } = require('./replies');
+const { containsEvents, milliseconds, buildReply } = require('./replies');
 const { enforceSizeLimit } = require('./results');
 const { INTERRUPTION } = require('./watchdog');
 
@@ -223,7 +223,7 @@ function contextIdOf(data) {
  * Write an invocation's last log line, and record it. `http` holds the method, path and status of a web request. For a
  * failure, it may return a promise for which the response must wait.
  */
-function logOutcome(context, { failure, seconds }, http) {
+function logOutcome(context, { failure, result, seconds }, http) {
   const duration_ms = milliseconds(seconds);
   if (failure) {
     const fields = { duration_ms, error_code: failure.code, error: failure.message };
@@ -231,9 +231,18 @@ function logOutcome(context, { failure, seconds }, http) {
     if (failure.stack) fields.stack = failure.stack;
     logs.write('error', 'wrapper', 'the event was not handled', fields, context);
   } else {
+    if (context.event.source === DIRECT_SOURCE && result && containsEvents(result)) warnAboutUnpublishedEvent();
     logs.writeSuccess(context, duration_ms, http);
   }
   return records.sender?.add(context, duration_ms, failure, http);
+}
+
+let hasWarned = false;
+
+/** Warn once. The caller may be the event's intended receiver. */
+function warnAboutUnpublishedEvent() {
+  if (!hasWarned) logs.write('warning', 'wrapper', 'the return value looks like an event, but a response to an HTTP request is not published; use `emit`');
+  hasWarned = true;
 }
 
 function errorResponse(status, message, ...headers) {

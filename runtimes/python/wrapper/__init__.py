@@ -13,6 +13,7 @@ Modules, lowest layer first:
 - Invocation: `crashes` (crash isolation), `main_thread`, `thread_affinity`, `module_context`, `results` (JSON
   encoding), `invoker` (timeouts).
 - Responses: `replies`, `dead_letters` (permanently rejected events).
+- Publishing: `publishing` (`emit`), and `preload/kn_lambda` (the package that functions import).
 - Durable functions: `durable`, `durable_calls`, `durable_checks` (replays without side effects).
 - Telemetry: `metrics`, `tracing`, `records` (sends invocation records), and `kept_calls` (samples with event
   data) with `masks`, `text_search` and `outgoing_requests`.

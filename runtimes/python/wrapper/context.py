@@ -4,8 +4,10 @@ import contextvars
 import logging
 import os
 import re
+import threading
 import time
 from collections.abc import Mapping
+from importlib import import_module
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -83,6 +85,8 @@ class Context:
     """The spans of the invocation, or None if it is not sampled."""
     requests: "tuple[Outgoing, ...]" = ()
     """The invocation's outbound requests, if they are recorded."""
+    is_replay_check = False
+    """Whether the invocation only replays durable runs, and must publish nothing."""
 
     def __init__(
         self,
@@ -108,6 +112,28 @@ class Context:
         self.context_id = ""
         self.logger = _LOGGER
         self.recording = None
+
+    def emit(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
+        """Publish an event, and return its ID once it is stored. Raises EmitError."""
+        publishing = import_module(".publishing", __package__)  # Lazily: http.client slows a cold start.
+        return str(publishing.emit(event_type, data, attributes, self, self.inherited_attributes()))
+
+    async def emit_async(self, event_type: str, data: Any = None, /, **attributes: Any) -> str:
+        """Like `emit`, but does not block the event loop."""
+        import asyncio
+
+        return await asyncio.to_thread(self.emit, event_type, data, **attributes)
+
+    def inherited_attributes(self) -> dict[str, str]:
+        """Return the attributes that link a published event to this invocation."""
+        attributes = {
+            "correlationid": self.correlation_id,
+            "causationid": self.event.id,
+            "hops": self.event.extensions.get("hops"),
+            "traceparent": self.trace.traceparent,
+            "tracestate": self.trace.tracestate,
+        }
+        return {name: value for name, value in attributes.items() if value}
 
     # The members up to `__repr__` are those of AWS Lambda's context.
     tenant_id = client_context = None
@@ -161,6 +187,11 @@ class Context:
 
 current: contextvars.ContextVar[Context | None] = contextvars.ContextVar("current", default=None)
 """The invocation that the running code belongs to."""
+
+
+def current_invocation() -> Context | None:
+    """Return the invocation of the running code, or the one that started its thread."""
+    return current.get() or getattr(threading.current_thread(), "call", None)
 
 
 def new_id() -> str:

@@ -36,6 +36,7 @@ class DurableHandler(Handler):
         """Invoke the function, or return replay results. `unfit` explains why replays are impossible."""
         if CHECKS not in data:
             return self._run(data, context)
+        context.is_replay_check = True
         decorated = _find_sdk_wrapper(self.function)
         if decorated is None:
             return {"unfit": _NOT_DECORATED_ERROR}

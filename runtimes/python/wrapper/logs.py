@@ -22,7 +22,7 @@ from json.encoder import encode_basestring as quoted
 from typing import Any
 
 from . import own_loggers
-from .context import Context, current
+from .context import Context, current, current_invocation
 from .settings import Settings
 
 FLUSH_SECONDS = 0.02
@@ -56,7 +56,7 @@ class JsonFormatter(logging.Formatter):
             **self._fixed,
         }
         extra = own_loggers.extra_of(record)
-        context = _current_invocation()
+        context = current_invocation()
         if context is not None:
             fields |= _invocation_fields(context)
             if record.name == "wrapper" and "duration_ms" in extra:
@@ -197,7 +197,7 @@ def instrument_threads() -> None:
     start = threading.Thread.start
 
     def start_with_context(thread: threading.Thread) -> None:
-        thread.call = _current_invocation()  # type: ignore[attr-defined]
+        thread.call = current_invocation()  # type: ignore[attr-defined]
         if pools := sys.modules.get("concurrent.futures.thread"):
             _instrument_pools(pools)
         start(thread)
@@ -218,7 +218,7 @@ def _instrument_pools(pools: Any) -> None:
     class WorkItem(pools._WorkItem):  # type: ignore[misc]
         def __init__(self, *values: Any) -> None:
             super().__init__(*values)
-            self._call = _current_invocation()
+            self._call = current_invocation()
 
         def run(self, *values: Any) -> None:
             token = current.set(self._call)
@@ -226,11 +226,6 @@ def _instrument_pools(pools: Any) -> None:
             current.reset(token)
 
     pools._WorkItem = WorkItem
-
-
-def _current_invocation() -> Context | None:
-    """Return the invocation of the running code, or the one that started its thread."""
-    return current.get() or getattr(threading.current_thread(), "call", None)
 
 
 def flush() -> None:

@@ -95,8 +95,9 @@ def _enter_project(wrapper_folder: str, code: str) -> None:
     """Set up the process as for `python parser.py` in the project's folder and environment."""
     wrapper_paths, source = {wrapper_folder, os.path.dirname(wrapper_folder)}, os.path.join(code, "src")
     other_paths = [path for path in sys.path if os.path.abspath(path) not in wrapper_paths]
+    preload = os.path.join(wrapper_folder, "preload")  # It has the package kn_lambda.
     # `src` comes last, because an installed copy of the package may include compiled parts.
-    sys.path[:] = [code, *other_paths, *([source] if os.path.isdir(source) else [])]
+    sys.path[:] = [code, preload, *other_paths, *([source] if os.path.isdir(source) else [])]
     os.chdir(code)
     if sys.prefix != sys.base_prefix:
         os.environ["VIRTUAL_ENV"] = sys.prefix

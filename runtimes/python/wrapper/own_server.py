@@ -7,6 +7,7 @@ server that ignores $PORT gets the requests if it listens on only one port.
 import contextlib
 import functools
 import http.client
+import json
 import logging
 import os
 import re
@@ -42,6 +43,8 @@ _PORT_VARIABLES = ("PORT", "UVICORN_PORT", "FLASK_RUN_PORT")
 _HOP_BY_HOP_HEADERS = frozenset({"connection", "content-length", "expect", "transfer-encoding", "upgrade"})
 _SERVER_SETTING_HEADERS = frozenset({"script_name", "path_info", "x-forwarded-protocol", "x-forwarded-ssl"})
 """gunicorn takes the path and the scheme from these if a trusted proxy sends them."""
+_ATTRIBUTES_HEADER = "knative-lambda-attributes"
+"""Gives `emit` in the server the invocation's attributes; see `preload/sitecustomize.py`."""
 _PROXY_ADDRESS = "127.0.0.2"
 """The source of forwarded requests, so that no server mistakes their clients for localhost."""
 _PRELOAD = os.path.join(os.path.dirname(os.path.abspath(__file__)), "preload")
@@ -144,10 +147,13 @@ def _proxy(port: int, exchange: Exchange) -> None:
     assert context is not None
     headers = http.client.HTTPMessage()  # Unlike a dict, it keeps repeated headers.
     for name, text in request.split_headers():
-        if name not in _HOP_BY_HOP_HEADERS and name not in _SERVER_SETTING_HEADERS and name != "cookie":
+        # WSGI gives a name with underscores the same key as one with hyphens.
+        is_replaced = name.replace("_", "-") in ("cookie", _ATTRIBUTES_HEADER)
+        if name not in _HOP_BY_HOP_HEADERS and name not in _SERVER_SETTING_HEADERS and not is_replaced:
             headers[name] = text
     if "cookie" in request.headers:  # WSGI servers would join several with a comma.
         headers["cookie"] = request.headers["cookie"]
+    headers[_ATTRIBUTES_HEADER] = json.dumps(context.inherited_attributes())
     target = f"{request.path}?{request.query}" if request.query else request.path
     connection = http.client.HTTPConnection("localhost", port, timeout=context.remaining_seconds() + 0.1)
     with contextlib.closing(connection):

@@ -27,7 +27,7 @@ _UNESCAPED_BYTES = frozenset(range(0x21, 0x7F)) - {0x22, 0x25}
 
 def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, debug: bool) -> Response:
     """Build an invocation's response. An error's stack is included only if `debug` is set."""
-    contains_events = False
+    has_events = False
     if outcome.failure is not None:
         status, kind = outcome.failure.status, "timeout" if outcome.failure.status == 504 else "error"
         if not outcome.failure.retryable and context.event.type != DIRECT_TYPE:
@@ -39,7 +39,7 @@ def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, de
     else:
         status, kind = 200, "success"
         outcome_field = f'"result":{_wrap_result(outcome.result or "null")}'
-        contains_events = _contains_events(outcome.result or "")
+        has_events = contains_events(outcome.result or "")
     body = (
         f'{{"functionName":{quoted(context.function_name)},"namespace":{quoted(context.function_namespace)},'
         f'"invocationId":{quoted(context.invocation_id)},"correlationId":{quoted(context.correlation_id)},'
@@ -48,7 +48,7 @@ def build_reply(context: Context, outcome: Outcome, *, memory_used_mb: float, de
         f'"coldStart":{"true" if context.cold_start else "false"},"memoryUsedMb":{memory_used_mb}}}}}'
     ).encode("utf-8", "backslashreplace")
     headers = _headers(context, kind, status)
-    return Response(status, (*headers, CONTAINS_EVENTS_HEADER) if contains_events else headers, body)
+    return Response(status, (*headers, CONTAINS_EVENTS_HEADER) if has_events else headers, body)
 
 
 def _context_id_field(context: Context) -> str:
@@ -73,7 +73,7 @@ def _wrap_result(text: str) -> str:
     return f'{{"statusCode":200,"body":{text}}}'
 
 
-def _contains_events(text: str) -> bool:
+def contains_events(text: str) -> bool:
     """Return whether a result is an event or a list of events, which the platform publishes."""
     if '"specversion"' not in text:
         return False

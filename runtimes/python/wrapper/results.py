@@ -18,16 +18,16 @@ MAX_PATH_CHARACTERS = 200
 def to_json(value: Any) -> str:
     """Return a handler's result as JSON. Raises ResultNotJson, which names the invalid value."""
     try:
-        return _encode(value)
+        return encode_json(value)
     except (TypeError, ValueError, RecursionError) as error:
         raise ResultNotJson(
-            f"the handler's result is not JSON-serializable: {error}{_invalid_value_path(value)}; return "
+            f"the handler's result is not JSON-serializable: {error}{invalid_value_path(value)}; return "
             f"dicts with "
             "string keys, lists, strings, finite numbers, booleans and None"
         ) from error
 
 
-def _invalid_value_path(value: Any) -> str:
+def invalid_value_path(value: Any) -> str:
     """Return the path to the first unserializable value, or "" if it is the top-level value."""
     path = ""
     while len(path) < MAX_PATH_CHARACTERS:
@@ -42,7 +42,7 @@ def _invalid_value_path(value: Any) -> str:
 
 def _is_json(value: Any) -> bool:
     try:
-        _encode(value)
+        encode_json(value)
     except (TypeError, ValueError, RecursionError):
         return False
     return True
@@ -61,7 +61,7 @@ def _encode_special(value: object) -> str:
 _TIMES = {("datetime", "date"), ("datetime", "time")}
 """Matched by name, because importing these modules would slow a cold start."""
 
-_encode = json.JSONEncoder(
+encode_json = json.JSONEncoder(
     allow_nan=False, ensure_ascii=False, separators=(",", ":"), default=_encode_special
 ).encode
 

@@ -1,5 +1,6 @@
 """Routes requests: events on POST /, health and metrics. Everything else is a web request."""
 
+import functools
 import json
 import logging
 import time
@@ -9,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from . import call_failures, dead_letters, durable, logs, pending_connections, records, replies
 from .call_failures import Failure, Outcome
 from .context import Context, correlation_id, new_id, parse_trace
-from .events import InvalidEvent, Invocation, decode, envelope_for_logging, is_form
+from .events import DIRECT_SOURCE, InvalidEvent, Invocation, decode, envelope_for_logging, is_form
 from .handlers import Handler
 from .http11 import Request, Response
 from .invoker import Invoker
@@ -235,6 +236,8 @@ def log_outcome(context: Context, outcome: Outcome, http: dict[str, Any] | None 
     """
     failure, duration = outcome.failure, round(outcome.duration_seconds * 1000, 3)
     if failure is None:
+        if context.event.source == DIRECT_SOURCE and replies.contains_events(outcome.result or ""):
+            _warn_about_unpublished_event()
         logs.log_success(context, duration, http)
     else:
         optional = {name: value for name, value in (("http", http), ("stack", failure.stack)) if value}
@@ -243,6 +246,13 @@ def log_outcome(context: Context, outcome: Outcome, http: dict[str, Any] | None 
         )
     if records.sender:
         records.sender.add(context, duration, failure, http)
+
+
+@functools.cache  # Warns once. The caller may be the event's intended receiver.
+def _warn_about_unpublished_event() -> None:
+    _log.warning(
+        "the return value looks like an event, but a response to an HTTP request is not published; use `emit`"
+    )
 
 
 def error_response(status: int, message: str, *headers: str) -> Response:

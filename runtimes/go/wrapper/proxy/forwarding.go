@@ -30,12 +30,13 @@ var contextKeys = []string{
 // forwarder is an http.Handler that passes requests to a program's server.
 type forwarder struct {
 	program *program
+	relay   *emitRelay
 	address atomic.Pointer[string]
 	proxy   httputil.ReverseProxy
 }
 
-func newForwarder(p *program, address string) *forwarder {
-	f := &forwarder{program: p}
+func newForwarder(p *program, address string, relay *emitRelay) *forwarder {
+	f := &forwarder{program: p, relay: relay}
 	f.address.Store(&address)
 	f.proxy = httputil.ReverseProxy{
 		Rewrite: f.rewrite,
@@ -92,7 +93,7 @@ func (f *forwarder) rewrite(request *httputil.ProxyRequest) {
 			out.Header[name] = values
 		}
 	}
-	values := map[string]any{}
+	values := map[string]any{"emit": f.relay.register(in.Context())}
 	for _, key := range contextKeys {
 		if value := in.Context().Value(key); value != nil {
 			values[key] = value

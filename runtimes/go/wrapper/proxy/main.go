@@ -72,6 +72,10 @@ func start(command string, hints sourceHints, ownPort int) (wrapper.Application,
 	if err != nil {
 		return wrapper.Application{}, fmt.Errorf("`%s` %w", command, err)
 	}
+	relay, err := startEmitRelay() // only now, so that it cannot take the program's $PORT
+	if err != nil {
+		return wrapper.Application{}, err
+	}
 	running, markStopped := context.WithCancel(context.Background())
 	go func() {
 		select {
@@ -84,7 +88,7 @@ func start(command string, hints sourceHints, ownPort int) (wrapper.Application,
 		markStopped()
 		p.stop(ctx)
 	}
-	return wrapper.Application{Handler: newForwarder(p, address), Stop: stop}, nil
+	return wrapper.Application{Handler: newForwarder(p, address, relay), Stop: stop}, nil
 }
 
 func launch(command string, ownPort int, variables ...string) (*program, error) {

@@ -2,8 +2,11 @@
 
 `own_server` puts this folder on PYTHONPATH, so Python imports this module at startup. It corrects the WSGI
 environ or the ASGI scope where each server creates it. The wrapper has checked the forwarding headers.
+
+It also keeps the invocation's event attributes for `kn_lambda.emit`, in the request's thread or task.
 """
 
+import contextvars
 import functools
 import importlib.machinery
 import importlib.util
@@ -27,28 +30,39 @@ _REQUEST_FUNCTIONS = {
 """By module, a function that has each request's environ or scope as an argument, a result or an attribute."""
 
 
+inherited_attributes = contextvars.ContextVar("inherited_attributes", default="{}")
+"""The current request's header Knative-Lambda-Attributes, which is JSON."""
+
+
 def _correct_request(request: dict[str, Any]) -> None:
+    if attributes := request.get("HTTP_KNATIVE_LAMBDA_ATTRIBUTES"):
+        inherited_attributes.set(attributes)
     if forwarded_for := request.get("HTTP_X_FORWARDED_FOR"):
         request["REMOTE_ADDR"] = forwarded_for.rpartition(",")[2].strip()
         if request.get("HTTP_X_FORWARDED_PROTO") == "https":
             request["wsgi.url_scheme"] = "https"
     elif request.get("type") == "http":
         headers = dict(request.get("headers", ()))
+        inherited_attributes.set(headers.get(b"knative-lambda-attributes", b"{}").decode("latin-1"))
         if forwarded_for := headers.get(b"x-forwarded-for"):
             request["client"] = (forwarded_for.rpartition(b",")[2].strip().decode("latin-1"), 0)
         if headers.get(b"x-forwarded-proto") == b"https":
             request["scheme"] = "https"
 
 
+def _correct_requests(*values: Any) -> None:
+    for value in values:
+        if isinstance(value, dict):
+            _correct_request(value)
+
+
 def _wrap(function: Callable[..., Any]) -> Callable[..., Any]:
     @functools.wraps(function)
     def corrected(*arguments: Any, **keywords: Any) -> Any:
+        _correct_requests(*arguments, *keywords.values())  # before the function starts the request's task
         result = function(*arguments, **keywords)
-        results = result if isinstance(result, tuple) else (result,)
         attribute = getattr(arguments[0], "environ", None) if arguments else None
-        for value in (*arguments, *keywords.values(), *results, attribute):
-            if isinstance(value, dict):
-                _correct_request(value)
+        _correct_requests(*(result if isinstance(result, tuple) else (result,)), attribute)
         return result
 
     return corrected

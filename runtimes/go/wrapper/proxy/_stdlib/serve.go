@@ -1,10 +1,13 @@
 package http
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
+	"io"
+	"strings"
 	"sync"
 )
 
@@ -23,6 +26,9 @@ func (sh serverHandler) ServeHTTP(rw ResponseWriter, req *Request) {
 		req.ctx = knativeLambdaContext{req.Context(), sync.OnceValue(func() (values map[string]any) {
 			decoded, _ := base64.StdEncoding.DecodeString(encoded)
 			_ = json.Unmarshal(decoded, &values)
+			if address, isSet := values["emit"].(string); isSet {
+				values["emit"] = knativeLambdaRelay(address).emit
+			}
 			return values
 		})}
 	}
@@ -41,3 +47,38 @@ func (c knativeLambdaContext) Value(key any) any {
 	}
 	return value
 }
+
+// knativeLambdaRelay is the URL at which the proxy publishes the events of one request (../publishing.go).
+type knativeLambdaRelay string
+
+func (address knativeLambdaRelay) emit(eventType string, data any, attributes ...string) error {
+	call := map[string]any{"type": eventType, "attributes": attributes}
+	if raw, isBytes := data.([]byte); isBytes {
+		call["bytes"] = append([]byte{}, raw...)
+	} else if data != nil {
+		call["data"] = data
+	}
+	body, err := json.Marshal(call)
+	if err != nil {
+		return knativeLambdaError{"the event " + eventType + " is not JSON-serializable: " + err.Error(), false}
+	}
+	client := Client{Transport: &Transport{DisableKeepAlives: true}}
+	response, err := client.Post(string(address), "application/json", bytes.NewReader(body))
+	if err != nil {
+		return knativeLambdaError{"cannot publish " + eventType + ": " + err.Error(), true}
+	}
+	defer response.Body.Close()
+	if response.StatusCode == StatusNoContent {
+		return nil
+	}
+	message, _ := io.ReadAll(response.Body)
+	return knativeLambdaError{strings.TrimSpace(string(message)), response.StatusCode == StatusServiceUnavailable}
+}
+
+type knativeLambdaError struct {
+	message   string
+	retryable bool
+}
+
+func (e knativeLambdaError) Error() string   { return e.message }
+func (e knativeLambdaError) Retryable() bool { return e.retryable }

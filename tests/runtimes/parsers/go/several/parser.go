@@ -6,6 +6,7 @@ import (
 
 	actions "example.com/conformance/actions"
 	cleanup "example.com/conformance/cleanup"
+	emits "example.com/conformance/emits"
 	failures "example.com/conformance/failures"
 	kinds "example.com/conformance/kinds"
 	later "example.com/conformance/later"
@@ -18,4 +19,5 @@ import (
 var Handler = map[string]any{
 	"actions": actions.Handler, "failures": failures.Handler, "kinds": kinds.Handler, "later": later.Parse,
 	"cleanup": cleanup.Handler, "optional": optional.Handler, "url": url.Handler, "whole": whole.Handler,
+	"emits": emits.Handler,
 }[os.Getenv("PARSER")]

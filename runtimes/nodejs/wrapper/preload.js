@@ -1,0 +1,25 @@
+'use strict';
+// Preloaded into a project's own server. Its sockets then report the client instead of the wrapper, and `knLambda.emit`
+// links events to the current request.
+
+const { AsyncLocalStorage } = require('node:async_hooks');
+const { subscribe } = require('node:diagnostics_channel');
+const { reportClient } = require('./clients');
+const { ATTRIBUTES_HEADER, defineGlobal } = require('./publishing');
+
+const currentHeader = new AsyncLocalStorage();
+
+defineGlobal(() => {
+  const header = currentHeader.getStore();
+  return header && { inherited: JSON.parse(Buffer.from(header, 'base64')) };
+});
+
+subscribe('http.server.request.start', ({ request }) => {
+  if ('x-forwarded-for' in request.headers) reportClient(request);
+  const header = request.headers[ATTRIBUTES_HEADER];
+  if (!header) return;
+  currentHeader.enterWith(header);
+  // The listeners for the body are called from the connection, outside of this context.
+  const { emit } = request;
+  request.emit = (...args) => currentHeader.run(header, () => emit.apply(request, args));
+});

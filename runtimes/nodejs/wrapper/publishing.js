@@ -1,0 +1,98 @@
+'use strict';
+// Implements `emit`, which publishes a custom event through the control plane.
+// runtimes/python/wrapper/publishing.py explains the attributes, the limits and the retries.
+//
+// Code without the handler's context uses the global `knLambda`. Unlike a package, a global needs no installation, and
+// works alike in CommonJS, ES modules and bundles.
+
+const { randomUUID } = require('node:crypto');
+// Captured now, because outgoing_requests and the function's libraries replace `request`.
+const { request: httpRequest } = require('node:http');
+
+const TIMEOUT_MS = 10_000;
+const RETRY_DELAYS_MS = [100, 500, 2000];
+const PERMANENT_STATUSES = [400, 403, 413];
+const MAX_ERROR_CHARACTERS = 500;
+const ATTRIBUTES_HEADER = 'knative-lambda-attributes'; // gives a project's own server the invocation's attributes
+const { FUNCTION_NAME, K_SERVICE, KNATIVE_LAMBDA_RECORDS, KNATIVE_LAMBDA_TRIAL, THIRD_PARTY_ID = '', PARSER_ID = '' } = process.env;
+const request = KNATIVE_LAMBDA_RECORDS?.startsWith('https:') ? require('node:https').request : httpRequest;
+
+/** An event was not published, or it is unknown whether it was. `retryable` says whether a later attempt may succeed. */
+class EmitError extends Error {
+  name = 'EmitError';
+
+  constructor(message, retryable = false) {
+    super(message);
+    this.retryable = retryable;
+  }
+}
+
+/** Define `knLambda`. `current` returns the options of `emit` for the running code, or undefined. */
+function defineGlobal(current) {
+  globalThis.knLambda = { EmitError, emit: (type, data, attributes) => emit(type, data, attributes, current()) };
+}
+
+/** Publish an event, and resolve to its ID. Rejects with EmitError. */
+async function emit(type, data, attributes, { inherited, signal, isReplayCheck } = {}) {
+  if (typeof type !== 'string' || !type) throw new EmitError(`the event type is ${JSON.stringify(type)}; it must be a string such as 'order.paid'`);
+  const defaults = { id: randomUUID(), source: `io.knative.lambda/${FUNCTION_NAME || K_SERVICE}`, time: `${new Date().toISOString().slice(0, 19)}Z` };
+  const explicit = Object.entries(attributes ?? {}).filter(([, value]) => value !== undefined && value !== null);
+  const event = { ...defaults, ...dataFields(data), ...Object.fromEntries(explicit), ...inherited, specversion: '1.0', type };
+  const body = encode(event);
+  if (!KNATIVE_LAMBDA_TRIAL && !isReplayCheck) await deliver(type, body, signal);
+  return event.id;
+}
+
+function dataFields(data) {
+  if (data instanceof Uint8Array) return { datacontenttype: 'application/octet-stream', data_base64: Buffer.from(data).toString('base64') };
+  return data === undefined || data === null ? {} : { datacontenttype: 'application/json', data };
+}
+
+function encode(event) {
+  const { MAX_RESULT_BYTES, serialize } = require('./results'); // a project's own server may never need it
+  const { json, fault } = serialize(event);
+  if (fault) throw new EmitError(`the event ${event.type} is not JSON-serializable: ${fault}`);
+  const body = Buffer.from(json);
+  if (body.length <= MAX_RESULT_BYTES) return body;
+  throw new EmitError(`the event ${event.type} is ${body.length} bytes, but at most ${MAX_RESULT_BYTES} are allowed; store the data and publish its location`);
+}
+
+async function deliver(type, body, signal) {
+  const prefix = `cannot publish ${type}`;
+  if (!KNATIVE_LAMBDA_RECORDS) throw new EmitError(`${prefix}: no control plane is configured; use \`kn-lambda deploy\` or \`kn-lambda dev\``);
+  const deadline = performance.now() + TIMEOUT_MS;
+  for (const delay of [...RETRY_DELAYS_MS, TIMEOUT_MS]) {
+    const { status, reason, retryAfterMs } = await post(body, Math.max(10, deadline - performance.now()), signal).catch(({ message }) => {
+      return { status: 0, reason: `the control plane is unavailable: ${message}` };
+    });
+    if (status === 202) return;
+    const [pause, isRetryable] = [Math.max(delay, retryAfterMs || 0), !PERMANENT_STATUSES.includes(status)];
+    if (!isRetryable || signal?.aborted || performance.now() + pause >= deadline) throw new EmitError(`${prefix}: ${reason}`, isRetryable);
+    await require('node:timers/promises').setTimeout(pause);
+  }
+}
+
+function post(body, timeout, signal) {
+  const url = new URL(`/publish/${encodeURIComponent(THIRD_PARTY_ID)}/${encodeURIComponent(PARSER_ID)}`, KNATIVE_LAMBDA_RECORDS);
+  const options = { method: 'POST', headers: { 'Content-Type': 'application/cloudevents+json' }, agent: false, timeout, signal };
+  return new Promise((resolve, reject) => {
+    const outgoing = request(url, options, (response) => {
+      const { statusCode: status, headers } = response;
+      const summarize = (chunks) => ({ status, reason: errorMessage(status, Buffer.concat(chunks)), retryAfterMs: 1000 * Number(headers['retry-after']) });
+      resolve(response.toArray().then(summarize));
+    });
+    outgoing.on('timeout', () => outgoing.destroy(new Error('timed out'))).on('error', reject).end(body);
+  });
+}
+
+function errorMessage(status, content) {
+  try {
+    const { error, details = [] } = JSON.parse(content);
+    if (error) return [error, ...details].join('; ').slice(0, MAX_ERROR_CHARACTERS);
+  } catch {
+    // the response comes from a proxy
+  }
+  return `the control plane responded with status ${status}`;
+}
+
+module.exports = { ATTRIBUTES_HEADER, defineGlobal, emit };

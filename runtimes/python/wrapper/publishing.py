@@ -1,0 +1,139 @@
+"""Implements `emit`, which publishes a custom event through the control plane.
+
+The event gets the same attributes as one that a handler returns. The control plane adds the tenant. This
+module is imported at the first `emit`, in the wrapper's process or in that of a project's own server.
+"""
+
+import base64
+import contextlib
+import contextvars
+import http.client
+import json
+import os
+import time
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import quote, urlsplit
+
+from .context import Context, new_id
+from .results import MAX_RESULT_BYTES, encode_json, invalid_value_path
+
+TIMEOUT_SECONDS = 10.0
+"""The time limit of one `emit`, including its retries."""
+RETRY_DELAYS = (0.1, 0.5, 2.0)
+"""Seconds before each retry. All attempts have the same event ID."""
+_PERMANENT_STATUSES = (400, 403, 413)
+"""Others are retried: a control plane of an earlier release responds with 404 during an upgrade."""
+_HEADERS = {"Content-Type": "application/cloudevents+json"}
+_MAX_ERROR_CHARACTERS = 500
+
+
+class EmitError(Exception):
+    """An event was not published, or it is unknown whether it was."""
+
+    __module__ = "builtins"  # Error messages show only the class name.
+
+    def __init__(self, message: str, retryable: bool = False) -> None:
+        super().__init__(message)
+        self.retryable = retryable
+        """Whether a later attempt may succeed."""
+
+
+def emit(
+    event_type: str,
+    data: Any,
+    attributes: Mapping[str, Any],
+    context: Context | None,
+    inherited: Mapping[str, str],
+) -> str:
+    """Publish an event, and return its ID. Raises EmitError.
+
+    `context` is None in a project's own server and outside of invocations.
+    """
+    if not isinstance(event_type, str) or not event_type:
+        raise EmitError(f"the event type is {event_type!r}; it must be a string such as 'order.paid'")
+    defaults = {
+        "id": new_id(),
+        "source": f"io.knative.lambda/{os.environ.get('FUNCTION_NAME') or os.environ.get('K_SERVICE')}",
+        "time": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()),
+    }
+    explicit = {name: value for name, value in attributes.items() if value is not None}
+    event = {
+        **defaults,
+        **_data_fields(data),
+        **explicit,
+        **inherited,
+        "specversion": "1.0",
+        "type": event_type,
+    }
+    body = _encode(event)
+    if not os.environ.get("KNATIVE_LAMBDA_TRIAL") and not (context and context.is_replay_check):
+        remaining = context.remaining_seconds() if context else 0
+        seconds = min(TIMEOUT_SECONDS, remaining or TIMEOUT_SECONDS)
+        # Without the current invocation, the request is not recorded as one of the handler's.
+        contextvars.Context().run(_deliver, event_type, body, time.monotonic() + seconds)
+    return str(event["id"])
+
+
+def _data_fields(data: Any) -> dict[str, Any]:
+    if isinstance(data, bytes | bytearray):
+        return {"datacontenttype": "application/octet-stream", "data_base64": base64.b64encode(data).decode()}
+    return {} if data is None else {"datacontenttype": "application/json", "data": data}
+
+
+def _encode(event: dict[str, Any]) -> bytes:
+    try:
+        body = encode_json(event).encode("utf-8", "backslashreplace")
+    except (TypeError, ValueError, RecursionError) as error:
+        raise EmitError(
+            f"the event {event['type']} is not JSON-serializable: {error}{invalid_value_path(event)}"
+        ) from None
+    if len(body) > MAX_RESULT_BYTES:
+        raise EmitError(
+            f"the event {event['type']} is {len(body)} bytes, but at most {MAX_RESULT_BYTES} are allowed; "
+            "store the data and publish its location"
+        )
+    return body
+
+
+def _deliver(event_type: str, body: bytes, deadline: float) -> None:
+    prefix = f"cannot publish {event_type}"
+    if not (records_url := os.environ.get("KNATIVE_LAMBDA_RECORDS")):
+        raise EmitError(
+            f"{prefix}: no control plane is configured; use `kn-lambda deploy` or `kn-lambda dev`"
+        )
+    for delay in (*RETRY_DELAYS, TIMEOUT_SECONDS):
+        status, reason, retry_after = _post(records_url, body, max(0.01, deadline - time.monotonic()))
+        if status == 202:
+            return
+        pause, is_retryable = max(delay, retry_after), status not in _PERMANENT_STATUSES
+        if not is_retryable or time.monotonic() + pause >= deadline:
+            raise EmitError(f"{prefix}: {reason}", is_retryable)
+        time.sleep(pause)
+
+
+def _post(records_url: str, body: bytes, seconds: float) -> tuple[int, str, int]:
+    """Return the response's status, error message and Retry-After. The status is 0 without a response."""
+    url = urlsplit(records_url)
+    kind = http.client.HTTPSConnection if url.scheme == "https" else http.client.HTTPConnection
+    function = (quote(os.environ.get(name, ""), safe="") for name in ("THIRD_PARTY_ID", "PARSER_ID"))
+    try:
+        with contextlib.closing(kind(url.netloc, timeout=seconds)) as connection:
+            connection.request("POST", f"/publish/{'/'.join(function)}", body, _HEADERS)
+            response = connection.getresponse()
+            content = response.read()
+    except (OSError, http.client.HTTPException) as error:
+        return 0, f"the control plane is unavailable: {error}", 0
+    retry_after = response.getheader("Retry-After", "")
+    return (
+        response.status,
+        _error_message(response.status, content),
+        int(retry_after) if retry_after.isdecimal() else 0,
+    )
+
+
+def _error_message(status: int, content: bytes) -> str:
+    with contextlib.suppress(ValueError, TypeError, KeyError):
+        document = json.loads(content)
+        return "; ".join([document["error"], *document.get("details", ())])[:_MAX_ERROR_CHARACTERS]
+    return f"the control plane responded with status {status}"
