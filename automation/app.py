@@ -1,12 +1,13 @@
 """The facade that the HTTP service uses. `automation.assembly` creates its dependencies."""
 
 import asyncio
+from collections import Counter
 from collections.abc import Coroutine, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
 
-from automation import event_processor, pending_plan_index
+from automation import event_processor, pending_plan_index, tenant_usage
 from automation.adapters.kubernetes.task_cursor import DRIFT
 from automation.background.drift_checker import Action, DriftChecker, Restoration, Restorer
 from automation.background.environment_checks import ReadinessChecks
@@ -77,6 +78,7 @@ from automation.stored_tokens import StoredTokens
 from automation.threads import BoundedExecutor
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
+from components.settings.tenant_quotas import Quota
 
 MIN_OUTBOX_SECONDS: Final = 0.5
 """Minimum time to send recorded events on shutdown, even after the grace period."""
@@ -138,8 +140,16 @@ class Automation:
             process_exits=self.process_exits,
         )
         self._statistics = InvocationStatistics(deps.calls, system) if deps.calls else None
-        self._stored_tokens = StoredTokens(deps.token_storage, system) if deps.token_storage else None
-        self._secrets = FunctionSecrets(deps.secret_storage, system) if deps.secret_storage else None
+        self._stored_tokens = (
+            StoredTokens(deps.token_storage, self._require_token_quota, system)
+            if deps.token_storage
+            else None
+        )
+        self._secrets = (
+            FunctionSecrets(deps.secret_storage, deps.objects, deps.quotas, system)
+            if deps.secret_storage
+            else None
+        )
 
         self.subscribers = Subscribers(
             settings.functions.shared_sources, isolates_tenants=settings.tenants.isolation
@@ -452,6 +462,11 @@ class Automation:
         """Return one page of the list of functions, each with its status. Raises PlatformError."""
         return await self.observations.page(query)
 
+    async def read_tenant_usage(self, tenant: str) -> Mapping[str, Counter[str]]:
+        """Return what a tenant, or each tenant, uses of its quotas. Raises PlatformError."""
+        sources = self.deps.function_list, self.deps.build_queue, self.job_runs, self.deps.objects
+        return await self._readers.run(lambda: tenant_usage.read_usage(tenant, *sources))
+
     async def list_invocations(self, query: run_list.Query, invocation_filter: RunFilter) -> run_list.Page:
         """Return one page of runs merged with the invocation history. Raises PlatformError."""
         return await self._readers.run(lambda: self.deps.invocation_history.page(query, invocation_filter))
@@ -578,6 +593,9 @@ class Automation:
         self._readiness.close()
         self.observations.close()
         self.deps.close()
+
+    def _require_token_quota(self, tenant: str, existing: int) -> None:
+        self.deps.quotas.require(tenant, Quota.TOKENS, 1, existing)
 
     def _flush_outbox(self, stack: str) -> None:
         """Send the unsent events in a stack's record, then remove them. Raises PlatformError."""

@@ -46,6 +46,8 @@ from automation.ports import (
 )
 from automation.provenance import ProvenanceRecorder
 from automation.public_addresses import AddressReader, PublicAddresses
+from automation.quotas import reservations
+from automation.quotas.enforcement import TenantQuotas
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver, ServiceObserver
 from automation.runs.history_buffer import HistoryBuffer
 from automation.runs.invocation_history import InvocationHistory
@@ -163,6 +165,8 @@ class Dependencies:
         self.rollouts = RolloutObserver(self.services, self.triggers, self.functions.unreachable_reason)
         self.addresses = PublicAddresses(self.services, system)
         self._cursors: list[TaskCursor] = []
+        reserved = reservations.Reservations(self.task_cursor(reservations.TASK), clock, system)
+        self.quotas = TenantQuotas(settings, reserved, system)
         self.observers: tuple[UpdateObserver, ...] = (
             BuildRecorder(self.archive, self.build_logs, clock, system),
             ProvenanceRecorder(self.archive, self.build_logs, settings, system),

@@ -49,6 +49,10 @@ class EventNotAllowed(InvalidEvent):
     error_type = "forbidden"
 
 
+class QuotaExceeded(InvalidEvent):
+    """The request would take its tenant above a quota. A retry fails until the tenant uses less."""
+
+
 class SourceNotFound(PlatformError):
     """There is no code at the location that the event names."""
 

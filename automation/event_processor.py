@@ -40,6 +40,7 @@ from automation.functions import (
     approval_policy,
     build_transitions,
     public_access,
+    quota_usage,
     reused_images,
     revisions,
     rollouts,
@@ -74,10 +75,12 @@ from automation.ports import (
     ResourceGone,
     SourceStore,
 )
+from automation.quotas.enforcement import Usage
 from automation.settings import AutomationSettings
 from automation.source.image_layers import NotReplaceable, PushedImage
 from components import naming
 from components.manifests.function import WEB
+from components.settings.tenant_quotas import Quota
 
 _SPAN_NAMES: Final[Mapping[type[Command], str]] = {
     StoreContext: "store context",
@@ -122,13 +125,12 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         decision, approved = state_machine.decide(before, request, now), ""
         if is_new and isinstance(event, BuildRequest):
             public_access.require_guards(decision.state, deps.settings)
-        if is_new:
-            public_access.require_quota(before, decision.state, deps.settings, deps.function_list.summaries)
+        usage = cleanup.enter_context(_reserve_quota(before, decision.state, deps, dry_run=meta.dry_run))
 
         # Create a plan for a dry run or an approval gate.
         if meta.dry_run or (is_new and (meta.plan_id or deps.gates.rules_for(before.function))):
             plan = planner.PlannedEvent(
-                request, before, decision, context, pending_approval, deps.planner, now
+                request, before, decision, context, pending_approval, deps.planner, now, usage
             )
             if meta.dry_run:
                 return plan.dry_run_reply()
@@ -213,6 +215,19 @@ class _Change:
     event: FunctionEvent | None
     now: datetime.datetime
     context: PreparedContext | None
+
+
+def _reserve_quota(
+    before: FunctionState, after: FunctionState, deps: Dependencies, *, dry_run: bool
+) -> contextlib.AbstractContextManager[Mapping[Quota, Usage]]:
+    """Reserve the quota that the function's next state needs. See `TenantQuotas.reserve`."""
+
+    def read_usage() -> dict[str, dict[str, int]]:
+        entries = deps.function_list.summaries(before.function.third_party_id)
+        return {entry["parser_id"]: quota_usage.from_list_entry(entry) for entry in entries}
+
+    used, requested = quota_usage.usage_of(before), quota_usage.usage_of(after)
+    return deps.quotas.reserve(before.function, used, requested, read_usage, dry_run=dry_run)
 
 
 def _read_record(event: FunctionEvent, deps: Dependencies) -> Record:

@@ -1,11 +1,21 @@
-"""Changes the values in a function's own Secret. No method returns a value."""
+"""Changes the values in a function's own Secret. No method returns a value.
 
-from typing import Protocol
+The control plane may not list Secrets. It counts a tenant's Secrets with an index of empty objects.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Final, Protocol
 
 from automation.events.model import FunctionId
+from automation.ports import ObjectStore
+from automation.quotas.enforcement import TenantQuotas
+from automation.quotas.reservations import Amounts
 from automation.threads import BoundedExecutor
 from components import naming
+from components.settings.tenant_quotas import Quota
 from kn_common.state_storage.system import REAL, System
+
+_ONE_SECRET: Final[Amounts] = {Quota.SECRETS: 1}
 
 
 class SecretStorage(Protocol):
@@ -15,7 +25,10 @@ class SecretStorage(Protocol):
         """Return a Secret's keys, sorted. A missing Secret has none."""
 
     def write(self, name: str, key: str, value: bytes | None, *, dry_run: bool) -> None:
-        """Set a key, and create the Secret if it is missing. None deletes the key."""
+        """Set a key, and create the Secret if it is missing.
+
+        None deletes the key. The last key takes the Secret with it, if `kn-lambda` created the Secret.
+        """
 
     def close(self) -> None:
         """Release connections."""
@@ -26,11 +39,22 @@ def secret_name_of(function: FunctionId) -> str:
     return naming.function_secret(function.third_party_id, function.parser_id)
 
 
+def list_indexed(objects: ObjectStore, tenant: str = "") -> Iterator[FunctionId]:
+    """Yield the functions of a tenant, or of all, that have a Secret. Raises DependencyUnavailable."""
+    for key in objects.keys(naming.SECRET_INDEX + (f"{tenant}/" if tenant else "")):
+        third_party_id, _, parser_id = key.removeprefix(naming.SECRET_INDEX).partition("/")
+        yield FunctionId(third_party_id, parser_id)
+
+
 class FunctionSecrets:
     """Async access to the Secrets of functions. Methods raise PlatformError."""
 
-    def __init__(self, storage: SecretStorage, system: System = REAL) -> None:
+    def __init__(
+        self, storage: SecretStorage, objects: ObjectStore, quotas: TenantQuotas, system: System = REAL
+    ) -> None:
         self._storage = storage
+        self._objects = objects
+        self._quotas = quotas
         self._threads = BoundedExecutor(2, 16, "secret requests are in progress", system)
 
     async def list_keys(self, function: FunctionId) -> list[str]:
@@ -39,9 +63,52 @@ class FunctionSecrets:
 
     async def write(self, function: FunctionId, key: str, value: bytes | None, *, dry_run: bool) -> None:
         """Set a key of a function's Secret. None deletes the key."""
-        name = secret_name_of(function)
-        await self._threads.run(lambda: self._storage.write(name, key, value, dry_run=dry_run))
+        if value is None:
+            await self._threads.run(lambda: self._delete(function, key, dry_run))
+        else:
+            await self._threads.run(lambda: self._set(function, key, value, dry_run))
 
     def close(self) -> None:
         """Release threads. The storage stays open."""
         self._threads.close()
+
+    def _set(self, function: FunctionId, key: str, value: bytes, dry_run: bool) -> None:
+        before = _ONE_SECRET if self._exists(function) else {}
+        with self._quotas.reserve(
+            function, before, _ONE_SECRET, lambda: self._read_usage(function.third_party_id), dry_run=dry_run
+        ):
+            self._storage.write(secret_name_of(function), key, value, dry_run=dry_run)
+            if not dry_run:
+                self._add_to_index(function)
+
+    def _delete(self, function: FunctionId, key: str, dry_run: bool) -> None:
+        self._storage.write(secret_name_of(function), key, None, dry_run=dry_run)
+        if not dry_run:
+            self._prune_index(function)
+
+    def _read_usage(self, tenant: str) -> Mapping[str, Amounts]:
+        functions = list(list_indexed(self._objects, tenant))
+        if len(functions) >= (self._quotas.limit(tenant, Quota.SECRETS) or 0):
+            # An operator may have deleted some of the Secrets with kubectl.
+            functions = [function for function in functions if not self._prune_index(function)]
+        return {function.parser_id: _ONE_SECRET for function in functions}
+
+    def _prune_index(self, function: FunctionId) -> bool:
+        """Remove a function from the index if it has no Secret. Return whether it was removed."""
+        if self._exists(function):
+            return False
+        self._objects.delete(_index_key(function))
+        if not self._exists(function):
+            return True
+        self._add_to_index(function)  # A concurrent request has created the Secret again.
+        return False
+
+    def _add_to_index(self, function: FunctionId) -> None:
+        self._objects.put(_index_key(function), b"", "text/plain")
+
+    def _exists(self, function: FunctionId) -> bool:
+        return bool(self._storage.list_keys(secret_name_of(function)))
+
+
+def _index_key(function: FunctionId) -> str:
+    return f"{naming.SECRET_INDEX}{function.third_party_id}/{function.parser_id}"

@@ -17,7 +17,7 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.function_stacks.function_list import FunctionList, Page, Query
-from automation.functions import approval_policy, public_access
+from automation.functions import approval_policy, public_access, quota_usage
 from automation.functions.address_status import AddressProblem
 from automation.functions.description import describe
 from automation.functions.failure_groups import was_rejected
@@ -192,7 +192,9 @@ class LiveStatus:
     ) -> Mapping[FunctionId, AddressProblem | None]:
         """Return the problems of a page's public addresses, with one request for all of them."""
         functions = {
-            function for function, summary in summaries.items() if public_access.INSTANCES in summary
+            function
+            for function, summary in summaries.items()
+            if quota_usage.PUBLIC_INSTANCES_FIELD in summary
         }
         find = partial(self._addresses.find_problems, functions, self._clock())
         return await _or_default(self._readers.run(find), {}) if functions else {}

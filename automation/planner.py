@@ -56,9 +56,11 @@ from automation.functions.state import Deployment, FunctionState
 from automation.functions.state_machine import after_build, decide
 from automation.pending_plan_index import PendingPlanIndex
 from automation.ports import DeploymentEngine, SourceStore
+from automation.quotas.enforcement import Usage
 from automation.settings import AutomationSettings
 from automation.source import build_context
 from components.manifests import function as manifests
+from components.settings.tenant_quotas import Quota
 from kn_common import textfiles
 from kn_common.state_storage.system import System
 
@@ -189,7 +191,8 @@ class Planner:
 class PlannedEvent:
     """The changes that an event would make. Creating it has no side effects.
 
-    `pending` is the event that is pending approval, if any. The constructor raises PlatformError.
+    `pending` is the event that is pending approval, if any. `quota_usage` is the tenant's usage after the
+    event, for the quotas that it increases. The constructor raises PlatformError.
     """
 
     def __init__(
@@ -201,7 +204,9 @@ class PlannedEvent:
         pending: PendingApproval | None,
         planner: Planner,
         now: datetime.datetime,
+        quota_usage: Mapping[Quota, Usage],
     ) -> None:
+        self.quota_usage = quota_usage
         self.request, self.before, self.context = request, before, context
         self.pending, self.planner = pending, planner
         state, commands = decision
@@ -225,7 +230,7 @@ class PlannedEvent:
             steps=steps,
             runs=planner.open_runs.counts(before.function) if steps and before.may_have_runs else {},
             jobs=(before.jobs, self.final_state.jobs),
-            jobs_at_once=max_concurrent_jobs(planner.settings),
+            jobs_at_once=max_concurrent_jobs(planner.settings, before.function.third_party_id),
             running=None
             if before.jobs == self.final_state.jobs
             else _current_demand(before, planner.settings),
@@ -260,9 +265,20 @@ class PlannedEvent:
     @cached_property
     def summary(self) -> tuple[SummaryLine, ...]:
         """The plan's human-readable summary."""
-        return *summarize_plan(
-            self.before, self.state, self.final_state, self.plan, self.code
-        ), *self._replay_test_lines()
+        changes = summarize_plan(self.before, self.state, self.final_state, self.plan, self.code)
+        return *changes, *self._replay_test_lines(), *self._quota_lines()
+
+    def _quota_lines(self) -> list[SummaryLine]:
+        configured = self.planner.settings.tenants.quotas_of(self.before.function.third_party_id)
+        return [
+            SummaryLine(
+                about="quota",
+                text=f"{quota}: {usage.used} of {usage.limit} after this change",
+                attention=usage.used == usage.limit,
+            )
+            for quota, usage in self.quota_usage.items()
+            if quota in configured
+        ]
 
     @property
     def supports_replay_test(self) -> bool:

@@ -18,7 +18,6 @@ MIN_READ_INTERVAL_SECONDS: Final = 0.25
 """Minimum time between reads, because anyone can cause one by sending an unknown token."""
 MAX_TOKENS: Final = 1500
 """The largest tokens take 600 bytes each, and a ConfigMap holds 1 MiB."""
-MAX_TOKENS_PER_TENANT: Final = 100
 _MAX_WRITE_ATTEMPTS: Final = 5
 
 
@@ -59,7 +58,11 @@ class StoredToken:
 class StoredTokens:
     """Caches and changes the tokens. Use it from one event loop, except for `cached`."""
 
-    def __init__(self, storage: TokenStorage, system: System = REAL) -> None:
+    def __init__(
+        self, storage: TokenStorage, require_quota: Callable[[str, int], None], system: System = REAL
+    ) -> None:
+        """`require_quota` gets a tenant and its number of tokens, and raises if it may not have another."""
+        self._require_quota = require_quota
         self._storage = storage
         self._system = system
         self._threads = BoundedExecutor(2, 16, "token requests are in progress", system)
@@ -106,15 +109,13 @@ class StoredTokens:
         """Store a token. Raises InvalidEvent if a limit is reached, or another PlatformError."""
 
         def add_record(records: dict[str, Any]) -> None:
-            tenant_count = sum(record.get("tenant") == token.tenant for record in records.values())
-            for count, limit, owner in (
-                (tenant_count, MAX_TOKENS_PER_TENANT, "per tenant"),
-                (len(records), MAX_TOKENS, "per environment"),
-            ):
-                if count >= limit:
-                    raise InvalidEvent(
-                        f"the limit of {limit} tokens {owner} is reached; revoke unused tokens"
-                    )
+            if token.tenant:
+                others = sum(record.get("tenant") == token.tenant for record in records.values())
+                self._require_quota(token.tenant, others)
+            if len(records) >= MAX_TOKENS:
+                raise InvalidEvent(
+                    f"the limit of {MAX_TOKENS} tokens per environment is reached; revoke unused tokens"
+                )
             records[token.id] = vars(token)
 
         await self._update(add_record, dry_run=dry_run)

@@ -58,6 +58,8 @@ EXPIRING: Final = ("build-context/", "builds/", "runs/", "logs/")
 
 DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
+SECRET_INDEX: Final = "secret-index/"  # noqa: S105 - a folder
+"""Prefix of the empty objects that count tenants' Secrets, in the bucket of functions' stacks."""
 
 
 def is_label_value(text: str) -> bool:

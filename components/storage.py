@@ -11,6 +11,8 @@ The state bucket:
 - `durable/{journals,due,replicas,open,asking}/…`: durable runs: their journals, when they resume, which
   replica owns them, which are unfinished, and which wait for input. The control plane deletes them
   `retentionDays` after they end.
+- `secret-index/{tenant}/{parser}`: an empty object for each Secret that the control plane has written.
+  Deleted with the Secret.
 
 The context bucket, whose objects are deleted after `storageContextDays` (7) unless noted:
 - `build-context/{parser}/{tenant}/{content hash}/context.tar.gz`: a build context. Also deleted with the

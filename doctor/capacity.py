@@ -178,7 +178,8 @@ def unschedulable_pods(pods: Iterable[Resources], nodes: Iterable[Resources]) ->
     return unschedulable
 
 
-def _has_node_autoscaler(cluster: Cluster) -> bool:
+def has_node_autoscaler(cluster: Cluster) -> bool:
+    """Return whether the cluster adds nodes on demand."""
     if cluster.kind("karpenter.sh/v1", "NodePool"):
         return True
     try:
@@ -202,7 +203,7 @@ def check_capacity(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[
     unschedulable = len(unschedulable_pods(requests, nodes))
     if not unschedulable and not unschedulable_pods([*requests, build], nodes):
         yield Finding("room", State.OK, summary)
-    elif _has_node_autoscaler(cluster):
+    elif has_node_autoscaler(cluster):
         yield Finding("room", State.OK, f"{summary}; this cluster adds nodes on demand")
     elif unschedulable:
         yield Finding(

@@ -21,6 +21,7 @@ from doctor import (
     operators,
     other_environments,
     outdated_wrappers,
+    placement,
     public_addresses,
     secrets_at_rest,
 )
@@ -47,6 +48,7 @@ _CHECKS: Final[Mapping[str, _Check]] = {
         target, operators.required_kinds(manifests), operators.find_owned(manifests)
     ),
     "room": capacity.check_capacity,
+    placement.SUBJECT: placement.check_placement,
     "storage class": cluster.check_storage_class,
     "network policies": network.check_policies,
     "Cilium": network.check_cilium,

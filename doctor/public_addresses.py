@@ -26,6 +26,7 @@ from components.operator_releases import CERT_MANAGER
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
+from doctor.knative_config import format_patch_command, read_config
 from doctor.network import (
     FUNCTIONS_POLICY,
     allowed_peers,
@@ -57,7 +58,7 @@ def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> I
         return
     managed_serving = next((manifest for manifest in manifests if manifest["kind"] == "KnativeServing"), None)
     serving = allowed_peers(policy)[0][0]
-    config = managed_serving["spec"]["config"] if managed_serving else _read_knative_config(cluster, serving)
+    config = managed_serving["spec"]["config"] if managed_serving else read_config(cluster, serving)
     yield from _check_network_settings(config, serving)
     # A ClusterIssuer can be created only after the update that installs cert-manager.
     is_too_early = CERT_MANAGER in find_owned(manifests) and not LiveObjects(cluster).find(service)
@@ -69,15 +70,6 @@ def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> I
     yield from _check_mappings(cluster, service["metadata"]["namespace"])
 
 
-def _read_knative_config(cluster: Cluster, namespace: str) -> Manifest:
-    """Read Knative's settings in the operator's format, keyed by ConfigMap name without `config-`."""
-    config_maps = cluster.client.pages(f"/api/v1/namespaces/{namespace}/configmaps")
-    return {
-        config_map["metadata"]["name"].removeprefix("config-"): config_map.get("data", {})
-        for config_map in config_maps
-    }
-
-
 def _check_network_settings(config: Manifest, namespace: str) -> Iterator[Finding]:
     network = config.get("network", {})
     missing = {
@@ -87,7 +79,7 @@ def _check_network_settings(config: Manifest, namespace: str) -> Iterator[Findin
     }
     if missing:
         restart = f"kubectl -n {namespace} rollout restart deployment/controller"
-        remedy = f"{_patch_command(namespace, 'network', missing)} && {restart}"
+        remedy = f"{format_patch_command(namespace, 'network', missing)} && {restart}"
         yield Finding(
             _SUBJECT, State.MISSING, f"Knative's config-network does not enable {', '.join(missing)}", remedy
         )
@@ -96,7 +88,9 @@ def _check_network_settings(config: Manifest, namespace: str) -> Iterator[Findin
 def _check_issuer(cluster: Cluster, config: Manifest, namespace: str) -> Iterator[Finding]:
     reference = config.get("certmanager", {}).get("issuerRef", "")
     if not (name := re.search(r"\bname:\s*['\"]?([\w.-]+)", reference)):
-        remedy = _patch_command(namespace, "certmanager", {"issuerRef": "{kind: ClusterIssuer, name: NAME}"})
+        remedy = format_patch_command(
+            namespace, "certmanager", {"issuerRef": "{kind: ClusterIssuer, name: NAME}"}
+        )
         yield Finding(
             _SUBJECT, State.MISSING, "Knative has no certificate issuer that browsers trust", remedy
         )
@@ -128,7 +122,7 @@ def _check_http01(cluster: Cluster, config: Manifest, namespace: str, issuer: st
             " -keyout kourier-default.key -out kourier-default.crt",
             f"kubectl -n {namespace} create secret tls {DEFAULT_CERTIFICATE}"
             " --key kourier-default.key --cert kourier-default.crt",
-            _patch_command(namespace, "kourier", default_certificate_config(namespace)),
+            format_patch_command(namespace, "kourier", default_certificate_config(namespace)),
         )
         message = (
             f"ClusterIssuer {issuer} uses HTTP-01; Kourier redirects challenges to HTTPS, and has no default "
@@ -168,7 +162,7 @@ def _check_caller_address(
             _SUBJECT,
             State.MISSING if is_forgeable else State.NOTE,
             f"{effect}: config-kourier needs {' and '.join(CALLER_ADDRESS_CONFIG)}",
-            _patch_command(namespace, "kourier", CALLER_ADDRESS_CONFIG),
+            format_patch_command(namespace, "kourier", CALLER_ADDRESS_CONFIG),
         )
     for service in cluster.client.pages("/api/v1/services"):
         metadata = service["metadata"]
@@ -256,8 +250,3 @@ def _list_readable(cluster: Cluster, namespace: str, api_version: str, kind: str
         if served := cluster.kind(api_version, kind):
             return list(cluster.client.pages(served.path(namespace)))
     return []
-
-
-def _patch_command(namespace: str, config: str, data: Manifest) -> str:
-    patch = json.dumps({"data": data})
-    return f"kubectl -n {namespace} patch configmap config-{config} --type merge -p '{patch}'"

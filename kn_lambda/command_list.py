@@ -48,6 +48,7 @@ COMMANDS = {
     "token create": ("create a token and print it", "token:create"),
     "token ls": ("list the tokens that `token create` has created", "token:list_tokens"),
     "token revoke": ("revoke a token", "token:revoke"),
+    "tenants": ("list tenants with their usage and quotas", "tenants:list_tenants"),
     "dlq": ("inspect, replay and purge the dead-letter queue", ""),
     "dlq ls": ("list dead letters", "dlq:list_dead_letters"),
     "dlq show": ("show a dead letter", "dlq:show"),

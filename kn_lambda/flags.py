@@ -361,6 +361,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
         _dry_run("check that the token can be created without creating it"),
     ),
+    "tenants": (_flag("--tenant", "show only this tenant", "TENANT", dest="listed_tenant"),),
     "token ls": (_flag("--tenant", "list only the tokens of this tenant", "TENANT", dest="token_tenant"),),
     "token revoke": (
         _positional("token_id", "the token's ID, as shown by `token ls`", "ID"),

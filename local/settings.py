@@ -62,6 +62,8 @@ def service_environment(addresses: Addresses, port: int) -> dict[str, str]:
         "FUNCTION_SHARED_SOURCES": stack.setting("functionSharedSources"),
         "BUILD_PACKAGES_SECRET": stack.setting("buildPackagesSecret"),
         "TENANT_ISOLATION": stack.setting("tenantIsolation"),
+        "TENANT_QUOTAS": stack.setting("tenantQuotas"),
+        "TENANT_PLACEMENT": stack.setting("tenantPlacement"),
         "DEAD_LETTERS_URL": addresses.dead_letter_api,
         "API_TOKENS_FILE": str(write_token_list(addresses)),
         "CONSOLE": "true",

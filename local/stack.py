@@ -103,7 +103,10 @@ def _program() -> None:
 
 def _read_stack_config() -> dict[str, str]:
     values: dict[str, Any] = yaml.safe_load((ROOT / "stacks" / f"Pulumi.{ENVIRONMENT}.yaml").read_text())
-    return {key: str(value) for key, value in values["config"].items()}
+    # As in Pulumi, a program gets objects, lists, numbers and booleans as JSON.
+    return {
+        key: value if isinstance(value, str) else json.dumps(value) for key, value in values["config"].items()
+    }
 
 
 def _loopback_config(addresses: Addresses) -> dict[str, str]:

@@ -25,6 +25,7 @@ from service.collectors import (
     gate_metrics,
     outbox_metrics,
     periodic_task_metrics,
+    quota_metrics,
 )
 from service.server import run
 from service.settings import Settings, TracingSettings, read
@@ -60,6 +61,7 @@ def application(settings: Settings) -> Starlette:
     if automation.deps.outbox:
         metrics.registry.register(CallbackCollector(outbox_metrics, automation.deps.outbox.stats))
     metrics.registry.register(CallbackCollector(durable_run_metrics, automation.durable_runs.metrics))
+    metrics.registry.register(CallbackCollector(quota_metrics, lambda: automation.deps.quotas.rejections))
     if settings.automation.gates.rules:
         metrics.registry.register(CallbackCollector(gate_metrics, automation.deps.gates.counts))
     if settings.automation.drift.checks_per_minute:

@@ -21,6 +21,7 @@ from service.delivery_endpoint import DeliveryEndpoint
 from service.dependencies import ServiceDependencies
 from service.event_endpoints import EventEndpoints, UnsubscribedEventMiddleware
 from service.event_handler import CloudEventHandler
+from service.event_quota import EventQuota
 from service.event_signatures import Signatures
 from service.health import Health
 from service.http_settings import IdentitySettings
@@ -31,7 +32,7 @@ from service.rate_limits import ReadRate
 from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
-from service.rest import builds, code, environment, functions, logs, plans, runs, secrets
+from service.rest import builds, code, environment, functions, logs, plans, runs, secrets, tenants
 from service.rest import tokens as token_endpoints
 from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.sessions import Sessions
@@ -63,10 +64,12 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         return await metrics.scrape(request, metrics.full_registry if is_internal else None)
 
     metrics, health = Metrics(lambda: automation.stats), Health(check)
+    event_quota = EventQuota(lambda: automation.deps.quotas, time.monotonic)
     service = ServiceDependencies(
         settings=settings,
         automation=automation,
-        cloud_events=CloudEventHandler(automation, metrics, settings, tracer),
+        cloud_events=CloudEventHandler(automation, metrics, settings, tracer, event_quota),
+        event_quota=event_quota,
         letters=DeadLetterGateway(settings.dead_letters_url, automation),
         health=health,
         metrics=metrics,
@@ -89,7 +92,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         environment.EnvironmentStatus(service),
     )
     deliveries = DeliveryEndpoint(service, event_authenticator, rejected_events)
-    modules = (event_schemas, code, plans, functions, builds, logs, runs, secrets, token_endpoints)
+    modules = (event_schemas, code, plans, functions, builds, logs, runs, secrets, tenants, token_endpoints)
     endpoints = [
         *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
         *deliveries.endpoints(),
@@ -108,7 +111,9 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
     ports = routing.Ports(functions=settings.durable_port, broker=settings.broker_port)
     read_runs = functools.partial(service.read, limit_bytes=durable_sdk_api.MAX_BYTES)
     is_restricted = functools.partial(durable_sdk_api.is_data_restricted, automation)
-    aws_endpoints = durable_sdk_api.endpoints(lambda: automation.durable_runs, read_runs, is_restricted)
+    aws_endpoints = durable_sdk_api.endpoints(
+        lambda: automation.durable_runs, read_runs, is_restricted, event_quota.charge
+    )
     routes = [
         *routing.build_routes(
             CONTROL_PLANE_ROUTES,

@@ -16,6 +16,7 @@ from automation.events.model import FunctionId
 from automation.events.model import Kind as EventKind
 from automation.outbox.outbox import OUTCOMES, OutboxStats
 from automation.periodic_tasks import PeriodicTask
+from components.settings.tenant_quotas import Quota
 
 MAX_SERIES: Final = 200
 """Maximum series per metric. If more functions are failing, the cause is not specific to them."""
@@ -42,6 +43,16 @@ class CallbackCollector(Collector):
     def collect(self) -> Iterable[Metric]:
         """Return the current metrics."""
         return self._collect()
+
+
+def quota_metrics(rejections: Mapping[Quota, int]) -> Iterable[Metric]:
+    """Return the number of requests that each quota has rejected. Builds and Jobs are queued instead."""
+    text = "Requests rejected because of a tenant's quota, including dry runs."
+    family = CounterMetricFamily("knative_lambda_quota_rejections_total", text, labels=["quota"])
+    for quota in Quota:
+        if quota not in (Quota.BUILDS, Quota.JOBS):
+            family.add_metric([quota.value], rejections.get(quota, 0))
+    return [family]
 
 
 def outbox_metrics(stats: OutboxStats) -> Iterable[Metric]:

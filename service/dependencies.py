@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from automation.app import Automation
 from service.dead_letter_client import DeadLetterGateway
 from service.event_handler import CloudEventHandler
+from service.event_quota import EventQuota
 from service.health import Health
 from service.metrics import Metrics
 from service.request_body import ReadBody
@@ -18,6 +19,7 @@ class ServiceDependencies:
     settings: AppSettings
     automation: Automation
     cloud_events: CloudEventHandler
+    event_quota: EventQuota
     letters: DeadLetterGateway
     health: Health
     metrics: Metrics

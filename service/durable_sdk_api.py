@@ -55,8 +55,12 @@ def endpoints(
     runs: Callable[[], DurableRuns],
     read: ReadBody,
     is_restricted: Callable[[Request], Awaitable[bool]] = _restrict_all,
+    charge_event: Callable[[str], None] = lambda tenant: None,
 ) -> list[Endpoint]:
-    """Return the endpoints. Descriptions and histories omit a run's data if `is_restricted`."""
+    """Return the endpoints. Descriptions and histories omit a run's data if `is_restricted`.
+
+    `charge_event` applies the events quota to an invocation with a tenant's token.
+    """
 
     def endpoint(method: str, path: str, operation: Operation) -> Endpoint:
         async def handle(request: Request) -> Response:
@@ -122,6 +126,8 @@ def endpoints(
         payload = raw.decode("utf-8", "replace") or "{}"
         function, sender = request.path_params["function"], request.state.holder.sender
         tenant = request.state.context.tenant
+        if tenant:
+            charge_event(tenant)
         run = await runs().invoke(function, payload, name, sender=sender, waits=waits, tenant=tenant)
         run_headers = {"X-Amz-Durable-Execution-Arn": run.arn, "X-Amz-Executed-Version": "$LATEST"}
         if not waits:

@@ -19,6 +19,7 @@ from automation.events.model import (
     BuildFailed,
     BuildRequest,
     Event,
+    FunctionEvent,
     Reply,
     ResponseEvent,
     to_json_text,
@@ -39,6 +40,7 @@ from service.cloudevents import (
     serialize_message,
 )
 from service.errors import StillProcessing, error_body
+from service.event_quota import EventQuota
 from service.logs import current_request, fields, level_of
 from service.metrics import Metrics
 from service.rate_limits import RateLimited, RateLimits
@@ -90,8 +92,14 @@ class CloudEventHandler:
     """
 
     def __init__(
-        self, automation: Automation, metrics: Metrics, settings: AppSettings, tracer: Tracer
+        self,
+        automation: Automation,
+        metrics: Metrics,
+        settings: AppSettings,
+        tracer: Tracer,
+        quota: EventQuota,
     ) -> None:
+        self._quota = quota
         self._automation = automation
         self._metrics = metrics
         self._settings = settings
@@ -112,6 +120,9 @@ class CloudEventHandler:
         large_payloads.admit(len(body))
         if is_batch(dict(pairs)):
             batch = await large_payloads.run(len(body), read_batch, pairs, body, context)
+            if context.tenant:
+                # A sender retries the whole batch, so accepting a part of it would process that part twice.
+                self._quota.charge(context.tenant, len(batch))
             return await self._handle_batch(batch, context)
         try:
             incoming = await large_payloads.run(len(body), read, pairs, body, context)
@@ -183,6 +194,8 @@ class CloudEventHandler:
         if context.tenant:
             event = restrict_event(event, context.tenant, self._automation)
         context.describe(event)
+        if context.tenant and not meta.batch:
+            self._quota.charge(context.tenant, is_command=isinstance(event, FunctionEvent))
         # Dry runs are not deduplicated, because a repeated dry run does all its work again.
         dedup_key = None if meta.dry_run else (event.function, meta.source, meta.id)
         try:

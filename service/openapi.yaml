@@ -553,6 +553,22 @@ paths:
     - *third_party_in_path
     - *parser_in_path
     - {name: key, in: path, required: true, schema: {type: string, pattern: '^[A-Za-z_][A-Za-z0-9_]{0,252}$'}}
+  /tenants:
+    get:
+      operationId: listTenants
+      summary: List tenants with their usage and quotas
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Tenants'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters:
+      - {name: third_party_id, in: query, schema: *name}
   /tokens:
     get:
       operationId: listTokens
@@ -1621,6 +1637,7 @@ components:
               desired_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}]}
               deceivable: *deceivable
               secrets: {type: array, items: {type: string}, description: '`SECRET/KEY` for each secret that the function references. Absent if there are none.'}
+              max_instances: {type: integer, minimum: 1, description: The maximum number of replicas. Absent for a deleted function.}
               public_instances: {type: integer, minimum: 1, description: 'For a public function, the maximum number of replicas that callers can start.'}
               status: {$ref: '#/components/schemas/Status'}
               failed_calls: {type: integer, minimum: 0, description: 'Failed invocations in the last day, excluding those that eventually succeeded or never reached the handler.'}
@@ -1936,6 +1953,28 @@ components:
         token: {type: string, description: The token itself. It is returned only when it is created.}
       required: [id, name, rights, tenant, created_by, created_at]
       additionalProperties: false
+    Tenants:
+      type: object
+      required: [tenants, count]
+      properties:
+        count: {type: integer, minimum: 0}
+        tenants:
+          type: array
+          items:
+            type: object
+            required: [tenant, quotas]
+            properties:
+              tenant: {type: string}
+              quotas:
+                type: object
+                description: Each quota, by its name in the stack key `tenantQuotas`.
+                required: [functions, instances, publicInstances, builds, jobs, eventsPerSecond, secrets, tokens]
+                additionalProperties:
+                  type: object
+                  required: [used, limit]
+                  properties:
+                    used: {type: number, minimum: 0}
+                    limit: {anyOf: [{type: integer, minimum: 0}, {type: 'null'}], description: Null if there is no limit.}
     Tokens:
       type: object
       properties: {tokens: {type: array, items: {$ref: '#/components/schemas/Token'}}, count: {type: integer}}

@@ -90,11 +90,11 @@ class Bucket:
     level: float = 0.0
     at: float = 0.0
 
-    def wait(self, rate: Rate, now: float) -> float:
-        """Update the level, and return the seconds until there is room for one more request."""
+    def wait(self, rate: Rate, now: float, count: int = 1) -> float:
+        """Update the level, and return the seconds until there is room for `count` more requests."""
         self.level = max(0.0, self.level - (now - self.at) * rate.per_second)
         self.at = now
-        excess = self.level + 1 - rate.burst
+        excess = self.level + count - rate.burst
         return excess / rate.per_second if rate.per_second and excess > _ROUNDING else 0.0
 
     def take(self, rate: Rate, now: float) -> float:

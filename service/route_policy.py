@@ -196,6 +196,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /runs/{run_id}",
         "GET /runs/{run_id}/logs",
         "GET /logs",
+        "GET /tenants",
         "GET /unknown-functions",
         "GET /status",  # Also sends such an event.
         "GET /api/dlq",

@@ -14,6 +14,7 @@ from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.model import FunctionId, Invocation, JobStart, Reply, to_json_text
 from automation.events.quantities import parse_cpu, parse_memory
 from automation.events.types import NEWER
+from automation.functions.admission import node_selector_problems
 from automation.functions.build_queue import BuildJob, BuildQueue
 from automation.functions.pod_status import (
     has_unreachable_pod,
@@ -46,6 +47,7 @@ from components.manifests.function import CONTAINER, NUMBER
 from components.prices import CORE_HOUR, GIB_HOUR
 from components.settings import approval_rules
 from components.settings.tenant_placement import Workload
+from components.settings.tenant_quotas import Quota
 
 Json = Mapping[str, Any]
 
@@ -173,7 +175,7 @@ class JobRuns:
         new_run_id = run_id(event.function, event.meta.source, event.meta.id)
         if existing := self._store.find(new_run_id):
             return _reply(new_run_id, f"duplicate event; its run is {existing.state}", existing.state)
-        if rejection := self._queue().rejection_reason(event.function.third_party_id):
+        if rejection := self.queue().rejection_reason(event.function.third_party_id):
             raise Saturated(rejection)
         limits = self._validated_limits(event, state.jobs)
         if event.meta.dry_run:
@@ -228,7 +230,7 @@ class JobRuns:
         while not self._create_job(state, message, state.jobs, number=number, by=by):
             number += 1  # a Job with this name exists, but its start was not recorded
 
-    def _queue(self) -> BuildQueue:
+    def queue(self) -> BuildQueue:
         """Return the cached queue. Listing all Jobs is expensive, and the limits are approximate."""
         now = self._now()
         if self._cached_queue is None or abs(now - self._cached_queue[0]) > _QUEUE_CACHE_TTL:
@@ -280,6 +282,10 @@ class JobRuns:
 
         Raises InvalidEvent if they exceed the environment's limits or the approved limits.
         """
+        if problems := node_selector_problems(
+            "job", event.changes.node_selector, event.function, self._settings
+        ):
+            raise InvalidEvent(problems[0])
         changes = {name: value for name, value in vars(event.changes).items() if value is not None}
         requested, max_seconds = replace(limits, **changes), self._settings.functions.job_seconds
         if requested.timeout_seconds > max_seconds:
@@ -306,17 +312,13 @@ def job_name(run: str, number: int) -> str:
 
 def limits_of(settings: AutomationSettings) -> BuildLimits:
     """Return the limits on the number of Jobs."""
-    return BuildLimits(
-        running=settings.functions.job_limit,
-        third_party=settings.functions.third_party_job_limit,
-        waiting=MAX_WAITING,
-    )
+    return settings.queue_limits(Quota.JOBS, running=settings.functions.job_limit, waiting=MAX_WAITING)
 
 
-def max_concurrent_jobs(settings: AutomationSettings) -> int:
+def max_concurrent_jobs(settings: AutomationSettings, tenant: str) -> int:
     """Return how many Jobs of one function may run concurrently."""
     limits = limits_of(settings)
-    return min(filter(None, (limits.running, limits.third_party)), default=MAX_WAITING)
+    return min(filter(None, (limits.running, limits.running_of(tenant))), default=MAX_WAITING)
 
 
 def _reply(run: str, message: str, state: str) -> Reply:

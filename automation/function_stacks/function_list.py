@@ -14,7 +14,7 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.events.model import FunctionId
-from automation.functions import approval_policy, public_access, serialization, texts
+from automation.functions import approval_policy, quota_usage, serialization, texts
 from automation.functions.description import describe, describe_latest_deployment
 from automation.functions.state import FunctionState
 from automation.functions.status import status_of
@@ -160,11 +160,7 @@ def summary(state: FunctionState) -> dict[str, Any]:
         if state.parked
         else None,
         "desired_at": state.desired_at.astimezone(datetime.UTC).isoformat() if state.desired_at else None,
-        **(
-            {public_access.INSTANCES: instances}
-            if (instances := public_access.public_instances(state))
-            else {}
-        ),
+        **quota_usage.to_list_fields(state),
         **({"secrets": secrets} if (secrets := texts.secret_references(description)) else {}),
     }
 

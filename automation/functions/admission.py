@@ -12,6 +12,8 @@ from automation.functions.rollouts import NO_LIMIT
 from automation.settings import AutomationSettings
 from components import naming
 from components.manifests.function_connections import FUNCTIONS
+from components.manifests.placement import ANYWHERE
+from components.settings.tenant_placement import Workload
 
 
 def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
@@ -22,6 +24,9 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
         *_failure_limit_problems(event.configuration, settings),
         *_secret_problems(event, settings),
         *_connection_problems(event, settings),
+        *node_selector_problems(
+            "spec.jobs", event.jobs.node_selector if event.jobs else None, event.function, settings
+        ),
     ]
     schedule_names = {schedule.name for schedule in event.configuration.schedules}
     if event.jobs and "schedules" in event.said and (unknown := set(event.jobs.schedules) - schedule_names):
@@ -128,6 +133,19 @@ def _connection_problems(event: FunctionDeploy, settings: AutomationSettings) ->
     return [
         f"spec.connections: unknown connection {', '.join(sorted(unknown))}; available: {available}; an "
         "operator can add connections with functionConnections in the environment's stack"
+    ]
+
+
+def node_selector_problems(
+    path: str, labels: tuple[tuple[str, str], ...] | None, function: FunctionId, settings: AutomationSettings
+) -> list[str]:
+    """Reject a Job's own node selector if the environment places the tenant's Jobs."""
+    tenant = function.third_party_id
+    if not labels or settings.tenants.placement_of(tenant, Workload.JOBS) == ANYWHERE:
+        return []
+    return [
+        f"{path}.nodeSelector: the environment selects the nodes for the Jobs of tenant {tenant}; remove "
+        "nodeSelector, or ask the operator to change the stack key tenantPlacement"
     ]
 
 

@@ -75,14 +75,15 @@ class BuildQueue:
         A small build only replaces an image's code, and takes a second or two and few resources. It bypasses
         queued builds, and its limits are doubled.
         """
+        tenant_limit = self.limits.running_of(third_party_id)
         if small:
             tenant_count, total = self.running[third_party_id], self.running.total()
             return _is_below_limit(total, 2 * self.limits.running) and _is_below_limit(
-                tenant_count, 2 * self.limits.third_party
+                tenant_count, 2 * tenant_limit
             )
         ahead = self.running[third_party_id] + self.waiting[third_party_id]
         total = self.running.total() + self.waiting.total()
-        return _is_below_limit(total, self.limits.running) and _is_below_limit(ahead, self.limits.third_party)
+        return _is_below_limit(total, self.limits.running) and _is_below_limit(ahead, tenant_limit)
 
     def position(self, job_name: str) -> Mapping[str, int] | None:
         """Return a queued build's 1-based position and the queue's counts, or None if it is not queued."""
@@ -119,7 +120,7 @@ class BuildQueue:
             tenant = job.function.third_party_id
             if not _is_below_limit(running.total(), self.limits.running):
                 break
-            if job.name not in skipped and _is_below_limit(running[tenant], self.limits.third_party):
+            if job.name not in skipped and _is_below_limit(running[tenant], self.limits.running_of(tenant)):
                 running[tenant] += 1
                 admitted.append(job)
         return tuple(admitted)

@@ -1,19 +1,11 @@
 """Decides which functions may be exposed to the internet, and when their address is open."""
 
-from collections.abc import Callable, Iterable, Mapping
-from typing import Any, Final
-
 from automation.errors import InvalidEvent
-from automation.events.configuration import Configuration
 from automation.functions import access
 from automation.functions.address_status import check_host_length
 from automation.functions.state import Deployment, FunctionState
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
-from components.manifests.function import FunctionArgs
-
-INSTANCES: Final = "public_instances"
-"""Key of the result of `public_instances` in a function's list entry."""
 
 
 def public_url(state: FunctionState, settings: AutomationSettings) -> str:
@@ -47,18 +39,6 @@ def is_guarded(deployment: Deployment) -> bool:
     return deployment.configuration.public is not None and deployment.handler != DOCKERFILE.manifest
 
 
-def public_instances(state: FunctionState) -> int:
-    """Return how many replicas external callers can start, now or after the function's build."""
-    if state.is_gone:
-        return 0
-    running = (deployment.configuration for deployment in (state.deployment, state.serving) if deployment)
-    return max(_instances(configuration) for configuration in (state.configuration, *running))
-
-
-def _instances(configuration: Configuration) -> int:
-    return (configuration.max_scale or FunctionArgs.max_scale) if configuration.public else 0
-
-
 def require_guards(decided: FunctionState, settings: AutomationSettings) -> None:
     """Raise InvalidEvent if a function is to be public but has no address or no protection."""
     configuration, build = decided.configuration, decided.build
@@ -89,33 +69,3 @@ def require_guards(decided: FunctionState, settings: AutomationSettings) -> None
     ]
     if problems:
         raise InvalidEvent(problems[0], details=tuple(problems))
-
-
-def require_quota(
-    before: FunctionState,
-    decided: FunctionState,
-    settings: AutomationSettings,
-    list_functions: Callable[[str], Iterable[Mapping[str, Any]]],
-) -> None:
-    """Raise InvalidEvent if more public replicas would exceed the tenant's quota.
-
-    `list_functions` returns a tenant's entries in the list of functions.
-    """
-    requested, function = public_instances(decided), decided.function
-    if requested <= public_instances(before):
-        return
-    tenant = function.third_party_id
-    limit = settings.functions.public_instances_of(tenant)
-    others = sum(
-        entry.get(INSTANCES, 0)
-        for entry in list_functions(tenant)
-        if entry["parser_id"] != function.parser_id
-    )
-    if requested + others > limit:
-        available = max(0, limit - others)
-        remedy = f"set spec.scaling.maxReplicas to {available}" if available else "remove `public`"
-        raise InvalidEvent(
-            f"spec.http.public: the public functions of {tenant} are limited to {limit} replicas in total; "
-            f"this function requests {requested} and the others use {others}; {remedy}, or raise "
-            "functionPublicInstances in the environment's stack"
-        )

@@ -147,8 +147,9 @@ def secret_policy(name: str, namespace: str) -> Manifest:
 
     A patch returns the whole Secret, so even a patch that changes nothing is checked.
     """
+    changed = '(request.operation == "DELETE" ? oldObject : object)'
     target = Target(
-        resources=(_resources("", "secrets"),),
+        resources=({**_resources("", "secrets"), "operations": ["CREATE", "UPDATE", "DELETE"]},),
         condition=_is_control_plane(namespace),
         subject="Secret",
         has_spec=False,
@@ -156,14 +157,14 @@ def secret_policy(name: str, namespace: str) -> Manifest:
     rules = [
         Rule(
             name="names",
-            offenders=f'[object.metadata.name].filter(n, !n.startsWith("{SECRET_PREFIX}"))',
+            offenders=f'[{changed}.metadata.name].filter(n, !n.startsWith("{SECRET_PREFIX}"))',
             problem="name",
             remedy=f"{SERVICE_ACCOUNT} may only write Secrets whose names start with {SECRET_PREFIX}",
         ),
         # Kubernetes fills a Secret of another type with the token of a service account.
         Rule(
             name="secretTypes",
-            offenders='[object.type].filter(t, t != "Opaque")',
+            offenders=f'[{changed}.type].filter(t, t != "Opaque")',
             problem="type",
             remedy=f"{SERVICE_ACCOUNT} may only write Secrets of the type Opaque",
         ),

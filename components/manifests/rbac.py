@@ -40,7 +40,7 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
         _rule("batch", ["jobs"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("batch", ["cronjobs"], verbs),
         # RBAC cannot select names by prefix. `admission_policies.secret_policy` does, but only for writes.
-        _rule("", ["secrets"], ["create", "patch"]),
+        _rule("", ["secrets"], ["create", "patch", "delete"]),
         _rule("", ["events"], ["list"]),
         _rule("", ["pods"], ["list", "watch"]),
         _rule("", ["pods/log"], ["get"]),

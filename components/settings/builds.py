@@ -149,7 +149,7 @@ class BuildSettings(Group):
     third_party_limit: int | None = setting(
         values.within(0, 10_000), None, variable="THIRD_PARTY_MAX_CONCURRENT_JOBS"
     )
-    """Maximum number of concurrent builds per tenant.
+    """Maximum number of concurrent builds per tenant, unless `tenantQuotas` sets `builds`.
 
     Default: half of `quotaBuilds`.
     """

@@ -187,7 +187,10 @@ class FunctionSettings(Group):
     third_party_job_limit: int = setting(
         values.within(0, 10_000), 10, variable="FUNCTION_THIRD_PARTY_JOB_LIMIT"
     )
-    """Maximum number of concurrent function Jobs per tenant. Additional Jobs are queued. 0 means no limit."""
+    """Maximum number of concurrent function Jobs per tenant, unless `tenantQuotas` sets `jobs`.
+
+    Additional Jobs are queued. 0 means no limit.
+    """
     shared_sources: tuple[str, ...] = setting(values.sources, (), variable="FUNCTION_SHARED_SOURCES")
     """Event sources whose events can trigger the functions of all tenants.
 
@@ -259,7 +262,8 @@ class FunctionSettings(Group):
     public_instances: str = setting(values.checked(_instances), "", variable="FUNCTION_PUBLIC_INSTANCES")
     """Limit on the sum of `maxReplicas` over a tenant's public functions.
 
-    In `20,acme=200,eve=0`, the first number applies to all tenants that are not named.
+    In `20,acme=200,eve=0`, the first number applies to all tenants that are not named. `publicInstances` in
+    `tenantQuotas` takes precedence.
 
     Type: list of `number` or `tenant=number`.
     Default: `100`.

@@ -1,17 +1,18 @@
-"""Isolation and placement of the tenants of an environment."""
+"""Isolation, quotas and placement of the tenants of an environment."""
 
 from dataclasses import dataclass
 from typing import ClassVar
 
 from components.manifests.placement import Placement
-from components.settings import tenant_placement, values
+from components.settings import tenant_placement, tenant_quotas, values
 from components.settings.fields import Group, setting
 from components.settings.tenant_placement import Workload
+from components.settings.tenant_tables import EVERY_TENANT
 
 
 @dataclass(frozen=True, kw_only=True)
 class TenantSettings(Group):
-    """Whether tenants have to trust each other, and where their pods run."""
+    """Whether tenants have to trust each other, what they may use, and where their pods run."""
 
     PREFIX: ClassVar[str] = "tenant"
 
@@ -30,6 +31,26 @@ class TenantSettings(Group):
     Type: JSON object.
     Default: any node, and its default runtime.
     """
+
+    quotas: str = setting(values.checked(tenant_quotas.parse), "", variable="TENANT_QUOTAS")
+    """Limits by tenant: `functions`, `instances`, `publicInstances`, `builds`, `jobs`, `eventsPerSecond`,
+    `secrets` and `tokens`.
+
+    An example is `{"*": {"functions": 20}, "acme": {"functions": 200}}`. `*` has the defaults, and `null`
+    means no limit.
+
+    Type: JSON object.
+    Default: `functionPublicInstances`, `buildThirdPartyLimit`, `functionThirdPartyJobLimit` and 100 tokens.
+    """
+
+    def quotas_of(self, tenant: str) -> tenant_quotas.Limits:
+        """Return the limits that `tenantQuotas` sets for a tenant."""
+        return tenant_quotas.resolve(self.quotas, tenant)
+
+    @property
+    def quota_overrides(self) -> list[str]:
+        """The tenants that have their own entry in `tenantQuotas`."""
+        return [tenant for tenant in tenant_quotas.parse(self.quotas) if tenant != EVERY_TENANT]
 
     def placement_of(self, tenant: str, workload: Workload) -> Placement:
         """Return where a tenant's pods of one kind run."""

@@ -85,7 +85,12 @@ def test_wider_access_requires_approval(before, after, gained, world):
     ("", "", PUBLIC, "this environment has no domain for functions"),
     (DOMAIN, "", replace(WITH_TOKEN, env=()), "spec.http.tokenFrom: the function has no variable TOKEN"),
     (f"{'d' * 54}.com", "", PUBLIC, "has 65 characters, but Knative issues certificates for at most 63"),
-    (DOMAIN, "50,tp1=0", PUBLIC, "are limited to 0 replicas in total…remove `public`"),
+    (
+        DOMAIN,
+        "50,tp1=0",
+        PUBLIC,
+        "publicInstances quota of tenant tp1 is 0…remove `public`…functionPublicInstances",
+    ),
     (DOMAIN, "4,tp2=50", PUBLIC, "requests 10 and the others use 0; set spec.scaling.maxReplicas to 4"),
 )
 def test_rejects_invalid_public_function_early(domain, most, wanted, problem, make_world):

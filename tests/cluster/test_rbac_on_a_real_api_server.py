@@ -26,12 +26,13 @@ MAY = [
     (SERVICE, "get", "", "pods/log"),
     (SERVICE, "create", "", "secrets"),
     (SERVICE, "patch", "", "secrets"),
+    (SERVICE, "delete", "", "secrets"),
     (MONITOR, "get", "", "pods"),
     (MONITOR, "get", "", "pods/log"),
 ]
 MAY_NOT = [
     *((who, verb, "", "secrets") for who in (MONITOR, CODE) for verb in ("get", "list", "create", "patch")),
-    *((SERVICE, verb, "", "secrets") for verb in ("get", "list", "watch", "update", "delete")),
+    *((SERVICE, verb, "", "secrets") for verb in ("get", "list", "watch", "update", "deletecollection")),
     *(
         (who, verb, "rbac.authorization.k8s.io", what)
         for who in (SERVICE, MONITOR, CODE)

@@ -200,6 +200,7 @@ TABLE = {
     "subscriberUri": ("", "http://127.0.0.1:1"),
     "tenantIsolation": (False, "true"),
     "tenantPlacement": ("", '{"*": {"runtimeClassName": "gvisor"}}'),
+    "tenantQuotas": ("", '{"*": {"functions": 5}}'),
     "tlsAuthorityNamespace": ("cert-manager", "certificates"),
     "tlsClientCertificates": (False, ""),
     "tlsEnabled": (True, "true"),

@@ -174,7 +174,7 @@ def test_rbac_roles_grant_least_privilege(name):
             - {{apiGroups: [""], resources: [configmaps, serviceaccounts], verbs: [{apply}]}}
             - {{apiGroups: [batch], resources: [jobs], verbs: [{apply}, list]}}
             - {{apiGroups: [batch], resources: [cronjobs], verbs: [{apply}]}}
-            - {{apiGroups: [""], resources: [secrets], verbs: [create, patch]}}
+            - {{apiGroups: [""], resources: [secrets], verbs: [create, patch, delete]}}
             - {{apiGroups: [""], resources: [events], verbs: [list]}}
             - {{apiGroups: [""], resources: [pods], verbs: [list, watch]}}
             - {{apiGroups: [""], resources: [pods/log], verbs: [get]}}
@@ -191,7 +191,7 @@ def test_rbac_roles_grant_least_privilege(name):
 
 def test_automation_api_engine_gets_list_permission():
     rules = service_rules("automation-api")
-    applied = [rule["verbs"] for rule in rules if "delete" in rule["verbs"]]
+    applied = [rule["verbs"] for rule in rules if {"get", "delete"} <= set(rule["verbs"])]
     assert {" ".join(verbs) for verbs in applied} == {"get create patch delete watch list"}
     assert at(rules, "*", "resources") == at(service_rules("embedded"), "*", "resources")
 
@@ -214,7 +214,10 @@ def test_automation_api_engine_gets_list_permission():
 def test_admission_policy_is_bound_to_environment(key, groups, resources, condition):
     declared, name = environment("stg"), f"knative-lambda-stg-{key}"
     spec = declared[f"admission-{key}-policy"]["spec"]
-    each = {"apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"]}
+    each = {
+        "apiVersions": ["v1"],
+        "operations": ["CREATE", "UPDATE", *(["DELETE"] if key == "secrets" else [])],
+    }
     that(declared).has(f"""
         admission-{key}-policy metadata name: {name}
         admission-{key}-policy spec failurePolicy: Fail

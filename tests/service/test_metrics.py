@@ -194,6 +194,8 @@ RUNS = DurableMetrics({"begun": 3, "failed": 1}, 2, is_storage_unsafe=True)
 @cases(
     (collectors.gate_metrics, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="parked"} 2.0'),
     (collectors.gate_metrics, {"parked": 2, "expired": 0}, 'gated_plans_total{outcome="expired"} 0.0'),
+    (collectors.quota_metrics, {"secrets": 2}, 'quota_rejections_total{quota="secrets"} 2.0'),
+    (collectors.quota_metrics, {}, 'quota_rejections_total{quota="functions"} 0.0'),
     (collectors.drift_metrics, {"drifted": 2, "healed": 0}, 'drift_checks_total{outcome="drifted"} 2.0'),
     (collectors.durable_run_metrics, RUNS, 'durable_runs_total{outcome="begun"} 3.0'),
     (collectors.durable_run_metrics, RUNS, "durable_overdue_runs 2.0"),

@@ -169,12 +169,6 @@ async def test_token_with_an_unknown_field_is_rejected_and_preserved(world):
     assert "expires_at" in world.token_storage.document
 
 
-async def test_limit_of_one_tenant_does_not_affect_another(world, monkeypatch):
-    monkeypatch.setattr(stored_tokens, "MAX_TOKENS_PER_TENANT", 1)
-
-    assert [(await create(world, creator)).status_code for creator in (ACME, ACME, SHOP)] == [201, 400, 201]
-
-
 async def test_token_commands(world, terminal):
     kn = await terminal(world)
     status, out, _ = await kn("token", "create", "ci", "--tenant", "acme", "--rights", "deploy", "--dry-run")

@@ -1,17 +1,19 @@
-"""Writes the Secrets of functions, with only the verbs `create` and `patch`.
+"""Writes the Secrets of functions, with only the verbs `create`, `patch` and `delete`.
 
 An admission policy restricts those verbs to functions' Secrets. It could not restrict `get` or `list`.
 """
 
 import base64
 import contextlib
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
 from automation.errors import InvalidEvent
-from kn_common.kubernetes_client.rest import AlreadyExists, Invalid, NotFound
+from kn_common.kubernetes_client.rest import AlreadyExists, Conflict, Invalid, NotFound
 
 _DRY_RUN: Final = {"dryRun": "All"}
+_LABELS: Final = {"app.kubernetes.io/managed-by": "kn-lambda"}
 
 
 class KubernetesSecretStorage(NamespaceClient):
@@ -37,13 +39,21 @@ class KubernetesSecretStorage(NamespaceClient):
     def _patch_or_create(self, name: str, key: str, encoded: str | None, options: dict[str, str]) -> None:
         path, change = self._path("/api/v1", "secrets"), {"data": {key: encoded}}
         with contextlib.suppress(NotFound):
-            self._client.patch(f"{path}/{name}", change, "merge", **options)
+            secret = self._client.patch(f"{path}/{name}", change, "merge", **options)
+            if not options and not secret.get("data"):
+                self._delete_empty(f"{path}/{name}", secret["metadata"])
             return
         if encoded is None:
             return
-        metadata = {"name": name, "labels": {"app.kubernetes.io/managed-by": "kn-lambda"}}
+        metadata = {"name": name, "labels": _LABELS}
         secret = {"apiVersion": "v1", "kind": "Secret", "type": "Opaque", "metadata": metadata, **change}
         try:
             self._client.create(path, secret, **options)
         except AlreadyExists:  # Another request has just created it.
             self._client.patch(f"{path}/{name}", change, "merge", **options)
+
+    def _delete_empty(self, path: str, metadata: Mapping[str, Any]) -> None:
+        """Delete a Secret without keys, which no quota counts. An operator's own Secret stays."""
+        if _LABELS.items() <= metadata.get("labels", {}).items():
+            with contextlib.suppress(Conflict):  # Another request has just set a key.
+                self._client.delete(path, {"preconditions": {"resourceVersion": metadata["resourceVersion"]}})

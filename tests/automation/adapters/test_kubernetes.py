@@ -103,6 +103,8 @@ def test_secret_storage_changes_one_key_at_a_time(cluster):
     assert storage.list_keys(name) == ["B"]
     secret = cluster.client.get(f"/api/v1/namespaces/{cluster.settings.namespace}/secrets/{name}")
     assert secret["data"] == {"B": "Mg=="}
+    storage.write(name, "B", None, dry_run=False)
+    assert not list(cluster.client.pages(f"/api/v1/namespaces/{cluster.settings.namespace}/secrets"))
 
 
 def labels_for(parser, component="function"):

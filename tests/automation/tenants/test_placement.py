@@ -114,3 +114,16 @@ def test_placement_replaces_the_node_selector_of_an_earlier_deployment(tenants, 
     harness.start()
     harness.store.close()
     assert placement_of(harness.cluster.all[FIRST]) == expected
+
+
+async def test_tenant_cannot_select_nodes_if_the_environment_does(make_world):
+    world = make_world(tenants=TENANTS)
+    deployment = world.function_deploy(jobs=JobLimits(node_selector=(("host", "mine"),)))
+    with expect_error("spec.jobs.nodeSelector: the environment selects the nodes…tenantPlacement"):
+        await world.send(deployment)
+
+    harness = JobHarness()
+    harness.runs = harness.runs_with(tenants=TENANTS)
+    with expect_error("job.nodeSelector: the environment selects the nodes"):
+        harness.start(nodeSelector={"host": "mine"})
+    harness.store.close()

@@ -88,7 +88,11 @@ SECTIONS = (
         "See [Networking](../operations/networking.md) and [Security](../operations/security.md) for the\n"
         "policies that these keys configure.",
     ),
-    Section("Tenants", "tenant", "See the [security model](../operations/security.md)."),
+    Section(
+        "Tenants",
+        "tenant",
+        "See [Tenants](../operations/tenants.md) and the [security model](../operations/security.md).",
+    ),
     Section(
         "Events and dead letters",
         "eventing|consumer|parserStart|subscriber|broker|emits|sink|scheduler|deadLetter",

@@ -29,6 +29,7 @@ from service.collectors import (
     gate_metrics,
     outbox_metrics,
     periodic_task_metrics,
+    quota_metrics,
 )
 from service.rate_limits import Rate
 from tests.components.manifests.observability.known_metrics import series
@@ -89,6 +90,7 @@ def application(automation: Recorder) -> Starlette:
         CallbackCollector(periodic_task_metrics, lambda: [PeriodicTask("logs", lambda ended: 0, 1)])
     )
     metrics.restricted_registry.register(CallbackCollector(failing_function_metrics, lambda: troubles))
+    metrics.registry.register(CallbackCollector(quota_metrics, dict))
     metrics.watch_state(lambda: False)
     metrics.count_withheld("order.paid", has_tenant=False)
     return app

@@ -1,0 +1,1 @@
+"""Enforces the quotas of tenants."""

@@ -1,0 +1,61 @@
+"""Parses the stack key `tenantQuotas`."""
+
+import enum
+import functools
+import json
+from collections.abc import Mapping
+from typing import Any, Final
+
+from components.settings.tenant_tables import EVERY_TENANT, check_fields, parse_table
+
+KEY: Final = "tenantQuotas"
+
+
+class Quota(enum.StrEnum):
+    """A tenant's quotas, by their names in the stack."""
+
+    FUNCTIONS = "functions"
+    INSTANCES = "instances"
+    """The sum of `maxReplicas` over all functions."""
+    PUBLIC_INSTANCES = "publicInstances"
+    """The sum of `maxReplicas` over the public functions."""
+    BUILDS = "builds"
+    """Concurrent builds."""
+    JOBS = "jobs"
+    """Concurrent function Jobs."""
+    EVENTS_PER_SECOND = "eventsPerSecond"
+    SECRETS = "secrets"
+    TOKENS = "tokens"
+
+
+_EXAMPLE: Final = '{"*": {"functions": 20, "eventsPerSecond": 100}, "acme": {"functions": 200}}'
+_MAX_LIMIT: Final = 1_000_000
+_THROTTLING: Final = (Quota.BUILDS, Quota.JOBS, Quota.EVENTS_PER_SECOND)
+"""These quotas delay work. With a limit of 0, it would wait forever."""
+
+Limits = Mapping[Quota, int | None]
+"""None means no limit."""
+
+
+@functools.lru_cache(maxsize=8)
+def parse(text: str) -> Mapping[str, Limits]:
+    """Return the entries by tenant. Raises ValueError."""
+    return parse_table(text, _parse_entry, _EXAMPLE)
+
+
+def resolve(text: str, tenant: str) -> Limits:
+    """Return the limits that the key sets for a tenant."""
+    table = parse(text)
+    return {**table.get(EVERY_TENANT, {}), **table.get(tenant, {})}
+
+
+def _parse_entry(entry: Mapping[str, Any]) -> Limits:
+    limits = {Quota(name): limit for name, limit in check_fields(entry, list(Quota)).items()}
+    for quota, limit in limits.items():
+        minimum = 1 if quota in _THROTTLING else 0
+        if limit is not None and not (type(limit) is int and minimum <= limit <= _MAX_LIMIT):
+            raise ValueError(
+                f"{quota} is {json.dumps(limit)}: expected an integer from {minimum} to {_MAX_LIMIT}, or "
+                "null for no limit"
+            )
+    return limits

@@ -1,0 +1,77 @@
+"""The quota `eventsPerSecond`, for events from a tenant's credentials and from its functions.
+
+Each replica counts only the events that it receives. Duplicates count again, because a sender chooses its
+event IDs.
+"""
+
+from collections import OrderedDict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final
+
+from automation.quotas.enforcement import TenantQuotas
+from components.settings import tenant_quotas
+from components.settings.tenant_quotas import Quota
+from service.rate_limits import TENANT, Bucket, Rate, RateLimited, touch
+
+WINDOW_SECONDS: Final = 10
+"""The period over which the reported rate is averaged."""
+
+
+class EventQuotaExceeded(RateLimited):
+    """A tenant sends more events than its quota allows. None of the request's events was accepted."""
+
+    def __init__(self, tenant: str, rate: Rate, wait_seconds: float) -> None:
+        super().__init__(TENANT, rate, wait_seconds, tenant)
+        self.message = (
+            f"quota exceeded: the {Quota.EVENTS_PER_SECOND} quota of tenant {tenant} is {rate.burst}; retry "
+            f"in {max(wait_seconds, 0.1):.1f} s, or ask the operator to raise it in the stack key "
+            f"{tenant_quotas.KEY}"
+        )
+        self.args = (self.message,)
+
+
+@dataclass
+class _Account:
+    """One tenant's recent events."""
+
+    events: Bucket = field(default_factory=Bucket)
+    commands: Bucket = field(default_factory=Bucket)
+    counts: dict[int, int] = field(default_factory=dict)
+    """Number of accepted events, by second."""
+
+
+class EventQuota:
+    """Charges events to tenants. `clock` returns monotonic seconds. Use it from one event loop."""
+
+    def __init__(self, quotas: Callable[[], TenantQuotas], clock: Callable[[], float]) -> None:
+        self._quotas = quotas
+        self._clock = clock
+        self._accounts = OrderedDict[str, _Account]()
+
+    def charge(self, tenant: str, count: int = 1, *, is_command: bool = False) -> None:
+        """Charge all events of a request to a tenant, or raise EventQuotaExceeded and charge none.
+
+        More events than the quota are accepted together if it is unused, and later requests wait longer.
+        Commands have a separate allowance, so that a tenant can delete a function that uses up the quota.
+        """
+        account, now = touch(self._accounts, tenant, _Account()), self._clock()
+        if limit := self._quotas().limit(tenant, Quota.EVENTS_PER_SECOND):
+            bucket, rate = account.commands if is_command else account.events, Rate(limit, limit)
+            if wait := bucket.wait(rate, now, min(count, limit)):
+                self._quotas().count_rejection(Quota.EVENTS_PER_SECOND)
+                raise EventQuotaExceeded(tenant, rate, wait)
+            bucket.level += count
+        if int(now) not in account.counts:
+            account.counts = {**_recent(account.counts, now), int(now): 0}
+        account.counts[int(now)] += count
+
+    def rates(self) -> dict[str, float]:
+        """Return the events per second that this replica has recently accepted, by tenant."""
+        now = self._clock()
+        counts = {tenant: _recent(account.counts, now) for tenant, account in self._accounts.items()}
+        return {tenant: sum(recent.values()) / WINDOW_SECONDS for tenant, recent in counts.items() if recent}
+
+
+def _recent(counts: dict[int, int], now: float) -> dict[int, int]:
+    return {second: count for second, count in counts.items() if now - second < WINDOW_SECONDS}

@@ -1,0 +1,42 @@
+"""The endpoint that lists tenants with their usage and quotas."""
+
+from collections import Counter
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from automation.events.field_readers import NAME
+from components.settings.tenant_quotas import Quota
+from service.dependencies import ServiceDependencies
+from service.responses import JSONResponse
+from service.rest import parameters
+from service.routing import Endpoint
+from service.tenant_scope import select_tenant
+
+
+def endpoints(service: ServiceDependencies) -> list[Endpoint]:
+    """Return the endpoints."""
+    automation = service.automation
+
+    async def list_tenants(request: Request) -> Response:
+        settings = automation.deps.settings
+        query = parameters.validate(request.query_params, {"third_party_id": NAME})
+        selected = select_tenant(request, query.get("third_party_id", ""))
+        usage, rates = await automation.read_tenant_usage(selected), service.event_quota.rates()
+        tokens = Counter(token.tenant for token in (await automation.stored_tokens.read_all()).values())
+        known = {*usage, *rates, *tokens, *settings.tenants.quota_overrides} - {""}
+        tenants = []
+        for tenant in [selected] if selected else sorted(known):
+            used: dict[str, float] = {
+                **usage.get(tenant, {}),
+                Quota.EVENTS_PER_SECOND: rates.get(tenant, 0),
+                Quota.TOKENS: tokens[tenant],
+            }
+            quotas = {
+                quota: {"used": used.get(quota, 0), "limit": settings.quota_of(tenant, quota)}
+                for quota in Quota
+            }
+            tenants.append({"tenant": tenant, "quotas": quotas})
+        return JSONResponse({"tenants": tenants, "count": len(tenants)})
+
+    return [Endpoint("GET", "/tenants", list_tenants)]
