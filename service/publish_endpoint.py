@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation import large_payloads
-from automation.calls.function_events import RESPONSE_TYPES, check_event, parsing_cost
+from automation.calls.function_events import check_event, parsing_cost
 from automation.runs.pods import Peer
 from components.event_paths import PUBLISH_PATH
 from service.client_address import client_address, mesh_service_account
@@ -43,8 +43,7 @@ class PublishEndpoint:
         cost = parsing_cost(headers, body)
         large_payloads.admit(cost)
         event = await large_payloads.run(cost, check_event, function, headers, body, is_response=False)
-        if event.type not in RESPONSE_TYPES:  # Rejecting the response of a Job would lose its result.
-            self._service.event_quota.charge(function.third_party_id)
+        self._service.event_quota.charge(function.third_party_id)
         await automation.foreign_events.publish_checked(event, function.third_party_id)
         request.scope["minor"] = True
         return Response(status_code=202, headers=self._service.health.connection_headers)

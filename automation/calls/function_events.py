@@ -51,7 +51,6 @@ class CheckedEvent(NamedTuple):
     headers: dict[str, str]
     """Only the headers that belong to the event."""
     body: bytes
-    type: str
 
 
 def is_event(headers: Mapping[str, str]) -> bool:
@@ -100,7 +99,7 @@ def check_event(
             f"type: {format_value(event_type)} belongs to the platform; a function can publish only custom "
             "events; send commands to the event API with a token, and invoke functions through FUNCTIONS_URL"
         )
-    return CheckedEvent(kept, body, event_type)
+    return CheckedEvent(kept, body)
 
 
 def check_attributes(members: Iterable[tuple[str, Any]]) -> Attributes:

@@ -97,7 +97,7 @@ async def test_functions_share_the_quota_with_credentials_but_responses_are_exem
         (await function.post_event(binary(**fields), f"/publish/{HELLO}")).status_code
         for fields in (ORDER, ORDER, response)
     ]
-    assert (statuses, len(world.starts.sent)) == ([202, 429, 202], 2)
+    assert (statuses, len(world.starts.sent)) == ([202, 429, 429], 1)
 
 
 async def test_secret_quota_counts_functions_that_have_a_secret(world):

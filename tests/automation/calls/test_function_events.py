@@ -35,7 +35,7 @@ def structured(**attributes):
 
 def checked(message, *, is_response=False):
     """Return the event as the next receiver reads it."""
-    headers, body, _ = check_event(FUNCTION, *message, is_response=is_response)
+    headers, body = check_event(FUNCTION, *message, is_response=is_response)
     return parse_dead_letter(headers.items(), body)
 
 
@@ -59,7 +59,7 @@ def test_drops_headers_that_are_not_part_of_the_event():
     headers, body = binary()
     extra = {"location": "http://broker", "authorization": "Bearer x", "traceparent": "00-1"}
 
-    kept = check_event(FUNCTION, headers | extra, body, is_response=True).headers
+    kept, _ = check_event(FUNCTION, headers | extra, body, is_response=True)
 
     assert kept == headers | {"traceparent": "00-1", "ce-thirdpartyid": "acme"}
 
