@@ -67,6 +67,7 @@ from automation.outbox.outbox import EventRejected
 from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, TRIALS, PeriodicTasks
 from automation.provenance import ProvenanceQueries
 from automation.runs import store as run_list
+from automation.runs import traces
 from automation.runs.dropped_records import DroppedRecords
 from automation.runs.invocation_history import RunFilter
 from automation.runs.pods import Peer
@@ -470,6 +471,11 @@ class Automation:
     async def list_invocations(self, query: run_list.Query, invocation_filter: RunFilter) -> run_list.Page:
         """Return one page of runs merged with the invocation history. Raises PlatformError."""
         return await self._readers.run(lambda: self.deps.invocation_history.page(query, invocation_filter))
+
+    async def find_trace(self, run: Run) -> traces.Trace:
+        """Return the runs that share a run's correlation ID and tenant. Raises PlatformError."""
+        sources = self.deps.function_list, self.deps.runs, self.deps.invocation_history
+        return await self._readers.run(lambda: traces.find_trace(run, *sources))
 
     async def count_dropped_records(self, query: run_list.Query) -> int:
         """Return how many invocation records were dropped in the last day. Raises PlatformError."""

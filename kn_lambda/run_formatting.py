@@ -108,12 +108,53 @@ def format_run(run: Json, output: Output) -> Iterator[str]:
     if run.get("steps"):
         yield ""
         yield table(("STEP", "STATE", "STARTED", "ENDED", "ATTEMPTS", "RESULT"), _step_rows(run["steps"]))
+    if trace := run.get("trace"):
+        yield from _format_trace(trace)
     if run["lines"]:
         yield ""
         for line in run["lines"]:
             level = f"{line['level']}: " if line["level"] else ""
             timestamp = output.colorize("dim", line["time"][11:23], output.out)
             yield f"{timestamp}  {level}{sanitize_lines(line['text'])}"
+
+
+def _format_trace(trace: Json) -> Iterator[str]:
+    """Yield the tree of a trace, unless the run is its only one."""
+    runs = trace["runs"]
+    if len(runs) == 1:
+        return
+    rows = [
+        (
+            branch + name_of(run) + (" (this run)" if run["selected"] else ""),
+            run["id"][:RUN_CHARACTERS],
+            f"+{texts.format_duration(run['offset_ms'] / 1000)}",
+            format_duration(run),
+            run["attempts"],
+            run["state"],
+            "  ".join(
+                filter(None, (texts.trigger_of(run), run["state"] == "failed" and status_message(run)))
+            ),
+        )
+        for run, branch in zip(runs, _draw_branches(runs), strict=True)
+    ]
+    yield ""
+    yield table(("TRACE", "RUN", "START", "DURATION", "ATTEMPTS", "STATE", "EVENT"), rows)
+    if not trace["complete"]:
+        yield "the search reached its limit of functions or runs; some runs may be missing"
+
+
+def _draw_branches(runs: Sequence[Json]) -> Iterator[str]:
+    """Yield the lines that connect each run to its parent. Parents must precede their children."""
+    last_children = {run["parent"]: run["id"] for run in runs}
+    indents: dict[str, str] = {}
+    for run in runs:
+        if run["parent"] is None:
+            indents[run["id"]] = ""
+            yield ""
+        else:
+            indent, is_last = indents[run["parent"]], last_children[run["parent"]] == run["id"]
+            indents[run["id"]] = indent + ("   " if is_last else "│  ")
+            yield indent + ("└─ " if is_last else "├─ ")
 
 
 def _step_rows(steps: Sequence[Json]) -> Iterator[Sequence[object]]:

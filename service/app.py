@@ -32,7 +32,7 @@ from service.rate_limits import ReadRate
 from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
-from service.rest import builds, code, environment, functions, logs, plans, runs, secrets, tenants
+from service.rest import builds, code, environment, functions, logs, plans, runs, secrets, tenants, traces
 from service.rest import tokens as token_endpoints
 from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.sessions import Sessions
@@ -92,7 +92,19 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         environment.EnvironmentStatus(service),
     )
     deliveries = DeliveryEndpoint(service, event_authenticator, rejected_events)
-    modules = (event_schemas, code, plans, functions, builds, logs, runs, secrets, tenants, token_endpoints)
+    modules = (
+        event_schemas,
+        code,
+        plans,
+        functions,
+        builds,
+        logs,
+        runs,
+        traces,
+        secrets,
+        tenants,
+        token_endpoints,
+    )
     endpoints = [
         *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
         *deliveries.endpoints(),

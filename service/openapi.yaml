@@ -1001,6 +1001,20 @@ paths:
         '503': *unavailable
       security: [{token: []}]
     parameters: &run [{name: run_id, in: path, required: true, schema: {type: string, pattern: '^[0-9a-f]{6,16}$', description: The run ID or a unique prefix of it.}}]
+  /runs/{run_id}/trace:
+    get:
+      operationId: runTrace
+      summary: Get the tree of the runs that share a run's correlation ID and tenant
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Trace'}}}}
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+    parameters: *run
   /runs/{run_id}/retry:
     post:
       operationId: retryRun
@@ -1740,6 +1754,24 @@ components:
         cost_usd: {anyOf: [{type: number}, {type: 'null'}], description: The cost of a Job's resources for its duration.}
         waits_for: {type: array, items: {$ref: '#/components/schemas/Step'}, description: The first 20 steps that a durable run is waiting for.}
       required: &run_required [id, third_party_id, parser_id, kind, state, title, revision, attempts, more, began_at, ended_at, event, has_data, error, waits_for]
+    Trace:
+      type: object
+      required: [correlation_id, complete, runs]
+      properties:
+        correlation_id: {anyOf: [{type: string}, {type: 'null'}]}
+        complete: {type: boolean, description: False if the tenant has too many functions to search or the trace has too many runs.}
+        runs:
+          type: array
+          description: Each run is followed by the runs that it caused.
+          items:
+            type: object
+            required: [id, parent, depth, offset_ms, selected]
+            properties:
+              <<: *run_properties
+              parent: {anyOf: [{type: string}, {type: 'null'}], description: ID of the run that caused this one.}
+              depth: {type: integer, minimum: 0}
+              offset_ms: {type: number, minimum: 0, description: Time from the start of the trace to the start of this run.}
+              selected: {type: boolean, description: Whether this is the run in the request's path.}
     Run:
       type: object
       properties:

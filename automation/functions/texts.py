@@ -339,6 +339,11 @@ def event_of(run: Mapping[str, Any]) -> str:
     return {"": "request", "job.start": "Job"}.get(kind, kind)
 
 
+def trigger_of(run: Mapping[str, Any]) -> str:
+    """Return what started a run: the kind of its event, and the event's subject if it has one."""
+    return " ".join(filter(None, (event_of(run), subject_of(run))))
+
+
 def with_subject(run: Mapping[str, Any], letter: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return a run with the subject of its dead letter, because function logs have none."""
     subject = run["event"]["subject"] or ((letter or {}).get("call") or {}).get("subject")

@@ -130,6 +130,7 @@ def _parse_entry(record: Mapping[str, Any], origin: Origin) -> Entry:
         message=_sanitize(error.get("message", "")),
         stack=_sanitize(error.get("stack", ""), MAX_STACK_CHARACTERS),
         correlation_id=_printable(record.get("correlation_id", "")),
+        causation_id=_printable(record.get("causation_id", "")),
         trace_id=_printable(record.get("trace_id", "")),
     )
 

@@ -269,5 +269,5 @@ def _find_retries(origin: Origin, lines: Iterable[bytes], failed_at: dict[str, i
 
 
 def _size(entry: Entry) -> int:
-    texts = (*vars(entry.event).values(), entry.code, entry.message, entry.stack, entry.correlation_id)
-    return _ENTRY_BYTES + sum(map(len, texts))
+    texts = (*vars(entry.event).values(), entry.code, entry.message, entry.stack)
+    return _ENTRY_BYTES + sum(map(len, (*texts, entry.correlation_id, entry.causation_id)))

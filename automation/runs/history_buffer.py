@@ -59,6 +59,7 @@ class BufferedHistory:
                     code=entry.code,
                     message=entry.message,
                     correlation_id=entry.correlation_id,
+                    causation_id=entry.causation_id,
                 )
         for origin, line in self.samples:
             with contextlib.suppress(ValueError, KeyError, TypeError):

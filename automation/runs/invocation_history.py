@@ -86,6 +86,7 @@ class InvocationRecord:
     """Error class. Empty if the invocation succeeded."""
     message: str = ""
     correlation_id: str = ""
+    causation_id: str = ""
     sample: Json | None = None
     """The request's `headers` and `body`, `answer`, `requests`, `odd`, and the applied `mask`."""
 
@@ -109,6 +110,7 @@ class InvocationRecord:
             code=self.code,
             message=self.message,
             correlation_id=self.correlation_id,
+            causation_id=self.causation_id,
             result=sample.get("answer", ""),
         )
         return Run(
@@ -210,6 +212,7 @@ def merge_invocations(
                 event=event,
                 sample=invocation.sample or previous.sample,
                 correlation_id=correlation_id,
+                causation_id=invocation.causation_id or previous.causation_id,
             )
         by_event[key] = invocation
     newest_first = sorted(
@@ -420,7 +423,8 @@ class InvocationHistory:
         needs_full_scan = bool(wanted.text or wanted.slowest)
         recorded = self._runs.page(replace(query, limit=MAX_LIMIT) if needs_full_scan else query)
         runs = {run.id: run for run in recorded.runs}
-        for invocation in self._invocations_as_runs(query, with_data=wanted.with_data):
+        functions = self.list_recently_invoked(query, MAX_LISTED_FUNCTIONS)
+        for invocation in self.read_as_runs(functions, query.correlation_id, with_data=wanted.with_data):
             run = runs.get(invocation.entry.run_id)
             runs[invocation.entry.run_id] = (
                 replace(run, data=run.data or invocation.data) if run else invocation
@@ -542,8 +546,10 @@ class InvocationHistory:
                         break
             yield from buffer.invocations()
 
-    def _invocations_as_runs(self, query: Query, *, with_data: bool) -> list[Run]:
-        functions = self._recently_invoked(query)
+    def read_as_runs(
+        self, functions: Sequence[FunctionId], correlation_id: str, *, with_data: bool
+    ) -> list[Run]:
+        """Return the functions' invocations with a correlation ID, or all of them if it is empty."""
         with self._system.executor(4, "calls") as threads:
             return [
                 invocation.run(function, with_data=with_data)
@@ -551,10 +557,11 @@ class InvocationHistory:
                     functions, threads.map(self._list_safely, functions), strict=True
                 )
                 for invocation in invocations
-                if query.correlation_id in ("", invocation.correlation_id)
+                if correlation_id in ("", invocation.correlation_id)
             ]
 
-    def _recently_invoked(self, query: Query) -> Sequence[FunctionId]:
+    def list_recently_invoked(self, query: Query, limit: int) -> Sequence[FunctionId]:
+        """Return the functions of a query that were invoked last."""
         if query.third_party_id and query.parser_id:
             return [FunctionId(query.third_party_id, query.parser_id)]
         functions: dict[FunctionId, None] = {}
@@ -566,7 +573,7 @@ class InvocationHistory:
                 function.parser_id,
             ):
                 functions[function] = None
-            if len(functions) == MAX_LISTED_FUNCTIONS:
+            if len(functions) == limit:
                 break
         return list(functions)
 

@@ -172,6 +172,8 @@ class Entry:
     more: int = 0
     """Number of other, mostly similar failures in the same seconds that have no entry."""
     correlation_id: str = ""
+    causation_id: str = ""
+    """ID of the event whose invocation published this run's event. Empty if unknown."""
     trace_id: str = ""
     by: str = ""
     """Name of the caller. Empty if unknown."""

@@ -114,12 +114,24 @@ def _print_runs(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
 
 
 def show(args: Namespace, output: Output) -> None:
-    """Print a run's result, error location, steps and log lines."""
+    """Print a run's result, error location, steps, trace and log lines."""
     with connect_service(args) as service:
         run = service.get(build_path("runs", args.run))
+        run["trace"] = _fetch_trace(service, run, output)
     output.result(run, "\n".join(format_run(run, output)), [run["id"]])
     if command := next_command(run):
         output.info(f"  next: kn-lambda runs {command}")
+
+
+def _fetch_trace(service: Service, run: Mapping[str, Any], output: Output) -> dict[str, Any] | None:
+    """Return a run's trace, or None if it has none or the control plane is too old to have the route."""
+    if not run.get("correlation_id"):
+        return None
+    try:
+        return service.find(build_path("runs", run["id"], "trace"), 405) or None
+    except CommandError as error:  # The run is still worth showing.
+        output.info(f"cannot show the trace: {sanitize(error.message)}")
+        return None
 
 
 def logs(args: Namespace, output: Output) -> None:

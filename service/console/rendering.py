@@ -115,6 +115,7 @@ _ENVIRONMENT.filters.update(
     awaited=texts.describe_wait,
     far=texts.format_progress,
     span=times.format_long_duration,
+    run_trigger=texts.trigger_of,
     took=run_steps.format_step_duration,
     clock=times.format_time_of_day,
     duration=times.duration,

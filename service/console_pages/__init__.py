@@ -23,6 +23,7 @@ from service.console_pages import (
     platform,
     runs,
     sign_in,
+    trace,
 )
 from service.console_pages.responses import Console as Console
 from service.console_pages.responses import SharedQuery, error_page, is_navigation
@@ -36,7 +37,7 @@ _COUNT_TIMEOUT_SECONDS: Final = 0.5
 
 def endpoints(console: Console, sessions: Sessions, rate: ReadRate) -> list[Endpoint]:
     """Return the console's endpoints. Errors are rendered as pages."""
-    modules = (change, code, dead_letters, events, function, function_list, plans, platform, runs)
+    modules = (change, code, dead_letters, events, function, function_list, plans, platform, runs, trace)
     pending_count = SharedQuery(partial(_count_pending_plans, console))
     all_endpoints = [
         *(

@@ -1,9 +1,8 @@
-"""Pages of runs: a function's list, a single run, and retries of failed invocations."""
+"""Pages of runs: lists of one function or of all, a single run, and retries of failed invocations."""
 
 import asyncio
 import datetime
 import json
-import math
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -20,7 +19,8 @@ from automation.errors import PlatformError
 from automation.events.model import FunctionId
 from automation.functions.failure_groups import group_failures, location_of, message_of
 from automation.functions.texts import with_subject
-from automation.logs.lines import NON_ERROR_LEVELS, SECOND
+from automation.logs.lines import NON_ERROR_LEVELS
+from automation.runs.invocation_history import MAX_LISTED_FUNCTIONS
 from automation.runs.record import (
     CALL,
     DURABLE,
@@ -40,7 +40,7 @@ from service.console_pages.responses import Console, is_navigation, page_after, 
 from service.console_pages.source_excerpts import failed_lines, step_lines
 from service.data_access import DataAccess
 from service.dead_letter_client import find_dead_letter
-from service.errors import NotFound, StateConflict
+from service.errors import StateConflict
 from service.rest.functions import require_function
 from service.rest.parameters import function_from_path
 from service.rest.runs import (
@@ -62,9 +62,6 @@ MAX_RECENT_RUNS: Final = 5
 """Maximum number of runs of each kind on a function's page."""
 _JOB_LINES: Final = 20
 _RECENT: Final = datetime.timedelta(minutes=2)
-_BEFORE: Final = datetime.timedelta(minutes=10)
-_AFTER: Final = datetime.timedelta(hours=1)
-"""The time window around a run in which correlated log lines are searched."""
 
 RETRY_PATH: Final = "/console/functions/{third_party_id}/{parser_id}/retry"
 
@@ -82,17 +79,22 @@ def endpoints(console: Console) -> list[Endpoint]:
     automation = console.automation
 
     async def list_runs(request: Request) -> Response:
-        function, parameters = function_from_path(request), request.query_params
+        function, parameters = (
+            function_from_path(request) if request.path_params else None,
+            request.query_params,
+        )
         filters = {name: parameters[name] for name in ("all", "slowest", "text") if parameters.get(name)}
         after = {"continue": parameters["continue"]} if parameters.get("continue") else {}
-        query = QueryParams({**vars(function), **filters, **after, "limit": PAGE_SIZE})
+        query = QueryParams({**(vars(function) if function else {}), **filters, **after, "limit": PAGE_SIZE})
         access = DataAccess.for_request(automation, request)
         page = await query_runs(automation, request, query)
         address = request.url.path
         return console.page(
             request,
             "runs",
-            name=str(function),
+            place="functions" if function else "runs",
+            name=str(function or ""),
+            max_functions=MAX_LISTED_FUNCTIONS,
             runs=await access.describe_runs(page.runs),
             wanted=filters,
             dropped=page.dropped_records,
@@ -202,20 +204,6 @@ def endpoints(console: Console) -> list[Endpoint]:
             return await page(request, run, problem, "Could not send the response")
         return redirect_to(f"/console/runs/{run.id}")
 
-    async def correlated_logs(request: Request) -> Response:
-        run = await get_requested_run(automation, request)
-        if not run.entry.correlation_id:
-            raise NotFound("this run has no correlation ID")
-        times = (run.began_at - _BEFORE, run.ended_at + _AFTER)
-        since, until = (int(time.timestamp()) * SECOND for time in times)
-        access = DataAccess.for_request(automation, request)
-        correlated = await access.correlated_lines(run.entry.correlation_id, since, until)
-        lines = [to_log_line(function, line) for function, line in correlated.steps]
-        hours = math.ceil((datetime.datetime.now(datetime.UTC) - times[0]) / datetime.timedelta(hours=1))
-        return console.page(
-            request, "event_way", run=run.as_json(), lines=lines, complete=correlated.complete, hours=hours
-        )
-
     async def confirm_all(request: Request) -> Response:
         function, like = function_from_path(request), request.query_params.get("like", "")
         description, counted_at = (
@@ -247,7 +235,7 @@ def endpoints(console: Console) -> list[Endpoint]:
         return console.page(request, "failed_calls_report", name=str(function), report=report)
 
     return [
-        Endpoint("GET", f"{RUN_PATH}/way", correlated_logs),
+        Endpoint("GET", "/console/runs", list_runs),
         Endpoint("GET", LIST_PATH, list_runs),
         Endpoint("POST", f"{RUN_PATH}/cancel", cancel),
         Endpoint("GET", RUN_PATH, show),

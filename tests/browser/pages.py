@@ -64,6 +64,7 @@ def page_paths(world):
         "failed": "/console/functions/acme/resize",
         "code": "/console/functions/acme/hello/code",
         "build": f"/console/builds/{world.failed_build}",
+        "runs": "/console/runs?all=true",
         "plans": "/console/plans",
         "plan": f"/console/plans/{world.plan_id}",
         "failures": "/console/dead-letters",

@@ -77,6 +77,15 @@ def test_failure_is_recorded_before_its_response(start, server):
     assert (record["error"].get("stack", ""), record["trace_id"]) == (logged.get("stack", ""), TRACE)
 
 
+def test_record_names_the_event_that_caused_its_event(start, server):
+    function = start()
+    function.send(NOTHING, ce_id="caused", ce_causationid="order-1")
+    function.send(NOTHING, ce_id="first")
+    function.stop()
+
+    assert [record.get("causation_id") for record in server.records("succeeded")] == ["order-1", None]
+
+
 def test_timeout_is_recorded_before_its_response(start, server):
     function = start(TIMEOUT_SECONDS="0.2")
 

@@ -148,6 +148,9 @@ func encodeRecord(c *invocation, out outcome, web *httpLogFields) []byte {
 		}
 		line = appendString(append(line, `,"request":`...), request)
 	}
+	if cause := c.event.attribute("causationid"); cause != "" {
+		line = appendString(append(line, `,"causation_id":`...), cause)
+	}
 	if c.trace.traceID != "" {
 		line = appendString(append(line, `,"trace_id":`...), c.trace.traceID)
 	}

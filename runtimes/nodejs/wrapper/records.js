@@ -90,6 +90,7 @@ class RecordSender {
   add({ event: { id, source, type, extensions }, correlationId, trace }, ms, failure, http) {
     const record = { at: Date.now(), ms, event: { id, source, type }, correlation_id: correlationId };
     if (http) record.request = `${http.method} ${http.path}`.slice(0, MAX_REQUEST_CHARACTERS) + (failure ? '' : ` ${http.status}`);
+    if (extensions?.causationid) record.causation_id = extensions.causationid;
     if (trace.traceId) record.trace_id = trace.traceId;
     if (failure) record.error = { code: failure.code, message: failure.message, stack: failure.stack };
     const batch = this.#currentBatch();

@@ -119,6 +119,8 @@ class RecordSender:
         if http:
             request = f"{http['method']} {http['path']}"[:MAX_REQUEST_CHARACTERS]
             optional_fields = ',"request":' + quoted(request if failure else f"{request} {http['status']}")
+        if cause := event.extensions.get("causationid"):
+            optional_fields += f',"causation_id":{quoted(cause)}'
         if context.trace.trace_id:
             optional_fields += f',"trace_id":"{context.trace.trace_id}"'
         if failure:

@@ -1,0 +1,53 @@
+"""The page of a trace: the tree of its runs, and their log lines."""
+
+import asyncio
+import datetime
+import math
+from typing import Final
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from automation.logs.lines import SECOND
+from service.console.trace_bars import build_chart
+from service.console_pages.function_log import to_log_line
+from service.console_pages.responses import Console
+from service.data_access import DataAccess
+from service.errors import NotFound
+from service.rest.runs import get_requested_run
+from service.rest.traces import describe_trace
+from service.routing import Endpoint
+
+_BEFORE: Final = datetime.timedelta(minutes=10)
+_AFTER: Final = datetime.timedelta(hours=1)
+"""The time window around a run in which correlated log lines are searched."""
+
+
+def endpoints(console: Console) -> list[Endpoint]:
+    """Return the endpoints."""
+    automation = console.automation
+
+    async def show(request: Request) -> Response:
+        run, now = await get_requested_run(automation, request), datetime.datetime.now(datetime.UTC)
+        if not run.entry.correlation_id:
+            raise NotFound("this run has no correlation ID")
+        times = (run.began_at - _BEFORE, run.ended_at + _AFTER)
+        since, until = (int(time.timestamp()) * SECOND for time in times)
+        access = DataAccess.for_request(automation, request)
+        trace, correlated = await asyncio.gather(
+            describe_trace(automation, request, run),
+            access.correlated_lines(run.entry.correlation_id, since, until),
+        )
+        return console.page(
+            request,
+            "trace",
+            place="runs",
+            run=run.as_json(),
+            trace=trace,
+            chart=build_chart(trace["runs"], now),
+            lines=[to_log_line(function, line) for function, line in correlated.steps],
+            has_all_lines=correlated.complete,
+            hours=math.ceil((now - times[0]) / datetime.timedelta(hours=1)),
+        )
+
+    return [Endpoint("GET", "/console/runs/{run_id}/way", show)]
