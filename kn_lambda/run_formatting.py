@@ -58,6 +58,11 @@ def format_duration(run: Json) -> str:
     return "" if run.get("duration_ms") is None else texts.format_duration(run["duration_ms"] / 1000)
 
 
+def format_similar_failures(run: Json) -> str:
+    """Return a note on the other invocations that a run stands for, or "" if there are none."""
+    return f" (and {texts.pluralize(run['more'], 'other invocation')} with this error)" if run["more"] else ""
+
+
 def next_command(run: Json) -> str:
     """Return the suggested next command for a run, or "" if no action is needed."""
     name = run["id"][:RUN_CHARACTERS]
@@ -125,7 +130,10 @@ def _format_trace(trace: Json) -> Iterator[str]:
         return
     rows = [
         (
-            branch + name_of(run) + (" (this run)" if run["selected"] else ""),
+            branch
+            + name_of(run)
+            + (" (parent uncertain)" if run["parent_is_ambiguous"] else "")
+            + (" (this run)" if run["selected"] else ""),
             run["id"][:RUN_CHARACTERS],
             f"+{texts.format_duration(run['offset_ms'] / 1000)}",
             format_duration(run),
@@ -196,13 +204,13 @@ def _summarize_run(run: Json, output: Output) -> str:
         return f"{subject}: {run['state']}, started {_time_phrase(run['began_at'], output)}{ended}"
     if [entry["what"] for entry in run["history"]] == ["succeeded"]:
         return f"{subject} succeeded {_time_phrase(run['ended_at'], output)} and took {format_duration(run)}"
-    more = f" (and {run['more']} more with the same error)" if run["more"] else ""
+    failed = "failed" if run["attempts"] == 1 else f"failed in {run['attempts']} attempts, most recently"
     next_attempt = (
         f"; the next attempt is {_time_phrase(run['next_try_at'], output)}" if run.get("next_try_at") else ""
     )
     return (
-        f"{subject} failed {attempts}{more}, most recently "
-        f"{_time_phrase(run['ended_at'], output)}{next_attempt}"
+        f"{subject} {failed} {_time_phrase(run['ended_at'], output)}"
+        f"{format_similar_failures(run)}{next_attempt}"
     )
 
 

@@ -1737,7 +1737,8 @@ components:
         state: {type: string, enum: [failed, sent-again, succeeded, waiting, running, cancelled]}
         title: {type: string}
         revision: {anyOf: [{type: integer}, {type: 'null'}]}
-        first_revision: {anyOf: [{type: integer}, {type: 'null'}], description: The earliest revision on which the run failed.}
+        first_revision: {anyOf: [{type: integer}, {type: 'null'}], description: The earliest revision on which the run failed with its last error.}
+        first_failed_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: When the run first failed with its last error.}
         next_try_at: {anyOf: [{type: string, format: date-time}, {type: 'null'}], description: When the platform will retry the event automatically.}
         attempts: {type: integer, description: Number of failed invocations for this event.}
         more: {type: integer, description: Number of other invocations that failed within the same few seconds and were not recorded.}
@@ -1769,6 +1770,7 @@ components:
             properties:
               <<: *run_properties
               parent: {anyOf: [{type: string}, {type: 'null'}], description: ID of the run that caused this one.}
+              parent_is_ambiguous: {type: boolean, description: Whether another run could equally be the parent.}
               depth: {type: integer, minimum: 0}
               offset_ms: {type: number, minimum: 0, description: Time from the start of the trace to the start of this run.}
               selected: {type: boolean, description: Whether this is the run in the request's path.}

@@ -91,7 +91,7 @@ def environment_conditions(observed: EnvironmentObservations) -> tuple[Condition
             Condition(reason=Reason.BACKLOG, title=title, remedies=view_function if "/" in name else doctor)
         ]
     for count, title, flag, query in (
-        (observed.dead_letters, "could not be delivered", "", ""),
+        (observed.dead_letters, "in the dead-letter queue", "", ""),
         (observed.poison, "failed too many replays", " --poison", "?place=poison"),
     ):
         view = Remedy(label="View dead letters", command=f"dlq ls{flag}", page=f"dead-letters{query}")

@@ -48,6 +48,21 @@ class FailureGroup:
         return sum(1 + int(run["more"] or 0) for run in self.runs)
 
     @property
+    def attempts(self) -> int:
+        """Number of recorded attempts. An invocation without its own record counts as one."""
+        return sum(max(1, int(run["attempts"])) + int(run["more"] or 0) for run in self.runs)
+
+    @property
+    def retries_note(self) -> str:
+        """The number of attempts, to follow the number of invocations. Empty if there were no retries."""
+        return f" ({self.attempts:,} attempts)" if self.attempts > self.count else ""
+
+    @property
+    def began_at(self) -> str:
+        """When the error first occurred."""
+        return min(str(run["first_failed_at"] or run["began_at"]) for run in self.runs)
+
+    @property
     def calls(self) -> Sequence[Mapping[str, Any]]:
         """The runs that can be retried together. Jobs are excluded because they take long."""
         return [run for run in self.runs if run["kind"] == "call"]

@@ -315,26 +315,31 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
     errors = final or failure_groups.group_failures(recent)
     if not errors:
         return
-    most_frequent, count = max(errors, key=lambda entry: entry.count), sum(entry.count for entry in errors)
-    # Do not suggest a rollback to a revision that failed in the same way.
-    kinds, earlier = {entry.kind for entry in errors}, texts.rollback_revision(description)
+    # The count, the time and the revision all describe the one error that is shown.
+    most_frequent, earlier = max(errors, key=lambda entry: entry.count), texts.rollback_revision(description)
     all_groups = failure_groups.group_failures(observed.failed, states=("failed", "sent-again", "succeeded"))
-    first_revisions = [entry.began_with for entry in all_groups if entry.kind in kinds]
-    since = None if None in first_revisions else min(filter(None, first_revisions))
+    occurrences = next(entry for entry in all_groups if entry.kind == most_frequent.kind)
+    since = occurrences.began_with
+    # Do not suggest a rollback to a revision that failed in the same way.
     rollback = rollback_remedies(description) if final and since == description["revision"] else ()
     run, frame = most_frequent.typical, failure_groups.frame_of(most_frequent.typical)
     show = f"runs show {run['id'][: texts.SHORT_RUN_ID_LENGTH]}"
     view_last = Remedy(label="View the last failure", command=show, page=f"runs/{run['id']}")
-    summary = f"{('At least ' if observed.has_more else '')}{texts.pluralize(count, 'invocation')} failed"
+    count = ("At least " if observed.has_more else "") + texts.pluralize(most_frequent.count, "invocation")
+    others = sum(entry.count for entry in errors) - most_frequent.count
+    notes = (
+        f"Revision {earlier} did not have this failure." if rollback else "",
+        f"{others:,} more failed with {texts.pluralize(len(errors) - 1, 'other error')}." if others else "",
+    )
     yield Condition(
         reason=Reason.CALLS_FAILED,
         level=Level.FAILED if final else Level.WAITS,
-        title=summary
+        title=f"{count} failed{most_frequent.retries_note}"
         + (f" since revision {since}" if since else "")
         + ("" if final else " and will be retried"),
         cause=" in ".join(filter(None, (most_frequent.message, most_frequent.place))),
-        note=f"Revision {earlier} did not have this failure." if rollback else "",
-        since=min(failed_run["began_at"] for entry in errors for failed_run in entry.runs),
+        note=" ".join(filter(None, notes)),
+        since=occurrences.began_at,
         revision=since,
         by=revision_entry(description, since).get("by"),
         place={"revision": run["revision"], "file": frame["file"], "line": frame["line"]} if frame else None,

@@ -341,7 +341,9 @@ def event_of(run: Mapping[str, Any]) -> str:
 
 def trigger_of(run: Mapping[str, Any]) -> str:
     """Return what started a run: the kind of its event, and the event's subject if it has one."""
-    return " ".join(filter(None, (event_of(run), subject_of(run))))
+    kind, subject = event_of(run), subject_of(run)
+    # A generic kind adds nothing to a subject such as `POST /orders 200`.
+    return subject if subject and kind in ("invocation", "request") else f"{kind} {subject}".rstrip()
 
 
 def with_subject(run: Mapping[str, Any], letter: Mapping[str, Any] | None) -> dict[str, Any]:

@@ -317,11 +317,20 @@ class Run:
 
     @property
     def first_revision(self) -> int | None:
-        """The earliest revision in which it failed. None if unknown."""
-        return min(
-            (entry.revision for entry in self.history if entry.kind == FAILED and entry.revision),
-            default=None,
-        )
+        """The earliest revision in which it failed with its last error. None if unknown."""
+        return min((entry.revision for entry in self._failures_like_last if entry.revision), default=None)
+
+    @property
+    def first_failed_at(self) -> datetime.datetime | None:
+        """When it first failed with its last error. None if no pod has reported a failure."""
+        return min((entry.at for entry in self._failures_like_last), default=None)
+
+    @property
+    def _failures_like_last(self) -> list[Entry]:
+        """The failed attempts with the same error class as the last one. A retry can fail differently."""
+        failures = [entry for entry in self.history if entry.kind == FAILED]
+        classes = [(entry.code, entry.message.partition(":")[0]) for entry in failures]
+        return [entry for entry, kind in zip(failures, classes, strict=True) if kind == classes[-1]]
 
     @property
     def listed_at(self) -> datetime.datetime:
@@ -352,6 +361,7 @@ class Run:
             "title": self.title,
             "revision": last.revision,
             "first_revision": self.first_revision,
+            "first_failed_at": self.first_failed_at.isoformat() if self.first_failed_at else None,
             "attempts": self.attempts,
             "more": self.more,
             "began_at": self.began_at.isoformat(),

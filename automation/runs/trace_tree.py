@@ -29,6 +29,8 @@ class TraceNode:
     parent: str | None
     """ID of the run that caused it. None if no recorded run did."""
     depth: int
+    is_ambiguous: bool = False
+    """Whether another run could equally be its parent."""
 
 
 def build_tree(runs: Iterable[Run]) -> list[TraceNode]:
@@ -38,9 +40,12 @@ def build_tree(runs: Iterable[Run]) -> list[TraceNode]:
     by_source = defaultdict[str, list[Run]](list)
     for run in ordered:
         by_source[_FUNCTION_SOURCE + run.function.name].append(run)
+    ambiguous = set[str]()
     for run in ordered:
-        parent = _find_parent(run, ordered, by_source.get(run.entry.event.source, ()))
-        children[parent.id if parent else None].append(run)
+        parents = _find_parents(run, ordered, by_source.get(run.entry.event.source, ()))
+        children[parents[-1].id if parents else None].append(run)
+        if len(parents) > 1:
+            ambiguous.add(run.id)
     nodes: dict[str, TraceNode] = {}
     # No root leads to the runs of a cycle, so the earliest of them becomes one.
     for root in (*children[None], *ordered):
@@ -50,15 +55,16 @@ def build_tree(runs: Iterable[Run]) -> list[TraceNode]:
             if node.run.id not in nodes:
                 nodes[node.run.id] = node
                 pending += (
-                    TraceNode(child, node.run.id, node.depth + 1) for child in reversed(children[node.run.id])
+                    TraceNode(child, node.run.id, node.depth + 1, child.id in ambiguous)
+                    for child in reversed(children[node.run.id])
                 )
     return list(nodes.values())
 
 
-def _find_parent(run: Run, ordered: Sequence[Run], senders: Sequence[Run]) -> Run | None:
-    """Return the run that caused a run. `senders` are the runs of the function in its event's source.
+def _find_parents(run: Run, ordered: Sequence[Run], senders: Sequence[Run]) -> list[Run]:
+    """Return the runs that may have caused a run, in the order of their start.
 
-    Among equally likely runs, the result is the last one that started before it.
+    `senders` are the runs of the function in its event's source.
     """
     others, event = [other for other in ordered if other is not run], run.entry.event
     cause = next((entry.causation_id for entry in run.history if entry.causation_id), "")
@@ -72,10 +78,12 @@ def _find_parent(run: Run, ordered: Sequence[Run], senders: Sequence[Run]) -> Ru
             other for other in (candidates if has_default_source else others) if other.entry.event.id == cause
         ]
     elif not candidates and event.type == _SYNCHRONOUS:
-        candidates = [other for other in others if _encloses(other, run)]
+        # The callers of the innermost caller enclose it too.
+        callers = [other for other in others if _encloses(other, run)]
+        return [caller for caller in callers if caller.function == callers[-1].function]
     earlier = [candidate for candidate in candidates if candidate.began_at <= run.began_at]
     # The clocks of two nodes can differ, so a parent may seem to start after its child.
-    return earlier[-1] if earlier else next(iter(candidates), None)
+    return earlier or candidates
 
 
 def _encloses(caller: Run, run: Run) -> bool:

@@ -22,6 +22,7 @@ from kn_lambda.run_formatting import (
     first_line,
     format_duration,
     format_run,
+    format_similar_failures,
     next_command,
     status_message,
     summarize_invocation,
@@ -102,10 +103,10 @@ def _print_runs(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
             run["kind"],
             run["revision"],
             output.age(run["ended_at"]),
-            run["attempts"] + run["more"],
+            run["attempts"],
             run["state"],
             error_location(run),
-            status_message(run),
+            status_message(run) + format_similar_failures(run),
         )
         for run in runs
     ]

@@ -74,7 +74,7 @@ class InvocationChart:
         )
         total, failed = (format_count(sum(_finite(series))) for series in (self.calls, self.errors))
         return (
-            f"Invocations {self._rate} in the last {'day' if self.is_day else 'hour'}, "
+            f"Attempts {self._rate} in the last {'day' if self.is_day else 'hour'}, "
             f"peaking at {format_count(self.top)}: "
             f"{total}, of which {failed} failed.{pins}"
         )
@@ -141,7 +141,7 @@ def hourly_sparkline(calls: tuple[float, ...], errors: tuple[float, ...]) -> Mar
         )
         return Markup('<path class="{}" d="{}"/>').format(css_class, path) if path else Markup("")
 
-    label = f"{format_count(sum(calls))} invocations, {format_count(sum(errors))} failed"
+    label = f"{format_count(sum(calls))} attempts, {format_count(sum(errors))} failed"
     head = Markup(
         '<svg class="hours" viewBox="0 0 {} {}" preserveAspectRatio="none" role="img" aria-label="{}">'
     ).format(4 * len(calls), _SPARKLINE_HEIGHT, label)

@@ -191,8 +191,8 @@ async def hour_chart(
     p95_values = [value for value in history.slow if math.isfinite(value)]
     errors = int(_sum(history.errors))
     figures = {
-        "Invocations": format_count(_sum(history.calls)),
-        "Failed": format_count(errors),
+        "Attempts": format_count(_sum(history.calls)),
+        "Failed attempts": format_count(errors),
         **({"p95 latency": "about " + texts.format_duration(max(p95_values))} if p95_values else {}),
         "Replicas": format_count(history.instances[-1]) if history.instances else "0",
     }
@@ -216,7 +216,7 @@ async def day_chart(
     errors = int(_sum(hourly.errors))
     return ChartPanel(
         chart=chart,
-        figures={"Invocations": format_count(_sum(hourly.calls)), "Failed": format_count(errors)},
+        figures={"Attempts": format_count(_sum(hourly.calls)), "Failed attempts": format_count(errors)},
         errors=errors,
     )
 

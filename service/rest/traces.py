@@ -39,6 +39,7 @@ async def describe_trace(automation: Automation, request: Request, run: Run) -> 
             {
                 **node.run.as_json(),
                 "parent": node.parent,
+                "parent_is_ambiguous": node.is_ambiguous,
                 "depth": node.depth,
                 "offset_ms": _to_milliseconds(node.run.began_at - start),
                 "duration_ms": _duration_ms(node.run),

@@ -53,7 +53,7 @@ async def test_runs_show_prints_the_tree(world, terminal):
         re.split(r"(?<=\S) {2,}(?![├└])", line.replace(ids[name][:8], "ID"))[:7]
         for line, name in zip(lines, ("webhook", "dispatcher", "ledger", "notify"), strict=True)
     ] == [
-        ["shop/webhook", "ID", "+0 ms", "41 ms", "1", "succeeded", "request POST /payments 202"],
+        ["shop/webhook", "ID", "+0 ms", "41 ms", "1", "succeeded", "POST /payments 202"],
         ["└─ shop/dispatcher (this run)", "ID", "+52 ms", "12 ms", "1", "succeeded", "payment.received"],
         ["   ├─ shop/ledger", "ID", "+80 ms", "230 ms", "1", "succeeded", "payment.checked"],
         ["   └─ shop/notify", "ID", "+85 ms", "3.0 ms", "2", "failed", "payment.checked"],

@@ -27,6 +27,7 @@ def run(number=1, message="KeyError: 'vat'", revision=3, minutes=5, place=("pric
         "state": "failed",
         "revision": revision,
         "first_revision": revision,
+        "first_failed_at": None,
         "next_try_at": None,
         "attempts": 1,
         "more": 0,
@@ -76,7 +77,7 @@ BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
 
 @cases(
     (failed(run()), "failing", "1 invocation failed since revision 3", BACK),
-    (failed(run(attempts=4)), "failing", "1 invocation failed since revision 3", BACK),
+    (failed(run(attempts=4)), "failing", "1 invocation failed (4 attempts) since revision 3", BACK),
     (
         failed(run(more=1199), has_more=True),
         "failing",
@@ -86,7 +87,7 @@ BACK, SHOW, AGAIN = f"rollback {F} 2", "runs show run-1", {"next_try_at": NOW}
     (
         failed(run(2, "Late", place=None), run(1), run(3)),
         "failing",
-        "3 invocations failed since revision 3",
+        "2 invocations failed since revision 3",
         BACK,
     ),
     (failed(run(first_revision=1)), "failing", "1 invocation failed since revision 1", SHOW),
@@ -107,6 +108,16 @@ def test_failures_are_summarized_by_most_frequent_error(seen, state, line, comma
         f"{line}: KeyError: 'vat' in prices.py, line 14",
         command,
     )
+
+
+def test_headline_has_the_count_time_and_revision_of_the_error_that_it_shows():
+    older = run(message="TypeError: no", minutes=26, first_revision=1)
+    retried = run(2, minutes=20, first_failed_at=at(-180).isoformat())
+    (condition,) = status_of(HEALTHY, failed(run(3, minutes=1), retried, older)).conditions
+
+    assert condition.line.startswith("2 invocations failed since revision 3: KeyError")
+    assert (condition.since, condition.revision) == (at(-180).isoformat(), 3)
+    assert condition.note.endswith("1 more failed with 1 other error.")
 
 
 @cases(
@@ -207,7 +218,7 @@ def test_deployment_outcome_is_per_revision(found, revision, build, reason):
     ),
     ({"backlog": {"a/quick": 101, "a/slow": 1400}}, "1,400 events queued for a/slow", "get a/slow"),
     ({"backlog": {"build-start": 200}}, "200 events queued for build-start", "doctor"),
-    ({"dead_letters": 1, "poison": 2}, "1 event could not be delivered", "dlq ls"),
+    ({"dead_letters": 1, "poison": 2}, "1 event in the dead-letter queue", "dlq ls"),
     ({"poison": 2}, "2 events failed too many replays", "dlq ls --poison"),
 )
 def test_environment_lists_causes_first(seen, line, command):

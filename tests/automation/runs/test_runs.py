@@ -92,6 +92,7 @@ LAST, SIX = entry(9, revision=3, stack="the stack"), tries(0, 1, 3, 7, 15, 31)
 @cases(
     ([LAST, entry(1)], {"attempts": 2, "entry": LAST, "began_at": at(1), "ended_at": at(9)}),
     ([LAST, entry(10, kind=FAILURE_RESPONSE)], {"attempts": 1, "entry": LAST}),
+    ([entry(1, revision=1, message="TypeError: no"), entry(2, revision=2)], {"first_revision": 2}),
     ([entry(1, revision=2), entry(2, kind=RESENT, revision=1), LAST], {"first_revision": 2}),
     (of_kinds(FAILURE_RESPONSE), {"state": "failed"}),
     (of_kinds(FAILED, RESENT), {"state": "sent-again"}),

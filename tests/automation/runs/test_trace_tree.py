@@ -68,3 +68,9 @@ def test_runs_are_linked_to_their_cause(runs, tree):
     nodes = build_tree(reversed(runs))
     assert write(nodes) == tree
     assert [node.run.id for node in nodes] == tree.replace("(", " ").replace(")", "").split()
+
+
+def test_parent_is_ambiguous_only_among_equally_likely_runs():
+    callers = [run("a", 0, "1", ms=100), run("b1", 10, "2", ms=80, **SYNC), run("b2", 20, "2", ms=20, **SYNC)]
+    called = [run("c1", 25, "3", **SYNC), run("c2", 50, "4", **SYNC), run("d", 200, "5", "2")]
+    assert {node.run.id for node in build_tree([*callers, *called]) if node.is_ambiguous} == {"c1", "d"}

@@ -63,7 +63,7 @@ def store_invocation_dead_letter(program, order, **attributes):
 
 
 async def test_invocation_and_dead_letter_share_a_row(client, world, program):
-    assert_shows(await client.get("/console"), "3 events could not be delivered")
+    assert_shows(await client.get("/console"), "3 events in the dead-letter queue")
     assert not [request for request in program.asked if "/api/dlq" in request], (
         "the list counts them without reading"
     )

@@ -67,8 +67,8 @@ async def test_list_graph_uses_one_cached_query(client, prometheus, monkeypatch)
 
     *_, page = [await client.get("/console") for _ in range(3)]
 
-    assert_shows(page, "Last 24 hours Invocations tp1/ p1")
-    assert chart(page).get("aria-label") == "1,248 invocations, 48 failed"
+    assert_shows(page, "Last 24 hours Attempts tp1/ p1")
+    assert chart(page).get("aria-label") == "1,248 attempts, 48 failed"
     assert ([bars.get("d").count("M") for bars in chart(page)], "1,248" in page_text(page)) == (
         [24, 24],
         True,
@@ -88,7 +88,7 @@ async def test_hour_graph_does_not_block_page(client, prometheus, monkeypatch):
     prometheus.series = [({"series": name}, value) for name, value in values.items()]
     for is_quick, fresh_seconds, expected, queries in [
         *[(False, 60, "Unavailable: invocation statistics are being computed", 1)] * 2,
-        (True, 60, "Invocations 720 Failed 60 Replicas 2 12 per minute", 1),
+        (True, 60, "Attempts 720 Failed attempts 60 Replicas 2 12 per minute", 1),
         (False, 0, "in the last hour, peaking at 12: 720, of which 60 failed.", 2),  # the cached result
     ]:
         monkeypatch.setattr(statistics, "MAX_WAIT_SECONDS", 10 if is_quick else 0.02)

@@ -141,7 +141,7 @@ async def test_function_page_shows_failures_flow_and_log(mia, monkeypatch):
         page,
         "3 invocations failed since revision 2 KeyError: 'vat' in parser.py, line 8",
         "after a change by Ada. Revision 1 did not have this failure. Roll back to revision 1",
-        "3 times, most recently 1 min ago order 10489 , order 10467 , order 10451",
+        "3 invocations, most recently 1 min ago order 10489 , order 10467 , order 10451",
         "Ada deployed revision 2 fix rounding 26 min ago , a1b2c3d , 2 files",
         "Ben deployed revision 1 prices with many items",
         "order 10493: 1 items",
@@ -153,7 +153,7 @@ async def test_function_page_shows_failures_flow_and_log(mia, monkeypatch):
         page_text(page),
     )
     assert_shows(await mia.get("/console"), "3 invocations failed")
-    assert_shows(await mia.get(f"{PAGE}?day"), "Invocations per hour in the last day", "of which 3 failed")
+    assert_shows(await mia.get(f"{PAGE}?day"), "Attempts per hour in the last day", "of which 3 failed")
     assert_shows(await mia.get(f"{PAGE}?log=nope"), "No matches in the last 8 log lines")
     assert_shows(filtered := await mia.get(f"{PAGE}?log=ORDER 10492"), "order 10492: 2 items")
     assert "order 10493" not in page_text(filtered)
