@@ -30,7 +30,7 @@ _TEXTS: Final = {
         "this function requests {requested} and the others use {others}",
         "remove `public`",
     ),
-    Quota.SECRETS: ("", "remove all secrets of another function with `kn-lambda secret rm`"),
+    Quota.SECRETS: ("", "remove all secrets of another function"),
     Quota.TOKENS: ("", "revoke a token"),
 }
 """For each quota: how an error describes the usage if it is not a count, and the remedy if none is left."""
