@@ -19,9 +19,13 @@ from urllib.parse import quote
 
 import aiohttp
 
+from components import naming
 from kn_lambda.project_files import list_files
+from local import stack
 from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET, Addresses
 
+TENANT = "demo"
+"""The tenant of the examples."""
 TENANT_LABEL = "build.notifi.network/third-party-id"
 FUNCTION_LABEL = "build.notifi.network/parser-id"
 JOBS = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
@@ -70,8 +74,9 @@ class Client:
         Returns the number of files. Raises CommandError if the folder is not a function.
         """
         bucket = f"{self.addresses.storage}/{SOURCE_BUCKET}"
-        keys = {f"global/parser/{parser_id}/{path}": file for path, file in list_files(folder).items()}
-        for stale in await self._list_keys(bucket, f"global/parser/{parser_id}/") - keys.keys():
+        prefix = source_prefix(parser_id)
+        keys = {prefix + path: file for path, file in list_files(folder).items()}
+        for stale in await self._list_keys(bucket, prefix) - keys.keys():
             await self._request("DELETE", f"{bucket}/{quote(stale)}")
         for key, file in keys.items():
             await self._request("PUT", f"{bucket}/{quote(key)}", data=file.read_bytes())
@@ -161,6 +166,15 @@ class Client:
         """Wait until the collection has no objects with these labels."""
         while (await self.api("GET", f"{path}?labelSelector={quote(labels)}"))["items"]:
             await asyncio.sleep(0.02)
+
+
+def source_prefix(parser_id: str) -> str:
+    """Return the folder from which the platform builds a function of the default tenant."""
+    return (
+        naming.own_source_prefix(TENANT, parser_id)
+        if stack.isolates_tenants()
+        else naming.source_prefix(parser_id)
+    )
 
 
 def selector(third_party_id: str, parser_id: str) -> str:

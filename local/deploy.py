@@ -11,14 +11,13 @@ from typing import Any, NoReturn
 from kn_common import textfiles
 from kn_lambda.errors import CommandError
 from kn_lambda.function_yaml import read_manifest
-from local.client import JOBS, SERVICES, TRIGGERS, Client, selector
+from local.client import JOBS, SERVICES, TENANT, TRIGGERS, Client, selector, source_prefix
 from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET
 from local.event_recorder import EventRecorder, RecordedEvent
 from local.progress import Phase, Timeline
 
 LEGACY_TYPE_PREFIX = "network.notifi.lambda."
 TYPE_PREFIX = "io.knative.lambda."
-TENANT = "demo"
 
 # Timeouts in seconds, generous because a first build downloads packages.
 _TIMEOUTS = {Phase.UPLOAD: 30, Phase.START: 60, Phase.BUILD: 600, Phase.ROLLOUT: 120}
@@ -162,7 +161,7 @@ class Deployment:
         """Request a build of the uploaded code, with the example's spec if it has one."""
         if not self.example.spec:
             return await self._request("build.start", {})
-        location = {"bucket": SOURCE_BUCKET, "key": f"global/parser/{self.example.parser_id}/"}
+        location = {"bucket": SOURCE_BUCKET, "key": source_prefix(self.example.parser_id)}
         spec = {**self.example.spec, "source": {"type": "s3", "s3": location}}
         return await self._request("command.function.deploy", {"spec": spec}, TYPE_PREFIX)
 

@@ -9,8 +9,7 @@ from pathlib import Path
 
 from kn_lambda.errors import CommandError
 from kn_lambda.project_files import list_files
-from local.client import Client
-from local.deploy import TENANT
+from local.client import TENANT, Client
 from local.emulator.addresses import SOURCE_BUCKET
 
 

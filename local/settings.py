@@ -8,7 +8,7 @@ from components.event_paths import START_EVENTS_PATH
 from components.manifests.knative import CALLER_ADDRESS_HEADER
 from local import stack, start_message
 from local.api_tokens import write_token_list
-from local.deploy import TENANT
+from local.client import TENANT
 from local.emulator import installed_languages
 from local.emulator.addresses import (
     ACCESS_KEY,
