@@ -24,6 +24,7 @@ from doctor import (
     placement,
     public_addresses,
     secrets_at_rest,
+    tenant_isolation,
 )
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -57,7 +58,8 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     "storage": object_storage.check_conditional_writes,
     "Secrets at rest": secrets_at_rest.check_encryption,
     "environment": environment.check_objects,
-    # Last, because it puts the storage's credentials into this process's environment.
+    # Last, because they put the storage's credentials into this process's environment.
+    tenant_isolation.SUBJECT: tenant_isolation.check,
     "public functions": outdated_wrappers.check,
 }
 

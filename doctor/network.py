@@ -15,7 +15,7 @@ from kn_common.kubernetes_client.rest import NotFound
 _GATEWAYS: Final = r".*/(kourier-internal|knative-local-gateway)|contour-internal/envoy"
 """The cluster-local gateway Services that Knative Serving supports, as `namespace/name`."""
 FUNCTIONS_POLICY: Final = "knative-lambda-functions"
-_SERVICE_POLICY: Final = "knative-lambda-service"
+SERVICE_POLICY: Final = "knative-lambda-service"
 _CILIUM_CONFIG: Final = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
 
 
@@ -24,7 +24,7 @@ def check_policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[
     service = find_manifest(manifests, "Deployment", SERVICE)
     if service is None:
         return
-    enforcement, subject = _read_enforcement(cluster, service), "network policies"
+    enforcement, subject = read_enforcement(cluster, service), "network policies"
     if enforcement == ENFORCED:
         yield Finding(subject, State.OK, "enforced")
     elif enforcement == IGNORED:
@@ -37,7 +37,7 @@ def check_policies(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[
 
 def check_cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Warn if Cilium may block the API server, because the policies allow it only by `apiServerCidr`."""
-    policy = find_manifest(manifests, "NetworkPolicy", _SERVICE_POLICY)
+    policy = find_manifest(manifests, "NetworkPolicy", SERVICE_POLICY)
     if policy is None or any("to" not in rule for rule in policy["spec"]["egress"]):
         return
     try:
@@ -91,7 +91,7 @@ def check_gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
             "pods have other labels"
         )
         remedy = f"knativeIngress {next(kinds, '|'.join(GATEWAY_LABELS))}"
-    state = State.MISSING if _read_enforcement(cluster, policy) == ENFORCED else State.NOTE
+    state = State.MISSING if read_enforcement(cluster, policy) == ENFORCED else State.NOTE
     yield Finding("gateway", state, problem, f"python -m engine config set {remedy}")
 
 
@@ -110,7 +110,7 @@ def _namespace(service: Manifest) -> str:
     return str(service["metadata"]["namespace"])
 
 
-def _read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
+def read_enforcement(cluster: Cluster, manifest: Manifest) -> str:
     """Return the enforcement test result for a manifest's namespace, or "" if it is unknown."""
     namespace, name = manifest["metadata"]["namespace"], CONFIGMAP.format(task=POLICIES)
     try:

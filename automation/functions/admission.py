@@ -19,7 +19,7 @@ from components.settings.tenant_placement import Workload
 def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
     """Raise InvalidEvent, listing all problems, if this environment cannot run the spec."""
     problems = [
-        *_image_problems(event.image, event.function, settings),
+        *image_problems(event.image, event.function, settings),
         *_endpoint_problems(event.source_endpoint, settings),
         *_failure_limit_problems(event.configuration, settings),
         *_secret_problems(event, settings),
@@ -51,7 +51,7 @@ def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> 
     return replace(event, image_uri=tag, image_digest=None)
 
 
-def _image_problems(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
+def image_problems(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
     """Return the reasons why a spec may not name an image.
 
     A prefix must end at a separator, or `registry.example` would allow `registry.example.org`.

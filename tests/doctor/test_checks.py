@@ -47,7 +47,7 @@ def cluster(*kinds, minor="34", build="", url="https://api", may=lambda **asked:
         return {"status": {"allowed": may(**body["spec"]["resourceAttributes"])}}
 
     client = SimpleNamespace(connection=SimpleNamespace(url=url), get=get, create=review)
-    client.pages = lambda path: lists.get(path.rpartition("/")[2], [])
+    client.pages = lambda path, **selectors: lists.get(path.rpartition("/")[2], [])
     return Cluster(client)
 
 
