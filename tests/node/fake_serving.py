@@ -41,7 +41,8 @@ def serving(environment: Environment) -> Iterator[None]:
         ended.set()
         thread.join()
         for pod in environment.pods("function"):
-            if _REVISION in pod["metadata"]["labels"]:
+            # The pod of a replaced revision can disappear at any moment.
+            if _REVISION in pod["metadata"]["labels"] and "deletionTimestamp" not in pod["metadata"]:
                 environment.server.delete(environment.path_of_pod(pod["metadata"]["name"]))
 
 

@@ -94,6 +94,14 @@ class Builder:
         finally:
             self._clear()
 
+    def build_platform(self, name: str, source: Path) -> str:
+        """Build and push the platform's image from another source tree, and return its reference."""
+        try:
+            self._run("tag", self._base(), "localhost/tests/python")
+            return self._push(name, self._build(source, base="tests/python"))
+        finally:
+            self._clear()
+
     def push_base(self, name: str, *tags: str) -> str:
         """Push the base image under a name with several tags, and return its reference."""
         try:

@@ -85,7 +85,7 @@ async def test_tenant_can_delete_a_function_while_events_use_up_the_quota(world)
     assert (await send(world, message=deletion)).is_success
 
 
-async def test_functions_share_the_quota_with_credentials_but_responses_are_exempt(make, clock):
+async def test_functions_share_the_quota_with_credentials(make, clock):
     pods = AddressedPods()
     pods.add("pod", HELLO, ADDRESS)
     settings = {"environment": "dev", "tenants": TenantSettings(quotas=json.dumps(QUOTAS))}
