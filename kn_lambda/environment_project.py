@@ -16,7 +16,10 @@ DEFAULT_FOLDER: Final = "platform"
 STATE_FOLDER: Final = ".state"
 PASSPHRASE_FILE: Final = ".passphrase"  # noqa: S105 - a file's name
 """The state backend and the passphrase that `env up` creates in a project that has none."""
-NEW_STACK_DEFAULTS: Final = (("parserStartReply", "false", "saves deliveries for each invocation"),)
+NEW_STACK_DEFAULTS: Final = (
+    ("parserStartReply", "false", "saves deliveries for each invocation"),
+    ("tenantIsolation", "true", "tenants do not have to trust each other"),
+)
 """The key, value and reason of each setting that new stacks get, and existing stacks must opt in to.
 
 The files in `stacks/` cannot have them, because they also configure the existing stacks of a checkout.

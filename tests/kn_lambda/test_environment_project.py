@@ -138,4 +138,8 @@ def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
         for folder in (tmp_path, ROOT)
     )
     assert "knative-lambda:parserStartReply" not in shipped
-    assert new == {**shipped, "knative-lambda:parserStartReply": "false"}
+    assert new == {
+        **shipped,
+        "knative-lambda:parserStartReply": "false",
+        "knative-lambda:tenantIsolation": "true",
+    }
