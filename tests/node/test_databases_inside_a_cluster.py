@@ -1,18 +1,22 @@
-"""Tests database access from three languages, with and without declared connections."""
+"""Tests database access from three languages, with and without connections, and the guide on state."""
 
 import json
+import re
 import shutil
+import textwrap
 import time
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from tests.cluster.server import Server
+from tests.cluster.server import Server, eventually
+from tests.docs.pages import blocks, read_page
 from tests.node import public_packages, servers
-from tests.node.conftest import Make
+from tests.node.conftest import KEY, Make
 from tests.node.environment import Environment
 from tests.node.fake_serving import serving
 from tests.node.images import Images
@@ -119,8 +123,9 @@ def data(server: Server, images: Images, programs: Path) -> Iterator[str]:
 
 
 @pytest.fixture(scope="module")
-def environment(make: Make, data: str, names: None) -> Iterator[Environment]:
+def environment(make: Make, data: str, names: None, storage: tuple[str, Any]) -> Iterator[Environment]:
     addresses = {name: f"{service}.{data}.svc:{port}" for name, (service, port) in servers.NAMES.items()}
+    addresses["files"] = storage[0].removeprefix("http://").replace(":", "/32:")
     with make(functionConnections=json.dumps(addresses)) as environment, serving(environment):
         yield environment
 
@@ -176,6 +181,70 @@ def test_functions_reach_only_declared_connections(
 
     mailbox = environment.server.call(f"/api/v1/namespaces/{data}/pods/servers:8025/proxy/api/v1/messages")
     assert [message["Subject"] for message in mailbox["messages"]] == ["green"]
+
+
+STATE_EXAMPLES = ("counter", "ledger", "reports")
+"""Module names for the Python examples of the guide, in their order."""
+STATE_HANDLER = """
+import importlib, os
+import psycopg
+
+def handler(event, context):
+    if "sql" in event:
+        with psycopg.connect(os.environ["DATABASE_URL"], connect_timeout=5) as database:
+            return database.execute(event["sql"]).statusmessage
+    return importlib.import_module(event["example"]).handler(event, context)
+"""
+
+
+@pytest.mark.downloads
+def test_state_guide_ignores_duplicate_events(
+    environment: Environment, registries: Registries, data: str, storage: tuple[str, Any], tmp_path: Path
+) -> None:
+    guide, (storage_url, s3) = read_page("guides/state.md"), storage
+    examples = dict(zip(STATE_EXAMPLES, blocks(guide, "python"), strict=True))
+    files = {
+        **{f"{name}.py": code for name, code in examples.items()},
+        "parser.py": STATE_HANDLER,
+        "function.yaml": textwrap.dedent(re.search(r"```yaml\n(.*?) *```", guide, re.DOTALL)[1]),
+        "requirements.txt": "\n".join(re.findall(r"Add `(\S+)` to\s+requirements.txt", guide)),
+    }
+    for folder in ("state", "packages"):
+        (tmp_path / folder).mkdir()
+    for path, text in files.items():
+        (tmp_path / "state" / path).write_text(text)
+    public_packages.mirror_dependencies(registries, tmp_path / "state", tmp_path / "packages")
+    s3.create_bucket(Bucket=data, CreateBucketConfiguration={"LocationConstraint": KEY["region_name"]})
+    variables = {
+        "REDIS_URL": f"redis://redis.{data}.svc",
+        "DATABASE_URL": f"postgresql://postgres@postgres.{data}.svc/postgres",
+        "BUCKET": data,
+        "AWS_ENDPOINT_URL_S3": storage_url,
+        "AWS_DEFAULT_REGION": KEY["region_name"],
+        "AWS_ACCESS_KEY_ID": KEY["aws_access_key_id"],
+        "AWS_SECRET_ACCESS_KEY": KEY["aws_secret_access_key"],
+    }
+    flags = [f"--env={name}={value}" for name, value in variables.items()]
+    status, output = environment.kn(tmp_path, "deploy", "state", *flags)
+    assert status == 0, output
+
+    def invoke(event_id: str, **event: object) -> Any:
+        status, output = environment.kn(tmp_path, "invoke", "state", json.dumps(event), "--id", event_id)
+        assert status == 0, output
+        return json.loads(output)
+
+    def deliver(**event: object) -> list[Any]:
+        """Return the responses to an event, its duplicate, and another event."""
+        return [invoke(event_id, **event) for event_id in ("first", "first", "second")]
+
+    (table,) = blocks(guide, "sql")
+    # Policies apply to a new pod with a delay.
+    eventually(lambda: environment.kn(tmp_path, "invoke", "state", json.dumps({"sql": table}))[0] == 0)
+    assert [each["orders"] for each in deliver(example="counter", customer="ada")] == [1, 1, 2]
+    assert [each["balance"] for each in deliver(example="ledger", customer="ada", cents=5)] == [5, 5, 10]
+    keys = {each["key"] for each in deliver(example="reports")}
+    assert len(keys) == 2
+    assert {entry["Key"] for entry in s3.list_objects_v2(Bucket=data)["Contents"]} == keys
 
 
 def reason(environment: Environment, data: str, connection: str) -> str:
