@@ -136,7 +136,10 @@ class CustomEventRouter:
             for function, subscription in subscriptions.items()
         }
         chains.reject_cycle(event.function, types_by_function)
-        return chains.describe_routing(event.function, types_by_function) if event.meta.dry_run else []
+        if not event.meta.dry_run:
+            return []
+        serves_http = bool(configuration.http or configuration.public)
+        return chains.describe_routing(event.function, types_by_function, serves_http=serves_http)
 
     def connections(self, function: FunctionId) -> tuple[list[chains.EventRoute], list[chains.EventRoute]]:
         """Return the current event routes into and out of a function."""

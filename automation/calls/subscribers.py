@@ -203,6 +203,7 @@ HOPS: Final = "hops"
 """Extension attribute with the number of chained invocations that led to this event."""
 MAX_HOPS: Final = 100
 """Maximum length of a chain. The RabbitMQ Broker never stops a loop by itself."""
+_HTTP_RESPONSE_NOTICE: Final = "the response to an HTTP request is not published; publish events with `emit`"
 
 
 @dataclass(frozen=True)
@@ -237,8 +238,10 @@ def parse_event_types(on: str, answers: str) -> EventTypes:
         return EventTypes()
 
 
-def describe_routing(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -> list[str]:
-    """Describe which other functions subscribe to a function's events and to its responses."""
+def describe_routing(
+    function: FunctionId, links: Mapping[FunctionId, EventTypes], *, serves_http: bool = False
+) -> list[str]:
+    """Describe which other functions subscribe to the events that a function receives and publishes."""
     types = links[function]
     others = _in_same_tenant(function, links)
     co_subscribers = {
@@ -252,9 +255,10 @@ def describe_routing(function: FunctionId, links: Mapping[FunctionId, EventTypes
             if names
         ),
         *(
-            f"the returned event {returned_type} triggers {_format_functions(names)}"
+            f"the published event {returned_type} triggers {_format_functions(names)}"
             for returned_type, names in downstream.items()
         ),
+        *([_HTTP_RESPONSE_NOTICE] if serves_http and downstream else []),
     ]
 
 

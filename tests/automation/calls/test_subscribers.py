@@ -140,10 +140,12 @@ def test_plan_lists_related_subscribers():
         OTHERS: parse_event_types('[{"type": "order.paid"}]', ""),
     }
     returned_lines = [
-        "the returned event invoice.made triggers acme/c",
-        "the returned event paper.out triggers no function",
+        "the published event invoice.made triggers acme/c",
+        "the published event paper.out triggers no function",
     ]
     assert chains.describe_routing(A, links) == ["order.paid also triggers acme/b", *returned_lines]
+    assert "publish events with `emit`" in chains.describe_routing(A, links, serves_http=True)[-1]
+    assert "emit" not in str(chains.describe_routing(B, links, serves_http=True))
     assert (
         parse_event_types("spoilt", "")
         == parse_event_types("", "[]")
