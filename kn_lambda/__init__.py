@@ -23,6 +23,8 @@
   restoration       restores all functions after a loss
   event_data        reads the data of invocations and events
   function_yaml     reads function.yaml
+  function_schema   derives its JSON Schema
+  function_checks   explains its errors, and warns about misnamed files
   function_names    validates function names and derives them from folders
   function_folders  detects folders that contain several functions
   uploads           uploads a folder's code
@@ -35,13 +37,36 @@
   durable_functions detects functions that use an AWS durable execution SDK
   git               runs Git and finds the deployed commit
   dev_process       runs a function locally
-  dev_packages      installs its packages
+  dev_runner        restarts it after changes
+  dev_router        delivers events between such functions
+  dev_server        replaces the control plane's routes for them
+  dev_debugging     connects debuggers to them
+  dev_ports         chooses their ports
+  dev_packages      installs a function's packages
   file_changes      watches its files
   child_processes   starts processes that never outlive this one
   platform_code     makes the platform's packages importable
+  handler_api       what handlers import from this package, for editors and unit tests
+  testing           a context for unit tests of handlers
   pulumi            the Function resource for Pulumi programs, and its provider; no command imports it
   pulumi_plugin     `pulumi-resource-kn-lambda`, which serves that provider to Pulumi's CLI
 
-Without the `platform` extra, the only dependencies are packaging, pathspec, PyYAML and tree-sitter with two
-grammars. Slow imports are lazy, so that commands start fast.
+Without the `platform` extra, the only dependencies are packaging, pathspec, python-dotenv, PyYAML and
+tree-sitter with two grammars. Slow imports are lazy, so that commands start fast.
 """
+
+TYPE_CHECKING = False  # Importing typing would slow down `--help`.
+
+__all__ = ["Context", "EmitError", "emit", "emit_async"]
+
+if TYPE_CHECKING:
+    from kn_lambda.handler_api import Context, EmitError, emit, emit_async
+else:
+
+    def __getattr__(name: str) -> object:
+        """Import the handlers' names on first use, because no command needs them."""
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from importlib import import_module
+
+        return getattr(import_module("kn_lambda.handler_api"), name)

@@ -148,6 +148,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "run": (_switch("--fresh", "delete the functions of earlier sessions before starting"),),
     "init": (
         _positional("folder", "the folder to create (default: hello)", default="hello"),
+        _switch("--update", "add or update the files for editors and unit tests in an existing function"),
         _flag(
             "--template",
             "the kind of function: call (direct invocation, the default), event (event subscriber), "

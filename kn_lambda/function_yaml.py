@@ -1,12 +1,12 @@
 """Reads `function.yaml`, the specification in a function's folder."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from decimal import Decimal
 from difflib import get_close_matches
 from enum import Enum, auto
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from kn_common import textfiles
 from kn_lambda.errors import CommandError, Exit
@@ -42,15 +42,45 @@ _TRAILING_ZERO: Final = re.compile(r".*\.[0-9]+0")
 _TRUE: Final = ("true", "yes", "on")
 
 
+class Manifest(NamedTuple):
+    """A parsed function.yaml."""
+
+    path: Path
+    document: dict[str, Any]
+    lines: Mapping[str, int]
+    """The line of each key and list item, by its path, such as `spec.schedules[0].name`."""
+
+    def find_line(self, field: str) -> int:
+        """Return the line of a field, or of its nearest ancestor below the top level. 0 if there is none."""
+        snake_case = re.sub(r"[A-Z]", lambda match: f"_{match[0].lower()}", field)
+        parent = field[: max(field.rfind("."), field.rfind("["), 0)]
+        line = self.lines.get(field) or self.lines.get(snake_case)
+        return line or (self.find_line(parent) if "." in parent else 0)
+
+    def describe_problem(self, field: str, problem: str, *, example_of: str = "") -> str:
+        """Return a message with a problem's line, followed by examples of a field under `spec`."""
+        from kn_lambda.function_schema import format_examples
+
+        examples = format_examples(re.split(r"[.\[]", example_of)[0]) if example_of else ()
+        location = f"{self.path}:{line}" if (line := self.find_line(field)) else self.path
+        return "\n  ".join([f"{location}: {problem}", *(f"example: {text}" for text in examples)])
+
+
 def read_manifest(folder: Path) -> dict[str, Any]:
-    """Parse a folder's function.yaml. Return an empty dict if the file does not exist.
+    """Return the document in a folder's function.yaml, or an empty dict. Raises CommandError."""
+    manifest = load_manifest(folder)
+    return manifest.document if manifest else {}
+
+
+def load_manifest(folder: Path) -> Manifest | None:
+    """Parse a folder's function.yaml. Return None if the file does not exist.
 
     The control plane validates the values. This function checks only the sections that flags are merged into.
     Raises CommandError.
     """
     path = next((folder / name for name in MANIFESTS if (folder / name).exists()), None)
     if path is None:
-        return {}
+        return None
     import yaml
 
     reader = _LiteralYamlReader()
@@ -66,22 +96,31 @@ def read_manifest(folder: Path) -> dict[str, Any]:
         raise CommandError(f"{path} is nested too deeply or refers to itself", Exit.USAGE_ERROR) from error
     if not isinstance(document, dict):
         raise CommandError(f"{path} must contain metadata and spec", Exit.USAGE_ERROR)
-    if problems := [*reader.problems, *_misplaced_keys(document)]:
-        raise CommandError("\n".join(f"{path}: {problem}" for problem in problems), Exit.USAGE_ERROR)
+    manifest = Manifest(path, document, reader.lines)
+    problems = [manifest.describe_problem(*entry) for entry in (*reader.problems, *_misplaced_keys(document))]
+    problems = problems or [
+        manifest.describe_problem(field, problem, example_of=field.removeprefix("spec."))
+        for field, problem in _malformed_sections(document)
+    ]
+    if problems:
+        raise CommandError("\n".join(problems), Exit.USAGE_ERROR)
+    if (document.get("spec") or {}).get("http", False) is None:  # A bare `http:` enables it.
+        document["spec"]["http"] = {}
+    return manifest
+
+
+def _malformed_sections(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
+    """Yield the path and the problem of each section that flags cannot be merged into."""
     sections = {name: document.get(name) or {} for name in _TOP_LEVEL_KEYS}
-    if isinstance(sections["spec"], dict):
-        sections |= {f"spec.{name}": sections["spec"].get(name) or {} for name in _MERGED_SECTIONS}
-        if not _is_valid_env(sections["spec"].get("env") or {}):
-            raise CommandError(f"{path}: spec.env must map names to values", Exit.USAGE_ERROR)
-        if duplicate := _first_duplicate(sections["spec"].get("env")):
-            raise CommandError(
-                f"{path}: spec.env: {duplicate} is defined twice; remove one", Exit.USAGE_ERROR
-            )
-    if invalid := [name for name, section in sections.items() if not isinstance(section, dict)]:
-        raise CommandError(f"{path}: {invalid[0]} must be a mapping", Exit.USAGE_ERROR)
-    if sections["spec"].get("http", False) is None:  # A bare `http:` enables it.
-        sections["spec"]["http"] = {}
-    return document
+    if isinstance(spec := sections["spec"], dict):
+        sections |= {f"spec.{name}": spec.get(name) or {} for name in _MERGED_SECTIONS}
+        if not _is_valid_env(spec.get("env") or {}):
+            yield "spec.env", "spec.env must map names to values"
+        elif duplicate := _first_duplicate(spec.get("env")):
+            yield "spec.env", f"spec.env: {duplicate} is defined twice; remove one"
+    yield from (
+        (name, f"{name} must be a mapping") for name, value in sections.items() if not isinstance(value, dict)
+    )
 
 
 def variables_of(env: Any) -> dict[str, Any]:
@@ -94,6 +133,14 @@ def variables_of(env: Any) -> dict[str, Any]:
         )
         for variable in env or ()
     }
+
+
+def variables_as_list(variables: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the result of `variables_of` in the form of a container's `env`."""
+    return [
+        {"name": name, **value} if isinstance(value, Mapping) else {"name": name, "value": value}
+        for name, value in variables.items()
+    ]
 
 
 def _kind_of(key_path: _KeyPath) -> "_Kind":
@@ -109,14 +156,14 @@ def _kind_of(key_path: _KeyPath) -> "_Kind":
     return _Kind.TEXT
 
 
-def _misplaced_keys(document: dict[str, Any]) -> list[str]:
-    """Return errors for misspelled or misplaced top-level keys. Other unknown keys are ignored."""
+def _misplaced_keys(document: dict[str, Any]) -> list[tuple[str, str]]:
+    """Return misspelled or misplaced top-level keys with their errors. Other unknown keys are ignored."""
     problems = []
     for name in document:
         if name in (*_TOP_LEVEL_KEYS, "apiVersion", "kind"):
             continue
         if matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
-            problems.append(f"unknown key {name}; did you mean {matches[0]}?")
+            problems.append((name, f"unknown key {name}; did you mean {matches[0]}?"))
         elif name in (
             *_NUMERIC_SECTIONS,
             *_STRING_SECTIONS,
@@ -126,7 +173,7 @@ def _misplaced_keys(document: dict[str, Any]) -> list[str]:
             "canary",
         ):
             section = "metadata" if name in _METADATA_KEYS else "spec"
-            problems.append(f"{name} is not allowed at the top level; move it under {section}")
+            problems.append((name, f"{name} is not allowed at the top level; move it under {section}"))
     return problems
 
 
@@ -175,8 +222,9 @@ class _LiteralYamlReader:
     """
 
     def __init__(self) -> None:
-        self.problems: list[str] = []
-        """The errors, each with its key path and a remedy."""
+        self.problems: list[tuple[str, str]] = []
+        """The key paths with errors, and their messages."""
+        self.lines: dict[str, int] = {}
 
     def read(self, text: str) -> Any:
         """Return the document, or None if it is empty. Raises yaml.YAMLError or RecursionError."""
@@ -192,6 +240,8 @@ class _LiteralYamlReader:
         if tag == "map":
             return self._read_mapping(node, key_path)
         if tag == "seq":
+            for index, item in enumerate(node.value):
+                self.lines[_format_path((*key_path, index))] = item.start_mark.line + 1
             return [self._read_value(item, (*key_path, index)) for index, item in enumerate(node.value)]
         if isinstance(node.value, str) and tag in ("null", "str", "bool", "int", "float"):
             return self._read_scalar(tag, node.value, key_path, is_plain=not node.style)
@@ -207,6 +257,7 @@ class _LiteralYamlReader:
                     inner = self._read_value(part, key_path)
                     merged = {**inner, **merged} if isinstance(inner, dict) else merged
             elif isinstance(key.value, str):
+                self.lines[_format_path((*key_path, key.value))] = key.start_mark.line + 1
                 if key.value in mapping:
                     self._report((*key_path, key.value), "duplicate key; remove one")
                 mapping[key.value] = self._read_value(value, (*key_path, key.value))
@@ -244,8 +295,12 @@ class _LiteralYamlReader:
         )
 
     def _report(self, key_path: _KeyPath, problem: str) -> None:
-        path = "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in key_path)
-        self.problems.append(f"{path.lstrip('.') or 'the document'}: {problem}")
+        path = _format_path(key_path)
+        self.problems.append((path, f"{path or 'the document'}: {problem}"))
+
+
+def _format_path(key_path: _KeyPath) -> str:
+    return "".join(f"[{key}]" if isinstance(key, int) else f".{key}" for key in key_path).lstrip(".")
 
 
 def _parse_setting(text: str) -> Any:

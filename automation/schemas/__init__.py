@@ -48,6 +48,12 @@ def document(event_type: str, version: str) -> dict[str, Any]:
     return {"$schema": schema.pop("$schema"), "$id": path(event_type, version), **_inline_references(schema)}
 
 
+def definition(name: str) -> dict[str, Any]:
+    """Return a copy of a shared definition, with its references inlined."""
+    inlined: dict[str, Any] = _inline_references(_shared_definitions()[name])
+    return inlined
+
+
 @functools.cache
 def _shared_definitions() -> dict[str, Any]:
     definitions: dict[str, Any] = _read("definitions.json")["$defs"]

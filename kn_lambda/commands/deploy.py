@@ -14,8 +14,9 @@ from kn_lambda.commands.build import follow_build
 from kn_lambda.commands.missing_secrets import require_secrets
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_checks import explain_rejection, find_warnings
 from kn_lambda.function_secrets import function_secret_name
-from kn_lambda.function_yaml import read_manifest, variables_of
+from kn_lambda.function_yaml import read_manifest, variables_as_list, variables_of
 from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output
 from kn_lambda.plans import print_reply, send_change
@@ -36,7 +37,7 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
     with contextlib.nullcontext(shared) if shared else connect_service(args) as service:
         name, data, excluded = prepare_deployment(args, service, output)
         data |= git.commit_of(args)
-        with rollout.explain_interrupt(name):
+        with rollout.explain_interrupt(name), explain_rejection(_function_folder(args)):
             reply = send_change(service, EVENT_TYPE, data, args, name)
         if reply["status"] in ("planned", "parked") or args.no_wait:
             status = print_reply(reply, output, [name], service)
@@ -116,7 +117,7 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
             f"{folder} does not exist; specify a folder that contains code", Exit.USAGE_ERROR, "init hello"
         )
     has_folder = not (args.image and args.folder == ".")
-    manifest = read_manifest(folder if folder.is_dir() else folder.parent) if has_folder else {}
+    manifest = read_manifest(_function_folder(args)) if has_folder else {}
     metadata, spec = dict(manifest.get("metadata") or {}), dict(manifest.get("spec") or {})
     short_name = args.name or function_names.name_from_metadata(metadata)
     if not short_name:
@@ -135,6 +136,12 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
     spec = apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
     return name, {"metadata": metadata, "spec": spec, "layers": layers}
+
+
+def _function_folder(args: Namespace) -> Path:
+    """Return the folder with the function's function.yaml. The argument may also be a single file."""
+    path = Path(args.folder)
+    return path if path.is_dir() else path.parent
 
 
 def _fetch_current_variables(service: Service, name: str) -> dict[str, Any]:
@@ -170,10 +177,7 @@ def apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> 
     for name in args.unset:
         variables.pop(name, None)
     if variables or args.unset:
-        spec["env"] = [
-            {"name": name, **value} if isinstance(value, Mapping) else {"name": name, "value": value}
-            for name, value in variables.items()
-        ]
+        spec["env"] = variables_as_list(variables)
     scaling = {"minReplicas": args.min, "maxReplicas": args.max}
     if overrides := {name: value for name, value in scaling.items() if value not in (None, AUTO)}:
         spec["scaling"] = {**(spec.get("scaling") or {}), **overrides}
@@ -218,7 +222,8 @@ def plan(args: Namespace, output: Output) -> int:
     vars(args).update(plan=True, plan_id="", id="", reason="")
     with connect_service(args) as service:
         name, data, _ = prepare_deployment(args, service, output)
-        reply = send_change(service, EVENT_TYPE, data, args, name)
+        with explain_rejection(_function_folder(args)):
+            reply = send_change(service, EVENT_TYPE, data, args, name)
     print_reply(reply, output, [name])
     suggest_check(reply, args, name, output)
     has_changes = bool(reply["changes"] or reply.get("configuration"))
@@ -235,6 +240,9 @@ def prepare_deployment(
 ) -> tuple[str, dict[str, Any], Sequence[str]]:
     """Upload the code. Return the function's name, the event data and the excluded files."""
     name, data = build_event_data(args, service, output)
+    if "file" in data["layers"] and Path(args.folder).is_dir():
+        for warning in find_warnings(Path(args.folder)):
+            output.warn(warning)
     require_secrets(args, service, name, data["layers"], output)
     if args.image:
         data["spec"]["source"] = {"type": "image", "image": _parse_image(args.image)}

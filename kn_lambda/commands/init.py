@@ -1,44 +1,118 @@
-"""`init`: creates a function folder from a template."""
+"""`init`: creates a function folder from a template, with a unit test and files for editors."""
 
+import json
 import shlex
 from argparse import Namespace
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Final
 
 from kn_lambda import function_names
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_schema import build_schema
+from kn_lambda.function_yaml import MANIFESTS
 from kn_lambda.output import Output
-from service.console.starter_code import load_starter
+from service.console.starter_code import FOLDER, Starter, load_starter
+
+_SCHEMA_FILE: Final = ".function.schema.json"
+"""A copy in the project, because no URL serves the schema to every editor."""
+_SCHEMA_COMMENT: Final = f"# yaml-language-server: $schema={_SCHEMA_FILE}\n"
+_JS_TEST: Final = "tests/parser.test.mjs"
+_PROJECT: Final = "project"
+"""Subfolder of the templates with the files that the console does not use."""
+_TEST_FILES: Final = {
+    "python": "test_parser.py",
+    "nodejs": _JS_TEST,
+    "typescript": _JS_TEST,
+    "go": "parser_test.go",
+}
+_TEST_COMMANDS: Final = {
+    "python": ("pip install -r requirements.txt", "python -m unittest"),
+    "nodejs": ("npm install", "node --test"),
+    "typescript": ("npm install", "node --test"),
+    "go": ("", "go test"),
+}
+"""The commands that install the packages and that run the tests."""
+_JS_SUPPORT_FILES: Final = ("kn-lambda.d.ts", "tests/context.mjs", "tests/context.d.mts")
 
 
 def init(args: Namespace, output: Output) -> None:
-    """Write a starter function to a new folder."""
+    """Write a starter function to a new folder, or update the generated files of an existing one."""
     folder = Path(args.folder)
+    if args.update:
+        _update(folder, args, output)
+        return
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise CommandError(
             f"{folder} exists and is not empty", Exit.USAGE_ERROR, "choose another folder name"
         )
     function_names.name_from_folder(folder)
     try:
-        template = load_starter(args.template, args.language)
-        if not args.plan:
-            folder.mkdir(parents=True, exist_ok=True)
+        starter = load_starter(args.template, args.language)
     except LookupError as error:
         raise CommandError(str(error), Exit.USAGE_ERROR) from None
-    except OSError as error:
-        raise CommandError(f"cannot create {folder}: {error.strerror}", Exit.USAGE_ERROR) from None
+    files = _starter_files(starter) | _generated_files(
+        is_javascript=starter.language.packages == "package.json"
+    )
+    if not _write(folder, files, "created", args, output):
+        return
+    quoted_folder, event = shlex.quote(str(folder)), shlex.quote(f"@{folder}/event.json")
+    output.info(f"  next: kn-lambda deploy {quoted_folder}")
+    if "durable" not in starter.spec:  # Durable runs need a platform.
+        output.info(f"  or run it without a platform: kn-lambda dev {quoted_folder} --event {event}")
+    install, test = _TEST_COMMANDS[args.language]
+    commands = filter(None, (f"cd {quoted_folder}", starter.packages and install, test))
+    output.info(f"  to run its unit test: {' && '.join(commands)}")
+
+
+def _starter_files(starter: Starter) -> dict[str, str]:
+    language, project = starter.language, FOLDER / starter.template.name / _PROJECT
     # An empty requirements.txt shows the user where to list dependencies.
-    files = {"requirements.txt": ""} if args.language == "python" else {}
-    files |= template.files
+    files = {"requirements.txt": ""} if language.name == "python" else {}
+    files |= starter.files
+    for name in (language.file, _TEST_FILES[language.name]):
+        if (project / name).exists():
+            files[name] = (project / name).read_text("utf-8").replace("../parser.js", f"../{language.file}")
+    return files | {MANIFESTS[0]: _SCHEMA_COMMENT + files.get(MANIFESTS[0], "spec:\n")}
+
+
+def _generated_files(*, is_javascript: bool) -> dict[str, str]:
+    """Return the files that depend on this release, and that the user does not edit."""
+    names = _JS_SUPPORT_FILES if is_javascript else ()
+    return {
+        _SCHEMA_FILE: json.dumps(build_schema(), ensure_ascii=False) + "\n",
+        **{name: (FOLDER / _PROJECT / name).read_text("utf-8") for name in names},
+    }
+
+
+def _update(folder: Path, args: Namespace, output: Output) -> None:
+    if not folder.is_dir():
+        raise CommandError(f"{folder} is not a folder; --update needs an existing function", Exit.USAGE_ERROR)
+    is_javascript = (folder / "package.json").exists() or any(folder.glob("*.[jt]s"))
+    files = _generated_files(is_javascript=is_javascript)
+    for name in files.keys() & _JS_SUPPORT_FILES:
+        if (folder / name).exists() and b"kn-lambda" not in (folder / name).read_bytes():
+            output.warn(f"{folder / name} is not updated, because `init` did not write it")
+            del files[name]
+    if _write(folder, files, "updated", args, output):
+        manifests = [(folder / name).read_bytes() for name in MANIFESTS if (folder / name).exists()]
+        if not any(_SCHEMA_FILE.encode() in content for content in manifests):
+            output.info(f"  add this line to the top of {MANIFESTS[0]}: {_SCHEMA_COMMENT.strip()}")
+
+
+def _write(folder: Path, files: Mapping[str, str], action: str, args: Namespace, output: Output) -> bool:
+    """Write the files, or list them for a dry run. Return whether they were written."""
     if args.plan:
         from kn_lambda.dry_runs import print_dry_run
 
-        message = f"{folder} would be created with {', '.join(sorted(files))}"
+        message = f"{folder} would be {action} with {', '.join(sorted(files))}"
         print_dry_run(output, message, str(folder), folder=str(folder))
-        return
-    for name, text in files.items():
-        (folder / name).write_text(text, "utf-8")
+        return False
+    try:
+        for name, text in files.items():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).write_text(text, "utf-8")
+    except OSError as error:
+        raise CommandError(f"cannot {action[:-1]} {folder}: {error.strerror}", Exit.USAGE_ERROR) from None
     output.result({"folder": str(folder)}, str(folder), [str(folder)])
-    quoted_folder, event = shlex.quote(str(folder)), shlex.quote(f"@{folder}/event.json")
-    output.info(f"  next: kn-lambda deploy {quoted_folder}")
-    if "durable" not in template.spec:  # Durable runs need a platform.
-        output.info(f"  or run it without a platform: kn-lambda dev {quoted_folder} --event {event}")
+    return True

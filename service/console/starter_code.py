@@ -1,7 +1,7 @@
 """Starter functions for `kn-lambda init` and the console. Each works without changes.
 
 A template is a folder in `starters`. It contains the code and dependency file for each language, and the
-shared files.
+shared files. The `project` folders have the unit tests and the types, which only `kn-lambda init` writes.
 """
 
 from collections.abc import Mapping
@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import yaml
 
-_FOLDER: Final = Path(__file__).parent / "starters"
+FOLDER: Final = Path(__file__).parent / "starters"
 _SHARED: Final = ("function.yaml", "event.json")
 
 
@@ -109,7 +109,7 @@ def load_starter(template: str, language: str) -> Starter:
             f"template {template} is not available in {language}; allowed: {', '.join(allowed)}"
         )
     selected = LANGUAGES[language]
-    paths = (_FOLDER / template / name for name in (selected.file, selected.packages, *_SHARED))
+    paths = (FOLDER / template / name for name in (selected.file, selected.packages, *_SHARED))
     files = {selected.packages: selected.empty} if selected.empty else {}
     files |= {path.name: path.read_text("utf-8") for path in paths if path.exists()}
     return Starter(TEMPLATES[template], selected, files)

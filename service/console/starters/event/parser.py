@@ -1,4 +1,7 @@
-def handler(event, context):
+from kn_lambda import Context
+
+
+def handler(event: dict, context: Context) -> dict:
     """Confirms an order. An event can be delivered twice, with the same context.event.id."""
     if "rawPath" in event:  # an HTTP request, for example from a browser
         return {"text": "This function handles order.created events."}

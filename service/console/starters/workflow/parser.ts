@@ -1,12 +1,14 @@
-import { withDurableExecution } from "@aws/durable-execution-sdk-js";
+import { type DurableContext, withDurableExecution } from "@aws/durable-execution-sdk-js";
 
 // Pays amounts up to 100 immediately. A larger amount waits for approval,
 // in the console or with `kn-lambda runs callback`.
-export const handler = withDurableExecution(async ({ amount }: { amount: number }, context) => {
+export async function pay({ amount }: { amount: number }, context: DurableContext) {
   if (amount > 100) {
     const approval = await context.waitForCallback("approval", async () => console.log(`Pay ${amount}?`));
     if (!JSON.parse(approval)) return { paid: 0 };
   }
   // Put side effects in a step. Its result is stored, so a completed step does not run again.
   return { paid: await context.step("pay", async () => amount) };
-});
+}
+
+export const handler = withDurableExecution(pay);

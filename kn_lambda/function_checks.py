@@ -1,0 +1,139 @@
+"""Explains the errors in a function.yaml, and finds likely mistakes in a function's folder."""
+
+import contextlib
+import re
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, Final
+
+from kn_lambda.errors import CommandError
+from kn_lambda.function_yaml import MANIFESTS, Manifest, load_manifest, variables_as_list, variables_of
+
+_PROBLEM: Final = re.compile(r"\s*(?:spec|layers\.file)\.(?P<field>[^\s:]+): (?P<text>.*)")
+"""A problem as the control plane reports it. `layers.file` is its copy of the file's `spec`."""
+_UNKNOWN_FIELD: Final = "unknown field; allowed: "
+_PROBLEM_COUNT: Final = re.compile(r"the event has \d+ problems.*")
+_PLACEHOLDER: Final = re.compile(r"\$\{[A-Za-z_]\w*[^{}\n]{0,100}\}")
+_CODE_FIELDS: Final = ("spec.runtime.command", "spec.source.inline")
+"""Fields in which a shell or a program gives `${NAME}` a meaning."""
+_MISNAMED_FILES: Final = {
+    "function.yaml": r"(?:func|functions?)\.(?:ya?ml|json)(?:\.txt)?",
+    "requirements.txt": r"requirements?\.txt(?:\.txt)?",
+    "pyproject.toml": r"pyproject\.toml",
+    "package.json": r"packages?\.json",
+    "go.mod": r"go\.mod",
+    "Procfile": r"procfile(?:\.txt)?",
+    "Dockerfile": r"dockerfile(?:\.txt)?",
+}
+"""Patterns for the wrong names of each file, which are matched in any case."""
+
+
+@contextlib.contextmanager
+def explain_rejection(folder: Path) -> Iterator[None]:
+    """Add lines, suggestions and examples to the control plane's errors about the folder's function.yaml.
+
+    The CLI does not validate the file itself, because the control plane may know newer fields.
+    """
+    try:
+        yield
+    except CommandError as error:
+        lines = error.message.split("\n")
+        if any(map(_PROBLEM.fullmatch, lines)) and (manifest := load_manifest(folder)):
+            problems = (line for line in lines if not _PROBLEM_COUNT.fullmatch(line))
+            error.message = "\n".join(_explain_problems(manifest, problems))
+        raise
+
+
+def validate_locally(folder: Path) -> list[str]:
+    """Return the problems for which a control plane of this release would reject the function.yaml."""
+    from automation.errors import InvalidEvent
+    from automation.events.parser import parse
+    from automation.events.types import NEWER
+
+    if not (manifest := load_manifest(folder)):
+        return []
+    uploaded_source = {"type": "s3", "s3": {"bucket": "code", "key": "code.tar.gz"}}
+    spec = {"source": uploaded_source, **(manifest.document.get("spec") or {})}
+    if spec.get("env"):
+        spec["env"] = variables_as_list(variables_of(spec["env"]))
+    attributes = {
+        "specversion": "1.0",
+        "id": "dev",
+        "source": "dev",
+        "type": f"{NEWER}command.service.update",
+    }
+    try:
+        parse(
+            attributes,
+            {"metadata": {"name": "dev", "namespace": "dev"}, "spec": spec},
+            correlation_id="dev",
+            traceparent=None,
+        )
+    except InvalidEvent as error:
+        return _explain_problems(manifest, error.details or [error.message])
+    return []
+
+
+def _explain_problems(manifest: Manifest, problems: Iterable[str]) -> list[str]:
+    """Return the control plane's messages in the order of the file. Those about other things come last."""
+    explained: dict[str, int] = {}
+    for problem in problems:
+        match = _PROBLEM.fullmatch(problem)
+        if match and (line := manifest.find_line(f"spec.{match['field']}")):
+            explained[_explain(manifest, match["field"], match["text"])] = line
+        else:  # A flag may have caused it.
+            explained[problem] = max(manifest.lines.values(), default=0) + 1
+    return sorted(explained, key=explained.__getitem__)
+
+
+def _explain(manifest: Manifest, field: str, text: str) -> str:
+    from kn_lambda.function_schema import suggest_field
+
+    example_of = field
+    if text.startswith(_UNKNOWN_FIELD):
+        parent, _, name = field.rpartition(".")
+        allowed = text.removeprefix(_UNKNOWN_FIELD).split(", ")
+        if suggestion := suggest_field(name, allowed, is_section=not parent):
+            text, example_of = f"unknown field; did you mean {suggestion}?", parent or suggestion
+    return manifest.describe_problem(f"spec.{field}", f"spec.{field}: {text}", example_of=example_of)
+
+
+def find_warnings(folder: Path) -> list[str]:
+    """Return warnings about ignored files and about placeholders in function.yaml. Raises CommandError."""
+    manifest = load_manifest(folder)
+    return [*_misnamed_files(folder), *(_placeholders(manifest, "", manifest.document) if manifest else ())]
+
+
+def _misnamed_files(folder: Path) -> Iterator[str]:
+    names = sorted(path.name for path in folder.iterdir() if path.is_file())
+    manifests = [name for name in MANIFESTS if (folder / name).exists()]
+    if len(manifests) > 1:
+        yield f"{folder / manifests[1]} is ignored, because the folder also has {manifests[0]}"
+    for expected, pattern in _MISNAMED_FILES.items():
+        if expected not in names and not (manifests and expected in MANIFESTS):
+            for name in (name for name in names if re.fullmatch(pattern, name, re.IGNORECASE)):
+                is_knative = name.lower().startswith("func.")
+                remedy = (
+                    f"move its settings to {expected}, which has another format"
+                    if is_knative
+                    else f"rename it to {expected}"
+                )
+                yield f"{folder / name} is ignored; {remedy}"
+
+
+def _placeholders(manifest: Manifest, field: str, value: Any) -> Iterator[str]:
+    if field in _CODE_FIELDS:
+        return
+    if isinstance(value, dict):
+        for name, child in value.items():
+            yield from _placeholders(manifest, f"{field}.{name}".lstrip("."), child)
+    elif isinstance(value, list):
+        for index, child in enumerate(value):
+            yield from _placeholders(manifest, f"{field}[{index}]", child)
+    elif isinstance(value, str) and (match := _PLACEHOLDER.search(value)):
+        remedy = (
+            "pass the value with --env or --secret" if field.startswith("spec.env") else "write the value"
+        )
+        yield manifest.describe_problem(
+            field, f"{field}: {match[0]} is not expanded and stays literal text; {remedy}"
+        )

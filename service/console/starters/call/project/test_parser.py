@@ -1,0 +1,8 @@
+import unittest
+
+from parser import handler
+
+
+class HandlerTest(unittest.TestCase):
+    def test_greets_by_name(self):
+        self.assertEqual(handler({"name": "Ada"}), {"greeting": "Hello, Ada!"})

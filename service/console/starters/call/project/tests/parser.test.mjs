@@ -1,0 +1,7 @@
+import assert from "node:assert/strict";
+import test from "node:test";
+import { handler } from "../parser.js";
+
+test("greets by name", async () => {
+  assert.deepEqual(await handler({ name: "Ada" }), { greeting: "Hello, Ada!" });
+});

@@ -1,0 +1,10 @@
+import unittest
+from datetime import UTC, datetime
+
+from parser import handler
+
+
+class HandlerTest(unittest.TestCase):
+    def test_returns_current_time(self):
+        started_at = datetime.now(UTC)
+        self.assertGreaterEqual(handler({})["ran"], started_at)
