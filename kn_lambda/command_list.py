@@ -2,7 +2,7 @@
 
 COMMANDS = {
     "init": ("create a function folder from a template", "init:init"),
-    "dev": ("run a function locally and restart it when a file changes", "dev:dev"),
+    "dev": ("run functions locally and restart them when a file changes", "dev:dev"),
     "deploy": ("build and deploy function folders, and print their URLs", "deploy_folders:deploy_folders"),
     "plan": ("show what `deploy` would change", "deploy:plan"),
     "trial": ("show the results of the replay test that `deploy --try` started", "changes:trial"),

@@ -1,5 +1,6 @@
 """Runs a folder's function as a local process, with the same runtime wrapper as its image."""
 
+import base64
 import contextlib
 import functools
 import json
@@ -18,6 +19,7 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
+from urllib.parse import unquote
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import (
@@ -28,6 +30,8 @@ from automation.events.configuration import (
 )
 from automation.events.field_readers import Fields
 from automation.events.function_spec.settings import http_settings
+from automation.events.http_binding import STRUCTURED
+from automation.events.types import NEWER
 from automation.logs.lines import parse_message
 from automation.source import (
     go,
@@ -50,7 +54,9 @@ from automation.source.start_commands import apply_command
 from components.manifests.function import COMMAND_PREFIX, OWN_SERVER, WEB, health_path
 from components.manifests.function_variables import RESERVED
 from kn_lambda import child_processes, platform_code
+from kn_lambda.dev_debugging import Debugger
 from kn_lambda.dev_packages import find_venv_python, install_packages, reject_uninstalled_workspace
+from kn_lambda.dev_ports import LOCALHOST
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import read_manifest, variables_of
 from kn_lambda.gitignore import MODULES, folders_up_to_root
@@ -58,11 +64,11 @@ from kn_lambda.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.output import Output
 from kn_lambda.project_files import collect_contents, list_files, stale_build_warning
 
-LOCALHOST: Final = "127.0.0.1"
 _STARTUP_TIMEOUT_SECONDS: Final = 20
 _MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
 """Captures the build stage's setup, its last command, and the final stage."""
 _COMPILER: Final = "compiler"
+_http: Final = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 Installer = Callable[[str], Path | None]
 """Runs a stage's install steps. Returns the local equivalent of `/app`, or None if there are no steps."""
@@ -76,6 +82,15 @@ class RunningFunction(NamedTuple):
     """The value of the wrapper's HANDLER variable."""
 
 
+class Reply(NamedTuple):
+    """A function's response to an event."""
+
+    status: int
+    attributes: Mapping[str, str]
+    body: dict[str, Any]
+    """Has a `result` or an `error`."""
+
+
 @contextlib.contextmanager
 def serve(
     folder: Path,
@@ -84,19 +99,23 @@ def serve(
     explicit_handler: str,
     output: Output,
     variables: Mapping[str, str],
+    debugger: Debugger | None = None,
 ) -> Iterator[RunningFunction]:
     """Run the function and print its output. Raises CommandError if its code is invalid.
 
     `work_dir` holds generated files. `explicit_handler` is the handler, if specified. `variables` are added
-    to those in the spec.
+    to those in the spec, and override them.
     """
     spec = read_spec(folder)
     handler_setting = resolve_handler(spec, explicit_handler)
     name, folder = folder.name, folder if handler_setting else _find_web_member(folder, output.info)
     command, handler, defaults = _prepare_command(folder, work_dir, handler_setting, output.info)
+    if debugger:
+        command = debugger.wrap(command, handler, output.info)
     if _is_http_function(spec):
         handler = WEB + handler.removeprefix(WEB)
     env = {
+        "DRAIN_SECONDS": "1",  # A request in flight must not delay a restart.
         **_spec_variables(spec, defaults),
         "TIMEOUT_SECONDS": str(spec.get("timeoutSeconds") or ""),
         "FUNCTION_NAME": name,
@@ -121,7 +140,7 @@ def serve(
 
 def _find_web_member(folder: Path, report: Callable[[str], None]) -> Path:
     """Return the folder, or if it has no entry point, its only subfolder with a web application."""
-    code = _read_code(list_files(folder))
+    code = read_code(list_files(folder))
     try:
         languages.detect(code)
     except AmbiguousEntryPoint:
@@ -137,7 +156,8 @@ def _find_web_member(folder: Path, report: Callable[[str], None]) -> Path:
     return folder
 
 
-def _read_code(files: Mapping[str, Path]) -> Code:
+def read_code(files: Mapping[str, Path]) -> Code:
+    """Return a project's files with their content."""
     return in_memory({name: path.read_bytes() for name, path in files.items()})
 
 
@@ -172,41 +192,55 @@ def resolve_handler(spec: Mapping[str, Any], explicit_handler: str) -> str:
     return explicit_handler or runtime.get("handler") or command or ""
 
 
-def wait_until_ready(function: RunningFunction, port: int) -> bool:
-    """Wait until the function is listening. Return False if it exits first or the wait times out."""
+def wait_until_ready(
+    function: RunningFunction, port: int, is_cancelled: Callable[[], bool] | None = None
+) -> bool:
+    """Wait until the function is listening. Return False if it exits first or the wait is cancelled.
+
+    Without `is_cancelled`, the wait has a timeout.
+    """
     deadline = time.monotonic() + _STARTUP_TIMEOUT_SECONDS
-    while function.process.poll() is None and time.monotonic() < deadline:
+    while function.process.poll() is None:
         try:
-            with urllib.request.urlopen(
-                f"http://{LOCALHOST}:{port}{health_path(function.handler)}", timeout=1
-            ):
+            with _http.open(f"http://{LOCALHOST}:{port}{health_path(function.handler)}", timeout=1):
                 return True
         except OSError:
+            if is_cancelled() if is_cancelled else time.monotonic() > deadline:
+                break
             time.sleep(0.05)
     return False
 
 
-def invoke_local(port: int, data: Any, *, as_event: bool = False) -> dict[str, Any]:
-    """Invoke the function and return its response, which has a `result` or an `error`.
-
-    An HTTP function needs `as_event`, or it treats the invocation as a plain request.
-    """
-    is_json = not isinstance(data, bytes)
-    event = {"ce-specversion": "1.0", "ce-id": str(uuid.uuid4()), "ce-source": "kn-lambda", "ce-type": "call"}
-    request = urllib.request.Request(
-        f"http://{LOCALHOST}:{port}/",
-        json.dumps(data).encode() if is_json else data,
-        {
-            "Content-Type": "application/json" if is_json else "application/octet-stream",
-            **(event if as_event else {}),
+def build_invocation(data: Any) -> dict[str, Any]:
+    """Return the event of a synchronous invocation, as `kn-lambda invoke` sends it."""
+    is_bytes = isinstance(data, bytes)
+    return {
+        "specversion": "1.0",
+        "id": str(uuid.uuid4()),
+        "source": "kn-lambda",
+        "type": f"{NEWER}invoke.sync",
+        "data": {
+            "payload": base64.b64encode(data).decode() if is_bytes else data,
+            "isBase64Encoded": is_bytes,
         },
+    }
+
+
+def post_event(port: int, event: Mapping[str, Any]) -> Reply:
+    """Send an event to a function. Raises OSError if there is no response."""
+    request = urllib.request.Request(
+        f"http://{LOCALHOST}:{port}/", json.dumps(event).encode(), {"Content-Type": STRUCTURED}
     )
     try:
-        with urllib.request.urlopen(request) as response:  # noqa: S310
-            body: dict[str, Any] = json.load(response)
+        response = _http.open(request)
     except urllib.error.HTTPError as error:
-        body = json.load(error)
-    return body
+        response = error
+    with response:
+        headers = response.headers.items()
+        attributes = {
+            name.lower()[3:]: unquote(text) for name, text in headers if name.lower().startswith("ce-")
+        }
+        return Reply(response.status, attributes, json.load(response))
 
 
 def _prepare_command(
@@ -218,7 +252,7 @@ def _prepare_command(
     progress messages for slow steps. Raises CommandError.
     """
     files = list_files(folder, explicit_handler)
-    code, _ = apply_command(_read_code(files), explicit_handler)
+    code, _ = apply_command(read_code(files), explicit_handler)
     dependencies = find_dependencies(folder, files.values())
     try:
         detected = languages.detect(code, None, explicit_handler)
@@ -245,7 +279,7 @@ def _prepare_command(
             files = merge_contents(
                 folder, collect_contents(folder, explicit_handler), dependencies, work_dir
             ).files
-            code, _ = apply_command(_read_code(files), explicit_handler)
+            code, _ = apply_command(read_code(files), explicit_handler)
             entry = f"{monorepos.function_folder(code)}/{entry}"
         # Add a default go.mod, as image builds do.
         elif detected.language is languages.GO and languages.GO.manifest not in code:

@@ -34,14 +34,31 @@ class FolderWatcher:
         self._list_files = list_files
         self._snapshot = _take_snapshot(folder)
         self._files = self._relevant_files()
+        self._extra_paths: Collection[Path] = ()
+        self._extra_snapshot: Snapshot = {}
 
-    def wait(self) -> None:
-        """Block until a file changes."""
+    def watch_also(self, paths: Collection[Path]) -> None:
+        """Replace the other files and folders in which every change counts. They need not exist."""
+        self._extra_paths = paths
+        self._extra_snapshot = _snapshot_of_paths(paths)
+
+    def wait(self, is_cancelled: Callable[[], bool] = bool) -> bool:
+        """Block until a file changes. Return False if the wait is cancelled first."""
         while not self.has_changed():
+            if is_cancelled():
+                return False
             time.sleep(_POLL_SECONDS)
+        return True
 
     def has_changed(self) -> bool:
         """Return whether a file was changed, added or deleted since the previous call."""
+        has_extra_change = _snapshot_of_paths(self._extra_paths) != self._extra_snapshot
+        if has_extra_change:
+            time.sleep(_SETTLE_SECONDS)
+            self.watch_also(self._extra_paths)
+        return self._has_folder_changed() or has_extra_change
+
+    def _has_folder_changed(self) -> bool:
         before, current = self._snapshot, _take_snapshot(self._folder)
         if current == before:
             return False
@@ -60,6 +77,11 @@ class FolderWatcher:
             return {str(path) for path in self._list_files()}
         except CommandError:  # Any change may fix the error.
             return self._snapshot.keys()
+
+
+def _snapshot_of_paths(paths: Collection[Path]) -> Snapshot:
+    snapshots = (_take_snapshot(path) if path.is_dir() else {str(path): _version(path)} for path in paths)
+    return {path: version for snapshot in snapshots for path, version in snapshot.items()}
 
 
 def _take_snapshot(folder: Path) -> Snapshot:

@@ -168,9 +168,23 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("list the files without creating them"),
     ),
     "dev": (
-        _FOLDER,
-        _number("--port", "the port to listen on (default: 8080)", default=8080),
+        _positional(
+            "folder",
+            "the folder of a function or of several functions (default: the current folder)",
+            default=".",
+        ),
+        _number(
+            "--port", "the port to listen on, or the first of several (default: 8080, or the next free one)"
+        ),
         _flag("--event", "invoke the function with this data after each start", "DATA"),
+        _switch("--debug", "wait for a debugpy or Node.js debugger to attach"),
+        _flag(
+            "--debug-function",
+            "like --debug, for one of several functions",
+            "NAME",
+            action="append",
+            default=[],
+        ),
         _HANDLER,
     ),
     "deploy": (_FOLDER, *_SPEC, *_CHANGE_FLAGS, *_WAIT_FLAGS, _YES, *_MULTI_FOLDER_FLAGS),
@@ -406,7 +420,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
 }
 EXAMPLES = {
     "init": ("init hello", "init shop --template http --language typescript"),
-    "dev": ("dev hello --event @hello/event.json",),
+    "dev": ("dev hello --event @hello/event.json", "dev .", "dev hello --debug"),
     "deploy": (
         "deploy hello",
         "deploy hello --env MODE=fast --canary 10,50",

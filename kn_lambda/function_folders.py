@@ -50,7 +50,7 @@ def reject_parent_folder(folder: Path, code: Code, handler: str) -> None:
     if len(functions) > bool(detection) and not _is_function(code, entry, functions.values()):
         raise CommandError(
             f"{folder} contains function folders: {', '.join(functions)}; specify one of them, use "
-            "--changed to deploy all that have changed, or use --handler if they form a single function",
+            "`deploy --changed` for all that have changed, or use --handler if they form a single function",
             Exit.USAGE_ERROR,
             f"deploy {shlex.quote(str(folder / next(iter(functions))))}",
         )

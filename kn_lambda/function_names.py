@@ -1,6 +1,7 @@
 """Validates function names, qualifies them with a tenant, and derives them from folders."""
 
 import contextlib
+import os
 import re
 import shlex
 import unicodedata
@@ -19,6 +20,10 @@ _DATA_PREFIXES: Final = ("{", "[", '"', "@", "-")
 """Prefixes that mark an argument as data. No function name starts with them."""
 _NUMERIC_ARGUMENTS: Final = ("data", "revision", "percent", "revisions")
 """Arguments that follow the name and can be a number."""
+_SKIPPED_FOLDERS: Final = ("node_modules", "vendor", "venv", "site-packages", "__pycache__", "test", "tests")
+"""Folders that are not searched for functions. Hidden folders are also skipped."""
+_SOURCE_FOLDERS: Final = ("src", "lib", "dist", "build")
+"""A handler in one of these folders belongs to the parent project."""
 
 
 def name_error(name: str) -> str:
@@ -156,3 +161,29 @@ def is_function(folder: Path) -> bool:
     code = Code(files, lambda members: iter([(Path(member.place).read_bytes(),) for member in members]))
     detection = try_detect(code)
     return bool(find_entry_file(code) or (detection and detection.application and "__init__.py" not in code))
+
+
+def find_function_folders(folder: Path, unrecognized: list[Path]) -> list[Path]:
+    """Return the folder if it is a function, otherwise the function folders below it.
+
+    Projects without a function are added to `unrecognized`. They may be libraries, or have deeply nested
+    handlers.
+    """
+    from kn_lambda.function_folders import PROJECT_FILES
+
+    if not os.access(folder, os.R_OK | os.X_OK):
+        return []
+    if is_function(folder):
+        return [folder]
+    subfolders = (child for child in sorted(folder.iterdir()) if child.is_dir() and not child.is_symlink())
+    candidates = (
+        child for child in subfolders if child.name[0] != "." and child.name not in _SKIPPED_FOLDERS
+    )
+    function_folders = [path for child in candidates for path in find_function_folders(child, unrecognized)]
+    if any(folder / name in function_folders for name in _SOURCE_FOLDERS):
+        return [folder]
+    if not function_folders and any(
+        (folder / name).exists() for names in PROJECT_FILES.values() for name in names
+    ):
+        unrecognized.append(folder)
+    return function_folders

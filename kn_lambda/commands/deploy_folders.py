@@ -5,7 +5,6 @@ block the others.
 """
 
 import contextlib
-import os
 import time
 from argparse import Namespace
 from collections.abc import Iterable, Iterator
@@ -17,15 +16,11 @@ from kn_lambda import rollout
 from kn_lambda.client import Service, connect_service
 from kn_lambda.commands.deploy import build_event_data, deploy, print_ready
 from kn_lambda.errors import CommandError, Exit, UnreachableError
-from kn_lambda.function_names import is_function
+from kn_lambda.function_names import find_function_folders
 from kn_lambda.output import Output, sanitize, summarize_names, table
 
 _SINGLE_FUNCTION_FLAGS: Final = ("name", "image", "id", "plan_id")
 """Flags that apply to a single function only."""
-_SKIPPED_FOLDERS: Final = ("node_modules", "vendor", "venv", "site-packages", "__pycache__", "test", "tests")
-"""Folders that are not searched for functions. Hidden folders are also skipped."""
-_SOURCE_FOLDERS: Final = ("src", "lib", "dist", "build")
-"""A handler in one of these folders belongs to the parent project."""
 _UNCHANGED: Final = "unchanged"
 _READY: Final = "ready"
 _FAILED: Final = "failed"
@@ -92,7 +87,9 @@ def _find_folders(args: Namespace, output: Output) -> list[Path]:
     for folder in map(Path, (args.folder, *args.more)):
         if not folder.exists():
             raise CommandError(f"{folder} does not exist; nothing was deployed", Exit.USAGE_ERROR)
-        function_folders = _find_functions(folder, unrecognized) if args.changed and folder.is_dir() else []
+        function_folders = (
+            find_function_folders(folder, unrecognized) if args.changed and folder.is_dir() else []
+        )
         folders |= {path.resolve(): path for path in function_folders or [folder]}
     if names := [sanitize(path) for path in unrecognized if path.resolve() not in folders]:
         output.info(
@@ -100,32 +97,6 @@ def _find_folders(args: Namespace, output: Output) -> list[Path]:
             f"function"
         )
     return list(folders.values())
-
-
-def _find_functions(folder: Path, unrecognized: list[Path]) -> list[Path]:
-    """Return the folder if it is a function, otherwise the function folders below it.
-
-    Projects without a function are added to `unrecognized`. They may be libraries, or have deeply nested
-    handlers.
-    """
-    from kn_lambda.function_folders import PROJECT_FILES
-
-    if not os.access(folder, os.R_OK | os.X_OK):
-        return []
-    if is_function(folder):
-        return [folder]
-    subfolders = (child for child in sorted(folder.iterdir()) if child.is_dir() and not child.is_symlink())
-    candidates = (
-        child for child in subfolders if child.name[0] != "." and child.name not in _SKIPPED_FOLDERS
-    )
-    function_folders = [path for child in candidates for path in _find_functions(child, unrecognized)]
-    if any(folder / name in function_folders for name in _SOURCE_FOLDERS):
-        return [folder]
-    if not function_folders and any(
-        (folder / name).exists() for names in PROJECT_FILES.values() for name in names
-    ):
-        unrecognized.append(folder)
-    return function_folders
 
 
 def _create_deployments(folders: Iterable[Path], args: Namespace, service: Service) -> list[_Deployment]:

@@ -1,86 +1,232 @@
-"""`dev`: runs a function locally with its runtime wrapper, and restarts it after changes."""
+"""`dev`: runs a function or a folder of functions locally, and restarts each one after changes."""
 
+import contextlib
+import functools
 import json
+import os
+import queue
 import shlex
-import socket
-import tempfile
+import threading
+import time
 from argparse import Namespace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from components.manifests.function import WEB
 from kn_lambda import child_processes
-from kn_lambda.dev_process import (
-    LOCALHOST,
-    RunningFunction,
-    invoke_local,
-    read_spec,
-    resolve_handler,
-    serve,
-    wait_until_ready,
-)
+from kn_lambda.dev_debugging import Debugger, Terminal
+from kn_lambda.dev_ports import LOCALHOST, Ports
+from kn_lambda.dev_process import RunningFunction, read_code, read_spec, resolve_handler
+from kn_lambda.dev_router import Router, Target
+from kn_lambda.dev_runner import FunctionRunner
+from kn_lambda.dev_server import DevServer
 from kn_lambda.durable_functions import is_durable
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import read_data
-from kn_lambda.file_changes import FolderWatcher
+from kn_lambda.function_folders import try_detect
+from kn_lambda.function_names import find_function_folders, name_from_folder
+from kn_lambda.function_yaml import MANIFESTS, read_manifest
 from kn_lambda.output import Output
-from kn_lambda.project_files import collect_contents, list_files
+from kn_lambda.project_files import collect_contents
+
+_DEFAULT_PORT: Final = 8080
+_STOP_SECONDS: Final = 7
+"""How long Ctrl-C waits for the functions. One that is still being built ends with this process."""
+
+
+@dataclass
+class _PrefixedOutput(Output):
+    """Starts each message with a function's name."""
+
+    prefix: str = ""
+
+    def info(self, text: str) -> None:
+        super().info("\n".join(f"{self.prefix} | {line}" for line in text.split("\n")))
+
+    def error(self, error: CommandError, about: str = "") -> None:
+        super().error(error, about or self.prefix.rstrip())
 
 
 def dev(args: Namespace, output: Output) -> int:
-    """Run the function until Ctrl-C."""
-    folder = Path(args.folder).resolve()
-    if not folder.is_dir():
+    """Run the function, or all functions in the folder, until Ctrl-C."""
+    root = Path(args.folder).resolve()
+    if not root.is_dir():
         raise CommandError(f"{args.folder} is not a folder", Exit.USAGE_ERROR, "init hello")
-    event = read_data(args.event) if args.event else None
-    _require_free_port(args.port)
-    _reject_durable(folder, args)  # Fail now, because no file change can fix this.
-    watcher = FolderWatcher(
-        folder, lambda: list_files(folder, resolve_handler(read_spec(folder), args.handler)).values()
-    )
+    folders = [] if args.handler else _find_application(root)
     child_processes.exit_on_signals()
-    with tempfile.TemporaryDirectory(prefix="kn-lambda-") as work_dir:
-        while True:
-            try:
-                with serve(folder, Path(work_dir).resolve(), args.port, args.handler, output, {}) as process:
-                    if wait_until_ready(process, args.port):
-                        _announce(folder.name, process, args, event, output)
-                    watcher.wait()
-            except CommandError as error:
-                output.error(error)
-                watcher.wait()
-            output.info("a file changed; restarting")
+    if folders:
+        _run_application(root, _name_functions(folders, output), args, output)
+    else:
+        _run_function(root, args, output)
+    return Exit.DONE
 
 
-def _announce(name: str, process: RunningFunction, args: Namespace, event: Any, output: Output) -> None:
-    """Print the function's URL, and invoke it if an event was given."""
-    url, is_web = f"http://{LOCALHOST}:{args.port}", process.handler.startswith(WEB)
-    output.info(f"{name} is available at {url}; press Ctrl-C to stop")
-    if is_web:
-        output.info(f"  it serves HTTP requests; in another terminal, run: curl -i {url}/")
-    if args.event:
-        response = invoke_local(args.port, event, as_event=is_web)
-        result = response.get("error") or response["result"].get("body")
-        output.line(response, json.dumps(result, ensure_ascii=False))
+def _find_application(root: Path) -> list[Path]:
+    """Return the function folders below a folder, or nothing if the folder is one function."""
+    folders = [folder for folder in find_function_folders(root, []) if folder != root]
+    is_declared = any((folder / name).exists() for folder in folders for name in MANIFESTS)
+    if not folders or (len(folders) > 1 and is_declared):
+        return folders
+    # The folders may be parts of one project, such as its routes or its only web application.
+    try:
+        files = collect_contents(root).files
+    except CommandError:
+        return folders
+    return [] if len(folders) == 1 or try_detect(read_code(files)) else folders
 
 
-def _reject_durable(folder: Path, args: Namespace) -> None:
-    """Raise CommandError for a durable function, because only a platform can store its runs."""
-    spec = read_spec(folder)
-    if is_durable(spec, collect_contents(folder, resolve_handler(spec, args.handler)).durable):
+def _run_function(folder: Path, args: Namespace, output: Output) -> None:
+    name, ports = _function_name(folder), Ports()
+    event = read_data(args.event) if args.event else None
+    port = ports.take(_DEFAULT_PORT if args.port is None else args.port, is_required=args.port is not None)
+    if _is_durable(folder, args.handler):  # Fail now, because no file change can fix this.
         raise CommandError(
             f"{folder.name} is a durable function and needs a platform to store its runs; start one with "
             f"`kn-lambda run` in another terminal, then deploy {folder.name} after each change",
             Exit.USAGE_ERROR,
             f"deploy {shlex.quote(args.folder)}",
         )
+    debugger = _create_debuggers([name], args, ports).get(name)
+    server = DevServer(0, Router({name: Target(port)}, output), Terminal(output))
+
+    def announce(function: RunningFunction, has_crashed: bool) -> None:
+        url = f"http://{LOCALHOST}:{port}"
+        output.info(f"{folder.name} is available at {url}; press Ctrl-C to stop")
+        if function.handler.startswith(WEB):
+            output.info(f"  it serves HTTP requests; in another terminal, run: curl -i {url}/")
+        if args.event and not has_crashed:  # The event may have caused the crash.
+            _invoke(server.router, name, event, output)
+
+    with server.running():
+        FunctionRunner(
+            name=name,
+            folder=folder,
+            root=folder,
+            server=server,
+            output=output,
+            announce=announce,
+            handler=args.handler,
+            debugger=debugger,
+        ).run()
 
 
-def _require_free_port(port: int) -> None:
-    """Raise CommandError if another process uses the port and would receive the invocations."""
+def _invoke(router: Router, name: str, event: Any, output: Output) -> None:
     try:
-        socket.create_server((LOCALHOST, port)).close()
-    except (OSError, OverflowError) as error:
+        response = router.invoke(name, event, timeout=0).body
+    except OSError as error:
+        output.error(CommandError(f"{name} did not respond: {error}"))
+    else:
+        result = response.get("error") or response["result"].get("body")
+        output.line(response, json.dumps(result, ensure_ascii=False))
+
+
+def _run_application(root: Path, folders: Mapping[str, Path], args: Namespace, output: Output) -> None:
+    if args.event:
+        first_folder = os.path.relpath(next(iter(folders.values())))
         raise CommandError(
-            f"port {port} is not available: {error}", Exit.USAGE_ERROR, "choose another port with --port"
-        ) from error
+            f"--event needs a single function, but {args.folder} contains {', '.join(folders)}",
+            Exit.USAGE_ERROR,
+            f"dev {shlex.quote(first_folder)} --event {shlex.quote(args.event)}",
+        )
+    ports, first_port = Ports(), _DEFAULT_PORT if args.port is None else args.port
+    debuggers = _create_debuggers(list(folders), args, ports)
+    router = Router({name: Target(ports.take(first_port)) for name in folders}, output)
+    server = DevServer(ports.take(first_port), router, Terminal(output))
+    runners, width = [], max(map(len, folders))
+    for name, folder in folders.items():
+        prefixed = _PrefixedOutput(**vars(output), prefix=name.ljust(width))
+        runners.append(
+            FunctionRunner(
+                name=name,
+                folder=folder,
+                root=root,
+                server=server,
+                output=prefixed,
+                announce=functools.partial(_announce_url, router.targets[name].port, prefixed),
+                debugger=debuggers.get(name),
+            )
+        )
+    output.info(f"starting {', '.join(folders)}; press Ctrl-C to stop")
+    output.info(f"  to publish an event: kn-lambda send TYPE DATA --server {server.url}")
+    with server.running():
+        _run_all(runners)
+
+
+def _announce_url(port: int, output: Output, _function: RunningFunction, _has_crashed: bool) -> None:
+    output.info(f"available at http://{LOCALHOST}:{port}")
+
+
+def _run_all(runners: Sequence[FunctionRunner]) -> None:
+    """Run each function in a thread until this thread is interrupted, or one of them fails."""
+    for runner in runners:  # before any function can publish
+        with contextlib.suppress(CommandError):  # Its runner reports the error.
+            runner.subscribe()
+    defects: queue.Queue[Exception] = queue.Queue()
+
+    def run(runner: FunctionRunner) -> None:
+        try:
+            runner.run()
+        except Exception as error:
+            defects.put(error)
+
+    threads = [threading.Thread(target=run, args=(runner,), daemon=True) for runner in runners]
+    try:
+        for thread in threads:
+            thread.start()
+        raise defects.get()
+    finally:
+        for runner in runners:
+            runner.is_stopping.set()
+        deadline = time.monotonic() + _STOP_SECONDS
+        for thread in filter(threading.Thread.is_alive, threads):
+            thread.join(max(0, deadline - time.monotonic()))
+
+
+def _name_functions(folders: Sequence[Path], output: Output) -> dict[str, Path]:
+    """Return the folders that can run here, by function name. Raises CommandError."""
+    by_name: dict[str, Path] = {}
+    for folder in folders:
+        name = _function_name(folder)
+        if name in by_name:
+            raise CommandError(
+                f"{by_name[name]} and {folder} both define the function {name}",
+                Exit.USAGE_ERROR,
+                "set a different `metadata.name` in the function.yaml of one of them",
+            )
+        with contextlib.suppress(CommandError):  # Its runner reports the error, and waits for a fix.
+            if _is_durable(folder, ""):
+                output.warn(f"{name} is not started, because a durable function needs `kn-lambda run`")
+                continue
+        by_name[name] = folder
+    if not by_name:
+        raise CommandError("all functions are durable and need a platform", Exit.USAGE_ERROR, "run")
+    return by_name
+
+
+def _function_name(folder: Path) -> str:
+    with contextlib.suppress(CommandError):  # A folder that cannot be deployed yet can still run here.
+        return str((read_manifest(folder).get("metadata") or {}).get("name") or name_from_folder(folder))
+    return folder.name
+
+
+def _is_durable(folder: Path, handler: str) -> bool:
+    spec = read_spec(folder)
+    return is_durable(spec, collect_contents(folder, resolve_handler(spec, handler)).durable)
+
+
+def _create_debuggers(names: Sequence[str], args: Namespace, ports: Ports) -> dict[str, Debugger]:
+    """Return a debugger for each function that the flags select. Raises CommandError."""
+    if unknown := [name for name in args.debug_function if name not in names]:
+        raise CommandError(
+            f"--debug-function: unknown function {unknown[0]!r}; allowed: {', '.join(names)}",
+            Exit.USAGE_ERROR,
+        )
+    if args.debug and not args.debug_function and len(names) > 1:
+        raise CommandError(
+            f"--debug needs a single function, but {args.folder} contains {', '.join(names)}",
+            Exit.USAGE_ERROR,
+            f"dev {shlex.quote(args.folder)} --debug-function {names[0]}",
+        )
+    return {name: Debugger(ports) for name in args.debug_function or (names if args.debug else ())}

@@ -1,7 +1,6 @@
 """`runs check|move`: test waiting durable runs against newer code, and move them to it."""
 
 import shlex
-import socket
 import tempfile
 from argparse import Namespace
 from collections.abc import Mapping, Sequence
@@ -76,17 +75,17 @@ def _check_code(args: Namespace, output: Output) -> None:
 
 def _replay_locally(folder: Path, calls: Sequence[Any], output: Output) -> list[Any]:
     """Run a folder's function and return its results for replay requests. Raises CommandError."""
-    from kn_lambda.dev_process import LOCALHOST, invoke_local, serve, wait_until_ready
+    from kn_lambda.dev_ports import Ports
+    from kn_lambda.dev_process import build_invocation, post_event, serve, wait_until_ready
 
-    with socket.create_server((LOCALHOST, 0)) as probe:
-        port = probe.getsockname()[1]
+    port = Ports().take(0)
     with (
         tempfile.TemporaryDirectory(prefix="kn-lambda-") as work_dir,
         serve(folder, Path(work_dir).resolve(), port, "", output, _VARIABLES) as process,
     ):
         if not wait_until_ready(process, port):
             raise CommandError(f"the function in {folder.name} failed to start")
-        response = invoke_local(port, {_REPLAY_REQUEST_KEY: calls})
+        response = post_event(port, build_invocation({_REPLAY_REQUEST_KEY: calls})).body
     body = response["result"]["body"] if "result" in response else {"unfit": response["error"]["message"]}
     if "replays" not in body:
         raise CommandError(f"the function in {folder.name} cannot replay runs: {body['unfit']}")

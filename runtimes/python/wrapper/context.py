@@ -87,6 +87,8 @@ class Context:
     """The invocation's outbound requests, if they are recorded."""
     is_replay_check = False
     """Whether the invocation only replays durable runs, and must publish nothing."""
+    is_debugged = False
+    """Whether the invocation has stopped at a `breakpoint()`, which lifts its timeout."""
 
     def __init__(
         self,

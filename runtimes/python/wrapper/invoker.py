@@ -49,7 +49,7 @@ _CONCURRENCY_HINT = "set spec.scaling.containerConcurrency to 1"
 _log = logging.getLogger("wrapper")
 
 _NEVER = float("inf")
-"""The deadline of a stuck invocation, for which the instance is already shutting down."""
+"""The deadline of an invocation that is being debugged, or that is stuck and already ends the instance."""
 
 
 class Invoker:
@@ -222,6 +222,9 @@ class Invoker:
 
         The action runs in a separate thread, because it may block.
         """
+        if task.context.is_debugged:
+            task.due = _NEVER
+            return
         if task.late is not None:
             task.due = _NEVER
             action = self._on_stuck

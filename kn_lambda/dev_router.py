@@ -1,0 +1,129 @@
+"""Delivers events and invocations between the functions of `kn-lambda dev`.
+
+It uses the control plane's subscription matching and loop protection. Events wait in memory, and each is
+delivered once.
+"""
+
+import threading
+import time
+import uuid
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from typing import Any, Final
+from urllib.error import URLError
+
+from automation.calls.subscribers import HOPS, Subscribers, Subscription, next_hop
+from automation.errors import InvalidEvent
+from automation.events.field_readers import format_value
+from automation.events.http_binding import HOLDS_EVENTS, REQUIRED
+from automation.events.model import FunctionId
+from automation.events.parser import is_custom_type
+from kn_lambda.dev_process import Reply, build_invocation, post_event
+from kn_lambda.output import Output, sanitize
+
+TENANT: Final = "dev"
+"""The tenant of all local functions."""
+_INHERITED_ATTRIBUTES: Final = (HOPS, "causationid", "correlationid", "traceparent", "tracestate")
+_DATA_FIELDS: Final = ("data", "data_base64")
+_MAX_CONCURRENT_DELIVERIES: Final = 20
+"""Per function. Further events wait."""
+_RETRY_SECONDS: Final = 0.1
+
+
+@dataclass
+class Target:
+    """A function that can receive events."""
+
+    port: int
+    is_ready: threading.Event = field(default_factory=threading.Event)
+    slots: threading.Semaphore = field(
+        default_factory=lambda: threading.Semaphore(_MAX_CONCURRENT_DELIVERIES)
+    )
+
+
+class Router:
+    """Routes events to the functions in `targets`, by name. Thread-safe."""
+
+    def __init__(self, targets: Mapping[str, Target], output: Output) -> None:
+        self.targets = targets
+        self._output = output
+        self._subscribers = Subscribers()
+        self._lock = threading.Lock()
+
+    def subscribe(self, name: str, on: str) -> None:
+        """Replace a function's subscriptions, which are the JSON of `spec.on`."""
+        with self._lock:
+            self._subscribers.put(FunctionId(TENANT, name), Subscription(on))
+
+    def publish(self, event: Mapping[str, Any], sender: str) -> list[str]:
+        """Start to deliver a structured event, and return its subscribers. Raises InvalidEvent."""
+        for name in REQUIRED:
+            if not isinstance(event.get(name), str) or not event[name]:
+                raise InvalidEvent(
+                    f"{name}: {format_value(event.get(name))} is not allowed; allowed: a string"
+                )
+        if not is_custom_type(event["type"]):
+            raise InvalidEvent(
+                f"type: {format_value(event['type'])} is not allowed; allowed: custom event types"
+            )
+        event = {**event, "thirdpartyid": TENANT}
+        attributes = {name: value for name, value in event.items() if name not in _DATA_FIELDS}
+        functions = self._subscribers.matching(attributes)
+        names = [function.parser_id for function in functions]
+        self._output.info(
+            sanitize(f"{event['type']} from {sender} triggers {', '.join(names) or 'no function'}")
+        )
+        for function in functions:
+            try:
+                hops = next_hop(function, {"type": event["type"], HOPS: str(event.get(HOPS, ""))})
+            except InvalidEvent as error:
+                self._output.warn(error.message)
+            else:
+                arguments = (function.parser_id, {**event, HOPS: hops})
+                threading.Thread(target=self._deliver, args=arguments, daemon=True).start()
+        return names
+
+    def invoke(self, name: str, data: Any, timeout: float) -> Reply:
+        """Invoke a function synchronously, once it is ready. Raises OSError if it does not respond."""
+        if not self.targets[name].is_ready.wait(timeout):
+            raise ConnectionError("it has not started")
+        return self._post(name, build_invocation(data))
+
+    def _deliver(self, name: str, event: Mapping[str, Any]) -> None:
+        with self.targets[name].slots:
+            try:
+                while not self._try_delivery(name, event):
+                    time.sleep(_RETRY_SECONDS)
+            except OSError:
+                self._output.warn(
+                    f"{name} stopped before it had handled {event['type']}; the event is dropped"
+                )
+
+    def _try_delivery(self, name: str, event: Mapping[str, Any]) -> bool:
+        """Return whether the handler was called. The function itself logs a failure."""
+        self.targets[name].is_ready.wait()
+        try:
+            return self._post(name, event).status != HTTPStatus.SERVICE_UNAVAILABLE
+        except URLError as error:
+            if isinstance(error.reason, ConnectionRefusedError):
+                return False
+            raise
+
+    def _post(self, name: str, event: Mapping[str, Any]) -> Reply:
+        reply = post_event(self.targets[name].port, event)
+        if HOLDS_EVENTS in reply.attributes:
+            try:
+                for returned in _returned_events(reply):
+                    self.publish(returned, name)
+            except InvalidEvent as error:
+                self._output.warn(f"{name} returned an invalid event: {error.message}")
+        return reply
+
+
+def _returned_events(reply: Reply) -> Iterable[dict[str, Any]]:
+    body, attributes = reply.body["result"]["body"], reply.attributes
+    inherited = {name: attributes[name] for name in _INHERITED_ATTRIBUTES if name in attributes}
+    for event in body if isinstance(body, list) else [body]:
+        defaults = {"id": str(uuid.uuid4()), "source": attributes["source"], "time": attributes["time"]}
+        yield {**defaults, **{name: value for name, value in event.items() if value is not None}, **inherited}

@@ -1,0 +1,233 @@
+"""Tests `dev` as a process, for a folder of functions and with debuggers."""
+
+import contextlib
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import urllib.error
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from kn_lambda.errors import Exit
+from tests.automation.tables import cases
+from tests.kn_lambda.cli_helpers import containing, handlers, write_files
+from tests.kn_lambda.test_dev import AS_A_SHELL
+from tests.on_the_path import needs
+from tests.waiting import wait_for
+
+ROOT = Path(__file__).parents[2]
+SHOP = {
+    ".env": "GREETING='from the root'\nCURRENCY=EUR\nPORT=1\n",
+    "webhook/function.yaml": "spec: {http: {}, connections: [functions]}",
+    "webhook/parser.py": """
+import json, os, urllib.request
+from kn_lambda import emit
+
+def handler(request):
+    url, headers = f"{os.environ['FUNCTIONS_URL']}/prices", {"content-type": "application/json"}
+    response = urllib.request.urlopen(urllib.request.Request(url, b'"tea"', headers))
+    emit("payment.received", json.load(response)["result"]["body"])
+    return "accepted"
+""",
+    "catalog/function.yaml": "metadata: {name: prices}\nspec: {env: {CURRENCY: USD}}",
+    "catalog/.env": "GREETING=own",
+    "catalog/parser.py": """
+import os
+def handler(item):
+    return [item, os.environ["CURRENCY"], os.environ["GREETING"], "FUNCTIONS_URL" in os.environ]
+""",
+    "workers/ledger/function.yaml": "spec: {on: [payment.*]}",
+    "workers/ledger/parser.py": """
+import os
+def handler(payment):
+    if payment == "crash":
+        os._exit(1)
+    return {"specversion": "1.0", "type": "entry.made", "data": payment}
+""",
+    "workers/mail/function.yaml": "spec: {on: [entry.made]}",
+    "workers/mail/parser.py": "def handler(entry, ctx):\n    print('mail', entry, ctx.correlation_id)",
+    "approval/function.yaml": "spec: {durable: {}}",
+    "approval/parser.py": "def handler(event): pass",
+}
+
+
+class Dev:
+    """A running `kn-lambda dev`, whose output is collected."""
+
+    def __init__(self, folder, *arguments):
+        path = os.pathsep.join((str(Path(sys.executable).parent), os.environ["PATH"]))
+        self.process = subprocess.Popen(
+            [sys.executable, "-c", AS_A_SHELL, "dev", folder, "--port=0", *arguments],
+            env=os.environ | {"PATH": path, "PYTHONPATH": str(ROOT), "no_proxy": "*"},
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            bufsize=0,
+        )
+        self.folder, self.text = folder, ""
+        self._reader = threading.Thread(target=self._read)
+        self._reader.start()
+
+    def _read(self):
+        while chunk := self.process.stdout.read(4096):
+            self.text += chunk.decode(errors="replace")
+
+    def expect(self, pattern, times=1):
+        """Wait for output, and return the last match."""
+        with contextlib.suppress(AssertionError):
+            wait_for(lambda: len(re.findall(pattern, self.text)) >= times or not self._reader.is_alive())
+        assert len(re.findall(pattern, self.text)) >= times, self.text
+        return re.findall(pattern, self.text)[-1]
+
+    def url(self, name):
+        return self.expect(rf"{name} *\| available at (\S+)")
+
+    def close(self):
+        self.process.send_signal(signal.SIGINT)
+        with self.process:
+            self._reader.join()
+
+
+@pytest.fixture
+def start(tmp_path, home):
+    with contextlib.ExitStack() as stack:
+        yield lambda files, *arguments: stack.enter_context(
+            contextlib.closing(Dev(write_files(tmp_path / "shop", files), *arguments))
+        )
+
+
+def post(url, body=b"", content_type="application/json"):
+    request = urllib.request.Request(url, body, {"content-type": content_type, "x-correlation-id": "c-1"})
+    try:
+        response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request)
+    except urllib.error.HTTPError as error:
+        response = error
+    with response:
+        return response.status, response.read().decode()
+
+
+def test_runs_application_and_restarts_only_the_changed_function(start, cli):
+    dev = start(SHOP)
+    webhook, server = dev.url("webhook"), dev.expect(r"--server (\S+)")
+    assert post(f"{webhook}/pay") == (200, "accepted")
+    dev.expect(r"mail +\| mail \['tea', 'EUR', 'own', False\] c-1")
+    assert "payment.received from webhook triggers ledger" in dev.text
+    assert "approval is not started, because a durable function" in dev.text
+
+    write_files(dev.folder, {"workers/mail/parser.py": "def handler("})
+    dev.expect(r"mail +\| critical: .*cannot be imported")
+    assert cli(f"send entry.made 17 --server {server}")[:2] == (0, "entry.made triggers mail\n")
+    write_files(dev.folder, {"workers/mail/parser.py": "def handler(entry): print('fixed', entry)"})
+    dev.expect("fixed 17")
+    assert set(re.findall(r"(\w+) *\| a file changed", dev.text)) == {"mail"}
+
+    cli(f"""send payment.received '"crash"' --server {server}""")
+    dev.expect(r"ledger +\| the process exited; restarting")
+    write_files(dev.folder, {".env": "CURRENCY=GBP"})
+    dev.expect(r"prices +\| available", 2)
+    dev.expect(r"webhook +\| available", 2)
+    post(f"{webhook}/pay")
+    dev.expect(r"fixed \['tea', 'GBP'")
+
+    dev.close()
+    assert dev.process.returncode == Exit.INTERRUPTED
+    socket.create_server(("127.0.0.1", int(webhook.rpartition(":")[2]))).close()
+
+
+def test_stops_loops_and_rejects_invalid_requests(start):
+    echo = "def handler(event, context):\n    context.emit('ping')"
+    dev = start(
+        {
+            "a/function.yaml": "spec: {on: [ping]}",
+            "a/parser.py": echo,
+            "b/function.yaml": "spec: {timeout: 3}",
+            **handlers("b/parser.py"),
+        }
+    )
+    server, event = dev.expect(r"--server (\S+)"), {"specversion": "1.0", "id": "1", "source": "test"}
+
+    def publish(content_type="application/cloudevents+json", **fields):
+        return post(f"{server}/events", json.dumps(event | fields).encode(), content_type)
+
+    assert publish(type="ping", hops="97")[0] == 202
+    dev.expect("follows a chain of 100 invocations")
+    assert dev.text.count("ping from a triggers a") == 3
+    assert publish(type="io.knative.lambda.command.service.delete") == (400, containing("custom event types"))
+    assert publish("text/plain", type="ping") == (400, containing("unsupported content type"))
+    assert post(f"{server}/functions/dev/c") == (404, containing("c is not running, only a, b"))
+    dev.expect(r"function.yaml:1: spec.timeout: unknown field; did you mean timeoutSeconds\?")
+
+
+@cases(
+    ("--event {}", "--event needs a single function…kn-lambda dev a --event"),
+    ("--debug", "--debug needs a single function…--debug-function a"),
+    ("--debug-function c", "unknown function 'c'; allowed: a, b"),
+)
+def test_rejects_flags_that_need_one_function(flags, message, cli, monkeypatch):
+    monkeypatch.setattr("kn_lambda.child_processes.exit_on_signals", lambda: None)
+    write_files(".", handlers("a/parser.py") | handlers("b/parser.py"))
+    assert cli(f"dev . {flags}") == (Exit.USAGE_ERROR, "", containing(message))
+
+
+def test_breakpoint_reads_the_terminal_and_lifts_the_timeout(start):
+    code = "import time\ndef handler(event):\n    total = 6\n    breakpoint()\n    return total\n"
+    dev = start({"parser.py": code, "function.yaml": "spec: {timeoutSeconds: 1}"}, "--event={}")
+    dev.expect(r"parser.py\(\d\)handler\(\)\n.*\n\(Pdb\) ")
+    dev.process.stdin.write(b"time.sleep(1.1)\ntotal *= 7\np [total]\ncontinue\n")
+    dev.expect(r"(?s)\[42\].*\(Pdb\) 42\n")
+
+
+def send_request(connection, command, **arguments):
+    body = json.dumps({"seq": 1, "type": "request", "command": command, "arguments": arguments}).encode()
+    connection.sendall(b"Content-Length: %d\r\n\r\n%b" % (len(body), body))
+
+
+def receive_until(connection, text):
+    received = b""
+    while text not in received:
+        received += (chunk := connection.recv(65536))
+        assert chunk, received
+
+
+def connect(port):
+    with contextlib.suppress(ConnectionRefusedError):
+        return socket.create_connection(("127.0.0.1", port), timeout=60)
+
+
+@pytest.mark.long
+def test_debugpy_stops_at_a_line_of_the_project(start):
+    dev = start({"parser.py": "def handler(event):\n    return 42\n"}, "--debug", "--event={}")
+    port, connections = int(dev.expect(r"debugpy client to attach to 127.0.0.1:(\d+)")), []
+    wait_for(lambda: connections.append(connect(port)) or connections[-1])
+    with connections[-1] as connection:
+        send_request(connection, "initialize", adapterID="test")
+        send_request(connection, "attach", justMyCode=True)
+        receive_until(connection, b'"initialized"')
+        source = {"path": str(dev.folder / "parser.py")}
+        send_request(connection, "setBreakpoints", source=source, breakpoints=[{"line": 2}])
+        send_request(connection, "configurationDone")
+        receive_until(connection, b'"reason": "breakpoint"')
+        assert "\n42\n" not in dev.text
+    dev.expect("\n42\n")
+
+
+@needs("node")
+def test_nodejs_function_waits_for_the_inspector(start):
+    dev = start(handlers("a/parser.js") | handlers("b/parser.py"), "--debug-function=a")
+    address = dev.expect(r"a \| Debugger listening on ws://([^/]+)")
+    dev.url("b")
+    assert "a | available" not in dev.text
+    with subprocess.Popen(
+        ["node", "inspect", address], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL
+    ) as client:
+        try:
+            dev.url("a")
+        finally:
+            client.kill()
