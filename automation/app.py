@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
@@ -32,6 +32,7 @@ from automation.event_queues import EventQueues, Stats
 from automation.events.field_readers import tenant_of
 from automation.events.model import (
     BuildComplete,
+    BuildFailed,
     BuildRequest,
     BuildStart,
     CustomEvent,
@@ -80,6 +81,7 @@ from automation.threads import BoundedExecutor
 from components.manifests import function_connections
 from components.manifests.function_connections import FUNCTIONS
 from components.settings.tenant_quotas import Quota
+from monitor.events import Message
 
 MIN_OUTBOX_SECONDS: Final = 0.5
 """Minimum time to send recorded events on shutdown, even after the grace period."""
@@ -97,6 +99,8 @@ class Automation:
     def __init__(self, deps: Dependencies) -> None:
         settings, clock, system = deps.settings, deps.clock, deps.system
         self.deps = deps
+        self.process_build_result: Callable[[Message], None] | None = None
+        """Processes a result without the Broker, from a worker thread. The HTTP service sets it."""
         self.periodic_tasks = PeriodicTasks(system=system)
         self.task_failures = SharedTaskFailures(self.periodic_tasks, deps.objects, clock, system)
         self._events = EventQueues(
@@ -243,6 +247,31 @@ class Automation:
         """Start the queued build of this Job. Return False if it is not queued. Raises PlatformError."""
         deadline = self.deps.settings.build.deadline_seconds
         return self.process_observation(function, BuildAdmitted(job_name=job_name, deadline_seconds=deadline))
+
+    async def find_build_pod(self, name: str) -> Mapping[str, Any] | None:
+        """Return a build's pod, or None if there is none of this name. Raises PlatformError."""
+        return await self._readers.run(lambda: self.deps.builds.find_pod(name))
+
+    def report_build(self, result: Message) -> None:
+        """Report the result of a build whose monitor has not. Raises PlatformError."""
+        if not self.deps.settings.tenants.isolation:
+            self.deps.builds.report(result)
+        elif self.process_build_result:
+            self.process_build_result(result)
+        else:
+            raise DependencyUnavailable("the control plane has not started yet")
+
+    async def publish_build_result(self, event: BuildComplete | BuildFailed, result: Message) -> None:
+        """Send the Broker a result that did not come from it. Raises PlatformError.
+
+        A result that is not recorded is not sent, because the control plane would reject the Broker's copy.
+        """
+
+        def publish() -> None:
+            if self.state(event.function).has_handled(event.meta):
+                self.deps.builds.report(result)
+
+        await self._readers.run(publish)
 
     def end_trial(self, function: FunctionId, ended: TrialEnded) -> bool:
         """Record a replay test's verdict and wake the rollout watcher. Raises PlatformError."""

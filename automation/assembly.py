@@ -57,6 +57,7 @@ from automation.runs import failure_recorder
 from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
+from monitor.events import Message
 
 
 def create(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Automation:
@@ -149,9 +150,11 @@ def _create_statistics_source(settings: AutomationSettings) -> StatisticsSource 
 
 
 def create_stack_cleanup(
-    deps: Dependencies, apply: Callable[[FunctionId, Observation], bool]
+    deps: Dependencies,
+    apply: Callable[[FunctionId, Observation], bool],
+    report_build: Callable[[Message], None] | None = None,
 ) -> StackCleanup:
-    """Return the task that maintains all function stacks."""
+    """Return the task that maintains all function stacks. By default it reports lost builds to the Broker."""
     return StackCleanup(
         settings=deps.settings,
         stacks=deps.stacks,
@@ -164,6 +167,7 @@ def create_stack_cleanup(
         clock=deps.clock,
         apply=apply,
         expire=deps.planner.expire,
+        report_build=report_build,
     )
 
 
@@ -215,9 +219,13 @@ def create_image_scanner(
 def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[PeriodicTask]:
     """Return the tasks that run without an event."""
     settings, clock = deps.settings, deps.clock
-    cleanup = create_stack_cleanup(deps, automation.process_observation)
+    cleanup = create_stack_cleanup(deps, automation.process_observation, automation.report_build)
     unreported_builds = UnreportedBuilds(
-        deps.builds, lambda function: automation.state(function).build, clock
+        deps.builds,
+        lambda function: automation.state(function).build,
+        clock,
+        automation.report_build,
+        trusts_digests=not settings.tenants.isolation,
     )
     watcher = RolloutWatcher(
         deps.rollouts, automation.process_observation, clock, deps.call_counts, deps.system

@@ -37,6 +37,7 @@ from automation.function_stacks import records
 from automation.function_stacks.records import Record
 from automation.functions import (
     access,
+    admission,
     approval_policy,
     build_transitions,
     public_access,
@@ -255,6 +256,8 @@ def _enrich_request(
     """
     event, settings, pending_approval = request.event, deps.settings, state.parked
     meta = event.meta
+    if isinstance(event, BuildComplete | BuildFailed):
+        admission.require_verified_result(event, settings)
     if isinstance(event, BuildFailed):
         event = _with_pod_events(event, deps.builds)
     if isinstance(event, FunctionDeploy) and not meta.dry_run:
@@ -355,7 +358,7 @@ def _pin_image_digest(event: FunctionEvent, images: ImageRegistry) -> FunctionEv
 def _verify_build_result(
     state: FunctionState, event: BuildComplete, images: ImageRegistry, settings: AutomationSettings
 ) -> tuple[FunctionState, BuildComplete]:
-    """Take the digest from the registry, because build results are not authenticated.
+    """Take the digest from the registry, because a build result may name any digest.
 
     If the registry cannot confirm the image, the build's approval does not cover it. Raises
     DependencyUnavailable, also if the image is not in the registry yet.

@@ -290,6 +290,9 @@ class BuildObserver(Protocol):
     def builds(self) -> Sequence[BuildObjects]:
         """Return the Jobs of all builds with their pods."""
 
+    def find_pod(self, name: str) -> Mapping[str, Any] | None:
+        """Return a build's pod, or None if no build has a pod of this name."""
+
     def log(self, pod: str) -> str:
         """Return the last lines of the executor's log in a pod."""
 

@@ -30,6 +30,7 @@ from automation.periodic_tasks import Isolated
 from automation.ports import BuildObserver, DeploymentEngine, StackEntry
 from automation.rollout_watcher import RolloutObserver
 from automation.settings import AutomationSettings
+from monitor.events import Message
 
 EXPIRY_SECONDS: Final = 30.0
 """Interval between checks for expired approvals, if there are approval rules."""
@@ -60,7 +61,9 @@ class StackCleanup:
         clock: Callable[[], datetime.datetime],
         apply: Callable[[FunctionId, Observation], bool],
         expire: Callable[[FunctionId], bool],
+        report_build: Callable[[Message], None] | None = None,
     ) -> None:
+        self._report_build = report_build
         self._settings = settings
         self._stacks = stacks
         self._builds = builds
@@ -141,7 +144,7 @@ class StackCleanup:
         if current.parked:
             self._plans.add(state.function, current.parked)
         if report := lost_build_event(state, now, jobs):
-            self._builds.report(report)
+            (self._report_build or self._builds.report)(report)
             _LOG.warning(
                 "reported the result of an unreported build", extra={"kl_function": str(state.function)}
             )

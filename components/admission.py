@@ -19,6 +19,8 @@ class AdmissionArgs:
     """Registries with allowed images, each with an optional port and path prefix."""
     mesh: Mesh | None = None
     """Service mesh whose sidecars the pods may have."""
+    tenant_isolation: bool = False
+    """Whether the container that runs a tenant's build must have no credentials."""
 
 
 class Admission(BaseComponent):
@@ -33,7 +35,9 @@ class Admission(BaseComponent):
         audience = args.mesh.audience if args.mesh else ""
         policies = {
             "functions": manifests.function_policy(f"{args.namespace}-functions", registries, audience),
-            "builds": manifests.build_policy(f"{args.namespace}-builds", registries),
+            "builds": manifests.build_policy(
+                f"{args.namespace}-builds", registries, isolated=args.tenant_isolation
+            ),
             "labels": manifests.label_policy(f"{args.namespace}-labels", args.namespace),
             "secrets": manifests.secret_policy(f"{args.namespace}-secrets", args.namespace),
         }

@@ -466,7 +466,7 @@ def observability(args: PlatformSettings, namespace: pulumi.Output[str]) -> Obse
 
 def admission(args: PlatformSettings) -> AdmissionArgs:
     """Return the arguments of Admission."""
-    return arguments(AdmissionArgs, args, mesh=args.joined_mesh)
+    return arguments(AdmissionArgs, args, mesh=args.joined_mesh, tenant_isolation=args.tenants.isolation)
 
 
 def quotas(args: PlatformSettings, capacity: Capacity, namespace: pulumi.Output[str]) -> QuotasArgs:
@@ -479,6 +479,7 @@ def quotas(args: PlatformSettings, capacity: Capacity, namespace: pulumi.Output[
         consumer=args.delivery.has_consumer,
         consumer_pods=_consumer_replicas(args, capacity),
         broker=args.delivery.has_broker,
+        isolated=args.tenants.isolation,
         scanned=args.scan.of_builds,
         rescanned=bool(args.scan.image),
         sidecars=bool(args.joined_mesh and args.joined_mesh.registries),

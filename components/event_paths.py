@@ -6,6 +6,8 @@ EVENT_PATHS: Final = ("/", "/events", "/cloud-events", "/cloudevents", "/build")
 """Paths of the control plane that receive events, with the aliases that older senders use."""
 FOREIGN_EVENTS_PATH: Final = "/foreign-events"
 """The path that receives all of the Broker's events and routes them to their subscribers."""
+BUILD_RESULTS_PATH: Final = "/build-results"
+"""The path that receives the results of isolated builds from their monitors."""
 START_EVENTS_PATH: Final = "/start-events"
 """The path that receives the events addressed to a durable function."""
 FUNCTION_DELIVERY_PATH: Final = "/delivery/{third_party_id}/{parser_id}"

@@ -45,6 +45,7 @@ _IMAGE: Final = re.compile(
 _MAX_IMAGE_LENGTH: Final = 512
 _CONTEXT_FILE: Final = "context.tar.gz"
 _HASH_DIGITS: Final = 8
+_TENANT_HASH_DIGITS: Final = 24
 _MAX_TENANT_PART_LENGTH: Final = 16
 _MAX_PARSER_PART_LENGTH: Final = 15
 _DEPLOYMENT: Final = "-deployment"
@@ -191,10 +192,27 @@ def image_repository(registry: str, repository: str) -> str:
     return f"{registry}/{repository}"
 
 
-def image_uri(registry: str, repository: str, third_party_id: str, parser_id: str, content_hash: str) -> str:
-    """Return the image reference of a build, tagged with the function and the hash of its content."""
+def tenant_hash(third_party_id: str) -> str:
+    """Return a hash of a tenant's ID. Unlike `digest`, it is too long for anyone to find a collision."""
+    return hashlib.sha256(third_party_id.encode()).hexdigest()[:_TENANT_HASH_DIGITS]
+
+
+def image_uri(
+    registry: str,
+    repository: str,
+    third_party_id: str,
+    parser_id: str,
+    content_hash: str,
+    *,
+    isolated: bool = False,
+) -> str:
+    """Return the image reference of a build, tagged with the function and the hash of its content.
+
+    `isolated` adds the tenant's hash. Without it, a rebuild of `acme/x-y` can get a tag of `acme-x/y`.
+    """
     function = function_name(third_party_id, parser_id).removeprefix("lambda-")
-    return f"{image_repository(registry, repository)}:{function}-{content_hash[:_HASH_DIGITS]}"
+    tenant = f"_{tenant_hash(third_party_id)}" if isolated else ""
+    return f"{image_repository(registry, repository)}:{function}{tenant}-{content_hash[:_HASH_DIGITS]}"
 
 
 def is_own_image(name: str, third_party_id: str, parser_id: str) -> bool:

@@ -36,6 +36,8 @@ class QuotasArgs:
     """Whether each pod has a service mesh's sidecar."""
     acme_solvers: bool = False
     """Whether cert-manager may solve HTTP-01 challenges in the namespace."""
+    isolated: bool = False
+    """Whether build pods have a registry proxy."""
 
 
 class Quotas(BaseComponent):
@@ -57,6 +59,7 @@ class Quotas(BaseComponent):
             rescanned=args.rescanned,
             sidecars=args.sidecars,
             acme_solvers=args.acme_solvers,
+            isolated=args.isolated,
         )
         # With a quota alone, the API server would reject pods without limits.
         self._add("quota", quota, [limits])

@@ -9,13 +9,14 @@ import logging
 import os
 import sys
 from contextlib import closing
+from dataclasses import replace
 from functools import partial
 
-from monitor import event_sender, logs, scan
+from monitor import credential, event_sender, logs, scan
 from monitor.events import build_message
 from monitor.kaniko import pushed_digest
 from monitor.kubernetes import PodReader
-from monitor.pod_status import Cancelled, Verdict
+from monitor.pod_status import Cancelled, Verdict, confirm_push
 from monitor.scan import Scanner
 from monitor.settings import InvalidSettings, Settings, settings_from
 from monitor.stop import Stop
@@ -52,6 +53,8 @@ def _run(settings: Settings, reader: PodReader, stop: Stop) -> int:
     file, image = settings.pushed_file, settings.pushed_image
     pushed = partial(pushed_digest, file, image) if file else lambda: None
     outcome = Watcher(reader, settings.rules, stop, pushed).watch()
+    if settings.is_pushed_file_trusted and isinstance(outcome.result, Verdict):
+        outcome = replace(outcome, result=confirm_push(outcome.result, pushed()))
     succeeded = isinstance(outcome.result, Verdict) and outcome.result.diagnosis is None
     if scanner and not succeeded:
         scanner.cancel()
@@ -73,6 +76,9 @@ def _run(settings: Settings, reader: PodReader, stop: Stop) -> int:
         cache_hits=outcome.cache_hits,
         scan=scanned,
     )
+    if settings.credential_file:
+        authentication = credential.create_headers(settings.credential_file, settings.pod_name)
+        event = replace(event, headers=event.headers | authentication)
     diagnosis = outcome.result.diagnosis
     _log.info("the build has ended", extra={"reason": diagnosis.reason if diagnosis else "success"})
     return 0 if event_sender.deliver(settings.broker_url, event, stop) else 1

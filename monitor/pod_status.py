@@ -19,7 +19,7 @@ is deleted at the Job's deadline, the build has failed. The first matching rule 
 import datetime
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from monitor.failures import Diagnosis, Exit, Reason, classify
@@ -136,6 +136,17 @@ def evaluate(
     return _verdict(pod, now, rules, diagnosis, None) if diagnosis else None
 
 
+def confirm_push(verdict: Verdict, pushed: str | None) -> Verdict:
+    """Return a result with the digest that the registry proxy has pushed. Without one, the build has failed.
+
+    The build container's exit code and termination message are under the tenant's control.
+    """
+    if verdict.diagnosis:
+        return verdict
+    diagnosis = None if pushed else Diagnosis(Reason.ERROR, "the build ended without pushing its image")
+    return replace(verdict, diagnosis=diagnosis, image_digest=pushed)
+
+
 def result_for_missing_pod(
     created: datetime.datetime | None, now: datetime.datetime, rules: Rules
 ) -> Verdict | Cancelled:
@@ -167,12 +178,17 @@ def _is_past_deadline(
 
 
 def _init_container_failure(pod: Pod) -> Diagnosis | None:
-    """Return the failure of an init container.
+    """Return the failure of an init container. Sidecars are restarted instead.
 
     The monitor does not run in that case, so the control plane calls this.
     """
+    sidecars = {
+        spec["name"] for spec in pod.get("spec", {}).get("initContainers", ()) if spec.get("restartPolicy")
+    }
     statuses = pod.get("status", {}).get("initContainerStatuses") or ()
-    exits = (_parse_exit(status.get("state") or {}) for status in statuses)
+    exits = (
+        _parse_exit(status.get("state") or {}) for status in statuses if status.get("name") not in sidecars
+    )
     return next((classify("", exit) for exit in exits if exit and exit.code), None)
 
 

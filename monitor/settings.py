@@ -69,6 +69,10 @@ class Settings:
     """Image reference that was pushed to. Nodes may pull the image by another name."""
     pushed_file: Path | None
     """Kaniko's list of pushed images. If None, only the pod's status shows when a build finishes."""
+    is_pushed_file_trusted: bool = False
+    """Whether the registry proxy writes that list. It then overrides what the build container reports."""
+    credential_file: Path | None = None
+    """Credential for the result. If it is set, `broker_url` is an endpoint of the control plane."""
     scan: ScanSettings | None = None
     """None if scanning is disabled."""
 
@@ -95,6 +99,8 @@ def settings_from(environ: Mapping[str, str]) -> Settings:
         broker_url=reader.url("BROKER_URL", ""),
         pushed_image=environ.get("PUSHED_IMAGE_URI") or environ.get("IMAGE_URI", ""),
         pushed_file=Path(pushed) if (pushed := environ.get("PUSHED_IMAGES_FILE")) else None,
+        is_pushed_file_trusted=environ.get("PUSHED_IMAGES_TRUSTED") == "true",
+        credential_file=Path(credential) if (credential := environ.get("CREDENTIAL_FILE")) else None,
         scan=scan if folder else None,
     )
     reader.finish()

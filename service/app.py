@@ -16,6 +16,7 @@ from automation.app import Automation
 from automation.ports import NULL_TRACER, Tracer
 from service import durable_sdk_api, event_schemas, routing
 from service.authorization import EventAuthenticator, RequestAuthenticator
+from service.build_results import BuildResultEndpoint
 from service.dead_letter_client import DeadLetterGateway
 from service.delivery_endpoint import DeliveryEndpoint
 from service.dependencies import ServiceDependencies
@@ -105,7 +106,9 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         tenants,
         token_endpoints,
     )
+    build_results = BuildResultEndpoint(service)
     endpoints = [
+        *build_results.endpoints(),
         *EventEndpoints(service, event_authenticator, rejected_events).endpoints(),
         *deliveries.endpoints(),
         *PublishEndpoint(service).endpoints(),
@@ -144,6 +147,8 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
 
         The grace period starts when draining begins.
         """
+        loop = asyncio.get_running_loop()
+        automation.process_build_result = functools.partial(build_results.report_from_thread, loop)
         try:
             yield
         finally:

@@ -185,7 +185,7 @@ class CloudEventHandler:
         event, meta = incoming.event, incoming.event.meta
         overrides = {
             name: getattr(context, name)
-            for name in ("traceparent", "batch", "position", "is_nested", "message_id")
+            for name in ("traceparent", "batch", "position", "is_nested", "is_verified_result", "message_id")
         }
         if any(getattr(meta, name) != value for name, value in overrides.items()):
             meta = replace(meta, **overrides)

@@ -925,6 +925,21 @@ paths:
       - {name: status, in: query, schema: {type: string, enum: [pending, running, succeeded, failed]}}
       - &correlation_id {name: correlation_id, in: query, schema: {type: string, pattern: '^[!-~]{1,128}$'}}
       - *limit
+  /build-results:
+    post:
+      operationId: sendBuildResult
+      summary: Report the result of an isolated build
+      description: With tenantIsolation, a build's monitor calls this route. Its bearer token is the credential of the build's pod.
+      responses:
+        '202': {description: The result was processed.}
+        '400': *bad_request
+        '403': *forbidden
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      parameters:
+      - {name: Knative-Lambda-Pod, in: header, required: true, schema: {type: string}, description: The name of the build's pod.}
+      requestBody: {content: {application/json: {}}, description: The data of a build.complete or build.failed event in binary mode.}
   /invocation-records:
     post:
       operationId: sendInvocationRecords

@@ -42,6 +42,8 @@ class RequestContext:
     """Index of the event in its batch."""
     is_nested: bool = False
     """Whether a function sent the request to invoke another function."""
+    is_verified_result: bool = False
+    """See EventMeta."""
     sender: Sender | None = None
     """The holder of the request's token, or None if it has no token."""
     tenant: str = ""

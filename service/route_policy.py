@@ -40,6 +40,8 @@ SAME_TENANT: Final = "the caller is a function of the same tenant"
 """The calling function must have the `functions` connection."""
 FUNCTION_POD: Final = "the caller is a function's pod"
 """The pod determines which function the request is about."""
+BUILD_CREDENTIAL: Final = "the credential of the build's monitor"
+"""See `service.build_results`."""
 
 _DEFAULT_PORTS: Final = (Port.HTTP, Port.HTTPS)
 
@@ -180,6 +182,7 @@ CONTROL_PLANE_ROUTES: Final = (
         scope=TenantScope.IGNORED,
         ports=(Port.FUNCTIONS,),
     ),
+    *_routes(BUILD_CREDENTIAL, "POST /build-results", scope=TenantScope.IGNORED, ports=(Port.FUNCTIONS,)),
     *_routes(
         READ,
         f"GET {_RUN}",
@@ -398,7 +401,7 @@ The servers enforce this same table. A server does not start if it has a route t
 |---|---|
 | {Port.HTTP:d} | HTTP. For the Broker, and for gateways if TLS is not configured. |
 | {Port.HTTPS:d} | HTTPS. For gateways, and therefore for every client that a gateway admits. |
-| {Port.FUNCTIONS:d} | Requests from functions. Control plane only. |
+| {Port.FUNCTIONS:d} | Requests from functions and isolated builds. Control plane only. |
 | {Port.BROKER:d} | Deliveries from the Broker. Control plane only. Never route a gateway to it. |
 
 ## Authorization

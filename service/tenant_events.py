@@ -26,7 +26,8 @@ from automation.events.model import (
     JobStart,
     ServiceDelete,
 )
-from automation.functions.admission import foreign_secret_problems
+from automation.functions import tenant_images
+from automation.functions.admission import foreign_secret_problems, list_secret_variables
 from automation.settings import AutomationSettings
 from components import naming
 from service.errors import AccessDenied
@@ -61,7 +62,8 @@ def restrict_event(event: Event, tenant: str, automation: Automation) -> Event:
         settings = automation.deps.settings
         problems = list(_find_source_problems(event, settings))
         if isinstance(event, FunctionDeploy):
-            problems += [*_find_image_problems(event, settings), *_find_secret_problems(event)]
+            problems += tenant_images.find_problems(event.image, tenant, settings)
+            problems += foreign_secret_problems(list_secret_variables(event), tenant)
         if problems:
             raise AccessDenied(problems[0], details=tuple(problems))
     return event
@@ -117,30 +119,3 @@ def _reads_default_location(event: BuildRequest) -> bool:
     if isinstance(event, BuildStart):
         return bool(event.source_bucket) or not event.retry
     return event.has_source and event.code is None and not event.image
-
-
-def _find_image_problems(event: FunctionDeploy, settings: AutomationSettings) -> Iterator[str]:
-    """Allow only the tenant's own path in the platform's registry.
-
-    The rest of that registry holds all tenants' builds and cached layers. Admission checks other registries.
-    """
-    image, registry = event.image.lower(), settings.registry.lower()
-    host = registry.partition("/")[0].partition(":")[0]
-    if not image.startswith((f"{host}/", f"{host}:")):
-        return
-    own_path = f"{settings.registry}/{event.function.third_party_id}/"
-    # A public registry may hold both the platform's repositories and images that the operator has allowed.
-    is_outside = "/" in registry and f"/{registry.partition('/')[2]}/" not in image
-    is_own = event.image.startswith(own_path) and not event.image.startswith(settings.image_repository)
-    if not (is_own or is_outside):
-        yield (
-            f"spec.source.image: {event.image!r} is not allowed for a tenant's credential; allowed in "
-            f"{settings.registry}: images under {own_path}; to run an earlier build, roll back"
-        )
-
-
-def _find_secret_problems(event: FunctionDeploy) -> Iterator[str]:
-    # A layer's variable takes effect later, when the one that overrides it is removed.
-    layers = (event.layers.file, event.layers.flags) if event.layers else ()
-    variables = (variable for layer in (event.configuration, *layers) for variable in layer.secrets)
-    yield from foreign_secret_problems(dict.fromkeys(variables), event.function.third_party_id)

@@ -61,8 +61,16 @@ class ImageName(NamedTuple):
         return cls(host, repository, tag, digest)
 
 
+class RawManifest(NamedTuple):
+    """A manifest or an index, as the registry stores it."""
+
+    body: bytes
+    content_type: str
+    fields: dict[str, Any]
+
+
 class Repository:
-    """One repository. Thread-safe, except for pushes."""
+    """One repository. Thread-safe."""
 
     def __init__(
         self, http: urllib3.PoolManager, host: str, name: str, login: AuthProvider, *, insecure: bool
@@ -76,18 +84,28 @@ class Repository:
 
     def manifest(self, reference: str) -> dict[str, Any] | None:
         """Return a manifest by tag or digest, or None if it is missing. Raises DependencyUnavailable."""
-        result = self._fetch_manifest(reference, MANIFEST_TYPES)
-        return result and result[1]
+        result = self.raw_manifest(reference, MANIFEST_TYPES)
+        return result.fields if result else None
+
+    def raw_manifest(
+        self, reference: str, accepted: Sequence[str] = (*MANIFEST_TYPES, *_INDEX_TYPES)
+    ) -> RawManifest | None:
+        """Return a manifest or an index, or None if it is missing. Raises DependencyUnavailable."""
+        response = self._request("GET", f"manifests/{reference}", headers={"Accept": ", ".join(accepted)})
+        if response.status == 404:
+            return None
+        content_type = response.headers.get("Content-Type", "")
+        return RawManifest(response.data, content_type, _parse_json(response, (200,)))
 
     def find(self, reference: str) -> PushedImage | None:
         """Return the digest and size of an image. An image index has no size.
 
         The digest is empty if the image does not exist. Raises DependencyUnavailable.
         """
-        result = self._fetch_manifest(reference, (*MANIFEST_TYPES, *_INDEX_TYPES))
+        result = self.raw_manifest(reference)
         if result is None:
             return PushedImage(digest="", image_bytes=None)
-        digest, manifest = result
+        digest, manifest = digest_of(result.body), result.fields
         descriptors = (manifest["config"], *manifest["layers"]) if "layers" in manifest else ()
         return PushedImage(
             digest=digest, image_bytes=sum(int(descriptor["size"]) for descriptor in descriptors) or None
@@ -126,6 +144,11 @@ class Repository:
         commit_url = f"{location}{'&' if urlsplit(location).query else '?'}digest={digest}"
         _check_status(self._request("PUT", commit_url, headers={"Content-Length": "0"}), (201,))
 
+    def mount_blob(self, digest: str, source: str) -> bool:
+        """Link a blob from another repository of the registry. Return whether the registry did."""
+        path = f"blobs/uploads/?mount={digest}&from={source}"
+        return self._request("POST", path, headers={"Content-Length": "0"}).status == 201
+
     def push_config(self, config: Mapping[str, Any]) -> dict[str, Any]:
         """Upload an image configuration and return its descriptor. Raises DependencyUnavailable."""
         encoded = json.dumps(config, separators=(",", ":")).encode()
@@ -136,16 +159,13 @@ class Repository:
     def push_manifest(self, tag: str, manifest: Mapping[str, Any]) -> str:
         """Push a manifest under a tag and return its digest. Raises DependencyUnavailable."""
         body = json.dumps(manifest, separators=(",", ":")).encode()
-        content_type = {"Content-Type": manifest.get("mediaType", MANIFEST_TYPES[0])}
-        _check_status(
-            self._request("PUT", f"manifests/{tag}", body=body, headers=content_type), (200, 201, 202)
-        )
-        return digest_of(body)
+        return self.push_raw_manifest(tag, body, manifest.get("mediaType", MANIFEST_TYPES[0]))
 
-    def _fetch_manifest(self, reference: str, accepted: Sequence[str]) -> tuple[str, dict[str, Any]] | None:
-        """Return a manifest and the digest of its raw bytes."""
-        response = self._request("GET", f"manifests/{reference}", headers={"Accept": ", ".join(accepted)})
-        return None if response.status == 404 else (digest_of(response.data), _parse_json(response, (200,)))
+    def push_raw_manifest(self, tag: str, body: bytes, content_type: str) -> str:
+        """Push an encoded manifest under a tag and return its digest. Raises DependencyUnavailable."""
+        headers = {"Content-Type": content_type}
+        _check_status(self._request("PUT", f"manifests/{tag}", body=body, headers=headers), (200, 201, 202))
+        return digest_of(body)
 
     def _location(self, response: urllib3.BaseHTTPResponse) -> str:
         return urljoin(f"{self._url}/", response.headers.get("Location", ""))
@@ -164,8 +184,9 @@ class Repository:
         response = self._send(method, url, body, {**headers, **self._authorization}, stream=stream)
         if response.status != 401:
             return response
-        self._authorization = self._authenticate(response.headers.get("WWW-Authenticate", ""))
-        return self._send(method, url, body, {**headers, **self._authorization}, stream=stream)
+        # Another thread may replace the stored token with one for fewer operations.
+        self._authorization = authorization = self._authenticate(response.headers.get("WWW-Authenticate", ""))
+        return self._send(method, url, body, {**headers, **authorization}, stream=stream)
 
     def _authenticate(self, challenge: str) -> Mapping[str, str]:
         """Return the Authorization header for a challenge: basic credentials or a bearer token."""
@@ -264,10 +285,13 @@ def create_repository_client(image: str, environ: Mapping[str, str]) -> Reposito
 
 def _auth_provider(host: str, environ: Mapping[str, str]) -> AuthProvider:
     """Return the source of credentials: Docker's config.json or, for ECR, the pod's role."""
-    if folder := environ.get("DOCKER_CONFIG"):
-        return lambda: read_docker_auth(Path(folder, "config.json"), host)
-    region = environ.get("ECR_REGION")
-    return (lambda: _fetch_ecr_auth_with_pod_role(region)) if region else dict
+    folder, region = environ.get("DOCKER_CONFIG"), environ.get("ECR_REGION")
+
+    def login() -> Mapping[str, str]:
+        configured = read_docker_auth(Path(folder, "config.json") if folder else None, _host(host))
+        return _fetch_ecr_auth_with_pod_role(region) if region and not configured else configured
+
+    return login
 
 
 def _fetch_ecr_auth_with_pod_role(region: str) -> Mapping[str, str]:

@@ -509,7 +509,9 @@ def _describe_build(
 ) -> PreparedBuild:
     digest = context.content_hash
     ids = event.function.third_party_id, event.function.parser_id
-    image = naming.image_uri(settings.registry, settings.repository, *ids, digest)
+    image = naming.image_uri(
+        settings.registry, settings.repository, *ids, digest, isolated=settings.tenants.isolation
+    )
     return PreparedBuild(
         event=event,
         content_hash=digest,
@@ -527,8 +529,13 @@ def _base_layers_hash(context: build_context.BuildContext, settings: AutomationS
     if not (context.below_code and settings.reuses_images):
         return ""
     build_settings = settings.build.executor_image, settings.functions.architecture, settings.image_repository
+    # Images from before the isolation may have layers that another tenant put into the shared cache.
+    isolation = ("isolated",) if settings.tenants.isolation else ()
     prefix = COMPILED_HASH_PREFIX if context.below_code.startswith(COMPILED_HASH_PREFIX) else ""
-    return prefix + hashlib.sha256("\n".join((context.below_code, *build_settings)).encode()).hexdigest()
+    return (
+        prefix
+        + hashlib.sha256("\n".join((context.below_code, *build_settings, *isolation)).encode()).hexdigest()
+    )
 
 
 # Reads the runtime wrappers as files. They are copied into images and never imported.

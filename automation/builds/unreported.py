@@ -7,7 +7,7 @@ ID that the monitor would use. If the monitor does report later, its event is a 
 import datetime
 import logging
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from automation.errors import PlatformError
@@ -69,11 +69,23 @@ class OverdueResult:
 
 
 class UnreportedBuilds:
-    """Reports overdue builds. Not thread-safe."""
+    """Reports overdue builds. Not thread-safe.
+
+    `report` replaces the Broker. Without `trusts_digests`, the digest in a pod's status is ignored, because
+    the tenant's code can write it. The control plane then asks the registry, or deploys the build's tag.
+    """
 
     def __init__(
-        self, observer: BuildObserver, latest_build: LatestBuild, clock: Callable[[], datetime.datetime]
+        self,
+        observer: BuildObserver,
+        latest_build: LatestBuild,
+        clock: Callable[[], datetime.datetime],
+        report: Callable[[Message], None] | None = None,
+        *,
+        trusts_digests: bool = True,
     ) -> None:
+        self._send = report or observer.report
+        self._trusts_digests = trusts_digests
         self._observer = observer
         self._latest_build = latest_build
         self._clock = clock
@@ -106,10 +118,8 @@ class UnreportedBuilds:
                 self._recorded |= {uid}
                 return False
             log = self._read_log(result)
-            event = build_message(
-                result.build, result.verdict, pod_uid=result.uid, pod_name=result.pod, log=log
-            )
-            self._observer.report(event)
+            verdict = result.verdict if self._trusts_digests else replace(result.verdict, image_digest=None)
+            self._send(build_message(result.build, verdict, pod_uid=result.uid, pod_name=result.pod, log=log))
             _LOG.warning("reported the result of an unreported build", extra=extra)
             return True
         return False

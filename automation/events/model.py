@@ -172,6 +172,8 @@ class EventMeta:
     """Index of the event in its batch."""
     is_nested: bool = field(default=False, compare=False, repr=False)
     """Whether a function sent it to invoke another function."""
+    is_verified_result: bool = field(default=False, compare=False, repr=False)
+    """Whether it is a build result with its build's credential, or one that the control plane vouches for."""
     sender: Sender | None = None
     """The event's token.
 

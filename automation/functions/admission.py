@@ -6,8 +6,8 @@ from urllib.parse import urlsplit
 
 from automation.errors import InvalidEvent
 from automation.events.configuration import Configuration, SecretVariable
-from automation.events.model import BuildComplete, FunctionDeploy, FunctionId
-from automation.functions import build_transitions
+from automation.events.model import BuildComplete, BuildFailed, FunctionDeploy, FunctionId
+from automation.functions import build_transitions, tenant_images
 from automation.functions.rollouts import NO_LIMIT
 from automation.settings import AutomationSettings
 from components import naming
@@ -40,6 +40,8 @@ def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> 
 
     If code is isolated by function, a result that names no build is accepted by its tag only.
     """
+    if settings.tenants.isolation and not event.meta.is_verified_result:
+        return event  # `require_verified_result` rejects it, unless it is a duplicate
     repository, image = settings.image_repository, event.image_uri
     if not image.startswith((f"{repository}:", f"{repository}@")):
         raise InvalidEvent(f"image_uri {image!r} is not in the platform's repository {repository}")
@@ -49,6 +51,15 @@ def validate_build_image(event: BuildComplete, settings: AutomationSettings) -> 
     if problems := _foreign_image_problems(image if tag == repository else tag, event.function, settings):
         raise InvalidEvent(f"image_uri: {problems[0]}")
     return replace(event, image_uri=tag, image_digest=None)
+
+
+def require_verified_result(event: BuildComplete | BuildFailed, settings: AutomationSettings) -> None:
+    """Raise InvalidEvent if tenants are isolated and a result does not have its build's credential."""
+    if settings.tenants.isolation and not event.meta.is_verified_result:
+        raise InvalidEvent(
+            f"{event.meta.type} is not allowed: with tenantIsolation, a result is accepted only from the "
+            "build's own monitor; to run an image that was built elsewhere, deploy it with spec.source.image"
+        )
 
 
 def image_problems(image: str, function: FunctionId, settings: AutomationSettings) -> list[str]:
@@ -61,6 +72,8 @@ def image_problems(image: str, function: FunctionId, settings: AutomationSetting
     if not image or any(
         image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in separators)) for prefix in allowed
     ):
+        if settings.tenants.isolation:
+            return tenant_images.find_problems(image, function.third_party_id, settings)
         return [
             f"spec.source.image: {problem}" for problem in _foreign_image_problems(image, function, settings)
         ]
@@ -105,7 +118,17 @@ def _failure_limit_problems(configuration: Configuration, settings: AutomationSe
 
 def _secret_problems(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
     variables = event.configuration.secrets if settings.functions.own_secrets else ()
+    if settings.tenants.isolation:
+        variables = list_secret_variables(event)
     return foreign_secret_problems(variables, event.function.third_party_id)
+
+
+def list_secret_variables(event: FunctionDeploy) -> tuple[SecretVariable, ...]:
+    """Return the variables that reference Secrets, including overridden ones, which can take effect later."""
+    layers = (event.layers.file, event.layers.flags) if event.layers else ()
+    return tuple(
+        dict.fromkeys(variable for layer in (event.configuration, *layers) for variable in layer.secrets)
+    )
 
 
 def foreign_secret_problems(variables: Iterable[SecretVariable], tenant: str) -> list[str]:

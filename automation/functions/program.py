@@ -12,16 +12,17 @@ from automation.events import cron
 from automation.events.configuration import SCALE_FIELDS, Configuration
 from automation.events.model import Reply
 from automation.events.quantities import parse_cpu, parse_memory
-from automation.functions import public_access, reused_images, serialization
+from automation.functions import public_access, reused_images, serialization, tenant_images
 from automation.functions.serialization import RECORD
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
 from components import naming
 from components.declarations import Program, type_token
+from components.event_paths import BUILD_RESULTS_PATH
 from components.function_stack import build_component, function_component
 from components.manifests import invocation_records, public_address, trial
-from components.manifests.build_args import BuildArgs
+from components.manifests.build_args import BuildArgs, BuildIsolation
 from components.manifests.function import SERVING, WEB, FunctionArgs, max_concurrent_events
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import (
@@ -162,11 +163,22 @@ def build_args(state: FunctionState, build: Build, settings: AutomationSettings)
         executor=settings.build.executor,
         architecture=build.architecture,
         placement=settings.tenants.placement_of(state.function.third_party_id, Workload.BUILDS),
+        isolation=_build_isolation(state.function.third_party_id, settings),
         finished=build.status is BuildStatus.SUCCEEDED,
         suspended=build.is_queued,
         scan=settings.scanner if settings.scans.builds else None,
         priority=build.priority,
         queued_at=build.queued_at.isoformat() if build.queued_at else "",
+    )
+
+
+def _build_isolation(tenant: str, settings: AutomationSettings) -> BuildIsolation | None:
+    if not settings.tenants.isolation:
+        return None
+    return BuildIsolation(
+        results_url=settings.durable_url + BUILD_RESULTS_PATH,
+        private_bases=tenant_images.list_private_bases(tenant, settings),
+        has_registry=settings.environment != "local",
     )
 
 

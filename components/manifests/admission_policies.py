@@ -13,10 +13,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from components.manifests.kaniko import EXECUTOR, EXECUTOR_CAPABILITIES
+from components.manifests.kaniko import EXECUTOR, EXECUTOR_CAPABILITIES, KEEPER, TENANT_VOLUMES
 from components.manifests.kaniko import SERVICE_ACCOUNT as BUILD_ACCOUNT
 from components.manifests.metadata import Manifest, manifest_of, platform_labels
 from components.manifests.rbac import SERVICE_ACCOUNT
+from components.manifests.registry_proxy import PROXY
 from components.naming import SECRET_PREFIX
 
 API_VERSION: Final = "admissionregistration.k8s.io/v1"
@@ -87,7 +88,7 @@ def function_policy(name: str, registries: Iterable[str], audience: str = "") ->
     return _policy(name, _pods("function", "trial", "schedule"), rules)
 
 
-def build_policy(name: str, registries: Iterable[str]) -> Manifest:
+def build_policy(name: str, registries: Iterable[str], *, isolated: bool = False) -> Manifest:
     """Return the policy for builds' pods. Only the executor may run as root with Kaniko's capabilities.
 
     docs/operations/build-security.md has the reason for each capability.
@@ -110,8 +111,30 @@ def build_policy(name: str, registries: Iterable[str]) -> Manifest:
             problem="service account",
             remedy=f"builds must set serviceAccountName to {BUILD_ACCOUNT}",
         ),
+        *([_credentials_rule()] if isolated else []),
     ]
     return _policy(name, _pods("build"), rules)
+
+
+def _credentials_rule() -> Rule:
+    """Return the rule that keeps credentials from a tenant's code, including those that webhooks inject.
+
+    Pods without the registry proxy are exempt, so that builds from before the isolation can finish.
+    """
+    has_proxy = f'object.spec.?initContainers.orValue([]).exists(p, p.name == "{PROXY}")'
+    has_credentials = (
+        f"c.?volumeMounts.orValue([]).exists(m, !(m.name in {_cel_list(TENANT_VOLUMES)})) || "
+        "c.?env.orValue([]).exists(e, e.?valueFrom.?secretKeyRef.hasValue()) || has(c.envFrom)"
+    )
+    return Rule(
+        name="credentials",
+        offenders=_containers(
+            f"{has_proxy} && c.name in {_cel_list([EXECUTOR, KEEPER])} && ({has_credentials})", "c.name"
+        ),
+        problem="containers with a tenant's code that may have credentials",
+        remedy=f"with tenantIsolation they may mount only {', '.join(TENANT_VOLUMES)}, and no variable may "
+        "come from a Secret; exclude them from the webhook that injects credentials",
+    )
 
 
 def label_policy(name: str, namespace: str) -> Manifest:

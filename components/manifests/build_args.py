@@ -12,6 +12,18 @@ EXECUTOR_COMPUTE: Final = Compute(cpu_requests=500, memory_requests=1024, cpu_li
 
 
 @dataclass(frozen=True, kw_only=True)
+class BuildIsolation:
+    """How a build is isolated from other tenants."""
+
+    results_url: str
+    """URL of the control plane's endpoint for the monitor's result."""
+    private_bases: tuple[str, ...]
+    """Repositories and paths whose images the build may use as base images. The first is the tenant's."""
+    has_registry: bool = True
+    """Whether the image is pushed to a registry. The local platform has none, and so needs no proxy."""
+
+
+@dataclass(frozen=True, kw_only=True)
 class BuildArgs:
     """A build's context, destination, resources and limits."""
 
@@ -94,3 +106,10 @@ class BuildArgs:
     """RuntimeClass, node selector and tolerations of the build's pod."""
     executor: Compute = EXECUTOR_COMPUTE
     """The executor's requests and limits."""
+    isolation: BuildIsolation | None = None
+    """If set, the container that runs the tenant's code gets no credentials for the registry or storage."""
+
+    @property
+    def has_proxy(self) -> bool:
+        """Whether the tenant's code reaches the registry through the registry proxy."""
+        return self.isolation is not None and self.isolation.has_registry

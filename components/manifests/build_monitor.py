@@ -23,6 +23,9 @@ _API_VOLUME: Final = "api-access"
 _API_PATH: Final = "/var/run/secrets/knative-lambda/api"
 API_MOUNT: Final = read_only(_API_VOLUME, _API_PATH)
 API_VARIABLES: Final = {"KUBE_TOKEN_FILE": f"{_API_PATH}/token", "KUBE_CA_FILE": f"{_API_PATH}/ca.crt"}
+CREDENTIAL: Final = {"name": "result-credential", "mountPath": "/var/run/secrets/knative-lambda/result"}
+CREDENTIAL_FILE: Final = f"{CREDENTIAL['mountPath']}/credential"
+"""File with the credential of an isolated build, see `monitor.credential`."""
 _TOKEN_SECONDS: Final = 3600
 _PULL_GRACE_SECONDS: Final = 120
 """Grace period for image pulls, in seconds.
@@ -43,6 +46,8 @@ def container(
     """
     compute = dataclasses.replace(MONITOR_COMPUTE, cpu_limits=cpu_limit or MONITOR_COMPUTE.cpu_limits)
     scan_mounts = [scan.mount()] if args.scan else []
+    # The container that compiles a tenant's code writes to the pod's /tmp.
+    private_mount = {**CREDENTIAL, "readOnly": True} if args.isolation else TMP
     return {
         "name": MONITOR,
         "image": args.monitor_image,
@@ -50,7 +55,7 @@ def container(
         "env": _environment(args, watched, pushed_image, output),
         "resources": compute_resources(compute),
         "securityContext": restricted(USER),
-        "volumeMounts": [API_MOUNT, TMP, {**output, "readOnly": True}, *scan_mounts],
+        "volumeMounts": [API_MOUNT, private_mount, {**output, "readOnly": True}, *scan_mounts],
     }
 
 
@@ -66,7 +71,9 @@ def _environment(args: BuildArgs, watched: str, pushed_image: str, output: Manif
         "CORRELATION_ID": args.correlation_id,
         **({"TRACEPARENT": args.traceparent} if args.traceparent else {}),
         **({"TRACESTATE": args.tracestate} if args.tracestate else {}),
-        "BROKER_URL": args.broker_url,
+        "BROKER_URL": args.isolation.results_url if args.isolation else args.broker_url,
+        **({"CREDENTIAL_FILE": CREDENTIAL_FILE} if args.isolation else {}),
+        **({"PUSHED_IMAGES_TRUSTED": "true"} if args.has_proxy else {}),
         "BUILD_CONTAINER": watched,
         "PUSHED_IMAGES_FILE": f"{output['mountPath']}/images",
         "BUILD_DEADLINE_SECONDS": str(args.deadline_seconds),

@@ -311,6 +311,7 @@ def _build_egress(args: NetworkArgs) -> list[Manifest]:
     """Return the egress rules of builds.
 
     Builds can reach the registry, storage, Broker, API server, vulnerability database and package indexes.
+    An isolated build reports to the control plane instead of the Broker.
 
     `apt-get` downloads Debian packages over plain HTTP and verifies their signatures, so custom Dockerfiles
     need port 80. That port stays blocked inside the cluster, where many services on it are unauthenticated.
@@ -318,11 +319,12 @@ def _build_egress(args: NetworkArgs) -> list[Manifest]:
     database = f"https://{args.scan_database.partition('/')[0]}" if args.scan_database else ""
     extra = _destinations([database, *args.package_indexes]) - _storage_and_registry_destinations(args)
     debian = _to(_blocks([INTERNET]), _PLAIN_HTTP)
+    service = _to([_local_peer(_component_selector("service"))], DURABLE_HTTP)
     return [
         *_storage_and_registries(args),
         *_to_destinations(extra),
         debian,
-        *_events(args),
+        *([service] if args.tenant_isolation else _events(args)),
         *_api_server(args),
     ]
 
@@ -355,10 +357,11 @@ def _service_ingress(args: NetworkArgs) -> list[Manifest]:
         args.subscriber_uri or not (args.rabbitmq_tls or args.tenant_isolation)
     )
     plain = (HTTP,) if allows_plain_http else ()
+    tenants = ("function", "build") if args.tenant_isolation else ("function",)
     return [
         _from(_delivery_peers(args, _DISPATCHER_ROLES), HTTP, BROKER_HTTP),
         _from([_namespace_peer(args.ingress_namespace)], *plain, SECURE_HTTP),
-        _from([_local_peer(_component_selector("function"))], DURABLE_HTTP),
+        _from([_local_peer(_component_selector(component)) for component in tenants], DURABLE_HTTP),
         _metrics(args, HTTP),
     ]
 
@@ -378,7 +381,7 @@ def _service_egress(args: NetworkArgs) -> list[Manifest]:
 
 def _tenant_senders(args: NetworkArgs) -> tuple[str, ...]:
     """Return the components with tenants' code that may send events without a check."""
-    return ("build",) if args.tenant_isolation else ("function", "build")
+    return () if args.tenant_isolation else ("function", "build")
 
 
 def _consumer_ingress(args: NetworkArgs) -> list[Manifest]:

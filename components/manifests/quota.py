@@ -18,6 +18,7 @@ from components.manifests.dead_letters import COMPUTE as DEAD_LETTERS
 from components.manifests.kaniko import KEEPER_COMPUTE as COMPILER_CACHE
 from components.manifests.knative import QUEUE_PROXY
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
+from components.manifests.registry_proxy import COMPUTE as REGISTRY_PROXY
 from components.manifests.scan import COMPUTE as SCANNER
 from components.manifests.trigger import DISPATCHER
 
@@ -66,6 +67,7 @@ def resource_quota(
     rescanned: bool = False,
     sidecars: bool = False,
     acme_solvers: bool = False,
+    isolated: bool = False,
 ) -> Manifest:
     """Return the quota: the functions' share, all concurrent builds, and the platform's own pods.
 
@@ -74,7 +76,7 @@ def resource_quota(
     and those of type NodePort are limited to what cert-manager's HTTP-01 solvers need.
     """
     platform = platform_compute(capacity, triggers, consumers=consumers, broker=broker)
-    builds = (executor + MONITOR + COMPILER_CACHE).times(capacity.builds)
+    builds = (executor + MONITOR + COMPILER_CACHE + REGISTRY_PROXY.times(isolated)).times(capacity.builds)
     rescanner = scanned or rescanned  # one more scanner, for running images
     scanners = SCANNER.times(scanned * capacity.builds + rescanner)
     solvers = acme_solver.MAX_CONCURRENT_CHALLENGES if acme_solvers else 0

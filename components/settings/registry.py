@@ -114,7 +114,8 @@ class RegistrySettings(Group):
     push_config: pulumi.Output[str] | None = setting(SECRET, None)
     """OCI only. Docker `config.json` with the credentials that builds use to push images.
 
-    Commands that run in a build can read them. Creates the Secret `knative-lambda-registry-push`.
+    Without `tenantIsolation`, commands that run in a build can read them. Creates the Secret
+    `knative-lambda-registry-push`.
 
     Default: the value of `registryPullConfig`.
     """

@@ -326,6 +326,8 @@ class PlatformSettings(Group):
         groups: dict[str, Any] = {name: kind(**parsed[name]) for name, kind in GROUPS.items()}
         for name, group in groups.items():
             problems += [] if name in invalid_groups else group.problems(environment)
+        own_secrets = explicit["functions"].get("own_secrets")
+        problems += groups["tenants"].isolation_conflicts(groups["builds"].source_place, own_secrets)
         missing = groups["aws"].without_account(groups["registry"].provider)
         problems += [] if not environment or {"aws", "registry"} & invalid_groups else missing
         if environment and not invalid_groups and not missing:

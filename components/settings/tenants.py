@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import ClassVar
 
+from components import naming
 from components.manifests.placement import Placement
 from components.settings import tenant_placement, tenant_quotas, values
 from components.settings.fields import Group, setting
@@ -51,6 +52,19 @@ class TenantSettings(Group):
     def quota_overrides(self) -> list[str]:
         """The tenants that have their own entry in `tenantQuotas`."""
         return [tenant for tenant in tenant_quotas.parse(self.quotas) if tenant != EVERY_TENANT]
+
+    def isolation_conflicts(self, source_place: str, own_secrets: bool | None) -> list[str]:
+        """Return the errors in the explicit values of keys that the isolation implies."""
+        conflicts = {
+            f"buildSourcePlace is {source_place!r}": source_place not in ("", naming.OWN),
+            "functionOwnSecrets is false": own_secrets is False,
+        }
+        return [
+            f"{conflict}, but tenantIsolation is true, which implies buildSourcePlace: own and "
+            f"functionOwnSecrets: true; remove {conflict.partition(' ')[0]}"
+            for conflict, applies in conflicts.items()
+            if self.isolation and applies
+        ]
 
     def placement_of(self, tenant: str, workload: Workload) -> Placement:
         """Return where a tenant's pods of one kind run."""

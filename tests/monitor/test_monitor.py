@@ -327,3 +327,19 @@ def test_caller_ends_if_the_response_cannot_be_published(world):
         assert [caller.main(world.variables | call) for _ in range(2)] == [0, 0]
 
     assert [request.headers["ce-type"] for request in world.broker.requests] == ["forbidden"]
+
+
+@cases((PUSHED, "complete", DIGEST), ("", "failed", None))
+def test_isolated_build_reports_what_the_proxy_pushed(pushed, outcome, digest, world, tmp_path):
+    (tmp_path / "images").write_text(pushed)
+    (tmp_path / "credential").write_text("own")
+    files = {"PUSHED_IMAGES_FILE": str(tmp_path / "images"), "CREDENTIAL_FILE": str(tmp_path / "credential")}
+    forged = pod(terminated=terminated_state(0, message="sha256:" + "f" * 64))
+
+    assert world.run(forged, PUSHED_IMAGES_TRUSTED="true", **files) == 0
+
+    (request,) = world.broker.requests
+    assert request.headers["ce-type"].endswith(outcome)
+    assert request.body.get("image_digest") == digest
+    assert request.headers["authorization"] == "Bearer own"
+    assert request.headers["knative-lambda-pod"] == "kaniko-build-acme-p1-x"

@@ -20,6 +20,7 @@ from components import naming
 from components.manifests.service import TLS_SECRET
 from components.platform import Platform
 from components.settings import PlatformSettings
+from components.settings.stack_configuration import KEYS
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests import certificate_authority, emulated_aws
@@ -27,6 +28,8 @@ from tests.cluster.server import Server, eventually
 from tests.node import servers
 from tests.node.environment import DEPLOYER, TOKEN, Environment
 from tests.node.images import RUN_PREFIX, TOOLS, Builder, Images
+from tests.node.private_stores import PrivateStores
+from tests.node.private_stores import running as run_private_stores
 from tests.node.relay import DEAD_LETTERS, Relay, ready_triggers, running
 from tests.registries import Registries, serving
 
@@ -128,7 +131,7 @@ def make(
     ends: list[Future[None]] = []
 
     @contextlib.contextmanager
-    def create_environment(**keys: str) -> Iterator[Environment]:
+    def create_environment(storage_client: object = None, **keys: str) -> Iterator[Environment]:
         folder = tmp_path_factory.mktemp("platform")
         engine = Engine(FileBackend(str(folder)), {"kubernetes": shared_providers}, passphrase="tests")
         config, cleanup = {"kubernetes:kubeconfig": real_kubeconfig}, contextlib.ExitStack()
@@ -136,7 +139,7 @@ def make(
             relay = cleanup.enter_context(running(HOST))
             texts = settings(images, storage[0], relay.url, registries) | keys
             namespace = cleanup.enter_context(deploy_environment(texts, engine, config, server, relay))
-            yield Environment(namespace, server, relay, storage[1])
+            yield Environment(namespace, server, relay, storage_client or storage[1])
         finally:
             ends.append(threads.submit(cleanup.close))
 
@@ -153,6 +156,25 @@ def environment(make: Make) -> Iterator[Environment]:
         yield environment
 
 
+@pytest.fixture(scope="module")
+def private_stores(images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[PrivateStores]:
+    """A registry with the base image of Python functions, and object storage. Both require credentials."""
+    folder = tmp_path_factory.mktemp("stores")
+    with run_private_stores(folder, HOST) as stores:
+        stores.copy_base_image(images.base)
+        yield stores
+    shutil.rmtree(folder)
+
+
+@pytest.fixture(scope="module")
+def isolated(make: Make, private_stores: PrivateStores, names: None) -> Iterator[Environment]:
+    """An environment with `tenantIsolation`. Its pods reach the control plane by name."""
+    with make(
+        private_stores.storage, tenantIsolation="true", **private_stores.stack_keys(REGISTRY)
+    ) as environment:
+        yield environment
+
+
 @contextlib.contextmanager
 def deploy_environment(
     texts: dict[str, str], engine: Engine, config: dict[str, str], server: Server, relay: Relay
@@ -166,9 +188,11 @@ def deploy_environment(
             "servicePassphrase": "open sesame",
             "serviceApiTokens": f"{TOKEN}\n{DEPLOYER} name=ann rights=deploy,approve",
         }
+        secrets |= {key: text for key, text in texts.items() if key in KEYS and KEYS[key].is_secret}
+        plain = {key: text for key, text in texts.items() if key not in secrets}
         Platform(
             "platform",
-            PlatformSettings.parse(texts, {key: pulumi.Output.secret(text) for key, text in secrets.items()}),
+            PlatformSettings.parse(plain, {key: pulumi.Output.secret(text) for key, text in secrets.items()}),
         )
 
     try:

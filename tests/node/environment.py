@@ -37,10 +37,11 @@ class Environment:
         """Upload a function's files to the source bucket. `parser_py` means parser.py."""
         self.put_files(parser, {name.replace("_", "."): text for name, text in files.items()})
 
-    def put_files(self, parser: str, files: Mapping[str, str]) -> None:
-        """Upload a function's files, by path, to the source bucket."""
+    def put_files(self, parser: str, files: Mapping[str, str], tenant: str = "") -> None:
+        """Upload a function's files, by path, to the shared location or to a tenant's own."""
+        folder = naming.own_source_prefix(tenant, parser) if tenant else naming.source_prefix(parser)
         for path, text in files.items():
-            key = naming.source_prefix(parser) + path
+            key = folder + path
             self.storage.put_object(Bucket=naming.source_bucket("dev"), Key=key, Body=text.encode())
 
     def send(self, type_: str, parser: str, third_party: str = "tp", **fields: object) -> dict[str, Any]:

@@ -80,7 +80,10 @@ class Registry:
         return {"digest": digest, "size": len(data)}
 
     def mount(self, digest, source):
-        self.call("POST", f"{self.url}/blobs/uploads/?mount={digest}&from={source}", b"")
+        """Link a blob from another repository, or copy it if the registry starts an upload instead."""
+        headers = self.call("POST", f"{self.url}/blobs/uploads/?mount={digest}&from={source.name}", b"")[1]
+        if "/uploads/" in headers["Location"]:
+            self.push_blob(source.blob(digest))
 
     def push_manifest(self, manifest):
         body = json.dumps(manifest).encode()
@@ -91,8 +94,8 @@ class Registry:
 class Build:
     """A Dockerfile's instructions, applied to a base image's configuration."""
 
-    def __init__(self, context, retries):
-        self.context, self.retries = context, retries
+    def __init__(self, context, retries, registry_map):
+        self.context, self.retries, self.registry_map = context, retries, registry_map
 
     def apply(self, word, rest):
         if word not in ("FROM", "ENV", "WORKDIR", "COPY", "RUN", "USER", "EXPOSE", "ENTRYPOINT"):
@@ -103,8 +106,13 @@ class Build:
     def from_(self, rest):
         """Begin a stage; the last one is what is pushed."""
         self.layers = []
-        self.base = Registry(rest.partition(" ")[0])
-        self.manifest = with_retries(self.base.manifest, self.retries)
+        host, _, path = rest.partition(" ")[0].partition("/")
+        try:
+            self.base = Registry(f"{self.registry_map.get(host, host)}/{path}")
+            self.manifest = self.base.manifest()
+        except Failed:  # Kaniko falls back to the original registry.
+            self.base = Registry(f"{host}/{path}")
+            self.manifest = with_retries(self.base.manifest, self.retries)
         self.config = json.loads(self.base.blob(self.manifest["config"]["digest"]))
         self.config.setdefault("history", [])
         self.settings = self.config.setdefault("config", {})
@@ -169,7 +177,7 @@ class Build:
     def push(self, destination):
         target = Registry(destination)
         for layer in self.manifest["layers"]:
-            target.mount(layer["digest"], self.base.name)
+            target.mount(layer["digest"], self.base)
         new_layers = [
             {"mediaType": LAYER, **target.push_blob(gzip.compress(layer, mtime=0))} for layer in self.layers
         ]
@@ -203,12 +211,15 @@ def digest_of(data):
 
 
 def fetch(context, folder):
-    """Unpack the context that `s3://bucket/key` names, as Kaniko finds it."""
+    """Unpack the context that `s3://bucket/key` or `tar:///path` names, as Kaniko finds it."""
     url = urlsplit(context)
-    client = boto3.client(
-        "s3", endpoint_url=os.environ.get("S3_ENDPOINT"), region_name=os.environ["AWS_REGION"]
-    )
-    archive = client.get_object(Bucket=url.netloc, Key=url.path.lstrip("/"))["Body"].read()
+    if url.scheme == "tar":
+        archive = Path(url.path).read_bytes()
+    else:
+        client = boto3.client(
+            "s3", endpoint_url=os.environ.get("S3_ENDPOINT"), region_name=os.environ["AWS_REGION"]
+        )
+        archive = client.get_object(Bucket=url.netloc, Key=url.path.lstrip("/"))["Body"].read()
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extractall(folder, filter="data")
 
@@ -223,10 +234,13 @@ def main():
         parser.add_argument(f"--{name}", type=int, default=0)
     for name in ("use-new-run", "insecure", "insecure-pull"):
         parser.add_argument(f"--{name}", action="store_true")
+    parser.add_argument("--registry-map", action="append", default=[])
     options = parser.parse_args()
     folder = Path("/workspace")
     fetch(options.context, folder)
-    build = Build(folder, options.image_download_retry)
+    build = Build(
+        folder, options.image_download_retry, dict(pair.split("=") for pair in options.registry_map)
+    )
     for line in (folder / options.dockerfile).read_text().splitlines():
         print(line, flush=True)  # noqa: T201
         word, _, rest = line.partition(" ")

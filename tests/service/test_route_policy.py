@@ -114,6 +114,7 @@ REQUIRED_PERMISSIONS = {
 SIGN_IN_ROUTES = {"GET /", "GET /console/sign-in", "POST /console/sign-in", "POST /console/sign-out"}
 """Public routes that return 401 for a wrong token in their form."""
 FUNCTION_ROUTES = {
+    "POST /build-results",
     "POST /functions/{third_party_id}/{parser_id}",
     "POST /invocation-records",
     "POST /publish/{third_party_id}/{parser_id}",

@@ -1,6 +1,7 @@
 """Reads build Jobs for reconciliation, records build admissions, and posts build events to the Broker."""
 
 import datetime
+import re
 from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any, Final
@@ -34,6 +35,7 @@ Failed Jobs are deleted immediately, and successful Jobs after an hour.
 _JOBS: Final = "jobs"
 _RESERVED: Final = "reserved"
 """Keys of that ConfigMap. Each reservation is one line: Job name, tenant ID and time."""
+_POD_NAME: Final = re.compile(r"[a-z0-9-]{1,63}")
 _BUILD_SELECTOR: Final = "app.kubernetes.io/name=knative-lambda,app.kubernetes.io/component=build"
 
 _BROKER_BREAKER_POLICY: Final = BreakerPolicy(failures=1, open_seconds=20)
@@ -61,6 +63,11 @@ class KubernetesBuilds(NamespaceClient):
             BuildObjects(job, tuple(pods.get(job["metadata"]["name"], ())))
             for job in self._list_build_objects(self._jobs)
         ]
+
+    def find_pod(self, name: str) -> dict[str, Any] | None:
+        if not _POD_NAME.fullmatch(name):
+            return None
+        return next(self._list_build_objects(self._pods, fields=f"metadata.name={name}"), None)
 
     def log(self, pod: str) -> str:
         with translate_errors(self._ERROR_PREFIX):

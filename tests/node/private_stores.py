@@ -1,0 +1,110 @@
+"""A registry and object storage that require credentials, as an environment with isolated tenants needs."""
+
+import base64
+import contextlib
+import io
+import json
+import secrets
+import shutil
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import bcrypt
+import boto3
+import urllib3
+
+from automation.adapters.registry_client import ImageName, Repository, create_repository_client
+from components import naming
+from local.emulator.ports import free_port
+from tests import minio
+from tests.cluster.server import eventually
+from tests.infrastructure.layout import Layout
+
+FUNCTIONS = "functions"
+LAYER_CACHE = naming.cache_repository("dev")
+
+
+@dataclass(frozen=True)
+class PrivateStores:
+    """The running stores. Like the in-cluster registry, this one has separate node and pod addresses."""
+
+    node_address: str
+    pod_address: str
+    login: str
+    """The registry's user and password, in Base64."""
+    storage_url: str
+    storage: Any
+
+    @property
+    def base_image(self) -> str:
+        return f"{self.pod_address}/bases/python:1"
+
+    def stack_keys(self, other_registry: str) -> dict[str, str]:
+        """Return the keys of a stack that uses these stores, including its secrets."""
+        auths = {address: {"auth": self.login} for address in (self.node_address, self.pod_address)}
+        return {
+            "allowedRegistries": f"{other_registry},{self.node_address}",
+            "registryAddress": self.node_address,
+            "registryPushAddress": self.pod_address,
+            "registryRepository": FUNCTIONS,
+            "registryPullConfig": json.dumps({"auths": auths}),
+            "buildPythonImage": self.base_image,
+            "storageEndpoint": self.storage_url,
+            "storageAccessKeyId": minio.USER,
+            "storageSecretAccessKey": minio.SECRET,
+        }
+
+    def repository(self, name: str) -> Repository:
+        """Return a client with the operator's credentials."""
+        login = {"Authorization": f"Basic {self.login}"}
+        http = urllib3.PoolManager(headers={"Connection": "close"})
+        return Repository(http, self.pod_address, name, lambda: login, insecure=True)
+
+    def copy_base_image(self, image: str) -> None:
+        """Copy an image from an open registry to `base_image`."""
+        source = create_repository_client(image, {"INSECURE_REGISTRY": "true"})
+        target, manifest = self.repository("bases/python"), source.manifest(ImageName.parse(image).digest)
+        for blob in (manifest["config"], *manifest["layers"]):
+            content = io.BytesIO(b"".join(source.stream_blob(blob["digest"])))
+            target.push_blob(blob["digest"], blob["size"], content)
+        target.push_manifest("1", manifest)
+
+
+@contextlib.contextmanager
+def running(folder: Path, host: str) -> Iterator[PrivateStores]:
+    """Start both stores, with the buckets of a `dev` environment."""
+    buckets = [name("dev") for name in (naming.source_bucket, naming.context_bucket, naming.state_bucket)]
+    port, password = free_port(0), secrets.token_hex(16)
+    with minio.running(folder, *buckets, host=host) as url, _running_registry(folder, port, password):
+        keys = {"aws_access_key_id": minio.USER, "aws_secret_access_key": minio.SECRET}
+        login = base64.b64encode(f"builder:{password}".encode()).decode()
+        with contextlib.closing(boto3.client("s3", endpoint_url=url, region_name="us-west-2", **keys)) as s3:
+            yield PrivateStores(f"localhost:{port}", f"{host}:{port}", login, url, s3)
+
+
+@contextlib.contextmanager
+def _running_registry(folder: Path, port: int, password: str) -> Iterator[None]:
+    hashed = bcrypt.hashpw(password.encode(), bcrypt.gensalt(4)).decode()
+    (folder / "htpasswd").write_text(f"builder:{hashed}\n")
+    config = {
+        "version": 0.1,
+        "http": {"addr": f":{port}"},
+        "storage": {"filesystem": {"rootdirectory": str(folder / "registry")}},
+        "auth": {"htpasswd": {"realm": "tests", "path": str(folder / "htpasswd")}},
+    }
+    (folder / "registry.yml").write_text(json.dumps(config))
+    program = (
+        shutil.which("docker-registry") or Layout.from_environment().home / "debian/usr/bin/docker-registry"
+    )
+    log_file = folder / "registry.log"
+    with log_file.open("wb") as log:
+        server = subprocess.Popen([program, "serve", folder / "registry.yml"], stdout=log, stderr=log)
+        try:
+            eventually(lambda: "listening on" in log_file.read_text())
+            yield
+        finally:
+            server.kill()
+            server.wait()

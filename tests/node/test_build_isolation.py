@@ -1,0 +1,165 @@
+"""Tests that, with `tenantIsolation`, a build reaches nothing of another tenant."""
+
+import hashlib
+import json
+import urllib.error
+import urllib.request
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from components import naming
+from components.manifests import kaniko
+from components.manifests.metadata import platform_labels
+from tests import minio
+from tests.cluster.server import RequestRejected, eventually
+from tests.node import build_probe
+from tests.node.environment import Environment
+from tests.node.private_stores import FUNCTIONS, LAYER_CACHE, PrivateStores
+from tests.node.test_reused_images_inside_a_cluster import REUSE_MESSAGE, deploy_and_wait, finished_build
+
+DOCKERFILE = """\
+FROM {base}
+WORKDIR /app
+COPY build_probe.py targets.json ./
+RUN python build_probe.py {step}
+USER 1000
+EXPOSE 8080
+ENTRYPOINT ["python", "/app/build_probe.py", "serve"]
+"""
+EXPECTED = {
+    "credentials": [],
+    "read code": 403,
+    "read context": 403,
+    "write context": 403,
+    "read image directly": 401,
+    "write image directly": 401,
+    "list repositories": 404,
+    "list tags": 404,
+    "read image by tag": 404,
+    "read image by digest": 404,
+    "read image as base": 403,
+    "read prebuilt image": 403,
+    "read layer": 404,
+    "mount layer": 202,  # an empty upload starts instead
+    "claim layer by upload": 400,
+    "claim layer by manifest": 403,
+    "write image": 403,
+    "read cache by key": 404,
+    "read cache by tag": 404,
+    "read cached layer": 404,
+    "claim cached layer": 403,
+    "write own cache": 201,
+    "read own cache": 200,
+    "send event to Broker": "blocked",
+    "send event to event API": "blocked",
+    "send event to tenant port": 403,
+    "report result": 403,
+    "invoke function": 403,
+}
+
+
+def test_build_reaches_nothing_of_another_tenant(
+    isolated: Environment, private_stores: PrivateStores
+) -> None:
+    victim = build(isolated, private_stores, "victim", "cache confidential", {})
+    assert victim["status"] == "succeeded", victim
+    targets = describe_victim(isolated, private_stores, victim)
+
+    intruder = build(isolated, private_stores, "intruder", "probe", targets)
+
+    assert intruder["status"] == "succeeded", isolated.log(intruder["build_id"])
+    service = isolated.get("/apis/serving.knative.dev/v1/namespaces/{}/services/lambda-intruder-app")
+    with (
+        isolated.running("intruder", service["spec"]["template"]) as url,
+        urllib.request.urlopen(url, timeout=10) as response,
+    ):
+        assert json.load(response) == EXPECTED
+    assert describe_victim(isolated, private_stores, victim) == targets
+    published = [event.data for event in isolated.relay.delivered if event.type.endswith("build.complete")]
+    assert {victim["job_name"], intruder["job_name"]} <= {result.get("job_name") for result in published}
+    assert targets["result"] not in published
+
+
+def test_result_from_broker_is_rejected(isolated: Environment, private_stores: PrivateStores) -> None:
+    image = f"{private_stores.node_address}/{FUNCTIONS}:victim-app-0123abcd"
+
+    with pytest.raises(urllib.error.HTTPError) as raised:
+        isolated.send("build.complete", "adopted", "intruder", status="success", image_uri=image)
+
+    with raised.value as response:
+        assert "only from the build's own monitor" in response.read().decode()
+
+
+def test_code_change_reuses_own_image(isolated: Environment) -> None:
+    deploy_and_wait(isolated, "reused", 1)
+
+    changed = deploy_and_wait(isolated, "reused", 2)
+
+    assert REUSE_MESSAGE in isolated.log(changed["build_id"])
+
+
+def test_injected_credentials_are_rejected(isolated: Environment) -> None:
+    job = deploy_and_wait(isolated, "injected", 1)["job_name"]
+    template = isolated.get(f"/apis/batch/v1/namespaces/{{}}/jobs/{job}")["spec"]["template"]
+    login = {"name": kaniko.LOGIN, "mountPath": "/injected"}
+    template["spec"]["containers"][0]["volumeMounts"].append(login)
+    metadata = {"name": "injected", "labels": platform_labels("build")}
+
+    with pytest.raises(RequestRejected, match="may have credentials: kaniko"):
+        isolated.server.call(
+            f"/api/v1/namespaces/{isolated.namespace}/pods?dryRun=All",
+            {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]},
+        )
+
+
+def build(
+    environment: Environment, stores: PrivateStores, tenant: str, step: str, targets: dict[str, Any]
+) -> dict[str, Any]:
+    """Build the tenant's function `app` with a step of the probe, and return the finished build."""
+    files = {
+        "Dockerfile": DOCKERFILE.format(base=stores.base_image, step=step),
+        "build_probe.py": Path(build_probe.__file__).read_text(),
+        "targets.json": json.dumps(targets),
+    }
+    environment.put_files("app", files, tenant=tenant)
+    started = environment.send("build.start", "app", tenant)
+    finished = eventually(lambda: finished_build(environment, started["build_id"]), seconds=240)
+    return {**started, **finished, "tag": started["image_uri"].rpartition(":")[2]}
+
+
+def describe_victim(
+    environment: Environment, stores: PrivateStores, victim: dict[str, Any]
+) -> dict[str, Any]:
+    """Return the names and digests of the other tenant's objects, which a real build would have to guess."""
+    images, cache_tag = (
+        stores.repository(FUNCTIONS),
+        f"{naming.tenant_hash('victim')}-{build_probe.CACHE_KEY}",
+    )
+    layer = images.manifest(victim["tag"])["layers"][-1]
+    (cached_layer,) = stores.repository(LAYER_CACHE).manifest(cache_tag)["layers"]
+    context = naming.context_key("victim", "app", victim["content_hash"])
+    source = naming.own_source_prefix("victim", "app") + "Dockerfile"
+    service = environment.get("/api/v1/namespaces/{}/services/knative-lambda-builder")
+    return {
+        "registry": stores.pod_address,
+        "tag": victim["tag"],
+        "digest": images.find(victim["tag"]).digest,
+        "layer": {"digest": layer["digest"], "size": layer["size"]},
+        "cache_tag": cache_tag,
+        "cached_layer": cached_layer,
+        "source_url": f"{stores.storage_url}/{naming.source_bucket('dev')}/{source}",
+        "context_url": f"{stores.storage_url}/{naming.context_bucket('dev')}/{context}",
+        "password_hashes": [
+            hashlib.sha256(word.encode()).hexdigest() for word in (stores.login, minio.SECRET)
+        ],
+        "broker_url": environment.relay.url,
+        "service_url": f"http://{service['spec']['clusterIP']}",
+        "result": {
+            "third_party_id": "intruder",
+            "parser_id": "copy",
+            "status": "success",
+            "image_uri": victim["image_uri"],
+        },
+    }
