@@ -324,7 +324,13 @@ def _prepare_command(
         )
     python3 = shutil.which("python3") or sys.executable
     app = None if environment else install_packages(folder, files, build, wrapper, python3, report)
-    interpreter = str(environment or (app / "venv" / "bin" / "python" if app else python3))
+    if not (environment or app or (work_dir / "venv").exists()):
+        # An empty environment hides the packages on this machine, which the image will not have.
+        child_processes.run([python3, "-I", "-m", "venv", "--without-pip", "venv"], work_dir)
+    interpreter = str(environment or (app or work_dir) / "venv" / "bin" / "python")
+    root = dependencies.common_root(folder)
+    shared_folders = os.pathsep.join(str(parent) for parent in folder.parents if parent.is_relative_to(root))
+    defaults = replace(defaults, env=(*defaults.env, ("KNATIVE_LAMBDA_SHARED_FOLDERS", shared_folders)))
     if step := web_builds.collectstatic_step(code, detected.web, ""):
         # The step writes next to the settings, and must not modify the project.
         _mirror_project(folder, files, work_dir / "code")

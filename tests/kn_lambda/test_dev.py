@@ -295,3 +295,17 @@ def test_collects_static_files_outside_of_project(dev, here):
     files = {"wsgi.py": SHOP, "manage.py": manage, "settings.py": "STATIC_ROOT = 'a'"}
     assert dev(files | {"Procfile": "web: gunicorn wsgi"}, {"a.txt": ""})[0] == ["collectstatic"] * 2
     assert not (here / "collected").exists()
+
+
+def test_imports_shared_package_and_restarts_after_its_change(dev, here):
+    write_files("..", {"common/__init__.py": "", "common/rates.py": "RATE = 1"})
+    subprocess.run(["git", "init", "-q", here.parent], check=True)
+    files = returning("RATE", "from common.rates import RATE")
+    assert dev(files, {"../common/rates.py": "RATE = 22"})[0] == [1, 22]
+
+
+def test_undeclared_packages_are_not_importable(dev):
+    assert dev(returning(1, "import yaml") | {"requirements.txt": ""}) == (
+        [],
+        containing("No module named 'yaml'"),
+    )

@@ -156,3 +156,13 @@ def test_server_ends_with_killed_wrapper(run, language):
 @only(*COMMANDS)
 def test_failed_command_is_reported(launch):
     assert "`exit 3` exited with status 3" in launch(project("exit 3"), **OWN).fatal_error()[1]
+
+
+@pytest.mark.parametrize("handler", ["web:Procfile", "web:shop:wsgi"])
+def test_python_function_in_monorepo_imports_from_parent_folders(functions, handler):
+    shop = (
+        "from common.rates import RATE\nimport json\nprint(RATE, hasattr(json, 'loads'))\n" + FILES["shop.py"]
+    )
+    files = {f"apps/shop/{name}": text for name, text in project("python shop.py", shop=shop).items()}
+    files |= {".funcfolder": "apps/shop", "common/rates.py": "RATE = 42", "apps/json.py": ""}
+    functions.run("python", files, HANDLER=handler).wait_for_line("42 True")

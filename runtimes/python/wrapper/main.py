@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 EXIT_PERMANENT_FAILURE = 78
 """EX_CONFIG from sysexits.h. The platform fails such a revision without waiting for more restarts."""
 
+_SHARED_FOLDERS = "KNATIVE_LAMBDA_SHARED_FOLDERS"
 _log = logging.getLogger("wrapper")
 
 
@@ -36,7 +37,8 @@ def main() -> int:
     """Run the function until a signal stops it, and return the exit status."""
     signal.signal(signal.SIGTERM, shutdown.exit_immediately)
     wrapper_folder = os.path.dirname(os.path.abspath(__file__))
-    code = _function_folder(os.path.join(os.path.dirname(wrapper_folder), "code"))
+    root = os.path.join(os.path.dirname(wrapper_folder), "code")
+    code = _function_folder(root)
     try:
         settings = settings_from(os.environ)
         logs.configure(settings)
@@ -45,6 +47,7 @@ def main() -> int:
         # These must be set up before the function's code opens a connection.
         recorder, replayer = _create_recorder(settings), _create_replayer()
         _enter_project(wrapper_folder, code)
+        _add_shared_folders(code, root)
         handler = _load_handler(settings, code)
         if settings.durable != "false":
             from .durable_checks import DurableHandler
@@ -102,6 +105,19 @@ def _enter_project(wrapper_folder: str, code: str) -> None:
     if sys.prefix != sys.base_prefix:
         os.environ["VIRTUAL_ENV"] = sys.prefix
         os.environ["PATH"] = os.pathsep.join((f"{sys.prefix}/bin", os.environ.get("PATH", os.defpath)))
+
+
+def _add_shared_folders(code: str, root: str) -> None:
+    """Make the modules in a monorepo's parent folders importable, after all installed packages.
+
+    `kn-lambda dev` sets the variable itself. A project's own server reads it in `sitecustomize.py`.
+    """
+    folders, folder = [], os.path.normpath(code)
+    while folder.startswith(root + os.sep):
+        folders.append(folder := os.path.dirname(folder))
+    if folders:
+        os.environ[_SHARED_FOLDERS] = os.pathsep.join(folders)
+    sys.path += filter(None, os.environ.get(_SHARED_FOLDERS, "").split(os.pathsep))
 
 
 def _serve(

@@ -98,5 +98,6 @@ def _run_shadowed_module() -> None:
         spec.loader.exec_module(importlib.util.module_from_spec(spec))
 
 
+sys.path += filter(None, os.environ.get("KNATIVE_LAMBDA_SHARED_FOLDERS", "").split(os.pathsep))  # see main.py
 sys.meta_path.insert(0, _ServerFinder())
 _run_shadowed_module()
