@@ -32,12 +32,18 @@ def send_change(service: Service, kind: str, data: Any, args: Namespace, name: s
     return service.send(cloud_event).json()
 
 
+def notes_of(reply: Mapping[str, Any]) -> list[str]:
+    """Return a reply's notes. They include the lines about events, unless a plan shows those."""
+    events = () if reply["status"] in ("planned", "parked") else reply.get("events", ())
+    return [sanitize(note) for note in (*(reply.get("reply") or reply).get("notes", ()), *events)]
+
+
 def print_reply(
     reply: Mapping[str, Any], output: Output, names: list[str], service: Service | None = None
 ) -> Exit:
     """Print the reply to a change, and return the exit status."""
-    for note in (reply.get("reply") or reply).get("notes", ()):
-        output.info(sanitize(note))
+    for note in notes_of(reply):
+        output.info(note)
     if reply["status"] == "planned":
         show_plan(reply, output)
         if gates := reply.get("gates"):

@@ -119,8 +119,9 @@ class CustomEventRouter:
         return unsubscribed_type_error(attributes["type"], self._subscribers.types_of(tenant_of(attributes)))
 
     def preview_routing(self, event: FunctionDeploy) -> list[str]:
-        """Describe, for a plan, which functions subscribe to a function's input events and responses.
+        """Describe, for a plan, which functions subscribe to the events that a function gets and publishes.
 
+        For a deployment that changes `spec.on`, describe only the events that it gets.
         Raises InvalidEvent if the functions would form a cycle that none of them allows.
         """
         subscriptions, configuration = dict(self._subscribers.subscriptions), event.configuration
@@ -129,7 +130,8 @@ class CustomEventRouter:
             configuration.on if "on" in event.said else current.on,
             configuration.answers if "answers" in event.said else current.answers,
         )
-        if not subscriptions[event.function].answers and not event.meta.dry_run:
+        has_new_subscription = subscriptions[event.function].on not in ("", current.on)
+        if not (subscriptions[event.function].answers or event.meta.dry_run or has_new_subscription):
             return []  # a function that emits no events cannot close a cycle
         types_by_function = {
             function: chains.parse_event_types(*subscription)
@@ -137,7 +139,11 @@ class CustomEventRouter:
         }
         chains.reject_cycle(event.function, types_by_function)
         if not event.meta.dry_run:
-            return []
+            return (
+                chains.describe_subscriptions(event.function, types_by_function)
+                if has_new_subscription
+                else []
+            )
         serves_http = bool(configuration.http or configuration.public)
         return chains.describe_routing(event.function, types_by_function, serves_http=serves_http)
 

@@ -1,5 +1,6 @@
 """Indexes functions' subscriptions to custom events, and analyses the chains that they form."""
 
+import difflib
 import functools
 import json
 import logging
@@ -203,6 +204,8 @@ HOPS: Final = "hops"
 """Extension attribute with the number of chained invocations that led to this event."""
 MAX_HOPS: Final = 100
 """Maximum length of a chain. The RabbitMQ Broker never stops a loop by itself."""
+_TYPO_SIMILARITY: Final = 0.9
+"""High, because related types share a prefix, and events also come from outside."""
 _HTTP_RESPONSE_NOTICE: Final = "the response to an HTTP request is not published; publish events with `emit`"
 
 
@@ -244,22 +247,30 @@ def describe_routing(
     """Describe which other functions subscribe to the events that a function receives and publishes."""
     types = links[function]
     others = _in_same_tenant(function, links)
-    co_subscribers = {
-        event_type: _subscribers_of(event_type, others, exclude=function) for event_type in types.takes
-    }
     downstream = {returned_type: _subscribers_of(returned_type, others) for returned_type in types.answers}
     return [
-        *(
-            f"{event_type} also triggers {_format_functions(names)}"
-            for event_type, names in co_subscribers.items()
-            if names
-        ),
+        *describe_subscriptions(function, links),
         *(
             f"the published event {returned_type} triggers {_format_functions(names)}"
             for returned_type, names in downstream.items()
         ),
         *([_HTTP_RESPONSE_NOTICE] if serves_http and downstream else []),
     ]
+
+
+def describe_subscriptions(function: FunctionId, links: Mapping[FunctionId, EventTypes]) -> list[str]:
+    """Describe which other functions get a function's events, and which of its types may be misspelled."""
+    others = _in_same_tenant(function, links)
+    published = sorted({event_type for types in others.values() for event_type in types.answers})
+    lines = []
+    for event_type in links[function].takes:
+        if names := _subscribers_of(event_type, others, exclude=function):
+            lines.append(f"{event_type} also triggers {_format_functions(names)}")
+        elif not _any_overlap(tuple(published), (event_type,)) and (
+            similar := difflib.get_close_matches(event_type, published, 1, _TYPO_SIMILARITY)
+        ):
+            lines.append(f"no function declares that it publishes {event_type}; did you mean {similar[0]}?")
+    return lines
 
 
 def routes_of(

@@ -194,6 +194,8 @@ def delete(args: Namespace, output: Output) -> int:
             )
         for name in names:
             reply = send_change(service, "service.delete", {}, args, name)
+            if len(names) > 1:
+                output.info(output.colorize("bold", name))
             exit_status = max(exit_status, print_reply(reply, output, [name], service))
     return exit_status
 

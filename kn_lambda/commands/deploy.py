@@ -19,7 +19,7 @@ from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.function_yaml import read_manifest, variables_as_list, variables_of
 from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output
-from kn_lambda.plans import print_reply, send_change
+from kn_lambda.plans import notes_of, print_reply, send_change
 
 AUTO: Final = "auto"
 """Flag value that restores the default."""
@@ -44,7 +44,7 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
             suggest_check(reply, args, name, output)
             return status
         output.info(f"{reply['message']} ({time.monotonic() - started_at:.1f} s)")
-        for note in reply.get("notes", ()):
+        for note in notes_of(reply):
             output.info(f"  {note}")
         function = wait_for_deployment(service, name, reply, deadline, output, excluded, verbose=args.verbose)
         is_new = _has_new_build(reply)

@@ -135,7 +135,9 @@ def _submit(deployment: _Deployment, service: Service, args: Namespace, output: 
         # Use the control plane's plan. Git does not show changes to shared code, settings or rollbacks.
         plan = _CapturingOutput(quiet=True)
         deploy(_args_for_folder(deployment.folder, args, plan=True), plan, service)
-        if not any(plan.data.get(part) for part in ("summary", "changes", "configuration")):
+        routing = plan.data.get("events", ())  # These lines describe other functions, not changes.
+        summary = [line for line in plan.data.get("summary", ()) if line["text"] not in routing]
+        if not (summary or plan.data.get("changes") or plan.data.get("configuration")):
             deployment.reply, deployment.result = plan.data["reply"], _UNCHANGED
             return
     output.info(output.colorize("bold", deployment.name))

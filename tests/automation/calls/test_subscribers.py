@@ -190,3 +190,13 @@ def test_cycle_check_compares_each_function_once(monkeypatch):
     many = {FunctionId("acme", f"f{number}"): EventTypes(("y",), ("z",)) for number in range(50)}
     chains.reject_cycle(A, {**many, A: EventTypes(("w",), ("x",))})
     assert compare.call_count == 51
+
+
+def test_misspelled_subscription_gets_suggestion():
+    links = {
+        A: parse_event_types("", '{"types": ["payment.received"]}'),
+        B: parse_event_types('[{"type": ["payment.recieved", "payment.refunded", "payment.*"]}]', ""),
+    }
+    assert chains.describe_subscriptions(B, links) == [
+        "no function declares that it publishes payment.recieved; did you mean payment.received?"
+    ]

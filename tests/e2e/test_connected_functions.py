@@ -1,4 +1,4 @@
-"""Tests `emit` from the runtime, through the control plane and the Broker, to a subscriber."""
+"""Tests functions that events connect, through the CLI: `emit`, plans and deployments."""
 
 import pytest
 
@@ -36,3 +36,16 @@ async def test_emitted_event_invokes_subscriber(kn, tmp_path):
     rejected = await kn("""invoke hook '{"type": "io.knative.lambda.command.service.delete"}'""", Exit.FAILED)
     assert "EmitError: cannot publish io.knative.lambda.command.service.delete" in rejected.out + rejected.err
     await kn("delete hook booker --yes")
+
+
+async def test_second_subscriber_is_announced_and_is_no_change(kn, tmp_path):
+    files = {"function.yaml": "spec: {on: [letter.sent]}", "parser.py": "def handler(event): pass"}
+    write_files(
+        tmp_path, {f"{folder}/{name}": text for folder in ("post", "poster") for name, text in files.items()}
+    )
+    await kn("deploy post")
+    assert "letter.sent also triggers demo/post\n" in (await kn("deploy poster")).err
+    assert "planned" not in (await kn("deploy . --changed --plan")).out
+    (tmp_path / "post/function.yaml").write_text("spec: {on: [letter.sent, letter.lost]}")
+    assert (await kn("deploy . --changed --plan")).out.count("planned") == 1
+    assert (await kn("delete post poster --yes")).err == containing("demo/post\n…demo/poster\n")
