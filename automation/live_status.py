@@ -28,7 +28,7 @@ from automation.functions.status import Observed, Status, add_address_problem, s
 from automation.ports import DeploymentEngine
 from automation.public_addresses import PublicAddresses
 from automation.rollout_watcher import FunctionTriggers, InvocationMetrics, RolloutObserver
-from automation.runs.record import DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
+from automation.runs.record import CANCELLED, DURABLE, JOB, RUNNING, SUCCEEDED, WAITING, Run
 from automation.runs.store import MAX_LIMIT, Failures, Runs
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
@@ -290,10 +290,10 @@ class LiveStatus:
 
 
 def _failure_counts(failures: Failures | None, failed: Sequence[Run]) -> dict[str, Any]:
-    """Return the last day's failed invocations, except those that later succeeded or were rejected."""
+    """Return the last day's failed invocations, except those that succeeded, were dismissed or rejected."""
     if failures is None:
         return {"failed_calls": 0, "last_failure": None}
-    resolved = sum(run.state == SUCCEEDED or was_rejected(run.as_json()) for run in failed)
+    resolved = sum(run.state in (SUCCEEDED, CANCELLED) or was_rejected(run.as_json()) for run in failed)
     return {"failed_calls": failures.count - resolved, "last_failure": failures.runs[0]}
 
 

@@ -69,7 +69,8 @@ def preview_build_retry(service: Service, build_id: str, output: Output) -> None
 def preview_run_cancel(service: Service, run_id: str, output: Output) -> None:
     """Print which run `runs cancel` would cancel."""
     run = _read_run(service, run_id)
-    if run["state"] not in ACTIVE_STATES:
+    is_dismissible = (run["kind"], run["state"]) == ("call", "failed") and not run.get("next_try_at")
+    if run["state"] not in ACTIVE_STATES and not is_dismissible:
         raise CommandError(f"cannot cancel this run: its state is {run['state']}")
     print_dry_run(output, f"{_describe_run(run)} would be cancelled", run["id"], run_id=run["id"])
 

@@ -14,6 +14,12 @@ from kn_lambda.output import Output, sanitize, sanitize_lines, table, truncate_t
 RUN_CHARACTERS: Final = texts.SHORT_RUN_ID_LENGTH
 ACTIVE_STATES: Final = ("waiting", "running")
 """States of runs that have not finished."""
+_RESOLUTIONS: Final = {
+    "succeeded": "a retry succeeded",
+    "sent-again": "it was retried, and the result is not known yet",
+    "cancelled": "the failure was dismissed",
+}
+"""What has happened to a failed invocation, by its state."""
 _MAX_RESULT_LENGTH: Final = 80
 """Maximum length of a result in the table of steps."""
 _MAX_EXAMPLES: Final = 3
@@ -36,6 +42,8 @@ def status_message(run: Json) -> str:
         more = f", and {len(waits) - 1} more" if len(waits) > 1 else ""
         return f"{texts.describe_wait(waits[0])}{more}"
     message = str(run.get("obstacle") or first_line(run["error"]["message"]))
+    if message and run["kind"] == "call" and run["state"] in _RESOLUTIONS:
+        return f"earlier error: {message}"
     next_attempt = run.get("next_try_at")
     return (
         f"next attempt {texts.format_future_time(next_attempt, datetime.now(UTC))}: {message}"
@@ -47,6 +55,7 @@ def status_message(run: Json) -> str:
 def summarize_invocation(run: Json) -> str:
     """Summarize an invocation on one line: its subject, error and the start of its data."""
     data, subject = (run.get("data_preview") or "")[:_MAX_RESULT_LENGTH], texts.subject_of(run)
+    data = "" if data == '""' else data
     return (
         "  ".join(filter(None, (subject, status_message(run), data)))
         or f"{texts.event_of(run)} {run['event']['id']}"
@@ -76,6 +85,8 @@ def next_command(run: Json) -> str:
         return f"logs {name} --follow"
     if run["state"] == "succeeded" or run.get("next_try_at"):
         return ""
+    if run["kind"] == "call" and not run.get("has_data") and not run.get("dead_letter", True):
+        return f"cancel {name}" if run["state"] == "failed" else ""  # A retry needs the event.
     failed = [
         step for step in run.get("steps") or () if step["state"] != "succeeded" and step["parent"] is None
     ]
@@ -208,10 +219,12 @@ def _summarize_run(run: Json, output: Output) -> str:
     next_attempt = (
         f"; the next attempt is {_time_phrase(run['next_try_at'], output)}" if run.get("next_try_at") else ""
     )
-    return (
-        f"{subject} {failed} {_time_phrase(run['ended_at'], output)}"
-        f"{format_similar_failures(run)}{next_attempt}"
-    )
+    failures = [entry["at"] for entry in run["history"] if entry["what"] in ("failed", "answered")]
+    failed_at = _time_phrase(failures[-1] if failures else run["ended_at"], output)
+    resolution = f"; {_RESOLUTIONS[run['state']]}" if run["state"] in _RESOLUTIONS else ""
+    if run["state"] == "succeeded" and (number := run["history"][-1].get("revision")):
+        resolution += f" on revision {number}"
+    return f"{subject} {failed} {failed_at}{format_similar_failures(run)}{next_attempt}{resolution}"
 
 
 def _time_phrase(timestamp: str, output: Output) -> str:

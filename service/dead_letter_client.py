@@ -2,10 +2,12 @@
 
 import datetime
 import json
+import logging
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import product
 from typing import Any, Final
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import unquote, urlencode, urlsplit
 
 from starlette.requests import Request
 from starlette.responses import Response
@@ -21,6 +23,7 @@ from automation.runs.record import CALL, Run
 from automation.threads import BoundedExecutor
 from service.data_access import DataAccess
 from service.errors import AccessDenied, NotFound, StateConflict
+from service.logs import fields
 from service.request_body import read_body
 from service.responses import JSONResponse
 from service.routing import Endpoint
@@ -44,6 +47,8 @@ _BODY_TIMEOUT_SECONDS: Final = 10.0
 _FORWARDED_HEADERS: Final = ("content-type", "retry-after", "www-authenticate", "allow")
 
 _LETTERS: Final = "/api/dlq/letters"
+_PURGE: Final = "/api/dlq/purge"
+logger = logging.getLogger(__name__)
 
 
 class DeadLetterGateway:
@@ -84,6 +89,8 @@ class DeadLetterGateway:
             PERMISSIONS_HEADER: ",".join(request.state.holder.sorted_permissions),
         }
         response = await self._readers.run(lambda: client.forward(method, target, headers, body))
+        if response.status == 200 and unquote(urlsplit(target).path) == _PURGE:
+            await self._dismiss_runs(json.loads(response.body).get("run_ids", ()), request.state.holder.name)
         if method != "GET" or response.status != 200:
             return response
         visible = await DataAccess.for_request(self._automation, request).dead_letters(
@@ -95,6 +102,15 @@ class DeadLetterGateway:
         """Return the body of an unauthenticated path of the dead-letter service. Raises PlatformError."""
         client = self._require_client()
         return (await self._readers.run(lambda: client.forward("GET", path, {}, b""))).body
+
+    async def _dismiss_runs(self, ids: Sequence[str], by: str) -> None:
+        """Dismiss the runs of purged dead letters. The purge has succeeded, so an error is only logged."""
+        try:
+            await self._automation.runs.dismiss(ids, by)
+        except PlatformError as error:
+            logger.warning(
+                "failed to dismiss the runs of purged dead letters", extra=fields(error=error.message)
+            )
 
     def _require_client(self) -> DeadLetterClient:
         if self._client is None:

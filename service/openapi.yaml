@@ -1051,7 +1051,7 @@ paths:
   /runs/{run_id}/cancel:
     post:
       operationId: cancelRun
-      summary: Cancel a Job or a durable run
+      summary: Cancel a Job or a durable run, or dismiss a failed invocation
       responses:
         '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/CancelledRun'}}}}
         '400': *bad_request
@@ -1794,6 +1794,7 @@ components:
       properties:
         <<: *run_properties
         data: {description: 'The event payload, also if the event is in the dead-letter queue; null if it is not stored.'}
+        dead_letter: {anyOf: [{type: string}, {type: 'null'}], description: 'ID of the dead letter with its event, if one was found.'}
         lines: {type: array, items: {type: object}, description: Log lines of the invocation.}
         history: {type: array, items: {type: object}}
         result: {description: The handler's return value.}

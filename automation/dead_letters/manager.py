@@ -228,13 +228,14 @@ class DeadLetterManager:
         return report
 
     async def purge(self, queue_kind: DeadLetterQueue, query: Query) -> dict[str, Any]:
-        """Permanently delete the matching dead letters, and return their number."""
+        """Permanently delete the matching dead letters, and return their number and their runs."""
         async with self._sessions.open(queue_kind) as session:
             selected, complete = await session.scan(self._select_matching(query))
             for message in selected:
                 await session.delete(message)
                 self._metrics.count_purge(1)
-        return {"purged": len(selected), "complete": complete}
+        calls = filter(None, (self._describe(purged.message).call for purged in selected))
+        return {"purged": len(selected), "complete": complete, "run_ids": [call["run_id"] for call in calls]}
 
     async def replay_due(self, admit: Admit = _admit_all) -> ReplayReport:
         """Replay the transient dead letters whose delay has passed.

@@ -53,7 +53,7 @@ WORDS: Final[Mapping[str, str]] = {
     model.QUEUE_FULL: "The subscriber was overloaded",
     model.CONFLICT: "The subscriber was busy with another event",
     model.SYSTEM: "The subscriber failed",
-    model.VALIDATION: "The event was invalid",
+    model.VALIDATION: "The event was invalid, or the handler raised a type or value error",
     model.RUNTIME: "The function's code failed",
     model.DENIED: "The sender lacks a permission",
     model.NOT_FOUND: "The event's subject did not exist",

@@ -209,6 +209,9 @@ def _rollback_line(before: FunctionState, new: Deployment) -> SummaryLine:
         reason = original.reason or (author.commit.subject if author.commit else "")
         text += f", deployed {original.deployed_at.astimezone(datetime.UTC):%Y-%m-%d %H:%M} UTC"
         text += (f" by {author.name}" if author.name else "") + (f" ({reason})" if reason else "")
+        if original.failure or not original.ready_at:
+            warning = "has failed" if original.failure else "never became ready"
+            return SummaryLine(about="back to", text=f"{text}; that revision {warning}", attention=True)
     return SummaryLine(about="back to", text=text)
 
 

@@ -68,7 +68,7 @@ def _previous_healthy(state: FunctionState, running: Deployment) -> Deployment:
         ):
             return deployment
     others = ", ".join(
-        f"{deployment.number} (failed)" if deployment.failure else str(deployment.number)
+        f"{deployment.number}{_describe_health(deployment)}"
         for deployment in state.previous
         if state.original_number(deployment) == deployment.number != original
     )
@@ -78,6 +78,10 @@ def _previous_healthy(state: FunctionState, running: Deployment) -> Deployment:
         + (f"; specify one of these revisions instead: {others}" if others else ""),
         public=summary,
     )
+
+
+def _describe_health(deployment: Deployment) -> str:
+    return " (failed)" if deployment.failure else "" if deployment.ready_at else " (never became ready)"
 
 
 def _find_named(state: FunctionState, revision: str) -> Deployment:

@@ -317,7 +317,9 @@ def _failed_invocation_conditions(description: Json, observed: Observed) -> Iter
         return
     # The count, the time and the revision all describe the one error that is shown.
     most_frequent, earlier = max(errors, key=lambda entry: entry.count), texts.rollback_revision(description)
-    all_groups = failure_groups.group_failures(observed.failed, states=("failed", "sent-again", "succeeded"))
+    all_groups = failure_groups.group_failures(
+        observed.failed, states=("failed", "sent-again", "succeeded", "cancelled")
+    )
     occurrences = next(entry for entry in all_groups if entry.kind == most_frequent.kind)
     since = occurrences.began_with
     # Do not suggest a rollback to a revision that failed in the same way.

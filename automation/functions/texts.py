@@ -80,7 +80,7 @@ def describe_revision_traffic(description: Mapping[str, Any], revision: Mapping[
         return describe_rollout_traffic(description["rollout"])
     if percent := traffic_percent(description, revision):
         return f"receives {('all' if percent == 100 else f'{percent}% of')} traffic"
-    return "was replaced" if revision["ready_at"] else "was replaced before it was ready"
+    return "was replaced" if revision["ready_at"] else "never became ready"
 
 
 def pluralize(count: int, noun: str) -> str:

@@ -286,7 +286,7 @@ class Transition:
         if supersedes_test and replay_test and replay_test.is_open and replay_test is self.state.trial:
             state = replace(state, trial=replace(replay_test, is_dropped=True))
             reply = reply.with_notes(
-                [f"the change that was waiting in replay test {replay_test.id} was discarded"]
+                [f"this replaces the change that is waiting in replay test {replay_test.id}"]
             )
         if isinstance(event, FunctionDeploy) and not event.keeps_jobs:
             state = replace(state, jobs=event.jobs)

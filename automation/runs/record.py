@@ -101,6 +101,7 @@ REQUESTED: Final = "asked"
 STARTED: Final = "begun"
 """Entry kind: a Job started. Each attempt has one."""
 CANCELLED: Final = "cancelled"
+"""Entry kind: a Job or durable run was stopped, or a failed invocation was dismissed."""
 MOVED: Final = "moved"
 """Entry kind: a durable run continues on another revision."""
 
@@ -338,6 +339,11 @@ class Run:
         return max((entry.at for entry in self.history if entry.index_keys), default=self.ended_at)
 
     @property
+    def is_dismissible(self) -> bool:
+        """Whether it is a failed invocation that the Broker will not retry."""
+        return self.kind == CALL and self.state == FAILED and self.next_try_at is None
+
+    @property
     def succeeded_first_try(self) -> bool:
         """Whether it is an invocation with no recorded failure."""
         return self.kind == CALL and [entry.kind for entry in self.history] == [SUCCEEDED]
@@ -439,11 +445,12 @@ def fold(
     if not last.event.subject and (with_subject := [entry for entry in history if entry.event.subject]):
         last = replace(last, event=with_subject[-1].event)
     started_at = min(entry.at - datetime.timedelta(milliseconds=entry.duration_ms or 0) for entry in attempts)
-    later_kinds = {entry.kind for entry in history if entry.at > last.at}
+    later_kinds = [entry.kind for entry in history if entry.at > last.at]
+    last_action = next((kind for kind in reversed(later_kinds) if kind in (RESENT, CANCELLED)), FAILED)
     return Run(
         id=last.run_id,
         function=last.function,
-        state=next((state for state in (SUCCEEDED, RESENT) if state in later_kinds), FAILED),
+        state=SUCCEEDED if SUCCEEDED in later_kinds else last_action,
         entry=last,
         began_at=started_at,
         ended_at=history[-1].at if SUCCEEDED in later_kinds else last.at,

@@ -26,6 +26,7 @@ from automation.periodic_tasks import Isolated
 from automation.ports import ObjectStore
 from automation.runs import record
 from automation.runs.record import (
+    CANCELLED,
     FAILED,
     SUCCEEDED,
     Entry,
@@ -342,6 +343,24 @@ class RunStore:
         """Return the runs with these IDs that are still stored."""
         return tuple(filter(None, self._threads.map(self.find, ids)))
 
+    def dismiss(self, ids: Iterable[str], by: str) -> int:
+        """Mark the failed invocations among these runs as cancelled, and return their number."""
+        now = self._clock()
+        entries = [
+            Entry(
+                kind=CANCELLED,
+                function=run.function,
+                event=run.entry.event,
+                # The failure has the time of a pod's clock, which may be ahead.
+                at=max(now, run.history[-1].at + datetime.timedelta(milliseconds=1)),
+                by=by,
+            )
+            for run in self.find_all(ids)
+            if run.kind == record.CALL and run.state in (FAILED, record.RESENT)
+        ]
+        self.add(entries)
+        return len(entries)
+
     def close(self) -> None:
         """Release threads."""
         self._threads.shutdown(wait=False, cancel_futures=True)
@@ -424,6 +443,12 @@ class Runs:
             extra = {"kl_run": entry.run_id, "kl_error": error.message}
             _LOG.warning("failed to record an invocation as a run", extra=extra)
 
+    async def dismiss(self, ids: Iterable[str], by: str) -> int:
+        """See `RunStore.dismiss`."""
+        count = await self._readers.run(lambda: self._store.dismiss(ids, by))
+        self._failed_runs_cache = {}
+        return count
+
     async def failures(self, function: FunctionId | None = None) -> Mapping[FunctionId, Failures]:
         """Return the last day's failures of one function, or of all (cached for a few seconds)."""
         if function:
@@ -443,7 +468,9 @@ class Runs:
         }
         if fresh or failures not in self._failed_runs_cache:
             runs = await self._readers.run(lambda: self._store.find_all(failures.runs))
-            is_in_progress = any(run.next_try_at or run.state not in (FAILED, SUCCEEDED) for run in runs)
+            is_in_progress = any(
+                run.next_try_at or run.state not in (FAILED, SUCCEEDED, CANCELLED) for run in runs
+            )
             self._failed_runs_cache[failures] = (
                 now + (_MIN_CACHE_SECONDS if is_in_progress else RUN_CACHE_SECONDS),
                 runs,

@@ -32,6 +32,7 @@ _MAX_RETRIED: Final = 100
 """Maximum number of failed invocations that one command retries."""
 _MAX_SEARCHED: Final = 1000
 """Number of recent runs to search for failed invocations."""
+_MIN_EVENT_ID_LENGTH, _MAX_SEARCH_LENGTH = 4, 200
 _BOOLEAN_WORDS: Final = {"yes": "true", "y": "true", "no": "false", "n": "false"}
 _INVOCATION_END_MARKER: Final = "the event was "
 """Text in the runtime's last log line for an invocation."""
@@ -117,11 +118,28 @@ def _print_runs(runs: Sequence[Mapping[str, Any]], output: Output) -> None:
 def show(args: Namespace, output: Output) -> None:
     """Print a run's result, error location, steps, trace and log lines."""
     with connect_service(args) as service:
-        run = service.get(build_path("runs", args.run))
+        run = _fetch_run(service, args.run)
         run["trace"] = _fetch_trace(service, run, output)
     output.result(run, "\n".join(format_run(run, output)), [run["id"]])
     if command := next_command(run):
         output.info(f"  next: kn-lambda runs {command}")
+
+
+def _fetch_run(service: Service, prefix: str) -> dict[str, Any]:
+    """Return a run by its own ID, or else by its event's ID, which logs show. Raises CommandError."""
+    try:
+        return service.get(build_path("runs", prefix))
+    except CommandError as error:
+        if error.status != Exit.UNKNOWN or not _MIN_EVENT_ID_LENGTH <= len(prefix) <= _MAX_SEARCH_LENGTH:
+            raise
+        found = service.get("/runs", text=prefix)["runs"]
+        matches = [run["id"] for run in found if run["event"]["id"].startswith(prefix)]
+        if not matches:
+            raise
+    if len(matches) > 1:
+        message = f"{len(matches)} runs have an event whose ID starts with {prefix}; specify a run ID"
+        raise CommandError(message, Exit.USAGE_ERROR, f"runs ls -A --grep {quote(prefix)}")
+    return service.get(build_path("runs", matches[0]))
 
 
 def _fetch_trace(service: Service, run: Mapping[str, Any], output: Output) -> dict[str, Any] | None:
@@ -156,7 +174,7 @@ def logs(args: Namespace, output: Output) -> None:
 
 
 def cancel(args: Namespace, output: Output) -> None:
-    """Cancel a Job, or a run of a durable function."""
+    """Cancel a Job or a durable run, or dismiss a failed invocation."""
     with connect_service(args) as service:
         if args.plan:
             dry_runs.preview_run_cancel(service, args.run, output)
@@ -208,7 +226,7 @@ def _retry_all(service: Service, args: Namespace, output: Output) -> int:
         return Exit.DONE
     if failed_runs:
         confirm(f"retry {description}", args, output)
-    failed = 0
+    failed = resent = 0
     for run in failed_runs:
         try:
             reply = _retry_run(service, run["id"])
@@ -221,16 +239,18 @@ def _retry_all(service: Service, args: Namespace, output: Output) -> int:
             reply = {"run_id": run["id"], "status": "refused", "message": error.message}
             outcome = f"not retried: {error.message}"
         failed += reply["status"] in ("failed", "refused")
+        resent += reply["status"] == "accepted"
         title = run["event"]["subject"] or f"invocation at {run['ended_at'][11:19]}"
         output.line(
             reply,
             f"{run['id'][:RUN_CHARACTERS]}  {sanitize(first_line(title))}: {sanitize(first_line(outcome))}",
         )
-    output.info(
-        f"{len(failed_runs) - failed} of {description} retried successfully"
-        if failed_runs
-        else f"{name} has no failed invocations"
-    )
+    if not failed_runs:
+        output.info(f"{name} has no failed invocations")
+    if resent < len(failed_runs):
+        output.info(f"{len(failed_runs) - failed - resent} of {description} retried successfully")
+    if resent:
+        output.info(f"{resent} of {description} resent; to see the results: kn-lambda runs ls {name}")
     return Exit.FAILED if failed else Exit.DONE
 
 

@@ -73,8 +73,8 @@ def _truncate(text: str, max_length: int = _MAX_SUMMARY_LENGTH) -> str:
 
 
 def _heading(text: str) -> str:
-    """Capitalize a title, unless it starts with an event type."""
-    return text if "." in text.partition(" ")[0] else text[:1].upper() + text[1:]
+    """Capitalize a title, unless it starts with an identifier such as `order.paid` or `pay_14`."""
+    return text[:1].upper() + text[1:] if text.partition(" ")[0].isalpha() else text
 
 
 def _sentence(text: str) -> str:

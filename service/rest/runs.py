@@ -85,6 +85,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         run = await get_requested_run(automation, request)
         details = await run_details(automation, run)
         dead_letter = await dead_letter_client.find_dead_letter(service.letters, request, run)
+        details["dead_letter"] = dead_letter and dead_letter["id"]
         return JSONResponse({**details, "data": views.data_of(dead_letter)} if dead_letter else details)
 
     async def retry(request: Request) -> Response:
@@ -251,8 +252,15 @@ def log_query(run: Run) -> LogQuery:
 
 
 async def cancel_run(automation: Automation, run: Run, by: str) -> None:
-    """Cancel a run. Raises StateConflict if it has already finished."""
-    if run.kind == DURABLE and run.state == RUNNING:
+    """Cancel a run, or dismiss a failed invocation. Raises StateConflict for any other finished run."""
+    if run.is_dismissible:
+        if not await automation.runs.dismiss([run.entry.run_id], by):
+            raise StateConflict("this failure is only in the invocation history, and needs no dismissal")
+    elif run.next_try_at:
+        raise StateConflict(
+            "the platform is still retrying this event; cancel the run after its last attempt"
+        )
+    elif run.kind == DURABLE and run.state == RUNNING:
         reason = f"cancelled by {by}" if by else "cancelled"
         await _conflict_if_rejected(automation.durable_runs.stop(run.id, {"ErrorMessage": reason}))
     elif not await automation.cancel_run(run, by):

@@ -187,7 +187,7 @@ async def test_new_change_discards_replay_test_and_job(other, world):
     await world.change(tries=True)
     reply = await world.send(other(world))
     world.end(VERDICTS["same"])
-    assert (world.stands, "was discarded" in reply.fields["notes"][0]) == ((1, "dropped"), True)
+    assert (world.stands, "replaces the change" in reply.fields["notes"][0]) == ((1, "dropped"), True)
     watcher(world).run_once()
     assert world.jobs.all == {}
 

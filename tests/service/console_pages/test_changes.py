@@ -26,12 +26,14 @@ async def confirm(client, page):
 
 
 async def test_change_applies_once_and_outdates_other_plans(author, hello):
+    hello.ready()
     hello.put(OTHER_CODE, parser="hello")
     await hello.deploy(OTHER_DIGEST)
+    hello.ready()
     outdated = await plan(author, DELETE)
     planned = await plan(author, ROLLBACK, '{"revision": 1}')
     assert_shows(planned, "kn-lambda rollback acme/hello 1")
-    assert hello.describe()["phase"] == "updating"
+    assert hello.describe()["revision"] == 2
 
     first, again = await confirm(author, planned), await confirm(author, planned)
 

@@ -78,7 +78,7 @@ async def test_invocation_and_dead_letter_share_a_row(client, world, program):
     assert [page for page, _ in rows] == ["dead-letters", "runs", "runs", "dead-letters"]
     assert [title for _, title in rows] == ["order 3", "order 2", "order 1", "invocation"]
     assert_shows(page, "5 events in the dead-letter queue", "order 2 shop/ prices KeyError: 'vat'")
-    assert_shows(page, "order 17 The event was invalid")
+    assert_shows(page, "order 17 The event was invalid, or the handler")
     assert "parser.start" not in page.text
 
 

@@ -3,11 +3,12 @@
 import asyncio
 import html
 import re
+from dataclasses import replace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from automation.errors import DependencyUnavailable
+from automation.errors import DependencyUnavailable, InvalidEvent
 from automation.function_stacks import function_list
 from automation.functions.conditions import Condition, Reason
 from automation.logs.lines import PodLine
@@ -238,3 +239,19 @@ async def test_platform_page_shows_build_queue(make):
         "The build queue is unavailable: the API server does not answer",
         "kn-lambda doctor",
     )
+
+
+async def test_revision_that_never_became_ready_is_marked_and_not_offered(hello, author):
+    for tag in "12":
+        hello.specify(image=f"registry.test/other:{tag}")
+    hello.ready()
+
+    page = await author.get("/console/functions/acme/hello")
+    assert_shows(page, "This revision never became ready.")
+    assert "Roll back to revision" not in page.text
+    with pytest.raises(InvalidEvent, match=r"1 \(never became ready\), 2 \(never became ready\)"):
+        hello.do(hello.rollback())
+    rollback = hello.rollback("2")
+    summary = hello.do(replace(rollback, meta=replace(rollback.meta, dry_run=True))).fields["summary"]
+    (line,) = (line for line in summary if line["about"] == "back to")
+    assert (line["text"].endswith("that revision never became ready"), line["attention"]) == (True, True)

@@ -1,12 +1,14 @@
 """Tests reading and retrying failed invocations over REST."""
 
 import datetime
+import json
 from dataclasses import replace
 
 import pytest
 
 from automation.logs import queries
 from automation.runs.record import FAILED, REQUESTED, STARTED, Entry, TriggeringEvent
+from components.manifests.function import START_EVENT
 from service import dead_letter_client
 from tests.automation.tables import cases
 from tests.service.clients import error_text
@@ -76,6 +78,36 @@ async def test_retry_replays_dead_letter(fails, state, attempts, client, world, 
         attempts,
         ["e-9"],
     )
+
+
+async def test_purging_a_dead_letter_dismisses_its_run(client, world, program, terminal):
+    path, other = fail(world, "e-9", message="KeyError: 'vat'"), fail(world, "e-10")
+    original = json.dumps({"id": "e-9", "source": "network.notifi.acme"})
+    start = {"type": START_EVENT, "source": "network.notifi.tp1", "subject": "p1", "invocation": original}
+    program.store_dead_letter("start", code="422", **start)
+
+    assert (await client.post("/api/dlq/purge", json={"confirm": True})).json()["purged"] == 1
+
+    assert [(await client.json(run))["state"] for run in (path, other)] == ["cancelled", "failed"]
+    assert (await client.json("/functions"))["functions"][0]["failed_calls"] == 1
+    _, output, hint = await (await terminal(world))("runs", "show", path.removeprefix("/runs/"))
+    assert ("the failure was dismissed" in output, "next:" in hint) == (True, False)
+
+
+async def test_failure_without_an_event_is_dismissed_instead_of_retried(client, world, terminal):
+    world.ready()
+    run, kn = (
+        fail(world, "order-4711", at=datetime.datetime.now(datetime.UTC)).removeprefix("/runs/"),
+        await terminal(world),
+    )
+    assert (await client.json("/functions/tp1/p1"))["status"]["state"] == "failing"
+    assert f"runs cancel {run[:8]}" in (await kn("runs", "show", "order-47"))[2]
+
+    assert [(await kn("runs", "cancel", run, *flags))[0] for flags in (["--dry-run"], [], [])] == [0, 0, 1]
+
+    assert (await client.json("/functions/tp1/p1"))["status"]["state"] != "failing"
+    retried = fail(world, "e-8", code="TRANSIENT_ERROR")
+    assert "still retrying" in error_text(await client.post(f"{retried}/cancel"), 409)
 
 
 async def test_retry_rejects_pending_or_unstored_event(client, world):
