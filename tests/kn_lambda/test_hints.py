@@ -29,6 +29,9 @@ PLACEHOLDER_HINTS = {
     "deploy FOLDER --name 1 --force",
     "env new [FOLDER]",
     "runs callback 1 1 DATA",
+    "secret set 1 KEY",
+    "send TYPE DATA --server 1",
+    "token create NAME --rights deploy",
 }
 """Hints with placeholders for values that only the user knows."""
 DYNAMIC_HINTS = {"runs 1"}
