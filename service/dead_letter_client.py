@@ -89,8 +89,9 @@ class DeadLetterGateway:
             PERMISSIONS_HEADER: ",".join(request.state.holder.sorted_permissions),
         }
         response = await self._readers.run(lambda: client.forward(method, target, headers, body))
-        if response.status == 200 and unquote(urlsplit(target).path) == _PURGE:
-            await self._dismiss_runs(json.loads(response.body).get("run_ids", ()), request.state.holder.name)
+        has_purged = response.status == 200 and unquote(urlsplit(target).path) == _PURGE
+        if has_purged and (run_ids := json.loads(response.body).get("run_ids")):
+            await self._dismiss_runs(run_ids, request.state.holder.name)
         if method != "GET" or response.status != 200:
             return response
         visible = await DataAccess.for_request(self._automation, request).dead_letters(
