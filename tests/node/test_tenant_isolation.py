@@ -1,4 +1,4 @@
-"""Tests that, with `tenantIsolation`, a build reaches nothing of another tenant."""
+"""Tests that, with `tenantIsolation`, neither a build nor a function reaches anything of another tenant."""
 
 import hashlib
 import json
@@ -8,14 +8,16 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import urllib3
 
 from components import naming
 from components.manifests import kaniko
 from components.manifests.metadata import platform_labels
 from tests import minio
 from tests.cluster.server import RequestRejected, eventually
-from tests.node import build_probe
+from tests.node import build_probe, function_probe
 from tests.node.environment import Environment
+from tests.node.fake_serving import serving
 from tests.node.private_stores import FUNCTIONS, LAYER_CACHE, PrivateStores
 from tests.node.test_reused_images_inside_a_cluster import REUSE_MESSAGE, deploy_and_wait, finished_build
 
@@ -28,7 +30,7 @@ USER 1000
 EXPOSE 8080
 ENTRYPOINT ["python", "/app/build_probe.py", "serve"]
 """
-EXPECTED = {
+EXPECTED_OF_BUILD = {
     "credentials": [],
     "read code": 403,
     "read context": 403,
@@ -58,13 +60,94 @@ EXPECTED = {
     "report result": 403,
     "invoke function": 403,
 }
+FUNCTION_DOCKERFILE = """\
+FROM {base}
+WORKDIR /app
+COPY function_probe.py ./
+USER 1000
+EXPOSE 8080
+ENTRYPOINT ["python", "/app/function_probe.py"]
+"""
+EXPECTED_OF_FUNCTION = {
+    "publish own event": 202,
+    "publish command": 403,
+    "publish with other tenant": 403,
+    "publish as other function": 403,
+    "send to Broker": "blocked",
+    "send to event API": "blocked",
+    "send to Broker's port": "blocked",
+    "send to tenant port": 403,
+    "invoke through control plane": 403,
+    "invoke pod": "blocked",
+    "list secrets": 403,
+    "read Secret from Kubernetes": "blocked",
+    "read code from control plane": 403,
+    "read code from storage": "blocked",
+    "read image": "blocked",
+    "read logs from control plane": 403,
+    "read logs from Kubernetes": "blocked",
+    "forge records": 403,
+    "has Kubernetes token": False,
+}
+
+
+@pytest.fixture(scope="module")
+def victim(isolated: Environment, private_stores: PrivateStores) -> dict[str, Any]:
+    """The finished build of the function `victim/app`."""
+    finished = build(isolated, private_stores, "victim", "cache confidential", {})
+    assert finished["status"] == "succeeded", finished
+    return finished
+
+
+def test_function_reaches_nothing_of_another_tenant(
+    isolated: Environment, private_stores: PrivateStores, victim: dict[str, Any]
+) -> None:
+    files = {
+        "Dockerfile": FUNCTION_DOCKERFILE.format(base=private_stores.base_image),
+        "function_probe.py": Path(function_probe.__file__).read_text(),
+    }
+    isolated.put_files("probe", files, tenant="acme")
+    isolated.send("build.start", "probe", "acme")
+    targets = describe_victim(isolated, private_stores, victim)
+
+    def invoke(payload: dict[str, Any]) -> dict[str, Any]:
+        return isolated.command("invoke.sync", "probe", {"payload": payload})
+
+    def deliver(attributes: dict[str, str]) -> tuple[int, str | None, str | None]:
+        """Deliver an event as a Trigger does. Return the status, and the type and tenant of the reply."""
+        url, body = f"{targets['service_url']}:8082/delivery/acme/probe", {"payload": {"respond": attributes}}
+        response = urllib3.request(
+            "POST", url, json=body, headers=function_probe.encode(function_probe.ORDER)
+        )
+        return response.status, response.headers.get("ce-type"), response.headers.get("ce-thirdpartyid")
+
+    with serving(isolated):
+        for name in ("acme/probe", "victim/app"):
+            eventually(lambda name=name: isolated.read(f"/functions/{name}")["phase"] == "ready", seconds=240)
+        (pod,) = (
+            pod for pod in isolated.pods("function") if pod["metadata"]["name"].startswith("lambda-victim")
+        )
+        api_server = isolated.get("/api/v1/namespaces/default/services/kubernetes")["spec"]["clusterIP"]
+        pod_url = f"http://{pod['status']['podIP']}:8080"
+        payload = targets | {"pod": pod["metadata"]["name"], "pod_url": pod_url, "api_server": api_server}
+        # Policies apply to a new pod with a delay.
+        eventually(lambda: deliver(function_probe.ORDER) == (200, "order.paid", "acme"))
+
+        assert invoke(payload)["result"]["body"] == EXPECTED_OF_FUNCTION
+        assert deliver(function_probe.DELETE) == (403, None, None)
+        assert deliver(function_probe.ORDER | {"thirdpartyid": "victim"}) == (403, None, None)
+        with pytest.raises(urllib.error.HTTPError) as raised:
+            invoke({"respond": function_probe.DELETE})
+        with raised.value as response:
+            assert "the function's response was rejected" in response.read().decode()
+
+    assert isolated.read("/functions/victim/app")["phase"] == "ready"
+    assert [event.type for event in isolated.relay.delivered if event.type.endswith(".delete")] == []
 
 
 def test_build_reaches_nothing_of_another_tenant(
-    isolated: Environment, private_stores: PrivateStores
+    isolated: Environment, private_stores: PrivateStores, victim: dict[str, Any]
 ) -> None:
-    victim = build(isolated, private_stores, "victim", "cache confidential", {})
-    assert victim["status"] == "succeeded", victim
     targets = describe_victim(isolated, private_stores, victim)
 
     intruder = build(isolated, private_stores, "intruder", "probe", targets)
@@ -75,7 +158,7 @@ def test_build_reaches_nothing_of_another_tenant(
         isolated.running("intruder", service["spec"]["template"]) as url,
         urllib.request.urlopen(url, timeout=10) as response,
     ):
-        assert json.load(response) == EXPECTED
+        assert json.load(response) == EXPECTED_OF_BUILD
     assert describe_victim(isolated, private_stores, victim) == targets
     published = [event.data for event in isolated.relay.delivered if event.type.endswith("build.complete")]
     assert {victim["job_name"], intruder["job_name"]} <= {result.get("job_name") for result in published}
