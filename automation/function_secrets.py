@@ -1,9 +1,9 @@
-"""Changes the values in a function's own Secret. No method returns a value.
+"""Changes the values in a function's own Secret, and in a tenant's shared one. No method returns a value.
 
 The control plane may not list Secrets. It counts a tenant's Secrets with an index of empty objects.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, Protocol
 
 from automation.events.model import FunctionId
@@ -16,6 +16,8 @@ from components.settings.tenant_quotas import Quota
 from kn_common.state_storage.system import REAL, System
 
 _ONE_SECRET: Final[Amounts] = {Quota.SECRETS: 1}
+_SHARED: Final = "_shared"
+"""Takes the place of a function's name for the shared Secret. No valid name starts with an underscore."""
 
 
 class SecretStorage(Protocol):
@@ -30,12 +32,22 @@ class SecretStorage(Protocol):
         None deletes the key. The last key takes the Secret with it, if `kn-lambda` created the Secret.
         """
 
+    def delete(self, name: str) -> None:
+        """Delete a Secret, if it exists."""
+
     def close(self) -> None:
         """Release connections."""
 
 
+def shared_owner(tenant: str) -> FunctionId:
+    """Return the ID that this module accepts in place of a function for a tenant's shared Secret."""
+    return FunctionId(tenant, _SHARED)
+
+
 def secret_name_of(function: FunctionId) -> str:
-    """Return the name of a function's own Secret."""
+    """Return the name of a function's own Secret, or of the shared Secret for `shared_owner`."""
+    if function.parser_id == _SHARED:
+        return naming.shared_secret(function.third_party_id)
     return naming.function_secret(function.third_party_id, function.parser_id)
 
 
@@ -68,9 +80,24 @@ class FunctionSecrets:
         else:
             await self._threads.run(lambda: self._set(function, key, value, dry_run))
 
+    async def delete_all(self, tenant_id: str, function_ids: Iterable[FunctionId] = ()) -> None:
+        """Delete the shared Secret and the functions' Secrets of exactly this tenant ID. Idempotent.
+
+        The index lacks Secrets that were written directly to the cluster, so `function_ids` adds their
+        functions. Functions of another tenant ID are ignored.
+        """
+        owners = [shared_owner(tenant_id), *function_ids]
+        await self._threads.run(lambda: self._delete_all(tenant_id, owners))
+
     def close(self) -> None:
         """Release threads. The storage stays open."""
         self._threads.close()
+
+    def _delete_all(self, tenant_id: str, owners: Iterable[FunctionId]) -> None:
+        for owner in dict.fromkeys([*owners, *list_indexed(self._objects, tenant_id)]):
+            if owner.third_party_id == tenant_id:
+                self._storage.delete(secret_name_of(owner))  # First, so that a retry still finds it.
+                self._prune_index(owner)
 
     def _set(self, function: FunctionId, key: str, value: bytes, dry_run: bool) -> None:
         before = _ONE_SECRET if self._exists(function) else {}

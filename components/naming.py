@@ -178,6 +178,14 @@ def function_secret(third_party_id: str, parser_id: str) -> str:
     return secret_prefix(third_party_id) + (part if unambiguous else f"{part}-{digest(parser_id)}")
 
 
+def shared_secret(third_party_id: str) -> str:
+    """Return the name of the Secret that a tenant's functions share.
+
+    It cannot be a function's own Secret, whose name has no dot after the prefix.
+    """
+    return f"{secret_prefix(third_party_id)}shared.secrets"
+
+
 def job_name(third_party_id: str, parser_id: str, *build: str) -> str:
     """Return the name of a build's Job, at most 63 characters. `build` makes it unique."""
     tenant, parser = (

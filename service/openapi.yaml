@@ -553,6 +553,57 @@ paths:
     - *third_party_in_path
     - *parser_in_path
     - {name: key, in: path, required: true, schema: {type: string, pattern: '^[A-Za-z_][A-Za-z0-9_]{0,252}$'}}
+  /tenants/{third_party_id}/secrets:
+    get:
+      operationId: listSharedSecrets
+      summary: List the keys of a tenant's shared Secret
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKeys'}}}}
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+    parameters:
+    - *third_party_in_path
+  /tenants/{third_party_id}/secrets/{key}:
+    put:
+      operationId: setSharedSecret
+      summary: Set a key of a tenant's shared Secret. Running instances keep the old value until they restart
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKey'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '408': *late_body
+        '413': *long_body
+        '415': *packed_body
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+      requestBody: {content: {application/octet-stream: {}}, description: The value. At most 127 KiB and without NUL bytes.}
+    delete:
+      operationId: deleteSharedSecret
+      summary: Delete a key of a tenant's shared Secret
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/SecretKey'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
+    parameters:
+    - *third_party_in_path
+    - {name: key, in: path, required: true, schema: {type: string, pattern: '^[A-Za-z_][A-Za-z0-9_]{0,252}$'}}
   /tenants:
     get:
       operationId: listTenants

@@ -261,6 +261,13 @@ CONTROL_PLANE_ROUTES: Final = (
         "DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}",
         scope=TenantScope.PATH,
     ),
+    *_routes(READ, "GET /tenants/{third_party_id}/secrets", scope=TenantScope.FILTERED),
+    *_routes(
+        DEPLOY,
+        "PUT /tenants/{third_party_id}/secrets/{key}",
+        "DELETE /tenants/{third_party_id}/secrets/{key}",
+        scope=TenantScope.FILTERED,
+    ),
     *_routes(DEPLOY, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
     # The console
     *_routes(

@@ -30,7 +30,7 @@ _TEXTS: Final = {
         "this function requests {requested} and the others use {others}",
         "remove `public`",
     ),
-    Quota.SECRETS: ("", "remove all secrets of another function"),
+    Quota.SECRETS: ("", "remove all secrets of another function, or all shared secrets"),
     Quota.TOKENS: ("", "revoke a token"),
 }
 """For each quota: how an error describes the usage if it is not a count, and the remedy if none is left."""

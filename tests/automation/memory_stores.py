@@ -156,6 +156,10 @@ class MemorySecretStorage(Fake):
         else:
             self.values[name, key] = value
 
+    def delete(self, name: str) -> None:
+        for key in self.list_keys(name):
+            del self.values[name, key]
+
 
 class MemoryScanCursor(Fake):
     """See ScanCursor: for several replicas in one process."""

@@ -61,6 +61,7 @@ async def _populate(world):
     plan = (await Client(world.app).post_event(deletion(PAYROLL), "/")).json()
     build = world.latest_build(PAYROLL)
     await root.put(f"/functions/{PAYROLL}/secrets/API_KEY", content=b"payroll")
+    await root.put("/tenants/shop/secrets/API_KEY", content=b"payroll")
     token = await root.post("/tokens", json={"name": "payroll", "rights": ["read"], "tenant": "shop"})
     return {
         "key": "API_KEY",

@@ -92,6 +92,8 @@ REQUIRED_PERMISSIONS = {
         POST /2015-03-31/functions/{function:path}/invocations
         PUT /functions/{third_party_id}/{parser_id}/secrets/{key}
         DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}
+        PUT /tenants/{third_party_id}/secrets/{key}
+        DELETE /tenants/{third_party_id}/secrets/{key}
         GET /tokens
         POST /tokens
         DELETE /tokens/{token_id}

@@ -2,6 +2,7 @@
 
 import pytest
 
+from automation.events.model import FunctionId
 from tests.service.tenant_harness import ACME, TOKEN_FILE, client_for
 
 PATH = "/functions/acme/hello/secrets"
@@ -54,3 +55,31 @@ async def test_invalid_secret_is_rejected(world, key, value, status):
     response = await client_for(world, ACME).put(f"{PATH}/{key}", content=value)
 
     assert (response.status_code, world.secret_storage.values) == (status, {})
+
+
+async def test_shared_secret_is_separate_from_a_function_named_shared(world):
+    client = client_for(world, ACME)
+    for function in ("shared", "shared.secrets"):
+        await client.put(f"/functions/acme/{function}/secrets/OWN", content=b"own")
+
+    await client.put("/tenants/acme/secrets/KEY", content=b"shared")
+
+    listed = await client.get("/tenants/acme/secrets")
+    assert listed.json() == {"secret": "function-acme-shared.secrets", "keys": ["KEY"]}
+    assert (await client.get("/functions/acme/_shared/secrets")).status_code == 404
+
+
+async def test_delete_all_deletes_only_the_secrets_of_its_tenant(world):
+    client, stored = client_for(world), world.secret_storage.values
+    for path in ("tenants/acme", "functions/acme/indexed", "tenants/acme2", "functions/acme2/hello"):
+        await client.put(f"/{path}/secrets/KEY", content=b"value")
+    stored["function-acme-direct", "KEY"] = b"written with kubectl"
+
+    for _ in range(2):
+        await world.automation.secrets.delete_all(
+            "acme", [FunctionId("acme", "direct"), FunctionId("acme2", "hello")]
+        )
+
+    assert {name for name, _ in stored} == {"function-acme2-shared.secrets", "function-acme2-hello"}
+    tenants = (await client.get("/tenants")).json()["tenants"]
+    assert len(tenants) == 1, "the index no longer counts the deleted Secrets"

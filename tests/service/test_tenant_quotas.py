@@ -113,6 +113,13 @@ async def test_secret_quota_counts_functions_that_have_a_secret(world):
     assert (await put_secret(world, "acme/other")).status_code == 200
 
 
+async def test_shared_secret_counts_as_one_secret(world):
+    for key in "AB":
+        response = await client_for(world).put(f"/tenants/acme/secrets/{key}", content=b"value")
+        assert response.status_code == 200
+    assert (await put_secret(world, HELLO)).status_code == 400
+
+
 async def test_secret_that_an_operator_has_deleted_no_longer_counts(world):
     await put_secret(world, HELLO)
     world.secret_storage.values.clear()

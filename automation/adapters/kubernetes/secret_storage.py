@@ -36,6 +36,10 @@ class KubernetesSecretStorage(NamespaceClient):
             except Invalid as error:
                 raise InvalidEvent(f"the cluster rejected the Secret {name}: {error}") from error
 
+    def delete(self, name: str) -> None:
+        with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound):
+            self._client.delete(self._path("/api/v1", f"secrets/{name}"), {})
+
     def _patch_or_create(self, name: str, key: str, encoded: str | None, options: dict[str, str]) -> None:
         path, change = self._path("/api/v1", "secrets"), {"data": {key: encoded}}
         with contextlib.suppress(NotFound):

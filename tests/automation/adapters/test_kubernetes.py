@@ -107,6 +107,14 @@ def test_secret_storage_changes_one_key_at_a_time(cluster):
     assert not list(cluster.client.pages(f"/api/v1/namespaces/{cluster.settings.namespace}/secrets"))
 
 
+def test_secret_storage_deletes_a_secret_idempotently(cluster):
+    storage, name = cluster.adapter(KubernetesSecretStorage), "function-acme-shared.secrets"
+    storage.write(name, "A", b"1", dry_run=False)
+    for _ in range(2):
+        storage.delete(name)
+        assert storage.list_keys(name) == []
+
+
 def labels_for(parser, component="function"):
     return function_labels("acme", parser, component)
 
