@@ -6,6 +6,7 @@ function share one. This platform has tracing and a scheduler; the demo tests co
 
 import asyncio
 import itertools
+import json
 import os
 import uuid
 from pathlib import Path
@@ -136,6 +137,16 @@ class Terminal:
             ):
                 await asyncio.sleep(0.2)
         return result
+
+    async def wait_for_run(self, run_id, state):
+        """Wait until a run has the state, and return its JSON. The runs in its trace have states too."""
+
+        async def fetch_matching_run():
+            result = await asyncio.to_thread(self.run_blocking, f"runs show {run_id} -o json")
+            run = json.loads(result.out) if result.status == Exit.DONE else {}
+            return run if run.get("state") == state else None
+
+        return await eventually(fetch_matching_run, pause=0.2)
 
 
 @pytest.fixture

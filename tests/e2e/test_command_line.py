@@ -129,8 +129,8 @@ async def test_job_runs_and_failed_runs_are_retried(kn):
 
     run = (await kn("""invoke report '{"month": 11}' --job -o name""")).out.strip()
     long = (await kn("""invoke report '{"month": 1, "seconds": 600}' --job -o name""")).out.strip()
-    record = json.loads((await kn.wait_for_output('"state": "succeeded"', f"runs show {run} -o json")).out)
-    assert (record["state"], record["result"], record["kind"]) == ("succeeded", 11, "job")
+    record = await kn.wait_for_run(run, "succeeded")
+    assert (record["result"], record["kind"]) == (11, "job")
     assert "half of it" in (await kn(f"runs logs {run}")).out
     await kn.wait_for_output("running…progress: ", f"runs show {long}")
     assert (
@@ -151,5 +151,5 @@ async def test_job_runs_and_failed_runs_are_retried(kn):
     assert "there is no month 13" in (await kn("events report")).out
     await kn("deploy report --env MONTHS=15")
     await kn(f"runs retry {failed}")
-    await kn.wait_for_output('"state": "succeeded"', f"runs show {failed} -o json")
+    await kn.wait_for_run(failed, "succeeded")
     assert (await kn("runs retry --all report --yes")).out.count("succeeded") == 2
