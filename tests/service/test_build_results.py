@@ -52,7 +52,7 @@ class BuildPod:
             "uid": self.name,
             "ownerReferences": owners,
         }
-        self.pod = world.build_pods[self.name] = {
+        self.pod = world.observer.pods[self.name] = {
             "metadata": metadata,
             "status": {"initContainerStatuses": [status]},
         }
@@ -74,10 +74,7 @@ class BuildPod:
 
 @pytest.fixture
 def world(make):
-    world = make(settings={"tenants": ISOLATED})
-    world.build_pods = {}
-    world.observer.find_pod = world.build_pods.get
-    return world
+    return make(settings={"tenants": ISOLATED})
 
 
 @pytest.fixture
@@ -161,7 +158,6 @@ async def test_late_result_is_not_published(world, mine):
 
 async def test_build_from_before_the_isolation_finishes(make, tmp_path):
     world = make()
-    world.build_pods = {}
     earlier = BuildPod(world, "acme/app", tmp_path)
     ended = {"exitCode": 0, "message": OTHER_DIGEST, "finishedAt": world.clock.ago(minutes=5).isoformat()}
     pod = {

@@ -19,15 +19,16 @@ from tests.service.clients import call_asgi
 from tests.service.durable_helpers import begin, deploy_refunds
 from tests.service.messages import PLAN, START
 from tests.service.rest_harness import BEARER, RestHarness, client_of
+from tests.tinyserver import Response, TinyServer
 
 pytest_plugins = ["schemathesis.pytest.plugin"]
 FAILED, DONE = "known-failed", "known-done"
 schemathesis.serializer.alias("application/jsonl", "application/json")
 
 
-async def create_populated_world(folder):
+async def create_populated_world(folder, function_url):
     """Return an environment with two builds, a function and a durable run, and the run's ID."""
-    world = RestHarness(folder, holder="rights=deploy")
+    world = RestHarness(folder, holder="rights=deploy", settings={"function_url": function_url})
     started = await world.send(world.build_start(build_id=FAILED))
     world.logs.logs[started.fields["job_name"]] = b"one\ntwo\n"
     await world.send(world.build_failed(started))
@@ -80,8 +81,10 @@ def node_id(request):
 @pytest.fixture(scope="module")
 def session(tmp_path_factory):
     """A session that is connected to the application, with the ID of its durable run."""
-    with asyncio.Runner() as runner, pytest.MonkeyPatch.context() as patch:
-        world, run_id = runner.run(create_populated_world(tmp_path_factory.mktemp("rest")))
+    with asyncio.Runner() as runner, pytest.MonkeyPatch.context() as patch, TinyServer() as functions:
+        functions.handler = lambda request: Response(200, {})  # POST /delivery relays its status
+        folder = tmp_path_factory.mktemp("rest")
+        world, run_id = runner.run(create_populated_world(folder, functions.url + "/{name}"))
         # Schemathesis creates its own sessions to retry a request without the token.
         patch.setattr(
             requests.sessions, "HTTPAdapter", partial(InProcessAdapter, world.app, runner.get_loop())
