@@ -198,7 +198,7 @@ TABLE = {
     "storesStorageClass": ("", "fast"),
     "storesVolumeGib": (10, "50"),
     "subscriberUri": ("", "http://127.0.0.1:1"),
-    "tenantIsolation": (False, "true"),
+    "tenantIsolation": (False, ""),
     "tenantPlacement": ("", '{"*": {"runtimeClassName": "gvisor"}}'),
     "tenantQuotas": ("", '{"*": {"functions": 5}}'),
     "tlsAuthorityNamespace": ("cert-manager", "certificates"),

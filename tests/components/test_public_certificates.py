@@ -75,7 +75,8 @@ def test_control_plane_can_list_cert_manager_objects(keys, expected):
     of_cert_manager = [rule for rule in rules if rule["apiGroups"][0].endswith("cert-manager.io")]
     assert [name for rule in of_cert_manager for name in rule["resources"]] == expected
     assert all(rule["verbs"] == ["list"] for rule in of_cert_manager)
-    assert [rule["verbs"] for rule in rules if "secrets" in rule["resources"]] == [["create", "patch"]]
+    secret_verbs = [rule["verbs"] for rule in rules if "secrets" in rule["resources"]]
+    assert secret_verbs == [["create", "patch", "delete"]], "it must not read the private keys"
 
 
 @pytest.mark.parametrize(

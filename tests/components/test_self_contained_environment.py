@@ -72,7 +72,11 @@ def test_registry_password_hash_is_valid_and_stable():
 def test_sources_are_what_the_dockerfile_copies():
     copied = set(re.findall(r"^COPY (?!--)(\S+)", (ROOT / "Dockerfile").read_text(), re.M))
     assert copied == {*service_sources.FILES, *service_sources.FOLDERS} - {"Dockerfile"}
-    assert not [name for name in service_sources.read_sources() if "__pycache__" in name or "/tests/" in name]
+    names = service_sources.read_sources()
+    assert not [name for name in names if "__pycache__" in name]
+    tests = [name for name in names if "/tests/" in name]
+    assert tests, "the templates for new functions include unit tests"
+    assert all(name.startswith("service/console/starters/") for name in tests)
 
 
 def test_sources_survive_packing_and_change_the_hash():

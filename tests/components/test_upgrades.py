@@ -170,14 +170,15 @@ def test_rabbitmq_keys_change_guarded_fields(key, name, field):
     assert new.requests[name].hooks.before_update == [f"{name} cannot change"]
 
 
-def test_other_keys_replace_no_queue(existing):
+@pytest.mark.parametrize("keys", [{}, {"tenantIsolation": "true", "mesh": "", "buildSourcePlace": ""}])
+def test_other_keys_replace_no_queue(keys, existing):
     left_out = {"namespace", "environment", "secretsStore", *ELSEWHERE, *LOSE_EVENTS}
     left_out.add("parserStartReply")  # its queue has only copies of events
     others = {key: text for key, text in EVERY_KEY.items() if key not in left_out}
     # These keys need other settings: a secret or an allowed registry.
     allowed = "registry.test,registry.test:5000,registry.example,ghcr.io"
     others |= {"gitopsEnabled": "false", "storageAccessKeyId": "", "allowedRegistries": allowed}
-    steps = existing.run("preview", platform(**others))
+    steps = existing.run("preview", platform(**others | keys))
     queues = ("platform-eventing", "platform-backing-topology", "platform-backing-rabbitmq")
     assert "platform-eventing-broker" in steps["update"], "an annotation, as with any upgrade"
     assert [name for name in steps["replace"] | steps["delete"] if name.startswith(queues)] == []

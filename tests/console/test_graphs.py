@@ -31,7 +31,7 @@ def heights(bars):
 def test_bars_fill_the_height_and_the_width():
     words, parts = render_chart([1, 0, 5, 2], [0, 0, 1, 0])
 
-    assert words == "Invocations per minute in the last hour, peaking at 5: 8, of which 1 failed."
+    assert words == "Attempts per minute in the last hour, peaking at 5: 8, of which 1 failed."
     assert heights(parts["calls"]) == [16, 80, 32]
     assert [bar.get("x") for bar in parts["calls"]] == ["0.00%", "50.00%", "75.00%"]
     assert [bar.get("x") for bar in parts["fails"]] == ["50.00%"]
@@ -54,7 +54,7 @@ def test_failure_bars_have_minimum_height():
 def test_list_chart_has_bar_per_active_hour():
     chart = ElementTree.fromstring(hourly_sparkline((0, 100_000, 50_000), (0, 0, 1)))
 
-    assert chart.get("aria-label") == "150,000 invocations, 1 failed"
+    assert chart.get("aria-label") == "150,000 attempts, 1 failed"
     assert {bars.get("class"): bars.get("d") for bars in chart} == {
         "calls": "M6 28V0M10 28V14",
         "fails": "M10 28V23",

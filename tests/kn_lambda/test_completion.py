@@ -101,7 +101,7 @@ def test_completes_resource_names(words, offered, cli, server):
             {"third_party_id": tenant, "parser_id": function, "phase": "ready"} for tenant, function in names
         ],
         letters=[{"id": "abc123", "subject": "hello", "cause": "timeout"}],
-        runs=[{"id": "f00", "error": {"message": "two\nlines"}}],
+        runs=[{"id": "f00", "kind": "call", "state": "failed", "error": {"message": "two\nlines"}}],
         **{"continue": ""},
     )
     server.handler = lambda request: run if request.target == "/runs/f00f00" else lists

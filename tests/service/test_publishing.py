@@ -159,8 +159,8 @@ async def test_unreachable_function_is_retried(make):
 
 @cases((False, 200, "tp2"), (True, 500, None))
 async def test_checks_response_to_synchronous_invocation(is_isolated, status, tenant, make):
+    await make().deploy()  # both platforms use the same state
     world = make(settings={"tenants": TenantSettings(isolation=is_isolated)})
-    await world.deploy()
     headers = EVENT_HEADERS | {"ce-type": "invoice.made", "ce-thirdpartyid": "tp2"}
     world.functions.answer = FunctionResponse(status=200, headers=headers, body=b"{}")
 
