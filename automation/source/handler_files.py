@@ -97,7 +97,7 @@ GO_FILES: Final = ("parser.go", "main.go", "handler.go", "index.go")
 DEFAULT_HANDLER: Final = "handler"
 """Default name of a handler."""
 
-_NON_SOURCE_SUFFIXES: Final = ("_test.go", ".d.ts", ".d.mts", ".d.cts")
+_NON_SOURCE_SUFFIXES: Final = ("_test.go", ".d.ts", ".d.mts", ".d.cts", "kn-lambda.cjs")
 GO_NAMES: Final = ("Handler", "Handle", "Parse", "handler", "handle", "parse")
 """Default handler names in Go, in order of preference."""
 _JAVASCRIPT: Final = (".js", ".mjs", ".cjs")

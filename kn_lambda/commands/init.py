@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from automation.source.handler_files import SCRIPTS
 from kn_lambda import function_names
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_schema import build_schema
@@ -33,7 +34,11 @@ _TEST_COMMANDS: Final = {
     "go": ("", "go test"),
 }
 """The commands that install the packages and that run the tests."""
-_JS_SUPPORT_FILES: Final = ("kn-lambda.d.ts", "tests/context.mjs", "tests/context.d.mts")
+_SUPPORT_FILES: Final = {
+    "package.json": ("kn-lambda.cjs", "kn-lambda.d.cts", "tests/context.mjs", "tests/context.d.mts"),
+    "go.mod": ("knlambda/knlambda.go",),
+}
+"""The runtime's API by dependency file. It is copied into the project, because no registry has a package."""
 
 
 def init(args: Namespace, output: Output) -> None:
@@ -51,9 +56,7 @@ def init(args: Namespace, output: Output) -> None:
         starter = load_starter(args.template, args.language)
     except LookupError as error:
         raise CommandError(str(error), Exit.USAGE_ERROR) from None
-    files = _starter_files(starter) | _generated_files(
-        is_javascript=starter.language.packages == "package.json"
-    )
+    files = _starter_files(starter) | _generated_files(starter.language.packages)
     if not _write(folder, files, "created", args, output):
         return
     quoted_folder, event = shlex.quote(str(folder)), shlex.quote(f"@{folder}/event.json")
@@ -76,9 +79,9 @@ def _starter_files(starter: Starter) -> dict[str, str]:
     return files | {MANIFESTS[0]: _SCHEMA_COMMENT + files.get(MANIFESTS[0], "spec:\n")}
 
 
-def _generated_files(*, is_javascript: bool) -> dict[str, str]:
+def _generated_files(dependency_file: str) -> dict[str, str]:
     """Return the files that depend on this release, and that the user does not edit."""
-    names = _JS_SUPPORT_FILES if is_javascript else ()
+    names = _SUPPORT_FILES.get(dependency_file, ())
     return {
         _SCHEMA_FILE: json.dumps(build_schema(), ensure_ascii=False) + "\n",
         **{name: (FOLDER / _PROJECT / name).read_text("utf-8") for name in names},
@@ -88,9 +91,8 @@ def _generated_files(*, is_javascript: bool) -> dict[str, str]:
 def _update(folder: Path, args: Namespace, output: Output) -> None:
     if not folder.is_dir():
         raise CommandError(f"{folder} is not a folder; --update needs an existing function", Exit.USAGE_ERROR)
-    is_javascript = (folder / "package.json").exists() or any(folder.glob("*.[jt]s"))
-    files = _generated_files(is_javascript=is_javascript)
-    for name in files.keys() & _JS_SUPPORT_FILES:
+    files = _generated_files(_detect_dependency_file(folder))
+    for name in files.keys() - {_SCHEMA_FILE}:
         if (folder / name).exists() and b"kn-lambda" not in (folder / name).read_bytes():
             output.warn(f"{folder / name} is not updated, because `init` did not write it")
             del files[name]
@@ -98,6 +100,14 @@ def _update(folder: Path, args: Namespace, output: Output) -> None:
         manifests = [(folder / name).read_bytes() for name in MANIFESTS if (folder / name).exists()]
         if not any(_SCHEMA_FILE.encode() in content for content in manifests):
             output.info(f"  add this line to the top of {MANIFESTS[0]}: {_SCHEMA_COMMENT.strip()}")
+
+
+def _detect_dependency_file(folder: Path) -> str:
+    """Return the key in _SUPPORT_FILES for a folder's language, or "" if it needs no such files."""
+    if (folder / "go.mod").exists() or any(folder.glob("*.go")):
+        return "go.mod"
+    has_scripts = any(path.suffix in SCRIPTS for path in folder.iterdir())
+    return "package.json" if has_scripts or (folder / "package.json").exists() else ""
 
 
 def _write(folder: Path, files: Mapping[str, str], action: str, args: Namespace, output: Output) -> bool:

@@ -15,6 +15,7 @@ import yaml
 from jsonschema import Draft202012Validator
 
 import kn_lambda
+from automation.source.languages import detect
 from kn_lambda.function_checks import validate_locally
 from kn_lambda.function_schema import build_schema, format_examples
 from kn_lambda.testing import FakeContext
@@ -112,14 +113,25 @@ def test_starter_has_passing_test_and_valid_manifest(
 
 def test_update_writes_only_generated_files(cli, here):
     own = {"parser.ts": "code", "function.yaml": "spec:", "tests/context.mjs": "own helper"}
-    write_files(".", own | {"kn-lambda.d.ts": "// outdated; kn-lambda init"})
+    write_files(".", own | {"kn-lambda.d.cts": "// outdated; kn-lambda init"})
     assert cli("init . --update")[::2] == (
         0,
         containing("context.mjs is not updated…add this line to the top"),
     )
     assert {name: (here / name).read_text() for name in own} == own
-    assert "interface Context" in (here / "kn-lambda.d.ts").read_text()
+    assert "interface Context" in (here / "kn-lambda.d.cts").read_text()
     assert cli("init missing --update")[::2] == (2, containing("missing is not a folder"))
+
+
+@pytest.mark.parametrize(
+    ("source", "module"),
+    [("shop.mjs", "kn-lambda.cjs"), ("shop.ts", "kn-lambda.cjs"), ("shop.go", "knlambda/knlambda.go")],
+)
+def test_update_adds_emit_module_that_is_not_taken_for_the_handler(source, module, cli, here):
+    write_files(".", {source: ""})
+    assert cli("init . --update")[0] == 0
+    paths = [str(path.relative_to(here)) for path in here.rglob("*") if path.is_file()]
+    assert (module in paths, detect(paths).entry) == (True, source)
 
 
 def test_fake_context_collects_events_of_both_kinds_of_emit():

@@ -8,6 +8,7 @@ import pytest
 from automation.calls.custom_events import returned_events
 from automation.calls.start_events import TraceContext
 from automation.dead_letters.model import parse_dead_letter
+from service.console.starter_code import FOLDER as STARTERS
 from tests.runtimes.conftest import by_language, pypi
 from tests.runtimes.process import JSON, PERMANENT, TRACEPARENT, TRANSIENT
 from tests.runtimes.record_server import record_server
@@ -37,23 +38,27 @@ if __name__ == "__main__":
 """
 NODEJS = """
 import { createServer } from 'node:http';
+import { emit } from './kn-lambda.cjs';
 createServer((request, response) => request.resume().on('end', async () => {
-  await knLambda.emit('order.paid', { order: 17 }, { subject: '17' });
+  await emit('order.paid', { order: 17 }, { subject: '17' });
   response.end();
 })).listen(process.env.PORT, '127.0.0.1');
 """
 GO = """
 func Handler(w http.ResponseWriter, r *http.Request) {
-    emit := r.Context().Value("emit").(func(string, any, ...string) error)
-    if err := emit("order.paid", map[string]int{"order": 17}, "subject", "17"); err != nil {
+    err := knlambda.Emit(r.Context(), "order.paid", map[string]int{"order": 17}, "subject", "17")
+    if err != nil {
         retryable := err.(interface{ Retryable() bool }).Retryable()
         http.Error(w, fmt.Sprint(retryable, " ", err), 500)
     }
 }
 """
-GO_MOD = {"go.mod": "module shop\n\ngo 1.24\n"}
+NODEJS_MODULE, GO_PACKAGE = (
+    {name: (STARTERS / "project" / name).read_text()} for name in ("kn-lambda.cjs", "knlambda/knlambda.go")
+)
+GO_MOD = GO_PACKAGE | {"go.mod": "module shop\n\ngo 1.24\n"}
 GO_PROGRAM = GO_MOD | {
-    "main.go": f'package main\n\nimport ("fmt"; "net/http"; "os")\n{GO}\n'
+    "main.go": f'package main\n\nimport ("fmt"; "net/http"; "os"; "shop/knlambda")\n{GO}\n'
     'func main() { http.ListenAndServe(":"+os.Getenv("PORT"), http.HandlerFunc(Handler)) }\n'
 }
 
@@ -189,11 +194,14 @@ def assert_links_events_to_invocations(function, server):
         ({"shop.py": PYTHON, "Procfile": "web: python shop.py"}, "Procfile"),
     ],
     nodejs=[
-        ({"shop.mjs": NODEJS}, "shop.__main__"),
-        ({"shop.mjs": NODEJS, "Procfile": "web: node shop.mjs"}, "Procfile"),
+        (NODEJS_MODULE | {"shop.mjs": NODEJS}, "shop.__main__"),
+        (NODEJS_MODULE | {"shop.mjs": NODEJS, "Procfile": "web: node shop.mjs"}, "Procfile"),
     ],
     go=[
-        (GO_MOD | {"parser.go": f'package parser\n\nimport ("fmt"; "net/http")\n{GO}'}, "parser.Handler"),
+        (
+            GO_MOD | {"parser.go": f'package parser\n\nimport ("fmt"; "net/http"; "shop/knlambda")\n{GO}'},
+            "parser.Handler",
+        ),
         (GO_PROGRAM, "main.main"),
     ],
 )

@@ -1,4 +1,4 @@
-import type { Context } from "./kn-lambda.js";
+import type { Context } from "./kn-lambda.cjs";
 
 interface Order {
   order: number;

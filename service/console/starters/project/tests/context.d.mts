@@ -1,3 +1,3 @@
-import type { Context } from "../kn-lambda.js";
+import type { Context } from "../kn-lambda.cjs";
 
 export function createContext(event?: Partial<Context["event"]>): Context & { emitted: Record<string, unknown>[] };

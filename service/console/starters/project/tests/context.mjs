@@ -8,7 +8,7 @@ class EmitError extends Error {
 }
 
 // Returns a context for an event with these attributes. It publishes nothing.
-// Its `emitted` lists the events of its `emit`, and from now on those of `knLambda.emit`.
+// Its `emitted` lists the events of its `emit`, and from now on those of the `emit` in kn-lambda.cjs.
 export function createContext(event = {}) {
   const emitted = [];
   async function emit(type, data, attributes) {

@@ -3,6 +3,9 @@
 /** Publishes an event, and resolves to its ID once it is stored. */
 export type Emit = (type: string, data?: unknown, attributes?: Record<string, string | number | boolean | undefined>) => Promise<string>;
 
+/** Publishes an event from code that has no context, such as a web application. */
+export const emit: Emit;
+
 /** The second argument of a handler. */
 export interface Context {
   /** The attributes of the event that invoked the handler. */
@@ -28,6 +31,6 @@ export interface Context {
 }
 
 declare global {
-  /** Publishes events from code that has no context, such as a web application. */
+  /** The runtime defines this global. The exported `emit` calls it. */
   var knLambda: { emit: Emit; EmitError: new (message: string, retryable?: boolean) => Error & { retryable: boolean } };
 }
