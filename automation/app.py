@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
@@ -76,6 +76,7 @@ from automation.runs.receiver import RecordReceiver
 from automation.runs.record import Run
 from automation.runs.redaction import find_masked
 from automation.runs.store import Runs
+from automation.stages.manager import StageManager
 from automation.stored_tokens import StoredTokens
 from automation.threads import BoundedExecutor
 from components.manifests import function_connections
@@ -156,6 +157,7 @@ class Automation:
             else None
         )
 
+        self.stages = StageManager(deps, self.handle, self._delete_secrets)
         self.subscribers = Subscribers(
             settings.functions.shared_sources, isolates_tenants=settings.tenants.isolation
         )
@@ -232,7 +234,8 @@ class Automation:
     def process_event(self, event: FunctionEvent, superseded: tuple[EventMeta, ...] = ()) -> Reply:
         """Process one event that changes a function. Raises PlatformError."""
         try:
-            return event_processor.process_event(event, superseded, self.deps)
+            event, notes = self.stages.admit(event)
+            return event_processor.process_event(event, superseded, self.deps).with_notes(notes)
         finally:
             self._invocation_states.invalidate(event.function)
 
@@ -602,6 +605,7 @@ class Automation:
             self._statistics,
             self._stored_tokens,
             self._secrets,
+            self.stages,
         )
         for component in (
             self.foreign_events,
@@ -628,6 +632,10 @@ class Automation:
         self._readiness.close()
         self.observations.close()
         self.deps.close()
+
+    async def _delete_secrets(self, tenant_id: str, functions: Collection[FunctionId]) -> None:
+        if self._secrets:
+            await self._secrets.delete_all(tenant_id, functions)
 
     def _require_token_quota(self, tenant: str, existing: int) -> None:
         self.deps.quotas.require(tenant, Quota.TOKENS, 1, existing)

@@ -31,8 +31,12 @@ class ApprovalGates:
         """Number of plans that this process handled, by outcome."""
 
     def rules_for(self, function: FunctionId) -> list[approval_rules.Rule]:
-        """Return the rules for a function. If there are none, its events need no plan."""
-        return [rule for rule in self.rules if rule.is_for(function)]
+        """Return the rules for a function. If there are none, its events need no plan.
+
+        A rule that names a function applies in every stage, so that a stage cannot be used to bypass it.
+        """
+        in_production = FunctionId(function.owner, function.parser_id)
+        return [rule for rule in self.rules if rule.is_for(function) or rule.is_for(in_production)]
 
     def max_differing_invocations(self, function: FunctionId) -> int | None:
         """Return how many invocations may differ or fail in a replay test, or None if no rule applies."""

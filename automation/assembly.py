@@ -10,6 +10,7 @@ module sets its interval. The tasks:
 - detect drift
 - rescan deployed images
 - reject expired plans
+- delete expired stages
 - check that network policies are enforced
 - report builds whose monitor did not, with the same rules and event ID
 - retain the exit reasons of function processes for a day (`automation/calls/invoker.py`)
@@ -48,7 +49,7 @@ from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.functions.inputs import ImageScanned, Observation, TrialEnded
-from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
+from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, STAGES, TRIALS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
@@ -57,6 +58,7 @@ from automation.runs import failure_recorder
 from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
+from automation.stages import manager as stage_manager
 from monitor.events import Message
 
 
@@ -268,6 +270,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             MAX_SCAN_INTERVAL_SECONDS,
             automation.health_monitor.next_interval,
         ),
+        PeriodicTask(STAGES, automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
         PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),
     ]
     if settings.scans.image:

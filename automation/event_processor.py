@@ -32,6 +32,7 @@ from automation.events.model import (
     FunctionRestart,
     FunctionRollback,
     Reply,
+    ServiceDelete,
 )
 from automation.function_stacks import records
 from automation.function_stacks.records import Record
@@ -129,7 +130,9 @@ def _process(event: FunctionEvent, superseded: tuple[EventMeta, ...], deps: Depe
         usage = cleanup.enter_context(_reserve_quota(before, decision.state, deps, dry_run=meta.dry_run))
 
         # Create a plan for a dry run or an approval gate.
-        if meta.dry_run or (is_new and (meta.plan_id or deps.gates.rules_for(before.function))):
+        skips_gates = isinstance(event, ServiceDelete) and event.skips_gates
+        has_gates = not skips_gates and deps.gates.rules_for(before.function)
+        if meta.dry_run or (is_new and (meta.plan_id or has_gates)):
             plan = planner.PlannedEvent(
                 request, before, decision, context, pending_approval, deps.planner, now, usage
             )
@@ -223,9 +226,12 @@ def _reserve_quota(
 ) -> contextlib.AbstractContextManager[Mapping[Quota, Usage]]:
     """Reserve the quota that the function's next state needs. See `TenantQuotas.reserve`."""
 
-    def read_usage() -> dict[str, dict[str, int]]:
-        entries = deps.function_list.summaries(before.function.third_party_id)
-        return {entry["parser_id"]: quota_usage.from_list_entry(entry) for entry in entries}
+    def read_usage() -> dict[FunctionId, dict[str, int]]:
+        entries = deps.function_list.summaries(before.function.owner)
+        return {
+            FunctionId(entry["third_party_id"], entry["parser_id"]): quota_usage.from_list_entry(entry)
+            for entry in entries
+        }
 
     used, requested = quota_usage.usage_of(before), quota_usage.usage_of(after)
     return deps.quotas.reserve(before.function, used, requested, read_usage, dry_run=dry_run)
@@ -271,9 +277,7 @@ def _enrich_request(
     if meta.plan_id:  # the approved plan is no longer pending
         state = replace(state, parked=None)
     queue = (
-        deps.build_queue.read_for_new_build(event.function.third_party_id)
-        if isinstance(event, BuildRequest)
-        else None
+        deps.build_queue.read_for_new_build(event.function.owner) if isinstance(event, BuildRequest) else None
     )
     durable = isinstance(event, FunctionDeploy) and event.configuration.durable
     may_evict_revision = len(state.previous) >= revisions.HISTORY_LIMIT and state.may_have_runs

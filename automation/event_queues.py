@@ -125,7 +125,7 @@ class EventQueues:
             event
         ):
             original = None
-        if error := self._acquire_slot(event.function.third_party_id, is_copy=original is not None):
+        if error := self._acquire_slot(event.function.owner, is_copy=original is not None):
             _block_later_events([event.meta], event.function, error)
             raise error
         if original is None:
@@ -134,7 +134,7 @@ class EventQueues:
         try:
             return replace(await asyncio.shield(original.answer), repeated=True)
         finally:
-            self._duplicate_slots.release(event.function.third_party_id)
+            self._duplicate_slots.release(event.function.owner)
 
     def _acquire_slot(self, third_party: str, *, is_copy: bool) -> PlatformError | None:
         """Acquire a slot for an event or a duplicate. Return the error if that is not possible."""
@@ -165,7 +165,7 @@ class EventQueues:
 
     def _release(self, item: _QueuedEvent) -> None:
         self._pending.discard(item)
-        self._queue_slots.release(item.event.function.third_party_id)
+        self._queue_slots.release(item.event.function.owner)
         if self._latest.get(_key(item.event)) is item:
             del self._latest[_key(item.event)]
 
@@ -184,12 +184,12 @@ class EventQueues:
         try:
             while queue:
                 slot_granted = asyncio.get_running_loop().create_future()
-                if not self._worker_slots.acquire_or_wait(function.third_party_id, slot_granted):
+                if not self._worker_slots.acquire_or_wait(function.owner, slot_granted):
                     await slot_granted
                 try:
                     await self._process(_pop_next(queue), queue)
                 finally:
-                    for _, waiter in self._worker_slots.release(function.third_party_id):
+                    for _, waiter in self._worker_slots.release(function.owner):
                         if not waiter.done():  # otherwise the control plane is shutting down
                             waiter.set_result(None)
         finally:

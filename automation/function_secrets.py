@@ -11,7 +11,7 @@ from automation.ports import ObjectStore
 from automation.quotas.enforcement import TenantQuotas
 from automation.quotas.reservations import Amounts
 from automation.threads import BoundedExecutor
-from components import naming
+from components import naming, stages
 from components.settings.tenant_quotas import Quota
 from kn_common.state_storage.system import REAL, System
 
@@ -52,10 +52,11 @@ def secret_name_of(function: FunctionId) -> str:
 
 
 def list_indexed(objects: ObjectStore, tenant: str = "") -> Iterator[FunctionId]:
-    """Yield the functions of a tenant, or of all, that have a Secret. Raises DependencyUnavailable."""
-    for key in objects.keys(naming.SECRET_INDEX + (f"{tenant}/" if tenant else "")):
+    """Yield the functions in a scope, or all, that have a Secret. Raises DependencyUnavailable."""
+    for key in objects.keys(naming.SECRET_INDEX + tenant.removesuffix(stages.WILDCARD)):
         third_party_id, _, parser_id = key.removeprefix(naming.SECRET_INDEX).partition("/")
-        yield FunctionId(third_party_id, parser_id)
+        if stages.includes(tenant, third_party_id):
+            yield FunctionId(third_party_id, parser_id)
 
 
 class FunctionSecrets:
@@ -102,7 +103,7 @@ class FunctionSecrets:
     def _set(self, function: FunctionId, key: str, value: bytes, dry_run: bool) -> None:
         before = _ONE_SECRET if self._exists(function) else {}
         with self._quotas.reserve(
-            function, before, _ONE_SECRET, lambda: self._read_usage(function.third_party_id), dry_run=dry_run
+            function, before, _ONE_SECRET, lambda: self._read_usage(function.owner), dry_run=dry_run
         ):
             self._storage.write(secret_name_of(function), key, value, dry_run=dry_run)
             if not dry_run:
@@ -113,12 +114,12 @@ class FunctionSecrets:
         if not dry_run:
             self._prune_index(function)
 
-    def _read_usage(self, tenant: str) -> Mapping[str, Amounts]:
+    def _read_usage(self, tenant: str) -> Mapping[FunctionId, Amounts]:
         functions = list(list_indexed(self._objects, tenant))
         if len(functions) >= (self._quotas.limit(tenant, Quota.SECRETS) or 0):
             # An operator may have deleted some of the Secrets with kubectl.
             functions = [function for function in functions if not self._prune_index(function)]
-        return {function.parser_id: _ONE_SECRET for function in functions}
+        return dict.fromkeys(functions, _ONE_SECRET)
 
     def _prune_index(self, function: FunctionId) -> bool:
         """Remove a function from the index if it has no Secret. Return whether it was removed."""

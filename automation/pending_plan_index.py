@@ -103,8 +103,7 @@ class PendingPlanIndex:
         matching = (
             entry
             for entry in all_entries
-            if query.third_party_id in ("", entry.function.third_party_id)
-            and entry.plan_id.startswith(query.plan_id)
+            if entry.function.matches(query.third_party_id) and entry.plan_id.startswith(query.plan_id)
         )
         entries = list(islice(matching, function_list.MAX_READ + 1))
         stacks = [entry.function.stack for entry in entries[: function_list.MAX_READ]]

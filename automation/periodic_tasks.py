@@ -3,8 +3,9 @@
 import asyncio
 import contextlib
 import datetime
+import inspect
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from concurrent.futures import Executor
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass, field, replace
@@ -21,6 +22,7 @@ BUILDS: Final = "turns"
 LOGS: Final = "logs"
 RUNS: Final = "runs"
 SCANS: Final = "scans"
+STAGES: Final = "expired stages"
 TRIALS: Final = "trials"
 """Names of the tasks that events can trigger."""
 
@@ -75,10 +77,10 @@ class TaskHealth:
 
 @dataclass(frozen=True)
 class PeriodicTask:
-    """A periodic task that runs in a worker thread."""
+    """A periodic task. It runs in a worker thread, unless `run_once` is a coroutine function."""
 
     name: str
-    run_once: Callable[[ShouldStop], int]
+    run_once: Callable[[ShouldStop], int | Awaitable[int]]
     seconds: float
     pace: Callable[[], float | None] = lambda: None
     """Returns a shorter interval in seconds for the next run, or None for the default."""
@@ -101,19 +103,32 @@ class PeriodicTask:
     async def _run(self, thread: Executor, should_stop: ShouldStop, system: System) -> None:
         loop = asyncio.get_running_loop()
         while True:
-            await loop.run_in_executor(thread, copy_context().run, self._run_and_record, should_stop, system)
+            if inspect.iscoroutinefunction(self.run_once):
+                with self._record_run(system) as log_count:
+                    log_count(await self.run_once(should_stop))
+            else:
+                await loop.run_in_executor(
+                    thread, copy_context().run, self._run_in_thread, should_stop, system
+                )
             # Events within 0.1 seconds trigger one run.
             await asyncio.sleep(min(self.seconds, DEBOUNCE_SECONDS))
             with contextlib.suppress(TimeoutError):
                 await asyncio.wait_for(self.triggered.wait(), self.pace() or self.seconds)
             self.triggered.clear()
 
-    def _run_and_record(self, should_stop: ShouldStop, system: System) -> None:
+    def _run_in_thread(self, should_stop: ShouldStop, system: System) -> None:
+        with self._record_run(system) as log_count:
+            log_count(self.run_once(should_stop))
+
+    @contextlib.contextmanager
+    def _record_run(self, system: System) -> Iterator[Callable[[object], None]]:
+        """Record the result of the run in the block. Yield the function that logs its count."""
         errors = list[str]()
         _run_errors.set(errors)
         try:
-            count = self.run_once(should_stop)
-            _LOG.debug("background task finished", extra={"kl_rounds": self.name, "kl_count": count})
+            yield lambda count: _LOG.debug(
+                "background task finished", extra={"kl_rounds": self.name, "kl_count": count}
+            )
         except PlatformError as error:
             _LOG.warning("background task failed", extra={"kl_rounds": self.name, "kl_error": error.message})
             errors.append(_summarize(error))

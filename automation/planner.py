@@ -230,7 +230,7 @@ class PlannedEvent:
             steps=steps,
             runs=planner.open_runs.counts(before.function) if steps and before.may_have_runs else {},
             jobs=(before.jobs, self.final_state.jobs),
-            jobs_at_once=max_concurrent_jobs(planner.settings, before.function.third_party_id),
+            jobs_at_once=max_concurrent_jobs(planner.settings, before.function.owner),
             running=None
             if before.jobs == self.final_state.jobs
             else _current_demand(before, planner.settings),
@@ -269,7 +269,7 @@ class PlannedEvent:
         return *changes, *self._replay_test_lines(), *self._quota_lines()
 
     def _quota_lines(self) -> list[SummaryLine]:
-        configured = self.planner.settings.tenants.quotas_of(self.before.function.third_party_id)
+        configured = self.planner.settings.tenants.quotas_of(self.before.function.owner)
         return [
             SummaryLine(
                 about="quota",

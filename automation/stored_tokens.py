@@ -10,6 +10,7 @@ from typing import Any, Final, Protocol
 
 from automation.errors import DependencyUnavailable, InvalidEvent, StackBusy
 from automation.threads import BoundedExecutor
+from components import stages
 from kn_common.state_storage.system import REAL, System
 
 CACHE_SECONDS: Final = 2.0
@@ -109,9 +110,11 @@ class StoredTokens:
         """Store a token. Raises InvalidEvent if a limit is reached, or another PlatformError."""
 
         def add_record(records: dict[str, Any]) -> None:
-            if token.tenant:
-                others = sum(record.get("tenant") == token.tenant for record in records.values())
-                self._require_quota(token.tenant, others)
+            if tenant := stages.owner_of(token.tenant):
+                others = sum(
+                    stages.includes(tenant, str(record.get("tenant"))) for record in records.values()
+                )
+                self._require_quota(tenant, others)
             if len(records) >= MAX_TOKENS:
                 raise InvalidEvent(
                     f"the limit of {MAX_TOKENS} tokens per environment is reached; revoke unused tokens"

@@ -9,6 +9,7 @@ from automation.function_secrets import list_indexed
 from automation.function_stacks.function_list import FunctionList
 from automation.functions import quota_usage
 from automation.ports import ObjectStore
+from components import stages
 from components.settings.tenant_quotas import Quota
 
 
@@ -17,13 +18,13 @@ def read_usage(
 ) -> Mapping[str, Counter[str]]:
     """Return the usage of functions, builds, Jobs and Secrets by tenant. Raises PlatformError.
 
-    An empty `tenant` selects all tenants that use anything.
+    Stages count towards their tenant. An empty `tenant` selects all tenants that use anything.
     """
     usage = defaultdict[str, Counter[str]](Counter)
     for entry in functions.summaries(tenant):
-        usage[entry["third_party_id"]].update(quota_usage.from_list_entry(entry))
+        usage[stages.owner_of(entry["third_party_id"])].update(quota_usage.from_list_entry(entry))
     for function in list_indexed(objects, tenant):
-        usage[function.third_party_id][Quota.SECRETS] += 1
+        usage[function.owner][Quota.SECRETS] += 1
     for quota, queue in ((Quota.BUILDS, builds.read()), (Quota.JOBS, jobs.queue())):
         for name, running in queue.running.items():
             usage[name][quota] = running

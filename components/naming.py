@@ -12,6 +12,8 @@ import hashlib
 import re
 from typing import Final
 
+from components import stages
+
 FUNCTION: Final = "lambda-"
 """The prefix of function names."""
 SECRET_PREFIX: Final = "function-"  # noqa: S105 - of a name
@@ -61,6 +63,8 @@ DURABLE_RUNS: Final = "durable/"
 """Prefix of durable runs, in the bucket of functions' stacks."""
 SECRET_INDEX: Final = "secret-index/"  # noqa: S105 - a folder
 """Prefix of the empty objects that count tenants' Secrets, in the bucket of functions' stacks."""
+TEMPORARY_STAGES: Final = "temporary-stages/"
+"""Prefix of the empty objects that record when stages expire, in the bucket of functions' stacks."""
 
 
 def is_label_value(text: str) -> bool:
@@ -164,9 +168,12 @@ def secret_prefix(third_party_id: str) -> str:
     """Return the name prefix of a tenant's Secrets. No other tenant's Secrets have it.
 
     It is `function-{tenant}-`. Characters other than lower-case letters and digits are removed from the ID,
-    and a dot and a hash are then appended. With hyphens, `a` could read the Secrets of `a-b`.
+    and a dot and a hash are then appended. With hyphens, `a` could read the Secrets of `a-b`. A stage has a
+    long hash, because tenants choose the names of their stages and could search for a collision.
     """
     alphanumeric = sanitize(third_party_id, MAX_LABEL).replace("-", "")
+    if stages.stage_of(third_party_id):
+        return f"{SECRET_PREFIX}{alphanumeric}.{tenant_hash(third_party_id)}-"
     part = alphanumeric if alphanumeric == third_party_id else f"{alphanumeric}.{digest(third_party_id)}"
     return f"{SECRET_PREFIX}{part}-"
 

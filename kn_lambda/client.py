@@ -17,7 +17,7 @@ from typing import Any, Final, Self
 from urllib.parse import quote, urlencode, urljoin, urlsplit
 
 from kn_lambda.errors import CommandError, Exit, UnreachableError
-from kn_lambda.function_names import ids_of, name_of, qualify_name
+from kn_lambda.function_names import ids_of, is_in_stage, name_of, qualify_name, qualify_tenant
 from kn_lambda.output import Output
 from kn_lambda.proxies import Endpoint
 from kn_lambda.responses import (
@@ -84,6 +84,16 @@ class Service:
     def qualify_name(self, name: str) -> str:
         """Return a function's full name, including its tenant. Raises CommandError."""
         return qualify_name(name, self.settings)
+
+    def select_functions(self, name: str = "") -> dict[str, str]:
+        """Return the query parameters for a function, or without a name for the selected stage."""
+        if name or not (self.settings.stage and self.settings.third_party):
+            return ids_of(name)
+        return {"third_party_id": qualify_tenant(self.settings.third_party, self.settings)}
+
+    def is_in_stage(self, record: Mapping[str, Any]) -> bool:
+        """Return whether a function, a run or a similar record belongs to the selected stage."""
+        return is_in_stage(record["third_party_id"], self.settings)
 
     def get(self, path: str, **query: object) -> dict[str, Any]:
         """Return the object at a path. Raises CommandError."""
@@ -345,7 +355,8 @@ def connect_service(args: Namespace) -> Service:
 
 def settings_from_args(args: Namespace) -> Settings:
     """Return the settings of a command. Raises CommandError."""
-    return resolve_settings({"server": args.server, "context": args.context}, os.environ, Path.cwd())
+    flags = {"server": args.server, "context": args.context, "stage": getattr(args, "stage", None)}
+    return resolve_settings(flags, os.environ, Path.cwd())
 
 
 def build_event(

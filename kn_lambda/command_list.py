@@ -55,6 +55,9 @@ COMMANDS = {
     "dlq replay": ("replay dead letters", "dlq:replay"),
     "dlq purge": ("delete dead letters", "dlq:purge"),
     "delete": ("delete functions", "changes:delete"),
+    "stage": ("list and delete stages, such as staging or the preview of a pull request", ""),
+    "stage ls": ("list stages and when they expire", "stage:list_stages"),
+    "stage delete": ("delete a stage with its functions and secrets", "stage:delete"),
     "context": ("manage contexts, which are named connections to control planes", ""),
     "context ls": ("list contexts", "context:list_contexts"),
     "context use": ("set the current context", "context:use"),
@@ -84,6 +87,10 @@ COMMANDS = {
 A command group has no function.
 """
 
+_WITHOUT_STAGE = ("init", "token", "tenants", "stage", "context", "login", "completion", "run", "demo", "env")
+STAGE_COMMANDS = frozenset(name for name in COMMANDS if name.split()[0] not in _WITHOUT_STAGE) | {"env test"}
+"""The commands that act on the stage that `--stage` selects."""
+
 ALIASES = {
     "up": "deploy",
     "list": "ls",
@@ -96,6 +103,8 @@ ALIASES = {
     "runs list": "runs ls",
     "context list": "context ls",
     "secret list": "secret ls",
+    "stage list": "stage ls",
+    "stage rm": "stage delete",
     "token list": "token ls",
 }
 FORMER_COMMANDS = ("get", "dead", "dead ls", "dead show", "dead replay", "dead purge")

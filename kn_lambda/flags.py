@@ -6,7 +6,7 @@ import argparse
 from difflib import get_close_matches
 from typing import TYPE_CHECKING
 
-from kn_lambda.command_list import COMMANDS
+from kn_lambda.command_list import COMMANDS, STAGE_COMMANDS
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.hints import make_copyable
 
@@ -141,6 +141,13 @@ _SPEC = (
         dest="tries",
     ),
 )
+_TTL = _flag("--ttl", "make the stage temporary: delete it after this time, such as 3d", "TIME", default=None)
+_STAGE = _flag(
+    "--stage",
+    "the stage, such as staging (default: the context's stage, or production)",
+    "NAME",
+    default=None,
+)
 
 _STATES = ("failed", "sent-again", "succeeded", "waiting", "running", "cancelled")
 
@@ -187,8 +194,8 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         ),
         _HANDLER,
     ),
-    "deploy": (_FOLDER, *_SPEC, *_CHANGE_FLAGS, *_WAIT_FLAGS, _YES, *_MULTI_FOLDER_FLAGS),
-    "plan": (_FOLDER, *_SPEC, _switch("--expect-no-changes", "exit with code 7 if there are changes")),
+    "deploy": (_FOLDER, *_SPEC, _TTL, *_CHANGE_FLAGS, *_WAIT_FLAGS, _YES, *_MULTI_FOLDER_FLAGS),
+    "plan": (_FOLDER, *_SPEC, _TTL, _switch("--expect-no-changes", "exit with code 7 if there are changes")),
     "trial": (_FUNCTION,),
     "approve": (
         _positional("pending_plan", f"{_PLAN_ID} (default: list the pending plans)", "PLAN", default=""),
@@ -374,6 +381,13 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
             default=None,
             dest="token_tenant",
         ),
+        _flag(
+            "--stage",
+            "the only stage that the token can access, or a prefix such as 'pr-*' (default: all stages)",
+            "NAME",
+            default=None,
+            dest="token_stage",
+        ),
         _dry_run("check that the token can be created without creating it"),
     ),
     "tenants": (_flag("--tenant", "show only this tenant", "TENANT", dest="listed_tenant"),),
@@ -390,6 +404,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _positional("names", f"the functions, each {_NAME_FORMAT}", "NAME", nargs="+"),
         _YES,
         *_CHANGE_FLAGS,
+    ),
+    "stage ls": (_tenant("list only the stages of this tenant"),),
+    "stage delete": (
+        _positional("stage_name", "the stage", "NAME"),
+        _tenant("the stage's tenant (default: the context's tenant)"),
+        _switch("--ignore-not-found", "succeed if the stage does not exist"),
+        _dry_run("show what would be deleted without deleting it"),
+        _YES,
     ),
     "console": (_positional("name", f"open the page of this function, {_NAME_FORMAT}", default=""),),
     "env test": (
@@ -409,6 +431,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "context set": (
         _CONTEXT,
         _tenant("the default tenant, for function names that do not include one"),
+        _flag("--stage", "the default stage; production restores the default", "NAME", default=None),
         _flag("--kube-context", "connect through this kubeconfig context", "NAME"),
         _flag("--namespace", "the control plane's namespace in that cluster", "NAME"),
         _switch("--token-stdin", "read the token from standard input"),
@@ -418,6 +441,7 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
     "login": (_CONFIG_DRY_RUN,),
     "completion": (_positional("shell", "the shell: bash, zsh or fish", choices=("bash", "zsh", "fish")),),
 }
+FLAGS |= {command: (*FLAGS.get(command, ()), _STAGE) for command in STAGE_COMMANDS if COMMANDS[command][1]}
 EXAMPLES = {
     "init": ("init hello", "init shop --template http --language typescript"),
     "dev": ("dev hello --event @hello/event.json", "dev .", "dev hello --debug"),
@@ -427,6 +451,7 @@ EXAMPLES = {
         "deploy hello --dry-run",
         "deploy shop charge mail",
         "deploy functions --changed",
+        "deploy shop charge mail --stage pr-12 --ttl 3d",
     ),
     "invoke": (
         """invoke hello '{"name": "Ada"}'""",
@@ -442,7 +467,10 @@ EXAMPLES = {
     "runs retry": ("runs retry 3f9a01c2", "runs retry --all hello"),
     "runs callback": ("runs callback 3fa1b2c4 true", "runs callback 3fa1b2c4 approval --fail 'too late'"),
     "secret set": ("secret set hello API_KEY", "secret set hello API_KEY < file"),
-    "token create": ("token create ci --tenant acme --rights deploy",),
+    "token create": (
+        "token create ci --tenant acme --rights deploy",
+        "token create previews --tenant acme --stage 'pr-*' --rights deploy",
+    ),
     "context set": ("context set dev --server https://lambda.example.com --token-stdin < token",),
     "completion": (
         "completion bash > ~/.local/share/bash-completion/completions/kn-lambda",

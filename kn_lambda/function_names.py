@@ -1,4 +1,4 @@
-"""Validates function names, qualifies them with a tenant, and derives them from folders."""
+"""Validates function names, qualifies them with a tenant and a stage, and derives them from folders."""
 
 import contextlib
 import os
@@ -34,7 +34,7 @@ def name_error(name: str) -> str:
 
 
 def qualify_name(name: str, settings: "Settings") -> str:
-    """Return a function's full name, including its tenant. Raises CommandError."""
+    """Return a function's full name, including its tenant and stage. Raises CommandError."""
     tenant, _, function = name.rpartition("/")
     tenant = tenant or settings.third_party
     if not function or "/" in tenant:
@@ -44,9 +44,52 @@ def qualify_name(name: str, settings: "Settings") -> str:
             f"no tenant specified for {name!r}: use TENANT/NAME, or set KN_LAMBDA_THIRD_PARTY",
             Exit.USAGE_ERROR,
         )
-    if problem := name_error(tenant) or name_error(function):
+    tenant_id = qualify_tenant(tenant, settings)
+    if problem := name_error(function):
         raise CommandError(problem, Exit.USAGE_ERROR)
-    return f"{tenant}/{function}"
+    return f"{tenant_id}/{function}"
+
+
+def qualify_tenant(tenant: str, settings: "Settings") -> str:
+    """Return a tenant's ID in the selected stage, unless it already names a stage. Raises CommandError."""
+    from automation.events.field_readers import TENANT_ID
+    from components import naming, stages
+
+    owner, stage = stages.split_tenant(tenant)
+    if not TENANT_ID.accepts(tenant):
+        raise CommandError(f"invalid name {tenant!r}; allowed: {TENANT_ID.allowed}", Exit.USAGE_ERROR)
+    if stage and stage != settings.stage and settings.origins.get("stage") == "flag":
+        raise CommandError(
+            f"{tenant} names the stage {stage}, but --stage is {settings.stage or stages.PRODUCTION}; "
+            "remove one of them",
+            Exit.USAGE_ERROR,
+        )
+    tenant_id = stages.join_tenant(owner, stage or settings.stage)
+    if not TENANT_ID.accepts(tenant_id):
+        raise CommandError(
+            f"the tenant and the stage are too long together: {tenant_id} has {len(tenant_id)} characters; "
+            f"allowed: {naming.MAX_LABEL}; choose a shorter stage name",
+            Exit.USAGE_ERROR,
+        )
+    return tenant_id
+
+
+def require_tenant(settings: "Settings") -> str:
+    """Return the ID of the default tenant in the selected stage. Raises CommandError."""
+    if not settings.third_party:
+        raise CommandError(
+            "a stage belongs to a tenant, but none is specified: set KN_LAMBDA_THIRD_PARTY, or the "
+            "context's --tenant",
+            Exit.USAGE_ERROR,
+        )
+    return qualify_tenant(settings.third_party, settings)
+
+
+def is_in_stage(tenant_id: str, settings: "Settings") -> bool:
+    """Return whether a tenant ID belongs to the selected stage, or to the stage of the default tenant."""
+    from components import stages
+
+    return stages.stage_of(tenant_id) == (settings.stage or stages.stage_of(settings.third_party))
 
 
 def name_of(record: Mapping[str, Any]) -> str:

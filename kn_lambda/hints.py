@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS
+from kn_lambda.command_list import COMMANDS, FORMER_COMMANDS, STAGE_COMMANDS
 
 NAME: Final = "kn-lambda"
 _COMMAND_PATTERN: Final = "|".join(sorted([*COMMANDS, *FORMER_COMMANDS, "--help"], key=len, reverse=True))
@@ -16,6 +16,7 @@ _HINT: Final = re.compile(rf"(?<![\w/.-]){NAME} ({_COMMAND_PATTERN})(?![\w-])(?=
 _OFFLINE_COMMANDS: Final = ("init", "dev", "run", "demo", "env", "context", "completion", "--help")
 _REMOTE_SUBCOMMANDS: Final = ("env restore", "env test")
 _PLATFORM_FLAGS: Final = ("--context", "--server")
+_NAMES_STAGE: Final = re.compile(r"--stage\b|\w\.\.[a-z0-9-]+/")
 
 
 def program_name(path: str) -> str:
@@ -26,22 +27,22 @@ def program_name(path: str) -> str:
 
 
 def make_copyable(text: str) -> str:
-    """Rewrite the commands in a string to use this run's program path and platform flags."""
+    """Rewrite the commands in a string to use this run's program path, platform and stage."""
 
     def rewrite(hint: re.Match[str]) -> str:
         command, arguments = hint.groups()
         is_remote = command in _REMOTE_SUBCOMMANDS or command.split()[0] not in _OFFLINE_COMMANDS
         needs_flags = is_remote and not any(flag in arguments for flag in _PLATFORM_FLAGS)
-        return " ".join(
-            [program_name(sys.argv[0]), command, *(_platform_flags(sys.argv[1:]) if needs_flags else ())]
-        )
+        needs_stage = command in STAGE_COMMANDS and not _NAMES_STAGE.search(arguments)
+        flags = [*(_PLATFORM_FLAGS if needs_flags else ()), *(["--stage"] if needs_stage else ())]
+        return " ".join([program_name(sys.argv[0]), command, *_find_flags(sys.argv[1:], flags)])
 
     return _HINT.sub(rewrite, text)
 
 
-def _platform_flags(argv: Sequence[str]) -> Iterator[str]:
+def _find_flags(argv: Sequence[str], flags: Sequence[str]) -> Iterator[str]:
     for word, following in zip(argv, [*argv[1:], ""], strict=False):
         flag, equals, value = word.partition("=")
         flag = "--context" if flag == "-c" else flag
-        if flag in _PLATFORM_FLAGS and (argument := value if equals else following):
+        if flag in flags and (argument := value if equals else following):
             yield f"{flag} {shlex.quote(argument)}"

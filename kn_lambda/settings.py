@@ -1,7 +1,7 @@
-"""Resolves the control plane's URL and token, and the default tenant.
+"""Resolves the control plane's URL and token, the default tenant and the stage.
 
-Precedence: flags, variables (`KN_LAMBDA_SERVER`, `_TOKEN`, `_THIRD_PARTY`, `_CONTEXT`), a context in the
-configuration file, and the local platform.
+Precedence: flags, variables (`KN_LAMBDA_SERVER`, `_TOKEN`, `_THIRD_PARTY`, `_STAGE`, `_CONTEXT`), a context
+in the configuration file, and the local platform.
 """
 
 import contextlib
@@ -20,6 +20,7 @@ from kn_lambda.errors import CommandError, Exit
 from kn_lambda.local_platforms import LOCAL, REVIEWER, TOKENS
 
 _LOCAL_TENANT: Final = "demo"
+_VARIABLES: Final = ("server", "token", "third_party", "stage")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -35,6 +36,8 @@ class Settings:
     token: str = ""
     third_party: str = ""
     """Default tenant, for function names that do not include one."""
+    stage: str = ""
+    """The selected stage. It is empty for production. `origins` has it only if a stage was specified."""
     context: str = ""
     origins: Mapping[str, str] = field(default_factory=dict)
 
@@ -133,24 +136,40 @@ def resolve_context(flags: Mapping[str, str | None], env: Mapping[str, str]) -> 
 def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], folder: Path) -> Settings:
     """Return the settings for a command in a folder. Raises CommandError."""
     name, context = resolve_context(flags, env)
+    if flags.get("stage") == "":  # An unset shell variable must not select production.
+        parse_stage("", "--stage")
     layers: list[tuple[str, Mapping[str, Any]]] = [
         ("flag", flags),
-        (
-            "environment",
-            {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in ("server", "token", "third_party")},
-        ),
+        ("environment", {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in _VARIABLES}),
     ]
     if name != LOCAL and (context or name != REVIEWER):
         layers.append((f"context {name} of {config_file(env)}", context))
     elif not any(layer.get("server") for _, layer in layers):
         layers += _local_platform_layer(folder, env, name)
-    return _merge_layers(layers, name)
+    settings = _merge_layers(layers, name)
+    if "stage" not in settings.origins:
+        return settings
+    origin = {"flag": "--stage", "environment": "KN_LAMBDA_STAGE"}.get(settings.origins["stage"])
+    return replace(settings, stage=parse_stage(str(settings.stage), origin or settings.origins["stage"]))
+
+
+def parse_stage(name: str, origin: str) -> str:
+    """Validate a stage name, and return it, or an empty string for production. Raises CommandError."""
+    from components import naming, stages
+
+    if not stages.is_stage(name):
+        example = naming.sanitize(name, stages.MAX_STAGE_LENGTH) if name.strip() else "staging"
+        raise CommandError(
+            f"invalid stage {name!r} in {origin}; allowed: {stages.STAGE_ALLOWED}, such as {example}",
+            Exit.USAGE_ERROR,
+        )
+    return "" if name == stages.PRODUCTION else name
 
 
 def _merge_layers(layers: list[tuple[str, Mapping[str, Any]]], context: str) -> Settings:
     settings = Settings(context=context)
     for origin, layer in layers:
-        for key in ("server", "kube", "token", "third_party"):
+        for key in ("server", "kube", "token", "third_party", "stage"):
             if layer.get(key) and not getattr(settings, key) and not (key == "kube" and settings.server):
                 changed: dict[str, Any] = {key: layer[key], "origins": {**settings.origins, key: origin}}
                 if key in ("server", "kube"):

@@ -33,7 +33,19 @@ from service.rate_limits import ReadRate
 from service.record_endpoint import RecordEndpoint
 from service.rejected_events import RejectedEvents
 from service.request_body import MAX_IN_FLIGHT_BYTES, InFlightBodies, read_body
-from service.rest import builds, code, environment, functions, logs, plans, runs, secrets, tenants, traces
+from service.rest import (
+    builds,
+    code,
+    environment,
+    functions,
+    logs,
+    plans,
+    runs,
+    secrets,
+    stages,
+    tenants,
+    traces,
+)
 from service.rest import tokens as token_endpoints
 from service.route_policy import CONTROL_PLANE_ROUTES, Port
 from service.sessions import Sessions
@@ -103,6 +115,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         runs,
         traces,
         secrets,
+        stages,
         tenants,
         token_endpoints,
     )

@@ -60,7 +60,7 @@ class DeliveryEndpoint:
             for name, value in request.headers.items()
             if name.startswith(PREFIX) or name in _FORWARDED_HEADERS
         }
-        budget = self._budgets.setdefault(function.third_party_id, ByteBudget(TENANT_BYTES))
+        budget = self._budgets.setdefault(function.owner, ByteBudget(TENANT_BYTES))
         length = request.headers.get("content-length", "")
         async with budget.reserve(int(length[:12]) if length.isdecimal() else SMALL_BODY_BYTES):
             body = await self._service.read(request, limit_bytes=MAX_BYTES)
@@ -68,7 +68,7 @@ class DeliveryEndpoint:
             seconds = MAX_TIMEOUT_SECONDS + TIMEOUT_MARGIN
             response = await check_response(
                 function,
-                await self._http.request("POST", url, headers, body, seconds, function.third_party_id),
+                await self._http.request("POST", url, headers, body, seconds, function.owner),
             )
             if not response.is_success:
                 await self._rejected.store(request, body, response.status, url, response.body)

@@ -94,7 +94,7 @@ def endpoints(
     async def find_own_run(request: Request) -> str:
         """Return the ID of the requested run, unless it belongs to another tenant."""
         run_id, tenant = _run_id(request), request.state.context.tenant
-        if tenant and (await runs().function_of(run_id)).third_party_id != tenant:
+        if tenant and not (await runs().function_of(run_id)).matches(tenant):
             raise not_found_error()
         return run_id
 

@@ -204,7 +204,7 @@ class CloudEventHandler:
             if not isinstance(event, BuildComplete | BuildFailed):
                 self._limits.admit_event(meta.source, dedup_key)
             if isinstance(event, BuildRequest):
-                self._limits.admit_build(event.function.third_party_id, dedup_key)
+                self._limits.admit_build(event.function.owner, dedup_key)
         except RateLimited as error:
             self._metrics.rate_limited.labels(error.limit).inc()
             if meta.batch and event.function:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from automation.quotas.enforcement import TenantQuotas
+from components import stages
 from components.settings import tenant_quotas
 from components.settings.tenant_quotas import Quota
 from service.rate_limits import TENANT, Bucket, Rate, RateLimited, touch
@@ -55,6 +56,7 @@ class EventQuota:
         More events than the quota are accepted together if it is unused, and later requests wait longer.
         Commands have a separate allowance, so that a tenant can delete a function that uses up the quota.
         """
+        tenant = stages.owner_of(tenant)
         account, now = touch(self._accounts, tenant, _Account()), self._clock()
         if limit := self._quotas().limit(tenant, Quota.EVENTS_PER_SECOND):
             bucket, rate = account.commands if is_command else account.events, Rate(limit, limit)

@@ -394,7 +394,8 @@ paths:
       - &third_party
         name: third_party_id
         in: query
-        schema: &name {type: string, minLength: 1, maxLength: 63, pattern: '^[A-Za-z0-9]([A-Za-z0-9_-]|\.(?!\.))*(?<![._-])$'}
+        description: A tenant with all its stages, or `TENANT..STAGE` for one stage. With `parser_id`, it names exactly one function.
+        schema: &tenant_id {type: string, minLength: 1, maxLength: 63, pattern: '^[A-Za-z0-9]([A-Za-z0-9_-]|\.(?!\.))*(?<![._-])(\.\.(?!production$)[a-z0-9]([a-z0-9-]{0,28}[a-z0-9])?)?$'}
       - {name: phase, in: query, schema: &phase {type: string, enum: [absent, building, ready, updating, failed, deleted]}}
       - &limit {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 30}}
       - {name: continue, in: query, schema: &stack {type: string, minLength: 1, maxLength: 253, pattern: '^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$'}}
@@ -495,12 +496,13 @@ paths:
       name: third_party_id
       in: path
       required: true
-      schema: *name
+      description: A tenant, or `TENANT..STAGE` for one of its stages.
+      schema: *tenant_id
     - &parser_in_path
       name: parser_id
       in: path
       required: true
-      schema: *name
+      schema: &name {type: string, minLength: 1, maxLength: 63, pattern: '^[A-Za-z0-9]([A-Za-z0-9_-]|\.(?!\.))*(?<![._-])$'}
   /functions/{third_party_id}/{parser_id}/secrets:
     get:
       operationId: listSecrets
@@ -604,6 +606,40 @@ paths:
     parameters:
     - *third_party_in_path
     - {name: key, in: path, required: true, schema: {type: string, pattern: '^[A-Za-z_][A-Za-z0-9_]{0,252}$'}}
+  /stages:
+    get:
+      operationId: listStages
+      summary: List stages with their functions and their expiry
+      responses:
+        '200': {description: Success., content: {application/json: {schema: {$ref: '#/components/schemas/Stages'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: [*third_party]
+  /stages/{third_party_id}:
+    parameters:
+    - {name: third_party_id, in: path, required: true, description: 'The stage, as `TENANT..STAGE`.', schema: *tenant_id}
+    delete:
+      operationId: deleteStage
+      summary: Delete a stage with its functions and Secrets
+      responses:
+        '200': {description: The stage was deleted., content: {application/json: {schema: {$ref: '#/components/schemas/Stage'}}}}
+        '202': {description: Deleting the functions in `remaining` needs an approval. The Secrets remain., content: {application/json: {schema: {$ref: '#/components/schemas/Stage'}}}}
+        '400': *bad_request
+        '401': *unauthorized
+        '403': *forbidden
+        '404': *not_found
+        '409': *conflict
+        '429': *too_many
+        '500': *failure
+        '503': *unavailable
+      security: [{token: []}]
+      parameters: *dry_run
   /tenants:
     get:
       operationId: listTenants
@@ -2039,7 +2075,7 @@ components:
       properties:
         name: {type: string, maxLength: 63}
         rights: {type: array, minItems: 1, items: {type: string, enum: [read, operate, deploy, approve, data]}}
-        tenant: {anyOf: [{type: string}, {type: 'null'}], description: The default is the tenant of the request's token.}
+        tenant: {anyOf: [{type: string}, {type: 'null'}], description: "A tenant, `TENANT..STAGE` or `TENANT..PREFIX*`. The default is that of the request's token."}
       required: [name, rights]
       additionalProperties: false
     Token:
@@ -2054,6 +2090,23 @@ components:
         token: {type: string, description: The token itself. It is returned only when it is created.}
       required: [id, name, rights, tenant, created_by, created_at]
       additionalProperties: false
+    Stage:
+      type: object
+      required: [third_party_id, tenant, stage, functions, changed_at, expires_at]
+      properties:
+        third_party_id: {type: string}
+        tenant: {type: string}
+        stage: {type: string, description: The default stage is `production`.}
+        functions: {type: array, items: {type: string}}
+        changed_at: {anyOf: [{type: string}, {type: 'null'}], description: When a function last changed.}
+        expires_at: {anyOf: [{type: string}, {type: 'null'}], description: Null unless the stage is temporary.}
+        remaining: {type: array, items: {type: string}, description: The functions that a deletion has left.}
+    Stages:
+      type: object
+      required: [stages, count]
+      properties:
+        count: {type: integer, minimum: 0}
+        stages: {type: array, items: {$ref: '#/components/schemas/Stage'}}
     Tenants:
       type: object
       required: [tenants, count]

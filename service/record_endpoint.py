@@ -76,7 +76,7 @@ class RecordEndpoint:
     async def _receive(self, request: Request) -> Response:
         request.scope["minor"] = True
         sender = await self._identify(request)
-        tenant = touch(self._tenants, sender.function.third_party_id, Bucket())
+        tenant = touch(self._tenants, sender.function.owner, Bucket())
         now = time.monotonic()
         if sender.usage.wait(POD_RATE, now) or tenant.wait(TENANT_RATE, now):
             raise Saturated(

@@ -200,6 +200,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "GET /runs/{run_id}/logs",
         "GET /runs/{run_id}/trace",
         "GET /logs",
+        "GET /stages",
         "GET /tenants",
         "GET /unknown-functions",
         "GET /status",  # Also sends such an event.
@@ -268,6 +269,7 @@ CONTROL_PLANE_ROUTES: Final = (
         "DELETE /tenants/{third_party_id}/secrets/{key}",
         scope=TenantScope.FILTERED,
     ),
+    *_routes(DEPLOY, "DELETE /stages/{third_party_id}", scope=TenantScope.FILTERED),
     *_routes(DEPLOY, "GET /tokens", "POST /tokens", "DELETE /tokens/{token_id}", scope=TenantScope.FILTERED),
     # The console
     *_routes(

@@ -29,7 +29,7 @@ from automation.events.model import (
 from automation.functions import tenant_images
 from automation.functions.admission import foreign_secret_problems, list_secret_variables
 from automation.settings import AutomationSettings
-from components import naming
+from components import naming, stages
 from service.errors import AccessDenied
 from service.tenant_scope import require_own_function
 
@@ -62,8 +62,8 @@ def restrict_event(event: Event, tenant: str, automation: Automation) -> Event:
         settings = automation.deps.settings
         problems = list(_find_source_problems(event, settings))
         if isinstance(event, FunctionDeploy):
-            problems += tenant_images.find_problems(event.image, tenant, settings)
-            problems += foreign_secret_problems(list_secret_variables(event), tenant)
+            problems += tenant_images.find_problems(event.image, event.function.owner, settings)
+            problems += foreign_secret_problems(list_secret_variables(event), event.function.third_party_id)
         if problems:
             raise AccessDenied(problems[0], details=tuple(problems))
     return event
@@ -73,12 +73,12 @@ def _restrict_custom_event(event: CustomEvent, tenant: str, automation: Automati
     """Return the event with the tenant set, if only that tenant's functions can receive it."""
     source = event.meta.source
     for named in (tenant_of(event.attributes), tenant_of({"source": source})):
-        if named not in ("", tenant):
+        if named and not stages.includes(tenant, named):
             raise AccessDenied(
                 f"the event names tenant {format_value(named)}, but this credential is restricted to tenant "
                 f"{tenant}; correct {TENANT_ATTRIBUTE} or source"
             )
-    attributes = {**event.attributes, TENANT_ATTRIBUTE: tenant}
+    attributes = {**event.attributes, TENANT_ATTRIBUTE: tenant_of(event.attributes) or tenant}
     if automation.subscribers.is_shared_source(attributes):
         raise AccessDenied(
             f"source: {format_value(source)} is shared with all tenants, but this credential is restricted "

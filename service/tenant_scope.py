@@ -4,6 +4,7 @@ from starlette.requests import Request
 
 from automation.errors import FunctionUnknown
 from automation.events.model import FunctionId
+from components import stages
 from service.errors import AccessDenied, NotFound
 from service.route_policy import TenantScope
 
@@ -25,13 +26,13 @@ def enforce_scope(request: Request) -> None:
 
 def require_own_function(tenant: str, function: FunctionId) -> None:
     """Raise the error for a missing function if it belongs to another tenant. No tenant means all tenants."""
-    if tenant not in ("", function.third_party_id):
+    if not function.matches(tenant):
         raise FunctionUnknown(f"there is no function {function}; GET /functions lists all functions")
 
 
 def select_tenant(request: Request, requested: str = "") -> str:
     """Return the tenant filter of a list. An empty string selects all tenants. Raises NotFound."""
     tenant: str = request.state.context.tenant
-    if tenant and requested not in ("", tenant):
+    if requested and not stages.includes(tenant, requested):
         raise NotFound(f"tenant {requested} not found; this credential can access only tenant {tenant}")
-    return tenant or requested
+    return requested or tenant

@@ -12,6 +12,7 @@ from typing import Final
 
 from automation.events.model import Sender
 from automation.stored_tokens import StoredToken, StoredTokens
+from components import stages
 from components.settings.token_rules import APPROVE, DATA, DEPLOY, OPERATE, READ, RIGHTS, digest_of, token
 from service.errors import AccessDenied, Unauthorized
 from service.secret_files import SecretLines
@@ -35,7 +36,7 @@ class Holder:
     """Other names of the same person."""
     rights: frozenset[str] = _DEFAULT_PERMISSIONS
     tenant: str = ""
-    """The only tenant that the holder may access. Empty means all tenants."""
+    """The only tenant, or the only stages, that the holder may access. See `stages.includes`."""
     stored: StoredToken | None = None
     """The record of a token that was created through the API."""
     identified: bool = False
@@ -63,8 +64,8 @@ class Holder:
         )
 
     def may_access(self, tenant: str) -> bool:
-        """Return whether the holder may access a tenant."""
-        return self.tenant in ("", tenant)
+        """Return whether the holder may access a tenant ID, or all IDs of a scope."""
+        return stages.includes(self.tenant, tenant)
 
     def require(self, permission: str) -> None:
         """Check that the token has a permission. Raises AccessDenied."""

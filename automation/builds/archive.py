@@ -260,7 +260,7 @@ class Archive:
     def find(self, build_id: str, tenant: str = "") -> Entry | None:
         """Return the latest build with this ID, or None. Senders choose IDs, so tenants may share one."""
         keys = islice(self.objects.keys(entries_folder(build_id)), _MAX_ENTRIES_PER_ID)
-        entries = (entry for entry in self._load(keys) if tenant in ("", entry.third_party_id))
+        entries = (entry for entry in self._load(keys) if entry.function.matches(tenant))
         return max(entries, key=lambda entry: entry.requested_at, default=None)
 
     def correlated(self, correlation_id: str) -> list[Entry]:

@@ -355,8 +355,6 @@ class BuildQueries:
 
 def _may_match(build: IndexedBuild | Entry, query: Query) -> bool:
     """Return whether a build may match. A build without a final status matches any status."""
-    return (
-        query.third_party_id in ("", build.third_party_id)
-        and query.parser_id in ("", build.parser_id)
-        and (not query.status or build.status in (None, query.status))
-    )
+    has_status = not query.status or build.status in (None, query.status)
+    function = FunctionId(build.third_party_id, build.parser_id)
+    return has_status and function.matches(query.third_party_id, query.parser_id)

@@ -288,6 +288,7 @@ class Invoker:
 
     `find_state` reads a function's state and raises PlatformError. `require_trigger` raises PlatformError
     while the Broker would lose the function's events. `checks_responses` applies `check_event` to responses.
+    Those of a stage are always checked.
     """
 
     def __init__(
@@ -327,16 +328,14 @@ class Invoker:
         Raises PlatformError.
         """
         if not invocation.waits:
-            return await self._publishers.run(
-                lambda: self._dispatch(invocation), invocation.function.third_party_id
-            )
+            return await self._publishers.run(lambda: self._dispatch(invocation), invocation.function.owner)
         slots = self._nested_slots if invocation.meta.is_nested else self._slots
         return await slots.run(lambda: self._dispatch(invocation), invocation.function)
 
     async def start_durable_run(self, invocation: Invocation) -> Reply:
         """Start a durable run for an event that names the function. Raises PlatformError."""
         return await self._publishers.run(
-            lambda: self._start_durable_run(invocation), invocation.function.third_party_id
+            lambda: self._start_durable_run(invocation), invocation.function.owner
         )
 
     def close(self) -> None:
@@ -396,7 +395,8 @@ class Invoker:
             if seconds:
                 request = messages.direct_request(invocation, deadline)
                 response = self._functions.call(name, request, seconds + MARGIN_SECONDS)
-            if response and self._checks_responses and "ce-type" in response.headers:
+            is_checked = self._checks_responses or invocation.function.stage
+            if response and is_checked and "ce-type" in response.headers:
                 response = _check_response(invocation.function, response)
         except ResponseWithheld as error:
             return _to_reply(invocation, messages.withheld_error(invocation, name, str(error), self._now()))

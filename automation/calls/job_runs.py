@@ -175,7 +175,7 @@ class JobRuns:
         new_run_id = run_id(event.function, event.meta.source, event.meta.id)
         if existing := self._store.find(new_run_id):
             return _reply(new_run_id, f"duplicate event; its run is {existing.state}", existing.state)
-        if rejection := self.queue().rejection_reason(event.function.third_party_id):
+        if rejection := self.queue().rejection_reason(event.function.owner):
             raise Saturated(rejection)
         limits = self._validated_limits(event, state.jobs)
         if event.meta.dry_run:
@@ -266,7 +266,7 @@ class JobRuns:
                 memory=limits.memory,
                 devices=limits.devices,
                 node_selector=limits.node_selector,
-                placement=self._settings.tenants.placement_of(state.function.third_party_id, Workload.JOBS),
+                placement=self._settings.tenants.placement_of(state.function.owner, Workload.JOBS),
                 monitor_image=self._settings.monitor_image,
                 priority_class=self._settings.functions.job_priority_class,
                 suspended=True,

@@ -34,7 +34,7 @@ class InvocationSlots:
 
     async def run(self, invoke: Callable[[], _T], function: FunctionId) -> _T:
         """Return the result of an invocation. Raises Saturated, and any error of the invocation."""
-        tenant, in_progress = function.third_party_id, self._by_function[function]
+        tenant, in_progress = function.owner, self._by_function[function]
         if in_progress + self._by_tenant[tenant] >= self._slots - self._by_tenant.total():
             raise Saturated(
                 f"{in_progress} synchronous invocations of {function} are in progress, which is the limit; "

@@ -15,6 +15,7 @@ from automation.events.model import FunctionId
 from automation.events.parser import is_custom_type
 from automation.events.triggers import matcher, types_of
 from automation.events.types import NEWER, PING
+from components import stages
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import SCHEDULE_EXTENSION
 from kn_common.state_storage.system import REAL, System
@@ -98,24 +99,33 @@ class Subscribers:
 
     def matching(self, event: Attributes) -> list[FunctionId]:
         """Return an event's subscribers, sorted."""
-        tenant, is_shared = tenant_of(event), self.is_shared_source(event)
-        return self._match(event, lambda function: is_shared or function.third_party_id == tenant)
+        return self._match(event, self._audience_of(event))
 
     def matching_in_other_tenants(self, event: Attributes) -> list[FunctionId]:
-        """Return the functions that would match if the event belonged to their tenant, sorted."""
+        """Return the functions that would match if the event belonged to their tenant, sorted.
+
+        Stages are omitted, because they are meant to have the same subscriptions as production.
+        """
         tenant = tenant_of(event)
-        return self._match(event, lambda function: function.third_party_id != tenant)
+        if stages.stage_of(tenant):
+            return []
+        return self._match(event, lambda function: not function.stage and function.third_party_id != tenant)
 
     def candidate_filters(self, event: Attributes) -> set[str]:
         """Return the `spec.on` of each function that could match an event of this type, source and tenant."""
         by_type, subscriptions = self._by_type, self._subscriptions
-        tenant, is_shared = tenant_of(event), self.is_shared_source(event)
+        is_eligible = self._audience_of(event)
         return {
             subscriptions.get(function, Subscription()).on
             for name in _index_keys(event["type"])
             for function in by_type.get(name, ())
-            if is_shared or function.third_party_id == tenant
+            if is_eligible(function)
         }
+
+    def _audience_of(self, event: Attributes) -> Callable[[FunctionId], bool]:
+        """Return the test for the functions that may receive an event. Shared sources reach no stage."""
+        tenant, is_shared = tenant_of(event), self.is_shared_source(event)
+        return lambda function: function.third_party_id == tenant or (is_shared and not function.stage)
 
     def _match(self, event: Attributes, is_eligible: Callable[[FunctionId], bool]) -> list[FunctionId]:
         by_type, event_type = self._by_type, event["type"]
@@ -144,6 +154,8 @@ class Subscribers:
     def is_shared_source(self, event: Attributes) -> bool:
         """Return whether the functions of all tenants can receive an event."""
         source = event["source"]
+        if stages.stage_of(tenant_of(event)):
+            return False
         if self._isolates_tenants and tenant_of(event) != tenant_of({"source": source}):
             return False
         if source in self._shared or source.startswith(self._shared_prefixes):

@@ -65,8 +65,9 @@ class Attempts:
         if is_routed and (routable := parse_routable(headers, message.body)):
             return await self._route(routable, destination)
         response = await self._request(destination, headers, message.body)
-        if self._config.checks_responses and destination.function and response.is_success:
-            response = await self._check(destination.function, response)
+        function = destination.function
+        if function and (self._config.checks_responses or function.stage) and response.is_success:
+            response = await self._check(function, response)
         may_reply = response.is_success and can_publish
         if may_reply and (
             reply := messages.reply_message(response.headers, response.body, self._system.now())
@@ -99,7 +100,7 @@ class Attempts:
     async def _request(
         self, destination: Destination, headers: Mapping[str, str], body: bytes
     ) -> HttpResponse:
-        tenant = destination.function.third_party_id if destination.function else ""
+        tenant = destination.function.owner if destination.function else ""
         try:
             return await self._http.request(
                 "POST", destination.url, headers, body, destination.timeout_seconds, tenant

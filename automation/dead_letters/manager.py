@@ -32,6 +32,7 @@ from automation.dead_letters.views import (
     detail,
     to_replay_message,
 )
+from components import stages
 from kn_common.state_storage.system import REAL, System
 
 MAX_SELECTED_BYTES: Final = 16 * 1024 * 1024
@@ -163,7 +164,7 @@ class DeadLetterManager:
 
         def count(message: Message) -> Visit:
             stored = self._describe(message)
-            if not tenant or stored.owner == tenant:
+            if stages.includes(tenant, stored.owner):
                 by_category[stored.category] += 1
                 causes[stored.cause].add(stored)
             return Visit.PASS

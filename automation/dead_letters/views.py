@@ -28,6 +28,7 @@ from automation.events.http_binding import PREFIX, is_structured
 from automation.events.model import FunctionId
 from automation.events.types import LEGACY, NEWER
 from automation.functions import texts
+from components import stages
 from components.manifests.function import START_EVENT, start_source
 
 # Metadata of a stored dead letter, and the event that a replay publishes.
@@ -282,8 +283,9 @@ def _decode_error_data(encoded: str) -> str | None:
 #   maxAge   `24h`, `30m`, `90s`, `7d`: maximum age
 #   minAge   minimum age, in the same format
 #
-# Filter keys: category (or class), reason, cause, type, source, third_party, id (the event ID) and letter
-# (the dead letter's ID). A value that ends in `*` matches a prefix.
+# Filter keys: category (or class), reason, cause, type, source, third_party, tenant (the exact tenant ID,
+# which may name a stage), id (the event ID) and letter (the dead letter's ID). A value that ends in `*`
+# matches a prefix.
 
 MAX_COUNT: Final = 1000
 """Maximum number of dead letters that one request may list, replay or purge."""
@@ -295,6 +297,7 @@ _FILTER_KEYS: Final[Mapping[str, Callable[[DeadLetterInfo], str]]] = {
     "type": lambda kept: kept.attributes.get("type", ""),
     "source": lambda kept: kept.attributes.get("source", ""),
     "third_party": lambda kept: kept.third_party,
+    "tenant": lambda kept: kept.owner,
     "id": lambda kept: kept.attributes.get("id", ""),
     "letter": lambda kept: kept.id,
 }
@@ -320,7 +323,7 @@ class Query:
 
     def matches(self, info: DeadLetterInfo, now: datetime.datetime) -> bool:
         """Return whether a dead letter matches."""
-        if self.tenant and info.owner != self.tenant:
+        if not stages.includes(self.tenant, info.owner):
             return False
         age = info.age_seconds(now)
         if age < self.min_age_seconds or (self.max_age_seconds is not None and age > self.max_age_seconds):

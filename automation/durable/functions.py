@@ -167,7 +167,7 @@ class DurableFunctions:
     def start(self, name: str, payload: str, run_name: str, sender: Sender, tenant: str = "") -> Execution:
         """Start a run like AWS's Invoke. A named run is started only once."""
         function = self._find_by_name(_short_name(name))
-        if function is None or tenant not in ("", function.third_party_id):
+        if function is None or not function.matches(tenant):
             raise RequestRejected(f"Function not found: {name}", "ResourceNotFoundException", 404)
         state = self._find_state(function)
         require_deployment(state)

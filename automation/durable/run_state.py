@@ -39,6 +39,7 @@ from automation.durable.operations import (
     Update,
     byte_size,
 )
+from components import stages
 
 RUNNING: Final = "RUNNING"
 _OPERATION_BYTES: Final = 1000
@@ -154,8 +155,8 @@ class Execution:
 
     @property
     def tenant(self) -> str:
-        """The tenant of its function."""
-        return str(self.origin["function"][0])
+        """The tenant of its function, without the stage."""
+        return stages.owner_of(self.origin["function"][0])
 
     @property
     def function(self) -> str:

@@ -12,7 +12,7 @@ from urllib.parse import unquote
 from automation.errors import InvalidEvent
 from automation.events.http_binding import PREFIX
 from automation.events.model import Event, EventMeta, FunctionId
-from components import naming
+from components import naming, stages
 
 # Formats of the strings in events, such as image and bucket names, with descriptions for errors.
 
@@ -23,6 +23,8 @@ MAX_ATTRIBUTE_CHARACTERS: Final = 1024
 """Maximum length of a CloudEvents attribute. It is several times what senders need."""
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
+_UNSAFE_DOTS: Final = re.compile(r"(?<![A-Za-z0-9])\.\.|\.\.(?![a-z0-9])")
+"""Two dots, unless they could separate a tenant from its stage."""
 
 
 def is_printable(text: str) -> bool:
@@ -35,7 +37,7 @@ def is_object_key(key: str) -> bool:
     return (
         0 < len(key.encode("utf-8", "replace")) <= MAX_KEY_BYTES
         and not key.startswith("/")
-        and ".." not in key
+        and not _UNSAFE_DOTS.search(key)
         and "\\" not in key
         and is_printable(key)
     )
@@ -382,13 +384,34 @@ NAME: Final = Syntax(
     "1 to 63 letters, digits, '.', '-' and '_', starting and ending with a letter or digit, without '..'",
     lambda text: re.fullmatch(LABEL, text) is not None and ".." not in text,
 )
+
+
+def _is_tenant_id(text: str) -> bool:
+    tenant, stage = stages.split_tenant(text)
+    is_valid_stage = stages.is_stage(stage) and stage != stages.PRODUCTION and naming.is_label_value(text)
+    return NAME.accepts(tenant) and (tenant == text or is_valid_stage)
+
+
+def _is_scope(text: str) -> bool:
+    has_wildcard = stages.SEPARATOR in text and text.endswith(stages.WILDCARD)
+    return _is_tenant_id(f"{text[:-1]}0" if has_wildcard else text)
+
+
+def is_function_id(tenant_id: str, name: str) -> bool:
+    """Return whether two strings are the valid IDs of a function."""
+    return TENANT_ID.accepts(tenant_id) and NAME.accepts(name)
+
+
+TENANT_ID: Final = Syntax(f"{NAME.allowed}; or TENANT..STAGE for a stage", _is_tenant_id)
+SCOPE: Final = Syntax(f"{TENANT_ID.allowed}, or TENANT..PREFIX* for several", _is_scope)
+"""The tenant IDs that a token may access. See `stages.includes`."""
 _PAIR: Final = Syntax(
     f"a function name or `tenant/function`, where each name has {NAME.allowed}",
-    lambda text: text.count("/") <= 1 and all(map(NAME.accepts, text.split("/"))),
+    lambda text: is_function_id(*text.split("/", 1)) if "/" in text else NAME.accepts(text),
 )
 _NAMESPACE: Final = Syntax(
     f"the tenant ({NAME.allowed}); alternatively, set data.third_party_id or the subject `tenant/function`",
-    NAME.accepts,
+    TENANT_ID.accepts,
 )
 _PARSER: Final = Syntax(
     f"the function name ({NAME.allowed}); alternatively, set data.parser_id or the subject `tenant/function`",
@@ -399,7 +422,7 @@ _PARSER: Final = Syntax(
 def from_ids(meta: EventMeta, fields: Fields) -> FunctionId:
     """Read the two ids that the legacy types require in their data."""
     return FunctionId(
-        third_party_id=fields.required("third_party_id", "organization_id", syntax=NAME),
+        third_party_id=fields.required("third_party_id", "organization_id", syntax=TENANT_ID),
         parser_id=fields.required("parser_id", syntax=NAME),
     )
 
@@ -410,7 +433,7 @@ def from_name(meta: EventMeta, fields: Fields, field: str = "name") -> FunctionI
     `third_party_id` and `parser_id` take precedence. `name` may also be `tenant/function`. Missing IDs are
     taken from subject or source. `field` is the key that holds the name.
     """
-    name, namespace = fields.text(field, syntax=_PAIR), fields.text("namespace", syntax=NAME)
+    name, namespace = fields.text(field, syntax=_PAIR), fields.text("namespace", syntax=TENANT_ID)
     if fields.has("third_party_id", "organization_id", "parser_id"):
         return from_ids(meta, fields)
     tenant, function_name = from_envelope(meta)
@@ -431,10 +454,10 @@ def if_named(meta: EventMeta, fields: Fields) -> FunctionId | None:
     """Return the function that a notice names in its data or its envelope, or None."""
     tenant, function_name = from_envelope(meta)
     names = (
-        fields.text("third_party_id", "organization_id", syntax=NAME) or tenant or "",
+        fields.text("third_party_id", "organization_id", syntax=TENANT_ID) or tenant or "",
         fields.text("parser_id", syntax=NAME) or function_name or "",
     )
-    return FunctionId(*names) if all(map(NAME.accepts, names)) else None
+    return FunctionId(*names) if is_function_id(*names) else None
 
 
 def tenant_of(attributes: Mapping[str, Any]) -> str:

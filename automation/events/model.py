@@ -12,7 +12,7 @@ from typing import Any, Final, Self
 from automation.events.configuration import ALL_FIELDS, EMPTY_CONFIGURATION, Configuration, Layers
 from automation.events.job_limits import JobChanges, JobLimits
 from automation.events.scan_policy import Scan
-from components import naming
+from components import naming, stages
 from components.manifests.metadata import TENANT_LABEL
 from components.settings import delivery
 
@@ -68,7 +68,8 @@ class FunctionId:
     """Identifies a function by its tenant (`third_party_id`) and its name (`parser_id`).
 
     Both IDs are valid Kubernetes label values: 1 to 63 letters, digits, `.`, `-` and `_`, with a letter or
-    digit at both ends. They may not contain `..`, because they become parts of storage keys.
+    digit at both ends. They may not contain `..`, except that it separates a tenant from its stage. See
+    `components.stages`.
     """
 
     third_party_id: str
@@ -82,6 +83,22 @@ class FunctionId:
         """Return the function of a Kubernetes object, by the object's labels."""
         labels = manifest["metadata"]["labels"]
         return cls(*(labels[name] for name in _ID_LABELS))
+
+    @property
+    def owner(self) -> str:
+        """The tenant without its stage. Limits and fair shares are counted by it."""
+        return stages.owner_of(self.third_party_id)
+
+    @property
+    def stage(self) -> str:
+        """The stage, or an empty string for production."""
+        return stages.stage_of(self.third_party_id)
+
+    def matches(self, scope: str, parser_id: str = "") -> bool:
+        """Return whether a list with these filters includes it. Both together name exactly one function."""
+        if scope and parser_id and not scope.endswith(stages.WILDCARD):
+            return self == FunctionId(scope, parser_id)
+        return stages.includes(scope, self.third_party_id) and parser_id in ("", self.parser_id)
 
     @property
     def name(self) -> str:
@@ -283,6 +300,8 @@ class ServiceDelete:
     meta: EventMeta
     function: FunctionId
     reason: str = ""
+    skips_gates: bool = False
+    """Whether it needs no approval, because it ends a temporary stage. Senders cannot set it."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -350,6 +369,8 @@ class FunctionDeploy:
     reason: str = ""
     commit: Commit | None = None
     """Git commit of the code, or None if not provided."""
+    ttl_seconds: int | None = None
+    """Time after which the function's stage is deleted. None leaves the stage as it is."""
 
 
 @dataclass(frozen=True, kw_only=True)

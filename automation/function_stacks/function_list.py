@@ -44,6 +44,7 @@ class Query:
     """Selects functions. An empty string matches any value."""
 
     third_party_id: str = ""
+    """A tenant with its stages, or some of its stages. See `stages.includes`."""
     text: str = ""
     """A case-insensitive substring of `tenant/function`."""
     phase: str = ""
@@ -105,12 +106,12 @@ class FunctionList:
         state = read_state(self._engine, naming.stack_of(name)) if name.startswith(naming.FUNCTION) else None
         return state.function if state else None
 
-    def ids(self) -> Iterator[FunctionId]:
-        """Yield all functions. Raises DependencyUnavailable."""
-        return (FunctionId(entry["third_party_id"], entry["parser_id"]) for entry in self.summaries())
+    def ids(self, scope: str = "") -> Iterator[FunctionId]:
+        """Yield all functions, or those in a scope. Raises DependencyUnavailable."""
+        return (FunctionId(entry["third_party_id"], entry["parser_id"]) for entry in self.summaries(scope))
 
     def summaries(self, third_party_id: str = "") -> Iterator[dict[str, Any]]:
-        """Yield the `summary` of every function, or of one tenant's. Raises DependencyUnavailable."""
+        """Yield the `summary` of every function, or those in a scope. Raises DependencyUnavailable."""
         query = Query(third_party_id=third_party_id, limit=MAX_LISTED)
         while True:
             page = self.page(query)
@@ -189,6 +190,6 @@ def read_state(engine: DeploymentEngine, stack: str) -> FunctionState | None:
 
 def _matches(entry: Mapping[str, Any], query: Query) -> bool:
     function = FunctionId(entry["third_party_id"], entry["parser_id"])
-    matches_tenant = query.third_party_id in ("", function.third_party_id)
+    matches_tenant = function.matches(query.third_party_id)
     matches_text = query.text.casefold() in str(function).casefold()
     return matches_text and matches_tenant and query.phase in ("", entry["phase"])

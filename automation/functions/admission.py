@@ -73,7 +73,7 @@ def image_problems(image: str, function: FunctionId, settings: AutomationSetting
         image.startswith(tuple(f"{prefix.rstrip('/')}{end}" for end in separators)) for prefix in allowed
     ):
         if settings.tenants.isolation:
-            return tenant_images.find_problems(image, function.third_party_id, settings)
+            return tenant_images.find_problems(image, function.owner, settings)
         return [
             f"spec.source.image: {problem}" for problem in _foreign_image_problems(image, function, settings)
         ]
@@ -118,7 +118,7 @@ def _failure_limit_problems(configuration: Configuration, settings: AutomationSe
 
 def _secret_problems(event: FunctionDeploy, settings: AutomationSettings) -> list[str]:
     variables = event.configuration.secrets if settings.functions.own_secrets else ()
-    if settings.tenants.isolation:
+    if settings.tenants.isolation or event.function.stage:
         variables = list_secret_variables(event)
     return foreign_secret_problems(variables, event.function.third_party_id)
 
@@ -163,7 +163,7 @@ def node_selector_problems(
     path: str, labels: tuple[tuple[str, str], ...] | None, function: FunctionId, settings: AutomationSettings
 ) -> list[str]:
     """Reject a Job's own node selector if the environment places the tenant's Jobs."""
-    tenant = function.third_party_id
+    tenant = function.owner
     if not labels or settings.tenants.placement_of(tenant, Workload.JOBS) == ANYWHERE:
         return []
     return [

@@ -57,12 +57,12 @@ class BuildQueue:
     @cached_property
     def running(self) -> Counter[str]:
         """Number of running builds by tenant."""
-        return Counter(job.function.third_party_id for job in self.jobs if not job.waits)
+        return Counter(job.function.owner for job in self.jobs if not job.waits)
 
     @cached_property
     def waiting(self) -> Counter[str]:
         """Number of queued builds by tenant."""
-        return Counter(job.function.third_party_id for job in self.jobs if job.waits)
+        return Counter(job.function.owner for job in self.jobs if job.waits)
 
     @cached_property
     def order(self) -> tuple[BuildJob, ...]:
@@ -117,7 +117,7 @@ class BuildQueue:
         running = Counter(self.running)
         admitted: list[BuildJob] = []
         for job in self.order:
-            tenant = job.function.third_party_id
+            tenant = job.function.owner
             if not _is_below_limit(running.total(), self.limits.running):
                 break
             if job.name not in skipped and _is_below_limit(running[tenant], self.limits.running_of(tenant)):
@@ -134,7 +134,7 @@ def _in_start_order(jobs: Iterable[BuildJob], running: Mapping[str, int]) -> Ite
     """Yield queued builds in start order. Each yielded build counts as running."""
     started, waiting = Counter(running), defaultdict[str, deque[BuildJob]](deque)
     for job in sorted((job for job in jobs if job.waits), key=lambda job: job.rank):
-        waiting[job.function.third_party_id].append(job)
+        waiting[job.function.owner].append(job)
     while waiting:
         tenant = min(waiting, key=lambda name: (started[name], waiting[name][0].rank))
         yield waiting[tenant].popleft()

@@ -63,7 +63,7 @@ def code_request(transition: Transition) -> CodeRequest | None:
     request, state, event = transition.request, transition.state, transition.build_request
     if transition.outdated or _was_cancelled(state, event):
         return None
-    rejection = request.build_queue and request.build_queue.rejection_reason(state.function.third_party_id)
+    rejection = request.build_queue and request.build_queue.rejection_reason(state.function.owner)
     # a new build may replace the function's queued one
     if rejection and not (state.build and state.build.is_queued):
         raise Saturated(rejection)
@@ -126,7 +126,7 @@ def start_build(transition: Transition) -> Decision:
             return reconfigure(transition, unchanged, running, prepared.handler)
     build = _new_build(transition, prepared)
     store = StoreContext(key=prepared.context_key)
-    is_full = queue and not queue.has_capacity(state.function.third_party_id)
+    is_full = queue and not queue.has_capacity(state.function.owner)
     make_reply = replies.queued if transition.request.waits and is_full else replies.started
     retried = isinstance(prepared.event, BuildStart) and prepared.event.retry
     tested_job = build.job_name if wants_replay_test or (retried and state.build_needs_replay_test) else ""

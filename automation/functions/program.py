@@ -17,7 +17,7 @@ from automation.functions.serialization import RECORD
 from automation.functions.state import Build, BuildStatus, Deployment, FunctionState
 from automation.settings import AutomationSettings
 from automation.source.languages import DOCKERFILE
-from components import naming
+from components import naming, stages
 from components.declarations import Program, type_token
 from components.event_paths import BUILD_RESULTS_PATH
 from components.function_stack import build_component, function_component
@@ -111,7 +111,7 @@ def readable_outputs(state: FunctionState, settings: AutomationSettings) -> dict
 
 def environment_outputs(state: FunctionState, settings: AutomationSettings) -> dict[str, str]:
     """Return the outputs that follow the environment. A stack with other values must be updated."""
-    placement = settings.tenants.placement_of(state.function.third_party_id, Workload.FUNCTIONS).pod_fields()
+    placement = settings.tenants.placement_of(state.function.owner, Workload.FUNCTIONS).pod_fields()
     return {
         START_EVENTS: start_events_url(state, settings),
         SCHEDULE_IMAGE: schedule_image(state, settings),
@@ -162,8 +162,8 @@ def build_args(state: FunctionState, build: Build, settings: AutomationSettings)
         start_grace_seconds=settings.build.start_grace_seconds,
         executor=settings.build.executor,
         architecture=build.architecture,
-        placement=settings.tenants.placement_of(state.function.third_party_id, Workload.BUILDS),
-        isolation=_build_isolation(state.function.third_party_id, settings),
+        placement=settings.tenants.placement_of(state.function.owner, Workload.BUILDS),
+        isolation=_build_isolation(state.function.owner, settings),
         finished=build.status is BuildStatus.SUCCEEDED,
         suspended=build.is_queued,
         scan=settings.scanner if settings.scans.builds else None,
@@ -192,6 +192,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
     handler_variable = {"HANDLER": handler} if handler else {}
     functions_url = f"{settings.durable_url}/functions/{state.function.third_party_id}"
     connection_variables = {"FUNCTIONS_URL": functions_url} if FUNCTIONS in configuration.connections else {}
+    stage_variables = {stages.VARIABLE: state.function.stage} if state.function.stage else {}
     records = deployment.records if handler else None
     records_url = settings.durable_url + invocation_records.PATH
     durable_variables, defaults = _durable_variables(configuration, settings)
@@ -210,7 +211,9 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         **({invocation_records.VARIABLE: records_url} if records else {}),
         **guards,
         **{
-            name: value for name, value in {**defaults, **connection_variables}.items() if name not in secrets
+            name: value
+            for name, value in {**defaults, **connection_variables, **stage_variables}.items()
+            if name not in secrets
         },
         **{name: value for name, value in configuration.env if name not in reserved},
     }
@@ -240,7 +243,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         trigger=settings.triggers,
         start_events_url=start_events_url(state, settings),
         report_context=bool(settings.delivery.scheduler_uri),
-        report_refused=settings.function_report_refused and not settings.tenants.isolation,
+        report_refused=settings.function_report_refused and not settings.checks_events_of(state.function),
         sends_records=records is RecordSupport.KNOWN,
         variables=tuple(variables.items()),
         secret_variables=tuple((name, *reference) for name, reference in secrets.items()),
@@ -259,7 +262,7 @@ def function_args(state: FunctionState, deployment: Deployment, settings: Automa
         client_address_header=settings.functions.trusted_address_header,
         number=deployment.number,
         architecture=deployment.architecture,
-        placement=settings.tenants.placement_of(state.function.third_party_id, Workload.FUNCTIONS),
+        placement=settings.tenants.placement_of(state.function.owner, Workload.FUNCTIONS),
         pending=rollout is not None,
         restarted=state.restarted or 0,
         percent=percent,
@@ -297,7 +300,7 @@ def replay_test_job(state: FunctionState, settings: AutomationSettings) -> dict[
         old=old,
         new=new,
         monitor_image=settings.monitor_image,
-        placement=settings.tenants.placement_of(state.function.third_party_id, Workload.JOBS),
+        placement=settings.tenants.placement_of(state.function.owner, Workload.JOBS),
     )
     return trial.job(args)
 

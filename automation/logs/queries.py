@@ -428,7 +428,7 @@ class CorrelatedLogs:
             return [CorrelatedLine(function, line) for line in lines], complete
 
         all_functions = {*self._function_list.ids(), *pods}
-        functions = [function for function in all_functions if tenant in ("", function.third_party_id)]
+        functions = [function for function in all_functions if function.matches(tenant)]
         with self._system.executor(_READERS, "event-way") as pool:
             results = list(pool.map(search, functions))
         if errors and not any(matches for matches, _ in results):

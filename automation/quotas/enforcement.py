@@ -35,8 +35,8 @@ _TEXTS: Final = {
 }
 """For each quota: how an error describes the usage if it is not a count, and the remedy if none is left."""
 
-ReadUsage = Callable[[], Mapping[str, Amounts]]
-"""Returns the recorded usage of a tenant's functions, by function ID. Raises PlatformError."""
+ReadUsage = Callable[[], Mapping[FunctionId, Amounts]]
+"""Returns the recorded usage of a tenant's functions in all stages. Raises PlatformError."""
 
 
 @dataclass(frozen=True)
@@ -71,7 +71,7 @@ class TenantQuotas:
         Yields the tenant's new usage of each limited quota that increases. Raises QuotaExceeded, or StackBusy
         if the result depends on changes that are still in progress.
         """
-        tenant = function.third_party_id
+        tenant = function.owner
         increased = [
             quota
             for quota in Quota
@@ -85,10 +85,10 @@ class TenantQuotas:
             recorded, usage = read_usage(), {}
             for quota in increased:
                 others = {name: amounts.get(quota, 0) for name, amounts in recorded.items()}
-                others.pop(function.parser_id, None)
+                others.pop(function, None)
                 self.require(tenant, quota, after[quota], sum(others.values()))
                 for reservation in ahead:
-                    if (name := reservation.parser_id) != function.parser_id:
+                    if (name := reservation.function) != function:
                         others[name] = max(others.get(name, 0), reservation.amounts.get(quota, 0))
                 usage[quota] = Usage(after[quota] + sum(others.values()), self.limit(tenant, quota))
             for quota, expected in usage.items():

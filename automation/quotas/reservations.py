@@ -39,6 +39,11 @@ class Reservation:
     expires: float
     """Seconds since the epoch."""
 
+    @property
+    def function(self) -> FunctionId:
+        """The function that it is for."""
+        return FunctionId(self.tenant, self.parser_id)
+
 
 class Reservations:
     """Adds and removes reservations. Thread-safe."""
@@ -61,7 +66,7 @@ class Reservations:
         )
         try:
             ahead = self._update(lambda current: [*current, own])
-            yield [reservation for reservation in ahead if reservation.tenant == own.tenant]
+            yield [reservation for reservation in ahead if reservation.function.owner == function.owner]
         finally:  # A write that reported an error may still have taken effect.
             self._release(own)
 

@@ -11,6 +11,7 @@ from automation.events.model import FunctionId
 from automation.ports import ObjectStore
 from automation.runs.record import reverse_timestamp
 from automation.runs.store import MAX_SCANNED, Query
+from components import stages
 from kn_common.state_storage.system import REAL, System
 
 WINDOW: Final = datetime.timedelta(days=1)
@@ -31,11 +32,12 @@ class DroppedRecords:
 
     def count(self, query: Query, now: datetime.datetime) -> int:
         """Return how many records of a query's functions were dropped within WINDOW."""
-        folder = "".join(f"{name}/" for name in (query.third_party_id, query.parser_id) if name)
-        keys = islice(self._objects.keys(_PREFIX + (folder if query.third_party_id else "")), MAX_SCANNED)
+        tenant_id, name = query.third_party_id, query.parser_id
+        prefix = f"{tenant_id}/{name}/" if tenant_id and name else stages.owner_of(tenant_id)
+        keys = islice(self._objects.keys(_PREFIX + prefix), MAX_SCANNED)
         oldest = reverse_timestamp(now - WINDOW)
         return sum(
             int(count)
-            for parser_id, reverse_time, count, _ in (key.split("/")[-4:] for key in keys)
-            if reverse_time < oldest and query.parser_id in ("", parser_id)
+            for *ids, reverse_time, count, _ in (key.split("/")[-5:] for key in keys)
+            if reverse_time < oldest and FunctionId(*ids).matches(tenant_id, name)
         )

@@ -133,7 +133,7 @@ class FailureRecorder:
         """Buffer the records of successful invocations, which may be retries."""
         size = sum(map(len, lines)) + _LINE_BYTES * len(lines)
         with self._lock:
-            if lines and self._success_memory.reserve(origin.function.third_party_id, size):
+            if lines and self._success_memory.reserve(origin.function.owner, size):
                 self._successes.append((origin, lines))
 
     def end_interval(self) -> int:
@@ -162,7 +162,7 @@ class FailureRecorder:
             fitting = [
                 (entry, pod)
                 for entry, pod in failures
-                if self._failure_memory.reserve(function.third_party_id, _size(entry))
+                if self._failure_memory.reserve(function.owner, _size(entry))
             ]
             if fitting:
                 self._deferred[function] += fitting

@@ -85,7 +85,7 @@ class HistoryBuffer:
     def add(self, origin: Origin, summaries: Sequence[bytes], samples: Sequence[bytes]) -> int:
         """Buffer records. Return how many did not fit."""
         tenant, summaries, samples = (
-            origin.function.third_party_id,
+            origin.function.owner,
             summaries[-MAX_INVOCATIONS:],
             samples[-MAX_INVOCATIONS:],
         )
@@ -149,7 +149,7 @@ class HistoryBuffer:
         with self._lock:
             taken = self._storing.pop(function)
             if not should_retry:
-                self._memory.release(function.third_party_id, taken.summary_bytes + taken.sample_bytes)
+                self._memory.release(function.owner, taken.summary_bytes + taken.sample_bytes)
                 return
             buffer = self._buffer_of(function)
             buffer.summaries, buffer.samples = (
@@ -159,7 +159,7 @@ class HistoryBuffer:
             buffer.dropped += taken.dropped
             buffer.summary_bytes += taken.summary_bytes
             buffer.sample_bytes += taken.sample_bytes
-            self._trim(function.third_party_id, buffer)
+            self._trim(function.owner, buffer)
 
     def _buffer_of(self, function: FunctionId) -> BufferedHistory:
         if function not in self._waiting:

@@ -568,10 +568,7 @@ class InvocationHistory:
         for function in map(
             _function_from_key, islice(self._objects.keys(_RECENTLY_INVOKED_PREFIX), MAX_SCANNED)
         ):
-            if query.third_party_id in ("", function.third_party_id) and query.parser_id in (
-                "",
-                function.parser_id,
-            ):
+            if function.matches(query.third_party_id, query.parser_id):
                 functions[function] = None
             if len(functions) == limit:
                 break

@@ -75,9 +75,7 @@ class RecordReceiver:
         # The log of a prebuilt image is also parsed, and has the same invocations without their data.
         failed, succeeded = (batch.failed, batch.succeeded) if sends_records(pod) else ([], [])
         if failed:
-            await self._writers.run(
-                lambda: self._failures.add_failures(origin, failed), function.third_party_id
-            )
+            await self._writers.run(lambda: self._failures.add_failures(origin, failed), function.owner)
         if has_invocation_history(pod):
             self._failures.add_successes(origin, succeeded)
             self._drop(function, self._buffer.add(origin, [*succeeded, *failed], batch.samples))

@@ -369,9 +369,8 @@ class RunStore:
         """Yield each run once, by its latest entry."""
         seen = set[str]()
         for index_entry in map(IndexEntry.of, self._merged_keys(_list_prefix(query), query.after)):
-            names = (index_entry.function.third_party_id, index_entry.function.parser_id)
-            requested_names = (query.third_party_id or names[0], query.parser_id or names[1])
-            if index_entry.run_id not in seen and names == requested_names:
+            is_selected = index_entry.function.matches(query.third_party_id, query.parser_id)
+            if is_selected and index_entry.run_id not in seen:
                 seen.add(index_entry.run_id)
                 yield index_entry
 

@@ -6,7 +6,6 @@ Senders choose correlation IDs. A trace across tenants would let one tenant add 
 from dataclasses import dataclass
 from typing import Final
 
-from automation.events.model import FunctionId
 from automation.function_stacks.function_list import FunctionList
 from automation.runs.invocation_history import InvocationHistory
 from automation.runs.record import Run
@@ -31,14 +30,18 @@ def find_trace(run: Run, functions: FunctionList, store: RunStore, history: Invo
     tenant, correlation_id = run.function.third_party_id, run.entry.correlation_id
     if not correlation_id:
         return Trace([run], is_complete=True)
-    searched = [FunctionId(tenant, entry["parser_id"]) for entry in functions.summaries(tenant)]
+    searched = [function for function in functions.ids(tenant) if function.third_party_id == tenant]
     has_more_functions = len(searched) > MAX_FUNCTIONS
     if has_more_functions:
         searched = list(history.list_recently_invoked(Query(third_party_id=tenant), MAX_FUNCTIONS))
     invocations = history.read_as_runs(searched, correlation_id, with_data=False)
     recorded = store.page(Query(third_party_id=tenant, correlation_id=correlation_id, limit=MAX_LIMIT))
     # A failed invocation is in both. Its run has all attempts.
-    by_event = {found.entry.run_id: found for found in (*invocations, *recorded.runs)}
+    by_event = {
+        found.entry.run_id: found
+        for found in (*invocations, *recorded.runs)
+        if found.function.third_party_id == tenant  # The lists of a tenant include its stages.
+    }
     selected = by_event.pop(run.entry.run_id, run)
     others = sorted(by_event.values(), key=lambda found: found.began_at)
     is_truncated = has_more_functions or bool(recorded.after) or len(others) >= MAX_RUNS

@@ -7,7 +7,7 @@ from argparse import Namespace
 from kn_lambda import dry_runs
 from kn_lambda.client import Service, build_path, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of, ids_of, name_of
+from kn_lambda.function_names import folder_of, name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table
 
 
@@ -15,8 +15,9 @@ def list_builds(args: Namespace, output: Output) -> None:
     """List builds, newest first."""
     with connect_service(args) as service:
         name = args.name and service.qualify_name(args.name)
-        filters = {**ids_of(name), "correlation_id": args.correlation}
+        filters = {**service.select_functions(name), "correlation_id": args.correlation}
         builds = service.get("/builds", **filters, limit=args.limit)["builds"]
+        builds = builds if name else list(filter(service.is_in_stage, builds))
     rows = [
         (
             build["build_id"],

@@ -11,11 +11,12 @@ from kn_lambda.dry_runs import UNCHANGED_NOTE, print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.event_data import build_payload, read_data
 from kn_lambda.flags import parse_duration
-from kn_lambda.function_names import folder_of, ids_of
+from kn_lambda.function_names import folder_of, ids_of, require_tenant
 from kn_lambda.output import Output, sanitize, sanitize_lines
 from kn_lambda.plans import show_plan
 from kn_lambda.responses import error_from_response
 from kn_lambda.run_formatting import RUN_CHARACTERS
+from kn_lambda.settings import Settings
 
 _PLATFORM_TYPE_PREFIXES: Final = ("io.knative.lambda.", "network.notifi.lambda.")
 """Prefixes of the platform's event types, whose subject is a function. Other types are custom."""
@@ -127,7 +128,7 @@ def send(args: Namespace, output: Output) -> int:
         is_custom, subject = not args.type.startswith(_PLATFORM_TYPE_PREFIXES), args.subject
         if subject and not is_custom:
             subject = service.qualify_name(subject)
-        tenant_attributes = {"thirdpartyid": service.settings.third_party} if is_custom else {}
+        tenant_attributes = {"thirdpartyid": _tenant_of_events(service.settings)} if is_custom else {}
         cloud_event = build_event(
             args.type, data, id=args.id, subject=subject, dryrun=args.plan, **tenant_attributes
         )
@@ -157,6 +158,11 @@ def send(args: Namespace, output: Output) -> int:
     elif reply.get("takers") and (correlation := response.headers.get("x-correlation-id")):
         output.info(f"  next: kn-lambda logs --correlation {sanitize(correlation)}")
     return Exit.WAITS if reply.get("status") == "parked" else Exit.DONE
+
+
+def _tenant_of_events(settings: Settings) -> str:
+    """Return the tenant ID of a custom event. It may be empty in production. Raises CommandError."""
+    return require_tenant(settings) if settings.stage else settings.third_party
 
 
 def _print_planned_event(reply: Mapping[str, Any], event_id: str, output: Output) -> None:

@@ -184,6 +184,8 @@ def _suggest_values(
         "pending_plan",
         "letter",
         "run",
+        "stage",
+        "stage_name",
         "step",
         "from",
     ):
@@ -201,14 +203,16 @@ def _suggest_contexts() -> Iterator[Suggestion]:
 def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> Iterator[Suggestion]:
     """Yield the control plane's objects of one kind."""
     from kn_lambda.client import Service, build_path
-    from kn_lambda.function_names import name_of
+    from kn_lambda.function_names import name_of, require_tenant
     from kn_lambda.restoration import all_functions
     from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
     from kn_lambda.settings import resolve_settings
 
     words = list(previous)
     overrides = {
-        flag: words[words.index(f"--{flag}") + 1] for flag in ("context", "server") if f"--{flag}" in words
+        flag: words[words.index(f"--{flag}") + 1]
+        for flag in ("context", "server", "stage")
+        if f"--{flag}" in words[:-1]
     }
     with Service(resolve_settings(overrides, os.environ, Path.cwd())) as service:
         if name == "letter":
@@ -221,14 +225,18 @@ def _suggest_from_server(name: str, current: str, previous: Iterable[str]) -> It
             run = service.get(build_path("runs", next(filter(_RUN_ID.fullmatch, words), "-")))
             steps = run.get("waits_for" if name == "step" else "steps") or ()
             yield from ((item["name"], item["state"]) for item in steps if item["name"])
+        elif name in ("stage", "stage_name"):
+            yield from {item["stage"]: "" for item in service.get("/stages")["stages"]}.items()
         elif name == "pending_plan":
             plans = service.get("/plans")["plans"]
             yield from ((item["plan_id"], name_of(item)) for item in plans)
         else:
             # Suggest short names unless the word has a tenant. Other tenants' functions keep their full
             # names.
-            tenant_prefix = "" if "/" in current else f"{service.settings.third_party}/"
+            default_tenant = service.settings.third_party and require_tenant(service.settings)
+            tenant_prefix = "" if "/" in current else f"{default_tenant}/"
             yield from (
                 (name_of(item).removeprefix(tenant_prefix), item["phase"])
                 for item in islice(all_functions(service), _MAX_FUNCTIONS)
+                if service.is_in_stage(item)
             )

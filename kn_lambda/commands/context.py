@@ -15,6 +15,7 @@ from kn_lambda.output import Output, sanitize, table
 from kn_lambda.settings import (
     config_file,
     normalize_url,
+    parse_stage,
     read_config,
     resolve_context,
     state_folder,
@@ -33,6 +34,7 @@ def list_contexts(args: Namespace, output: Output) -> None:
             name,
             context.get("server") or _describe_cluster(context),
             context.get("third_party"),
+            context.get("stage"),
         )
         for name, context in contexts.items()
     ]
@@ -40,7 +42,7 @@ def list_contexts(args: Namespace, output: Output) -> None:
         {"name": name, "current": name == current, **{key: context[key] for key in context if key != "token"}}
         for name, context in contexts.items()
     ]
-    output.result(entries, table(("", "NAME", "SERVER", "TENANT"), rows), list(contexts))
+    output.result(entries, table(("", "NAME", "SERVER", "TENANT", "STAGE"), rows), list(contexts))
 
 
 def use(args: Namespace, output: Output) -> None:
@@ -70,6 +72,9 @@ def set_context(args: Namespace, output: Output) -> None:
     }
     existing = config["contexts"].get(args.context_name, {})
     context = {**existing, **{key: value for key, value in updates.items() if value}}
+    if args.stage is not None:
+        context.pop("stage", None)
+        context |= {"stage": stage} if (stage := parse_stage(args.stage, "--stage")) else {}
     if not context.get("server") and not context.get("kube"):
         raise CommandError(
             "the control plane's address is required: use --server URL, or --kube-context and --namespace",
@@ -95,7 +100,7 @@ def set_context(args: Namespace, output: Output) -> None:
 
 def _trust_local_platform(args: Namespace, output: Output) -> None:
     """Trust a platform that another user started on this machine."""
-    other_options = (args.kube_context, args.namespace, args.third_party, args.token_stdin)
+    other_options = (args.kube_context, args.namespace, args.third_party, args.stage, args.token_stdin)
     if not args.server or any(other_options):
         raise CommandError(
             f"the context name {LOCAL} is reserved for the local platform; choose another name",

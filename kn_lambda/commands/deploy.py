@@ -8,12 +8,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from components import stages
 from kn_lambda import function_names, git, rollout
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.build import follow_build
 from kn_lambda.commands.missing_secrets import require_secrets
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.flags import parse_duration
 from kn_lambda.function_checks import explain_rejection, find_warnings
 from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.function_yaml import read_manifest, variables_as_list, variables_of
@@ -135,7 +137,26 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
         spec["env"] = _fetch_current_variables(service, name)
     spec = apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
-    return name, {"metadata": metadata, "spec": spec, "layers": layers}
+    return name, {"metadata": metadata, "spec": spec, "layers": layers, **_time_to_live(args, name)}
+
+
+def _time_to_live(args: Namespace, name: str) -> dict[str, int]:
+    """Return the event's field for `--ttl`, if it is set. Raises CommandError."""
+    if args.ttl is None:
+        return {}
+    if not stages.stage_of(name.partition("/")[0]):
+        raise CommandError(
+            "--ttl deletes a stage, so it requires --stage NAME, such as pr-12", Exit.USAGE_ERROR
+        )
+    seconds = int(parse_duration(args.ttl))
+    # Without a unit, `--ttl 3` would delete the stage after three seconds.
+    if args.ttl.isdecimal() or not 0 < seconds <= stages.MAX_TTL_SECONDS:
+        raise CommandError(
+            f"invalid --ttl {args.ttl!r}; allowed: 1s to {stages.MAX_TTL_SECONDS // 86400}d with a unit, "
+            "such as 12h or 3d",
+            Exit.USAGE_ERROR,
+        )
+    return {"ttl_seconds": seconds}
 
 
 def _function_folder(args: Namespace) -> Path:

@@ -139,6 +139,9 @@ def _submit(deployment: _Deployment, service: Service, args: Namespace, output: 
         summary = [line for line in plan.data.get("summary", ()) if line["text"] not in routing]
         if not (summary or plan.data.get("changes") or plan.data.get("configuration")):
             deployment.reply, deployment.result = plan.data["reply"], _UNCHANGED
+            if args.ttl and not args.plan:  # The event changes nothing but the stage's expiry.
+                unchanged = _args_for_folder(deployment.folder, args, no_wait=True)
+                deploy(unchanged, _CapturingOutput(quiet=True), service)
             return
     output.info(output.colorize("bold", deployment.name))
     captured = _CapturingOutput(quiet=output.quiet, colour=output.colour)

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_names import require_tenant
 from kn_lambda.output import Output, format_pairs, sanitize, table
 from kn_lambda.prompts import can_prompt, confirm
 from kn_lambda.run_formatting import RUN_CHARACTERS, status_message
@@ -21,7 +22,7 @@ _MAX_PURGE_BATCH: Final = 1000
 def list_dead_letters(args: Namespace, output: Output) -> None:
     """List dead letters, oldest first."""
     with connect_service(args) as service:
-        page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **_selection(args))
+        page = service.get(f"{_PATH}/letters", count=_MAX_BATCH, **_selection(service, args))
         runs = _print_dead_letters(service, page["letters"], output)
     if not page["letters"]:
         output.info("no dead letters found")
@@ -97,7 +98,7 @@ def replay(args: Namespace, output: Output) -> None:
     _require_one_choice(args)
     with connect_service(args) as service:
         letter_id = _resolve_id(service, args) if args.letter else ""
-        selection = _selection(args, letter_id)
+        selection = _selection(service, args, letter_id)
         if args.plan:
             _print_dry_run(service, selection, "replayed", _MAX_BATCH, output)
             return
@@ -125,7 +126,7 @@ def purge(args: Namespace, output: Output) -> None:
     _require_one_choice(args)
     with connect_service(args) as service:
         letter_id = _resolve_id(service, args) if args.letter else ""
-        selection = _selection(args, letter_id)
+        selection = _selection(service, args, letter_id)
         if letter_id:
             service.get(build_path("api", "dlq", "letters", letter_id), **_queue_parameter(args))
         if args.plan:
@@ -164,8 +165,11 @@ def _queue_parameter(args: Namespace) -> dict[str, str]:
     return {"place": "poison"} if args.poison else {}
 
 
-def _selection(args: Namespace, letter_id: str = "") -> dict[str, str]:
-    expression = f"letter={letter_id}" if letter_id else f"cause={args.cause}" if args.cause else ""
+def _selection(service: Service, args: Namespace, letter_id: str = "") -> dict[str, str]:
+    """Return the request fields that select dead letters. All stages share the queue."""
+    tenant_id = require_tenant(service.settings) if "stage" in service.settings.origins else ""
+    filters = {"letter": letter_id} if letter_id else {"cause": args.cause, "tenant": tenant_id}
+    expression = ",".join(f"{key}={value}" for key, value in filters.items() if value)
     return {**_queue_parameter(args), **({"filter": expression} if expression else {})}
 
 

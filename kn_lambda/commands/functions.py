@@ -6,11 +6,12 @@ from itertools import islice
 from typing import Any, Final
 
 from automation.functions import texts
+from components import stages
 from kn_lambda import conditions
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import name_of
-from kn_lambda.output import TABLE, Output, format_pairs, sanitize, table
+from kn_lambda.function_names import name_of, qualify_tenant
+from kn_lambda.output import TABLE, Output, format_pairs, sanitize, summarize_names, table
 
 _LEVEL_ORDER: Final = {"failed": 0, "asks": 1}
 _MAX_SUGGESTIONS: Final = 3
@@ -27,11 +28,20 @@ def list_functions(args: Namespace, output: Output) -> None:
     """
     with connect_service(args) as service:
         limit = max(args.limit, 0)
-        all_functions = service.paginate(
-            "functions", limit + 1, third_party_id=args.third_party, phase=args.phase
-        )
+        tenant_id = args.third_party and qualify_tenant(args.third_party, service.settings)
+        listed = service.paginate("functions", limit + 1, third_party_id=tenant_id, phase=args.phase)
+        other_stages = set[str]()
+
+        def is_selected(entry: Mapping[str, Any]) -> bool:
+            if entry["third_party_id"] == tenant_id or service.is_in_stage(entry):
+                return True
+            other_stages.add(stages.stage_of(entry["third_party_id"]) or stages.PRODUCTION)
+            return False
+
         # The control plane lists deleted functions for a day.
-        matching = (entry for entry in all_functions if args.phase or entry["phase"] != "deleted")
+        matching = filter(
+            is_selected, (entry for entry in listed if args.phase or entry["phase"] != "deleted")
+        )
         functions = list(islice(matching, limit))
         if next(matching, None):
             output.info(f"the list is truncated at {limit}; use --limit N to list more")
@@ -67,7 +77,11 @@ def list_functions(args: Namespace, output: Output) -> None:
     ]
     suggestions = (command for entry in top_conditions for command in conditions.remedy_commands([entry])[:1])
     conditions.print_next_commands(list(dict.fromkeys(suggestions))[:_MAX_SUGGESTIONS], output)
-    if not rows and (args.phase or args.third_party):
+    if other_stages and output.format == TABLE:
+        output.info(
+            f"  other stages: {summarize_names(sorted(other_stages))}; to list them: kn-lambda stage ls"
+        )
+    if not rows and (args.phase or args.third_party or other_stages):
         output.info("no matching functions found")
     elif not rows:
         output.info("no functions found; to create one: kn-lambda init hello && kn-lambda deploy hello")

@@ -46,9 +46,11 @@ def list_runs(args: Namespace, output: Output) -> None:
     with connect_service(args) as service:
         function = service.qualify_name(args.name or folder_function) if args.name or folder_function else ""
         limit = max(args.limit, _MAX_SEARCHED) if args.state else args.limit
-        pages = service.pages("runs", limit, **ids_of(function), correlation_id=args.correlation, **filters)
+        selection = service.select_functions(function)
+        pages = service.pages("runs", limit, **selection, correlation_id=args.correlation, **filters)
         first_page = next(pages)
-        runs = islice((run for page in chain([first_page], pages) for run in page["runs"]), max(limit, 0))
+        listed = (run for page in chain([first_page], pages) for run in page["runs"])
+        runs = islice(listed if function else filter(service.is_in_stage, listed), max(limit, 0))
         matching = list(islice((run for run in runs if args.state in ("", run["state"])), max(args.limit, 0)))
     (_print_invocations if filters else _print_runs)(matching, output)
     if dropped := first_page.get("dropped_records"):

@@ -13,6 +13,7 @@ from kn_lambda.client import SYNC_INVOKE_TYPE, Service, build_event, function_pa
 from kn_lambda.commands.deploy import EVENT_TYPE, prepare_deployment, wait_for_deployment
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import default_flags
+from kn_lambda.function_names import qualify_tenant
 from kn_lambda.output import Output
 from kn_lambda.plans import other_user_flag, send_change
 from kn_lambda.restoration import broker_problem
@@ -41,7 +42,9 @@ class SmokeTest:
 
     def __init__(self, service: Service, tenant: str, timeout: str, output: Output) -> None:
         self._service, self._timeout, self._output = service, timeout, output
-        self._tenant = tenant or service.settings.third_party or DEFAULT_TENANT
+        self._tenant = qualify_tenant(
+            tenant or service.settings.third_party or DEFAULT_TENANT, service.settings
+        )
         # A random name and event type keep the test away from users' functions, and from other tests.
         self._id = secrets.token_hex(4)
         self._event_type = f"smoke-test.{self._id}"

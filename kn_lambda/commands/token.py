@@ -5,7 +5,8 @@ from argparse import Namespace
 from collections.abc import Mapping
 from typing import Any
 
-from kn_lambda.client import build_path, connect_service
+from components import stages
+from kn_lambda.client import Service, build_path, connect_service
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output, sanitize, table
@@ -14,8 +15,8 @@ from kn_lambda.output import Output, sanitize, table
 def create(args: Namespace, output: Output) -> None:
     """Create a token, and print it on standard output."""
     permissions = [permission.strip() for permission in args.rights.split(",")]
-    body = {"name": args.token_name, "rights": permissions, "tenant": args.token_tenant}
     with connect_service(args) as service:
+        body = {"name": args.token_name, "rights": permissions, "tenant": _select_scope(args, service)}
         token = service.request(
             "POST",
             "/tokens",
@@ -30,6 +31,22 @@ def create(args: Namespace, output: Output) -> None:
     output.info(f"created {_describe(token)}")
     output.info(f"  it is shown only once; to revoke it: kn-lambda token revoke {sanitize(token['id'])}")
     output.result(token, sanitize(token["token"]), [token["id"]])
+
+
+def _select_scope(args: Namespace, service: Service) -> str | None:
+    """Return what a new token may access. None means the same as the user's token. Raises CommandError."""
+    tenant: str | None = args.token_tenant
+    if args.token_stage is None:
+        return tenant
+    if args.token_stage == stages.PRODUCTION:
+        raise CommandError(
+            f"a token cannot be restricted to {stages.PRODUCTION}; omit --stage to allow all stages",
+            Exit.USAGE_ERROR,
+        )
+    tenant = tenant or stages.owner_of(service.get("/whoami").get("tenant", ""))
+    if not tenant:
+        raise CommandError("a stage belongs to a tenant: add --tenant TENANT", Exit.USAGE_ERROR)
+    return f"{tenant}{stages.SEPARATOR}{args.token_stage}"
 
 
 def list_tokens(args: Namespace, output: Output) -> None:

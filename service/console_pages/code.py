@@ -16,7 +16,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import NAME
+from automation.events.field_readers import NAME, is_function_id
 from automation.events.model import FunctionId
 from automation.events.types import NEWER
 from automation.function_stacks.function_list import Query
@@ -260,7 +260,7 @@ async def _default_name_prefix(console: Console) -> str:
 
 def _parse_function_id(name: str) -> FunctionId:
     tenant, slash, function = name.strip().partition("/")
-    if not slash or not (NAME.accepts(tenant) and NAME.accepts(function)):
+    if not slash or not is_function_id(tenant, function):
         raise InvalidEvent(
             f"name: must be TENANT/NAME, such as shop/prices; each part must be {NAME.allowed}"
         )

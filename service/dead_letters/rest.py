@@ -172,7 +172,7 @@ def _require_tenant_replay(event: Message, tenant: str) -> None:
     is_allowed = event.routing_key == START_EVENT or is_custom_type(event.routing_key)
     if not is_allowed:
         parsed = _parse_event(event)  # Its data may name another function than its attributes do.
-        is_allowed = isinstance(parsed, Invocation | JobStart) and parsed.function.third_party_id == tenant
+        is_allowed = isinstance(parsed, Invocation | JobStart) and parsed.function.matches(tenant)
     if not is_allowed or _contains_events(event):
         raise AccessDenied(
             f"a credential of tenant {tenant} can replay only its invocations and custom events; send this "

@@ -15,7 +15,7 @@ from automation.builds.archive import STATUSES, Entry
 from automation.builds.history import DEFAULT_LIMIT, MAX_LIMIT, Query
 from automation.builds.logs import LogChunk
 from automation.errors import InvalidEvent
-from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, Syntax
+from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, TENANT_ID, Syntax
 from automation.events.types import NEWER
 from automation.provenance import PAYLOAD_TYPE, digest_hex
 from service.cloudevents import Received, parse_received, reply_body
@@ -38,7 +38,7 @@ from service.tenant_scope import select_tenant
 _LARGE_FIELDS: Final = frozenset({"logs_preview", "pod_events", "scan"})
 
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
-    "third_party_id": NAME,
+    "third_party_id": TENANT_ID,
     "parser_id": NAME,
     "status": Syntax(", ".join(STATUSES), STATUSES.__contains__),
     "correlation_id": parameters.CORRELATION_ID,

@@ -16,6 +16,7 @@ from starlette.responses import Response
 from automation.errors import PlatformError
 from automation.functions.conditions import Condition
 from automation.functions.environment_status import EnvironmentObservations, environment_conditions
+from components import stages
 from service import VERSION
 from service.dependencies import ServiceDependencies
 from service.responses import JSONResponse
@@ -110,12 +111,16 @@ def _restrict(observed: EnvironmentObservations, tenant: str) -> EnvironmentObse
 
     The errors of background tasks may name any function, and dead letters are counted for all tenants.
     """
+
+    def is_visible(name: str) -> bool:
+        return "/" in name and stages.includes(tenant, name.partition("/")[0])
+
     return EnvironmentObservations(
         away=observed.away,
         broker=observed.broker,
         unready_triggers=observed.unready_triggers,
-        backlog={name: count for name, count in observed.backlog.items() if name.startswith(f"{tenant}/")},
-        unknown=[name for name in observed.unknown if name.startswith(f"{tenant}/")],
+        backlog={name: count for name, count in observed.backlog.items() if is_visible(name)},
+        unknown=[name for name in observed.unknown if is_visible(name)],
     )
 
 

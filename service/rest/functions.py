@@ -14,7 +14,7 @@ from starlette.responses import Response
 
 from automation.app import Automation
 from automation.background.drift_checker import Restoration
-from automation.events.field_readers import NAME, OBJECT_NAME, Syntax
+from automation.events.field_readers import OBJECT_NAME, TENANT_ID, Syntax
 from automation.events.model import EventMeta, FunctionId
 from automation.function_stacks.function_list import DEFAULT_LIMIT, MAX_LIMIT, Page, Query
 from automation.functions.state import Phase
@@ -39,7 +39,7 @@ MAX_READS_PER_SECOND: Final = 20
 PHASES: Final = tuple(phase.value for phase in Phase)
 
 _LIST_PARAMETERS: Final[Mapping[str, Syntax]] = {
-    "third_party_id": NAME,
+    "third_party_id": TENANT_ID,
     "q": Syntax("1 to 127 characters", lambda text: 0 < len(text) < 128),
     "phase": Syntax(", ".join(PHASES), PHASES.__contains__),
     "limit": parameters.integer_range(MAX_LIMIT),

@@ -7,7 +7,7 @@ from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import NAME, Syntax, format_value
+from automation.events.field_readers import NAME, TENANT_ID, Syntax, format_value
 from automation.events.model import FunctionId
 from automation.events.trace_context import correlation_id
 from service.errors import NotFound
@@ -77,10 +77,10 @@ _REVISION: Final = integer_range(MAX_REVISION)
 def function_from_path(request: Request) -> FunctionId:
     """Return the function named in the request path. Raises NotFound."""
     ids = (request.path_params["third_party_id"], request.path_params["parser_id"])
-    for name in ids:
-        if not NAME.accepts(name):
+    for name, syntax in zip(ids, (TENANT_ID, NAME), strict=True):
+        if not syntax.accepts(name):
             raise NotFound(
-                f"{name[:_MAX_SHOWN_CHARACTERS]!r} is not a valid function name; allowed: {NAME.allowed}"
+                f"{name[:_MAX_SHOWN_CHARACTERS]!r} is not a valid function name; allowed: {syntax.allowed}"
             )
     return FunctionId(*ids)
 

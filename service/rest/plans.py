@@ -12,10 +12,11 @@ from starlette.responses import Response
 from automation import large_payloads
 from automation.app import Automation
 from automation.errors import InvalidEvent, PlanOutdated
-from automation.events.field_readers import NAME, PLAN_ID, Fields, Syntax, format_value
+from automation.events.field_readers import PLAN_ID, TENANT_ID, Fields, Syntax, format_value
 from automation.events.model import Event, Reply, Sender
 from automation.functions.approval_policy import PARKED, ApprovalOutcome
 from automation.pending_plan_index import DEFAULT_LIMIT, MAX_LIMIT, PAGE_TOKEN, Query
+from components import stages
 from service.cloudevents import read_stored, reply_body
 from service.dependencies import ServiceDependencies
 from service.errors import NotFound
@@ -30,7 +31,7 @@ MAX_REASON_CHARACTERS: Final = 2048
 
 _ID_PREFIX: Final = re.compile(r"(?:plan-)?([0-9a-f]{6,32})")
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
-    "third_party_id": NAME,
+    "third_party_id": TENANT_ID,
     "limit": parameters.integer_range(MAX_LIMIT),
     "continue": PAGE_TOKEN,
 }
@@ -68,7 +69,7 @@ async def resolve_plan_id(automation: Automation, request: Request) -> str:
         query = Query(third_party_id=tenant, plan_id=f"plan-{prefix[1]}", limit=2)
         matches = (await automation.list_plans(query)).plans
     plan_id = str(matches[0]["plan_id"]) if len(matches) == 1 else requested
-    if not PLAN_ID.accepts(plan_id) or (tenant and await automation.find_plan_tenants(plan_id) != {tenant}):
+    if not PLAN_ID.accepts(plan_id) or (tenant and not await _is_own_plan(automation, plan_id, tenant)):
         raise NotFound(
             "no pending plan has this ID, or the ID prefix is ambiguous; GET /plans lists all pending plans"
         )
@@ -163,3 +164,9 @@ def _parse_reason(body: dict[str, Any]) -> str:
     if problems:
         raise InvalidEvent(f"invalid body: {'; '.join(problems)}", details=tuple(problems))
     return reason
+
+
+async def _is_own_plan(automation: Automation, plan_id: str, scope: str) -> bool:
+    """Return whether a plan exists, and all plans with its ID are in a credential's scope."""
+    tenant_ids = await automation.find_plan_tenants(plan_id)
+    return bool(tenant_ids) and all(stages.includes(scope, tenant_id) for tenant_id in tenant_ids)

@@ -20,7 +20,7 @@ from automation.dead_letters import views
 from automation.durable.compatibility import MAX_BYTES, REPLAYS_PER_RUN, Replays, redact_report
 from automation.durable.operations import RequestRejected
 from automation.errors import InvalidEvent, PlatformError
-from automation.events.field_readers import NAME, Syntax
+from automation.events.field_readers import NAME, TENANT_ID, Syntax
 from automation.events.model import Invocation
 from automation.logs.lines import SECOND, PodLine, progress
 from automation.logs.queries import Query as LogQuery
@@ -52,7 +52,7 @@ _CONTINUE_TOKEN: Final = Syntax(
 )
 _TRUE: Final = Syntax("true", lambda text: text == "true")
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
-    "third_party_id": NAME,
+    "third_party_id": TENANT_ID,
     "parser_id": NAME,
     "correlation_id": parameters.CORRELATION_ID,
     "limit": parameters.integer_range(MAX_LIMIT),

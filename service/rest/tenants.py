@@ -6,6 +6,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.events.field_readers import NAME
+from components import stages
 from components.settings.tenant_quotas import Quota
 from service.dependencies import ServiceDependencies
 from service.responses import JSONResponse
@@ -21,9 +22,11 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
     async def list_tenants(request: Request) -> Response:
         settings = automation.deps.settings
         query = parameters.validate(request.query_params, {"third_party_id": NAME})
-        selected = select_tenant(request, query.get("third_party_id", ""))
+        selected = stages.owner_of(select_tenant(request, query.get("third_party_id", "")))
         usage, rates = await automation.read_tenant_usage(selected), service.event_quota.rates()
-        tokens = Counter(token.tenant for token in (await automation.stored_tokens.read_all()).values())
+        tokens = Counter(
+            stages.owner_of(token.tenant) for token in (await automation.stored_tokens.read_all()).values()
+        )
         known = {*usage, *rates, *tokens, *settings.tenants.quota_overrides} - {""}
         tenants = []
         for tenant in [selected] if selected else sorted(known):

@@ -8,8 +8,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import NAME, format_value
+from automation.events.field_readers import NAME, SCOPE, format_value
 from automation.stored_tokens import StoredToken
+from components import stages
 from components.settings.token_rules import DATA, NAME_ALLOWED, RIGHTS, digest_of, is_name
 from service.dependencies import ServiceDependencies
 from service.errors import AccessDenied, NotFound
@@ -45,7 +46,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
             name=name,
             issuer=creator.stored.issuer if creator.stored else creator.name or _UNNAMED,
             rights=permissions,
-            tenant=creator.tenant or tenant,
+            tenant=tenant or creator.tenant,
             created_by=creator.name or _UNNAMED,
             created_at=datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
         )
@@ -59,7 +60,7 @@ def endpoints(service: ServiceDependencies) -> list[Endpoint]:
         query = parameters.validate(request.query_params, {"third_party_id": NAME})
         tenant = select_tenant(request, query.get("third_party_id", ""))
         tokens = (await automation.stored_tokens.read_all()).values()
-        described = [_describe(token) for token in tokens if tenant in ("", token.tenant)]
+        described = [_describe(token) for token in tokens if stages.includes(tenant, token.tenant)]
         return JSONResponse({"tokens": described, "count": len(described)})
 
     async def revoke(request: Request) -> Response:
@@ -93,8 +94,8 @@ def _parse_request(body: Mapping[str, Any]) -> tuple[str, list[str], str]:
     if not permissions or not all(isinstance(item, str) and item in RIGHTS for item in permissions):
         allowed = f"a list with one or more of {', '.join(RIGHTS)}"
         problems.append(f"rights: {format_value(requested)} is not allowed; allowed: {allowed}")
-    if tenant is not None and not (isinstance(tenant, str) and NAME.accepts(tenant)):
-        problems.append(f"tenant: {format_value(tenant)} is not allowed; allowed: {NAME.allowed}")
+    if tenant is not None and not (isinstance(tenant, str) and SCOPE.accepts(tenant)):
+        problems.append(f"tenant: {format_value(tenant)} is not allowed; allowed: {SCOPE.allowed}")
     if problems:
         raise InvalidEvent(f"invalid body: {'; '.join(problems)}", details=tuple(problems))
     implied = [permission for permission in RIGHTS if any(permission in RIGHTS[item] for item in permissions)]

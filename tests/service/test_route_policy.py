@@ -94,6 +94,7 @@ REQUIRED_PERMISSIONS = {
         DELETE /functions/{third_party_id}/{parser_id}/secrets/{key}
         PUT /tenants/{third_party_id}/secrets/{key}
         DELETE /tenants/{third_party_id}/secrets/{key}
+        DELETE /stages/{third_party_id}
         GET /tokens
         POST /tokens
         DELETE /tokens/{token_id}

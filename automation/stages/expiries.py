@@ -1,0 +1,57 @@
+"""Records when temporary stages expire.
+
+Each expiry is an empty object, `temporary-stages/{tenant ID}/{seconds since the epoch}/{unique ID}`, so one
+listing returns all of them. A writer adds its own object, and then removes those that it has read before.
+Concurrent writers therefore never leave a stage without an expiry. If several remain, the latest counts.
+"""
+
+import datetime
+from dataclasses import dataclass
+
+from automation.ports import ObjectStore
+from components import naming, stages
+from kn_common.state_storage.system import System
+
+
+@dataclass(frozen=True)
+class Expiry:
+    """When a stage expires."""
+
+    at: datetime.datetime
+    keys: tuple[str, ...]
+    """The objects that it was read from."""
+
+
+class Expiries:
+    """Reads and writes expiries. Thread-safe. Methods raise DependencyUnavailable."""
+
+    def __init__(self, objects: ObjectStore, system: System) -> None:
+        self._objects = objects
+        self._system = system
+
+    def read_all(self, scope: str = "") -> dict[str, Expiry]:
+        """Return the expiry of each temporary stage in a scope, by tenant ID."""
+        expiries: dict[str, Expiry] = {}
+        for key in self._objects.keys(naming.TEMPORARY_STAGES + scope.removesuffix(stages.WILDCARD)):
+            _, tenant_id, seconds, _ = key.split("/")
+            if stages.includes(scope, tenant_id):
+                at = datetime.datetime.fromtimestamp(int(seconds), datetime.UTC)
+                other = expiries.get(tenant_id, Expiry(at, ()))
+                expiries[tenant_id] = Expiry(max(at, other.at), (*other.keys, key))
+        return expiries
+
+    def read(self, tenant_id: str) -> Expiry | None:
+        """Return a stage's expiry, or None if the stage is not temporary."""
+        return self.read_all(tenant_id).get(tenant_id)
+
+    def replace(self, tenant_id: str, previous: Expiry | None, at: datetime.datetime) -> None:
+        """Set a stage's expiry, in whole seconds."""
+        key = f"{naming.TEMPORARY_STAGES}{tenant_id}/{int(at.timestamp())}/{self._system.uuid().hex}"
+        self._objects.put(key, b"", "text/plain")
+        if previous:
+            self.remove(previous)
+
+    def remove(self, expiry: Expiry) -> None:
+        """Remove an expiry. One that was set after it was read remains."""
+        for key in expiry.keys:
+            self._objects.delete(key)
