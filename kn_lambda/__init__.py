@@ -23,6 +23,8 @@
   restoration       restores all functions after a loss
   event_data        reads the data of invocations and events
   function_yaml     reads function.yaml
+  stage_overrides   merges the overrides of a stage into its spec
+  spec_variables    converts its variables and secrets
   function_schema   derives its JSON Schema
   function_checks   explains its errors, and warns about misnamed files
   function_names    validates function names and derives them from folders

@@ -58,11 +58,12 @@ from kn_lambda.dev_debugging import Debugger
 from kn_lambda.dev_packages import find_venv_python, install_packages, reject_uninstalled_workspace
 from kn_lambda.dev_ports import LOCALHOST
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_yaml import read_manifest, variables_of
+from kn_lambda.function_yaml import read_manifest
 from kn_lambda.gitignore import MODULES, folders_up_to_root
 from kn_lambda.monorepo_files import find_dependencies, merge_contents
 from kn_lambda.output import Output
 from kn_lambda.project_files import collect_contents, list_files, stale_build_warning
+from kn_lambda.spec_variables import variables_of
 
 _STARTUP_TIMEOUT_SECONDS: Final = 20
 _MULTI_STAGE_DOCKERFILE: Final = re.compile(r"(?s)(FROM \S+ AS build\n.*\n)RUN ([^\n]+)\n(FROM .+)")
@@ -100,16 +101,17 @@ def serve(
     output: Output,
     variables: Mapping[str, str],
     debugger: Debugger | None = None,
+    stage: str = "",
 ) -> Iterator[RunningFunction]:
     """Run the function and print its output. Raises CommandError if its code is invalid.
 
     `work_dir` holds generated files. `explicit_handler` is the handler, if specified. `variables` are added
     to those in the spec, and override them.
     """
-    spec = read_spec(folder)
+    spec = read_spec(folder, stage)
     handler_setting = resolve_handler(spec, explicit_handler)
     name, folder = folder.name, folder if handler_setting else _find_web_member(folder, output.info)
-    command, handler, defaults = _prepare_command(folder, work_dir, handler_setting, output.info)
+    command, handler, defaults = _prepare_command(folder, work_dir, handler_setting, output.info, stage)
     if debugger:
         command = debugger.wrap(command, handler, output.info)
     if _is_http_function(spec):
@@ -180,9 +182,9 @@ def _working_directory(folder: Path, work_dir: Path) -> Path:
     return work_dir / "code" if (work_dir / "code").exists() else folder
 
 
-def read_spec(folder: Path) -> dict[str, Any]:
-    """Return the specification in function.yaml. Raises CommandError."""
-    return read_manifest(folder).get("spec") or {}
+def read_spec(folder: Path, stage: str) -> dict[str, Any]:
+    """Return the specification in function.yaml, with the overrides of a stage. Raises CommandError."""
+    return read_manifest(folder, stage).get("spec") or {}
 
 
 def resolve_handler(spec: Mapping[str, Any], explicit_handler: str) -> str:
@@ -244,7 +246,7 @@ def post_event(port: int, event: Mapping[str, Any]) -> Reply:
 
 
 def _prepare_command(
-    folder: Path, work_dir: Path, explicit_handler: str, report: Callable[[str], None]
+    folder: Path, work_dir: Path, explicit_handler: str, report: Callable[[str], None], stage: str
 ) -> tuple[list[str], str, Configuration]:
     """Prepare the function, and return its command, handler and default configuration.
 
@@ -335,7 +337,7 @@ def _prepare_command(
         # The step writes next to the settings, and must not modify the project.
         _mirror_project(folder, files, work_dir / "code")
         report(f"collecting the static files of {folder.name}")
-        variables = {**os.environ, **_spec_variables(read_spec(folder), defaults)}
+        variables = {**os.environ, **_spec_variables(read_spec(folder, stage), defaults)}
         printed = child_processes.run([interpreter, *step], work_dir, variables)
         report(printed.strip().rpartition("\n")[2])
     else:

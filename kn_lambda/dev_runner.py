@@ -5,15 +5,16 @@ import io
 import os
 import tempfile
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from dotenv import dotenv_values
 
 from automation.events.field_readers import Fields
 from automation.events.triggers import subscriptions
+from components import stages
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.function_variables import RESERVED
 from kn_common import textfiles
@@ -44,12 +45,14 @@ class FunctionRunner:
     announce: Callable[[RunningFunction, bool], None]
     """Called when the function is ready. The second argument is true for a restart after a crash."""
     handler: str = ""
+    stage: str = ""
+    """The stage whose overrides apply. Empty for production."""
     debugger: Debugger | None = None
     is_stopping: threading.Event = field(default_factory=threading.Event)
 
     def subscribe(self) -> None:
         """Register the valid entries of the function's `spec.on`. Raises CommandError."""
-        self.server.router.subscribe(self.name, subscriptions(Fields(read_spec(self.folder), [], "spec")))
+        self.server.router.subscribe(self.name, subscriptions(Fields(self._read_spec(), [], "spec")))
 
     def run(self) -> None:
         """Run until `is_stopping` is set. The function's process ends with the calling thread."""
@@ -71,12 +74,20 @@ class FunctionRunner:
         """Run the function until it must be restarted. Return whether it has crashed."""
         target = self.server.router.targets[self.name]
         watcher.watch_also([*self._env_files(), *self._shared_paths()])
-        for warning in (*find_warnings(self.folder), *validate_locally(self.folder)):
+        for warning in (*find_warnings(self.folder, self.stage), *validate_locally(self.folder, self.stage)):
             self.output.warn(warning)
         self.subscribe()
         variables = self._variables()
+        self._warn_about_missing_secrets(variables)
         with serve(
-            self.folder, work_dir, target.port, self.handler, self.output, variables, self.debugger
+            self.folder,
+            work_dir,
+            target.port,
+            self.handler,
+            self.output,
+            variables,
+            self.debugger,
+            self.stage,
         ) as function:
 
             def has_exited() -> bool:
@@ -95,8 +106,19 @@ class FunctionRunner:
             finally:
                 target.is_ready.clear()
 
+    def _read_spec(self) -> dict[str, Any]:
+        return read_spec(self.folder, self.stage)
+
+    def _warn_about_missing_secrets(self, variables: Mapping[str, str]) -> None:
+        keys = self._read_spec().get("secrets") or ()
+        if missing := [key for key in keys if key not in variables and key not in os.environ]:
+            self.output.warn(
+                f"{self.name} lists {', '.join(missing)} in secrets, but no value is set; add "
+                f"{missing[0]}=VALUE to {os.path.relpath(self.root / '.env')}, or export it in this terminal"
+            )
+
     def _list_files(self) -> list[Path]:
-        return list(list_files(self.folder, resolve_handler(read_spec(self.folder), self.handler)).values())
+        return list(list_files(self.folder, resolve_handler(self._read_spec(), self.handler)).values())
 
     def _shared_paths(self) -> list[Path]:
         """Return the code outside of the function's folder that it depends on."""
@@ -114,7 +136,7 @@ class FunctionRunner:
     def _variables(self) -> dict[str, str]:
         """Return the variables that override those in function.yaml. Raises CommandError."""
         variables: dict[str, str] = {}
-        connections = read_spec(self.folder).get("connections")
+        connections = self._read_spec().get("connections")
         if isinstance(connections, list) and FUNCTIONS in connections and "FUNCTIONS_URL" not in os.environ:
             variables["FUNCTIONS_URL"] = self.server.functions_url
         if self.debugger:
@@ -124,6 +146,7 @@ class FunctionRunner:
         for path in filter(Path.exists, self._env_files()):
             self.output.info(f"reading variables from {os.path.relpath(path)}")
             variables |= _read_env_file(path)
+        variables |= {stages.VARIABLE: self.stage} if self.stage else {}
         return variables | self.server.variables_for(self.name)
 
 

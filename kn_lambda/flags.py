@@ -91,6 +91,11 @@ _CLUSTER = (
     _flag("--kube-context", "the kubeconfig context of the cluster", "NAME"),
     _flag("--namespace", "the functions' namespace (default: as reported by the control plane)", "NAME"),
 )
+_SECRET_LOCATION = (
+    _switch("--shared", "use the secrets that all functions of the tenant's stage share, instead of NAME's"),
+    _tenant("the tenant (default: the tenant of the context)"),
+    *_CLUSTER,
+)
 _HANDLER = _flag(
     "--handler", "the handler, such as app.main or wsgi:application; auto detects it from the code"
 )
@@ -357,14 +362,14 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _switch("--no-restart", "do not restart the functions that use the secret"),
         _dry_run("validate the change and list the restarts without storing the value"),
         *_WAIT_FLAGS,
-        *_CLUSTER,
+        *_SECRET_LOCATION,
     ),
-    "secret ls": (_FUNCTION, *_CLUSTER),
+    "secret ls": (_FUNCTION, *_SECRET_LOCATION),
     "secret rm": (
         _FUNCTION,
         _KEY,
         _dry_run("check that the secret can be deleted without deleting it"),
-        *_CLUSTER,
+        *_SECRET_LOCATION,
     ),
     "token create": (
         _positional("token_name", "a name for the token, such as ci", "NAME"),
@@ -466,7 +471,11 @@ EXAMPLES = {
     "runs ls": ("runs ls hello --all", """runs ls hello --grep '"order": 17'"""),
     "runs retry": ("runs retry 3f9a01c2", "runs retry --all hello"),
     "runs callback": ("runs callback 3fa1b2c4 true", "runs callback 3fa1b2c4 approval --fail 'too late'"),
-    "secret set": ("secret set hello API_KEY", "secret set hello API_KEY < file"),
+    "secret set": (
+        "secret set hello API_KEY",
+        "secret set hello API_KEY < file",
+        "secret set --shared WEBHOOK_KEY",
+    ),
     "token create": (
         "token create ci --tenant acme --rights deploy",
         "token create previews --tenant acme --stage 'pr-*' --rights deploy",

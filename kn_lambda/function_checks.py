@@ -6,15 +6,19 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any, Final
 
+from components.stages import PRODUCTION
 from kn_lambda.errors import CommandError
-from kn_lambda.function_yaml import MANIFESTS, Manifest, load_manifest, variables_as_list, variables_of
+from kn_lambda.function_yaml import MANIFESTS, Manifest, load_manifest
+from kn_lambda.spec_variables import choose_secrets, expand_secrets, variables_of
+from kn_lambda.stage_overrides import suggest_key
 
 _PROBLEM: Final = re.compile(r"\s*(?:spec|layers\.file)\.(?P<field>[^\s:]+): (?P<text>.*)")
 """A problem as the control plane reports it. `layers.file` is its copy of the file's `spec`."""
 _UNKNOWN_FIELD: Final = "unknown field; allowed: "
 _PROBLEM_COUNT: Final = re.compile(r"the event has \d+ problems.*")
 _PLACEHOLDER: Final = re.compile(r"\$\{[A-Za-z_]\w*[^{}\n]{0,100}\}")
-_CODE_FIELDS: Final = ("spec.runtime.command", "spec.source.inline")
+_SPEC_PATH: Final = re.compile(r"spec\.|stages\.[^.]+\.")
+_CODE_FIELDS: Final = ("runtime.command", "source.inline")
 """Fields in which a shell or a program gives `${NAME}` a meaning."""
 _MISNAMED_FILES: Final = {
     "function.yaml": r"(?:func|functions?)\.(?:ya?ml|json)(?:\.txt)?",
@@ -29,7 +33,7 @@ _MISNAMED_FILES: Final = {
 
 
 @contextlib.contextmanager
-def explain_rejection(folder: Path) -> Iterator[None]:
+def explain_rejection(folder: Path, stage: str = "") -> Iterator[None]:
     """Add lines, suggestions and examples to the control plane's errors about the folder's function.yaml.
 
     The CLI does not validate the file itself, because the control plane may know newer fields.
@@ -38,24 +42,26 @@ def explain_rejection(folder: Path) -> Iterator[None]:
         yield
     except CommandError as error:
         lines = error.message.split("\n")
-        if any(map(_PROBLEM.fullmatch, lines)) and (manifest := load_manifest(folder)):
+        if any(map(_PROBLEM.fullmatch, lines)) and (manifest := load_manifest(folder, stage)):
             problems = (line for line in lines if not _PROBLEM_COUNT.fullmatch(line))
             error.message = "\n".join(_explain_problems(manifest, problems))
         raise
 
 
-def validate_locally(folder: Path) -> list[str]:
+def validate_locally(folder: Path, stage: str = "") -> list[str]:
     """Return the problems for which a control plane of this release would reject the function.yaml."""
+    manifest = load_manifest(folder, stage)
+    return _validate(manifest) if manifest else []
+
+
+def _validate(manifest: Manifest) -> list[str]:
     from automation.errors import InvalidEvent
     from automation.events.parser import parse
     from automation.events.types import NEWER
 
-    if not (manifest := load_manifest(folder)):
-        return []
     uploaded_source = {"type": "s3", "s3": {"bucket": "code", "key": "code.tar.gz"}}
-    spec = {"source": uploaded_source, **(manifest.document.get("spec") or {})}
-    if spec.get("env"):
-        spec["env"] = variables_as_list(variables_of(spec["env"]))
+    spec = {"source": uploaded_source, **manifest.merge_spec()}
+    spec = expand_secrets(spec, choose_secrets("dev/dev", spec.get("secrets") or (), own_keys=()))
     attributes = {
         "specversion": "1.0",
         "id": "dev",
@@ -79,11 +85,20 @@ def _explain_problems(manifest: Manifest, problems: Iterable[str]) -> list[str]:
     explained: dict[str, int] = {}
     for problem in problems:
         match = _PROBLEM.fullmatch(problem)
-        if match and (line := manifest.find_line(f"spec.{match['field']}")):
-            explained[_explain(manifest, match["field"], match["text"])] = line
+        field = _narrow_field(manifest, match["field"], match["text"]) if match else ""
+        if match and (line := manifest.find_line(manifest.locate(field))):
+            explained[_explain(manifest, field, match["text"])] = line
         else:  # A flag may have caused it.
             explained[problem] = max(manifest.lines.values(), default=0) + 1
     return sorted(explained, key=explained.__getitem__)
+
+
+def _narrow_field(manifest: Manifest, field: str, text: str) -> str:
+    """Return the variable that a problem of `env` is about, because any override may have defined it."""
+    name = text.partition(" ")[0]
+    return (
+        f"env.{name}" if field == "env" and name in variables_of(manifest.merge_spec().get("env")) else field
+    )
 
 
 def _explain(manifest: Manifest, field: str, text: str) -> str:
@@ -95,13 +110,34 @@ def _explain(manifest: Manifest, field: str, text: str) -> str:
         allowed = text.removeprefix(_UNKNOWN_FIELD).split(", ")
         if suggestion := suggest_field(name, allowed, is_section=not parent):
             text, example_of = f"unknown field; did you mean {suggestion}?", parent or suggestion
-    return manifest.describe_problem(f"spec.{field}", f"spec.{field}: {text}", example_of=example_of)
+    path = manifest.locate(field)
+    return manifest.describe_problem(path, f"{path}: {text}", example_of=example_of)
 
 
-def find_warnings(folder: Path) -> list[str]:
-    """Return warnings about ignored files and about placeholders in function.yaml. Raises CommandError."""
-    manifest = load_manifest(folder)
-    return [*_misnamed_files(folder), *(_placeholders(manifest, "", manifest.document) if manifest else ())]
+def find_warnings(folder: Path, stage: str = "") -> list[str]:
+    """Return warnings about ignored files, placeholders and stages. Raises CommandError."""
+    warnings = list(_misnamed_files(folder))
+    if manifest := load_manifest(folder, stage):
+        warnings += _placeholders(manifest, "", manifest.document)
+        warnings += _stage_warnings(manifest) if manifest.overrides else ()
+    return warnings
+
+
+def _stage_warnings(manifest: Manifest) -> Iterator[str]:
+    """Yield a likely misspelling of the selected stage, and the problems that only other stages have.
+
+    Those problems do not stop a deployment, because the control plane may know newer fields.
+    """
+    if key := suggest_key(manifest.overrides, manifest.stage):
+        yield manifest.describe_problem(
+            f"stages.{key}", f"stages has no entry for the stage {manifest.stage}; did you mean {key}?"
+        )
+    reported = set(_validate(manifest))
+    for stage in dict.fromkeys([*manifest.overrides, PRODUCTION]):
+        for problem in _validate(manifest._replace(stage=stage)):
+            if problem not in reported:
+                reported.add(problem)
+                yield f"the stage {stage} cannot be deployed: {problem}"
 
 
 def _misnamed_files(folder: Path) -> Iterator[str]:
@@ -122,7 +158,8 @@ def _misnamed_files(folder: Path) -> Iterator[str]:
 
 
 def _placeholders(manifest: Manifest, field: str, value: Any) -> Iterator[str]:
-    if field in _CODE_FIELDS:
+    spec_field = _SPEC_PATH.sub("", field, count=1)
+    if spec_field in _CODE_FIELDS:
         return
     if isinstance(value, dict):
         for name, child in value.items():
@@ -132,7 +169,9 @@ def _placeholders(manifest: Manifest, field: str, value: Any) -> Iterator[str]:
             yield from _placeholders(manifest, f"{field}[{index}]", child)
     elif isinstance(value, str) and (match := _PLACEHOLDER.search(value)):
         remedy = (
-            "pass the value with --env or --secret" if field.startswith("spec.env") else "write the value"
+            "pass the value with --env, or list the name in secrets"
+            if spec_field.startswith("env")
+            else "write the value"
         )
         yield manifest.describe_problem(
             field, f"{field}: {match[0]} is not expanded and stays literal text; {remedy}"

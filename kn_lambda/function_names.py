@@ -137,8 +137,8 @@ def fill_default_name(args: Namespace) -> None:
     values = vars(args)
     for name in ("name", "build", "all"):
         if values.get(name, "") is None:
-            # A correlation ID spans all functions.
-            values[name] = "" if values.get("correlation") else _require_function_name(Path.cwd())
+            spans_functions = values.get("correlation") or values.get("shared")
+            values[name] = "" if spans_functions else _require_function_name(Path.cwd())
     first = str(values.get("name") or "")
     is_data = first.startswith(_DATA_PREFIXES) or (first and (values.get("text") or values.get("bytes")))
     if "data" in values and not args.data and is_data:

@@ -10,6 +10,7 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from automation import schemas
+from components.stages import STAGE_ALLOWED
 
 _SYNONYMS: Final = {
     "cpu": "resources.limits.cpu",
@@ -17,12 +18,34 @@ _SYNONYMS: Final = {
     "environment": "env",
     "events": "on",
     "memory": "resources.limits.memory",
-    "secrets": "env",
+    "secret": "secrets",
     "timeout": "timeoutSeconds",
     "triggers": "on",
     "variables": "env",
 }
 """The fields under `spec` for the names that other platforms use."""
+SECRETS_SCHEMA: Final = {
+    "type": "array",
+    "description": (
+        "Names of environment variables whose values the command `secret set` has stored. The function's own "
+        "value takes precedence over the shared one. The CLI converts the names to references in `env`, so "
+        "a deployment event does not have this field."
+    ),
+    "items": {"type": "string", "pattern": "^[A-Za-z_][A-Za-z0-9_]*$"},
+    "uniqueItems": True,
+    "examples": [["WEBHOOK_KEY"]],
+}
+_COMPLETENESS_KEYWORDS: Final = (
+    "required",
+    "dependentRequired",
+    "allOf",
+    "oneOf",
+    "not",
+    "if",
+    "then",
+    "else",
+)
+"""Keywords that relate the fields of a mapping to each other. They hold only after merging."""
 _ANY_SCALAR: Final = {"type": ["string", "number", "boolean", "null"]}
 
 
@@ -47,6 +70,15 @@ def build_schema() -> dict[str, Any]:
                 },
             },
             "spec": spec,
+            "stages": {
+                "type": ["object", "null"],
+                "description": (
+                    f"Overrides of `spec` by stage. A key is a stage name ({STAGE_ALLOWED}), or a pattern "
+                    "with `*`. Mappings merge, null removes a field, and other values replace it."
+                ),
+                "propertyNames": {"pattern": "^[a-z0-9*]([a-z0-9*-]{0,28}[a-z0-9*])?$"},
+                "additionalProperties": _derive_override(spec),
+            },
         },
     }
 
@@ -56,6 +88,7 @@ def _allow_file_notations(spec: dict[str, Any]) -> None:
     fields = spec["properties"]
     del spec["allOf"]  # It requires `source`, which is the folder.
     spec["type"] = ["object", "null"]
+    fields["secrets"] = SECRETS_SCHEMA
     fields["http"]["anyOf"].append({"type": "null"})
     fields["on"] = {
         **{key: fields["on"][key] for key in ("description", "examples")},
@@ -73,6 +106,26 @@ def _allow_file_notations(spec: dict[str, Any]) -> None:
     as_mapping["additionalProperties"] = {"anyOf": [_ANY_SCALAR, reference]}
     for node in _walk(fields["runtime"]):
         node.get("enum", []).extend([float(text) for text in node.get("enum", ()) if _is_decimal(text)])
+
+
+def _derive_override(schema: Any) -> Any:
+    """Return the schema of a value that is merged into one of this schema.
+
+    It may be null, and a mapping need not be complete. Lists are replaced, so their items stay as they are.
+    """
+    if not isinstance(schema, dict):
+        return schema
+    partial = {key: value for key, value in schema.items() if key not in _COMPLETENESS_KEYWORDS}
+    if "properties" in schema:
+        partial["properties"] = {
+            name: _derive_override(child) for name, child in schema["properties"].items()
+        }
+    if "additionalProperties" in schema:
+        partial["additionalProperties"] = _derive_override(schema["additionalProperties"])
+    if choices := schema.get("anyOf") or schema.get("oneOf"):
+        partial["anyOf"] = list(map(_derive_override, choices))
+    annotations = {key: partial.pop(key) for key in ("description", "examples") if key in partial}
+    return {**annotations, "anyOf": [partial, {"type": "null"}]}
 
 
 def _is_decimal(value: object) -> bool:

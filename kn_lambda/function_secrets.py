@@ -1,23 +1,53 @@
-"""Lists and writes the keys of a function's Secret, in the cluster or through the control plane."""
+"""Lists and writes the keys of an own or shared Secret, in the cluster or through the control plane."""
 
 import base64
 import contextlib
 from argparse import Namespace
 from collections.abc import Callable
-from typing import Any, Final, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
+from components import stages
 from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.cluster import Cluster, Conflict
-from kn_lambda.errors import CommandError, Exit
+from kn_lambda.errors import CommandError, Exit, UnreachableError
 from kn_lambda.responses import error_from_response
 
 _MAX_ATTEMPTS: Final = 5
 
 
-class FunctionSecret(Protocol):
-    """The Secret of one function. Methods raise CommandError. Its string form is for messages."""
+class SecretOwner(NamedTuple):
+    """A function, or for the shared Secret, all functions of a tenant's stage."""
 
-    function: str
+    tenant: str
+    """The tenant ID, which includes the stage."""
+    function: str = ""
+
+    @property
+    def full_name(self) -> str:
+        """The function's full name. Empty for the shared Secret."""
+        return f"{self.tenant}/{self.function}" if self.function else ""
+
+    @property
+    def secret_name(self) -> str:
+        """The name of the Kubernetes Secret."""
+        from components import naming
+
+        if self.function:
+            return naming.function_secret(self.tenant, self.function)
+        return naming.shared_secret(self.tenant)
+
+    @property
+    def path(self) -> str:
+        """The path of the Secret in the control plane's API."""
+        if self.function:
+            return function_path(self.full_name, "secrets")
+        return build_path("tenants", self.tenant, "secrets")
+
+
+class FunctionSecret(Protocol):
+    """A Secret for functions. Methods raise CommandError. Its string form is for messages."""
+
+    owner: SecretOwner
     name: str
 
     def list_keys(self) -> list[str]:
@@ -27,14 +57,32 @@ class FunctionSecret(Protocol):
         """Set a key, or delete it if the value is None. A dry run only checks the change."""
 
 
-def open_secret(args: Namespace, service: Service) -> FunctionSecret:
-    """Return the Secret of the function that a command names. Raises CommandError.
+def open_secret(args: Namespace, service: Service, owner: SecretOwner) -> FunctionSecret:
+    """Return a Secret for reading and writing. Raises CommandError.
 
     If a cluster is known, the user's own account is used, so that the control plane never sees the value.
+    A stage uses the control plane, which must know the stage's Secrets to delete them with the stage.
     """
-    if args.kube_context or args.namespace or (service.settings.cluster and not _has_tenant(service)):
-        return ClusterSecret(args, service)
-    return ServiceSecret(args, service)
+    may_use_cluster = service.settings.cluster and not stages.stage_of(owner.tenant)
+    if args.kube_context or args.namespace or (may_use_cluster and not _has_tenant(service)):
+        return ClusterSecret(args, service, owner)
+    return ServiceSecret(args, service, owner)
+
+
+def fetch_keys(service: Service, owner: SecretOwner, kube_context: str = "") -> list[str]:
+    """Return a Secret's keys. Raises CommandError.
+
+    The control plane is asked first, because a user who deploys need not have access to the cluster.
+    """
+    flags = Namespace(kube_context=kube_context, namespace="")
+    try:
+        return ServiceSecret(flags, service, owner).list_keys()
+    except UnreachableError:
+        raise
+    except CommandError:
+        if not (kube_context or service.settings.cluster):
+            raise
+    return ClusterSecret(flags, service, owner).list_keys()
 
 
 def _has_tenant(service: Service) -> bool:
@@ -46,9 +94,7 @@ def _has_tenant(service: Service) -> bool:
 
 def function_secret_name(name: str) -> str:
     """Return the name of a function's own Secret."""
-    from components import naming
-
-    return naming.function_secret(*name.split("/"))
+    return SecretOwner(*name.split("/")).secret_name
 
 
 def locate_secrets(args: Namespace, service: Service) -> tuple[Cluster, str, str]:
@@ -76,18 +122,16 @@ def _unknown_cluster_error(service: Service) -> CommandError:
 class ServiceSecret:
     """A Secret that the control plane writes. See FunctionSecret."""
 
-    def __init__(self, args: Namespace, service: Service) -> None:
-        self.function = service.qualify_name(args.name)
-        self.name = function_secret_name(self.function)
+    def __init__(self, args: Namespace, service: Service, owner: SecretOwner) -> None:
+        self.owner, self.name = owner, owner.secret_name
         self._service = service
         self._query = {"dry_run": getattr(args, "plan", False) and "true"}
         # Read first, so that a rejected token or an older control plane is reported before any prompt.
-        path = function_path(self.function, "secrets")
-        response = service.request("GET", path, accept=(404, 405))
+        response = service.request("GET", owner.path, accept=(404, 405))
         if response.is_unsupported:
             raise _unknown_cluster_error(service)
         if response.status != 200:
-            raise error_from_response(response, path)
+            raise error_from_response(response, owner.path)
         self._keys: list[str] = response.json()["keys"]
 
     def __str__(self) -> str:
@@ -99,7 +143,7 @@ class ServiceSecret:
 
     def write(self, key: str, value: bytes | None) -> None:
         """See FunctionSecret."""
-        method, path = "DELETE" if value is None else "PUT", function_path(self.function, "secrets", key)
+        method, path = "DELETE" if value is None else "PUT", self.owner.path + build_path(key)
         headers = {"Content-Type": "application/octet-stream"}
         self._service.request(method, path, value, query=self._query, headers=headers)
 
@@ -107,9 +151,8 @@ class ServiceSecret:
 class ClusterSecret:
     """A Secret that is written with the user's cluster account. See FunctionSecret."""
 
-    def __init__(self, args: Namespace, service: Service) -> None:
-        self.function = service.qualify_name(args.name)
-        self.name = function_secret_name(self.function)
+    def __init__(self, args: Namespace, service: Service, owner: SecretOwner) -> None:
+        self.owner, self.name = owner, owner.secret_name
         self._cluster, self._namespace, self._path = locate_secrets(args, service)
         # With a server-side dry run, the API server authorizes and validates a write without storing it.
         self._write_options = "?dryRun=All" if getattr(args, "plan", False) else ""

@@ -8,8 +8,11 @@ from enum import Enum, auto
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from components.stages import STAGE_ALLOWED, WILDCARD
 from kn_common import textfiles
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.spec_variables import find_variable_problems, variables_of
+from kn_lambda.stage_overrides import apply_override, is_stage_key, select_keys, to_snake_case
 
 MANIFESTS: Final = ("function.yaml", "function.yml")
 """Accepted file names, in order of precedence."""
@@ -28,13 +31,28 @@ _NUMERIC_SECTIONS: Final = (
     "try",
 )
 """Sections of `spec` that contain only numbers and booleans."""
-_STRING_SECTIONS: Final = ("runtime", "resources", "env", "source", "on", "eventing", "connections")
+_STRING_SECTIONS: Final = (
+    "runtime",
+    "resources",
+    "env",
+    "source",
+    "on",
+    "eventing",
+    "connections",
+    "secrets",
+)
 """Sections of `spec` that contain only strings. Quantities are strings."""
 _TOP_LEVEL_KEYS: Final = ("metadata", "spec")
 _METADATA_KEYS: Final = ("name", "namespace")
+_STAGES_EXAMPLE: Final = "stages: {staging: {env: {MODE: test}}, pr-*: {scaling: {maxReplicas: 1}}}"
+_STAGES_TYPO_RATIO: Final = 0.82
+"""High enough that the keys `status` and `tags` of other tools are still ignored."""
+_INDEXED_VARIABLE: Final = re.compile(r"env\[(?P<index>[0-9]+)\](?:\.name)?")
 
 _KeyPath = tuple[str | int, ...]
 """The keys and indexes that lead to a value."""
+_Problem = tuple[str, str, str]
+"""The path of a field, a message, and the field to show examples of."""
 
 _TAG: Final = "tag:yaml.org,2002:"
 _DECIMAL: Final = re.compile(r"-?(?:0|[1-9][0-9]{0,300}|(?=\.[0-9]))(?:\.[0-9]*(?:[eE][-+][0-9]+)?)?")
@@ -43,39 +61,76 @@ _TRUE: Final = ("true", "yes", "on")
 
 
 class Manifest(NamedTuple):
-    """A parsed function.yaml."""
+    """A parsed function.yaml, and the stage that it is read for."""
 
     path: Path
     document: dict[str, Any]
+    """The file's content, before any override is applied."""
     lines: Mapping[str, int]
     """The line of each key and list item, by its path, such as `spec.schedules[0].name`."""
+    stage: str = ""
+    """Empty for production."""
+
+    @property
+    def overrides(self) -> dict[str, Any]:
+        """The entries of `stages`."""
+        return self.document.get("stages") or {}
+
+    def merge_spec(self) -> dict[str, Any]:
+        """Return `spec` with the overrides of the stage."""
+        spec: dict[str, Any] = self.document.get("spec") or {}
+        for key in select_keys(self.overrides, self.stage):
+            spec = apply_override(spec, self.overrides[key] or {})
+        return spec
+
+    def locate(self, field: str) -> str:
+        """Return the path in the file of a field of the merged spec, such as `stages.staging.env.MODE`."""
+        sections = [f"stages.{key}" for key in reversed(select_keys(self.overrides, self.stage))]
+        if sections and (match := _INDEXED_VARIABLE.match(field)):  # Merging has changed the indexes.
+            names = list(variables_of(self.merge_spec().get("env")))[int(match["index"]) :]
+            field = f"env.{names[0]}{field[match.end() :]}" if names else field
+        ancestor = field.partition("[")[0]  # A list comes from one section as a whole.
+        while ancestor:
+            for section in (*sections, "spec"):
+                if self._find_own_line(f"{section}.{ancestor}"):
+                    return f"{section}.{field}"
+            ancestor = ancestor.rpartition(".")[0]
+        return f"spec.{field}"
 
     def find_line(self, field: str) -> int:
         """Return the line of a field, or of its nearest ancestor below the top level. 0 if there is none."""
-        snake_case = re.sub(r"[A-Z]", lambda match: f"_{match[0].lower()}", field)
         parent = field[: max(field.rfind("."), field.rfind("["), 0)]
-        line = self.lines.get(field) or self.lines.get(snake_case)
-        return line or (self.find_line(parent) if "." in parent else 0)
+        return self._find_own_line(field) or (self.find_line(parent) if "." in parent else 0)
+
+    def _find_own_line(self, field: str) -> int:
+        return self.lines.get(field) or self.lines.get(to_snake_case(field), 0)
 
     def describe_problem(self, field: str, problem: str, *, example_of: str = "") -> str:
-        """Return a message with a problem's line, followed by examples of a field under `spec`."""
+        """Return a message with a problem's line, followed by examples of `stages` or a field of `spec`."""
         from kn_lambda.function_schema import format_examples
 
-        examples = format_examples(re.split(r"[.\[]", example_of)[0]) if example_of else ()
+        section = re.split(r"[.\[]", example_of)[0]
+        examples = [_STAGES_EXAMPLE] if section == "stages" else format_examples(section) if section else []
         location = f"{self.path}:{line}" if (line := self.find_line(field)) else self.path
         return "\n  ".join([f"{location}: {problem}", *(f"example: {text}" for text in examples)])
 
 
-def read_manifest(folder: Path) -> dict[str, Any]:
-    """Return the document in a folder's function.yaml, or an empty dict. Raises CommandError."""
-    manifest = load_manifest(folder)
-    return manifest.document if manifest else {}
+def read_manifest(folder: Path, stage: str = "") -> dict[str, Any]:
+    """Return the document in a folder's function.yaml, or an empty dict. Raises CommandError.
+
+    The overrides of the stage are merged into `spec`. An empty stage means production.
+    """
+    manifest = load_manifest(folder, stage)
+    if not manifest:
+        return {}
+    document = {key: value for key, value in manifest.document.items() if key != "stages"}
+    return document | ({"spec": manifest.merge_spec()} if manifest.overrides else {})
 
 
-def load_manifest(folder: Path) -> Manifest | None:
+def load_manifest(folder: Path, stage: str = "") -> Manifest | None:
     """Parse a folder's function.yaml. Return None if the file does not exist.
 
-    The control plane validates the values. This function checks only the sections that flags are merged into.
+    The control plane validates the values. This function checks only what the CLI merges or converts.
     Raises CommandError.
     """
     path = next((folder / name for name in MANIFESTS if (folder / name).exists()), None)
@@ -96,11 +151,15 @@ def load_manifest(folder: Path) -> Manifest | None:
         raise CommandError(f"{path} is nested too deeply or refers to itself", Exit.USAGE_ERROR) from error
     if not isinstance(document, dict):
         raise CommandError(f"{path} must contain metadata and spec", Exit.USAGE_ERROR)
-    manifest = Manifest(path, document, reader.lines)
-    problems = [manifest.describe_problem(*entry) for entry in (*reader.problems, *_misplaced_keys(document))]
+    manifest = Manifest(path, document, reader.lines, stage)
+    problems = [manifest.describe_problem(*entry) for entry in reader.problems]
+    problems += [
+        manifest.describe_problem(field, problem, example_of=example_of)
+        for field, problem, example_of in _misplaced_keys(document)
+    ]
     problems = problems or [
-        manifest.describe_problem(field, problem, example_of=field.removeprefix("spec."))
-        for field, problem in _malformed_sections(document)
+        manifest.describe_problem(field, problem, example_of=example_of)
+        for field, problem, example_of in _malformed_sections(document)
     ]
     if problems:
         raise CommandError("\n".join(problems), Exit.USAGE_ERROR)
@@ -109,42 +168,53 @@ def load_manifest(folder: Path) -> Manifest | None:
     return manifest
 
 
-def _malformed_sections(document: Mapping[str, Any]) -> Iterator[tuple[str, str]]:
-    """Yield the path and the problem of each section that flags cannot be merged into."""
-    sections = {name: document.get(name) or {} for name in _TOP_LEVEL_KEYS}
-    if isinstance(spec := sections["spec"], dict):
-        sections |= {f"spec.{name}": spec.get(name) or {} for name in _MERGED_SECTIONS}
-        if not _is_valid_env(spec.get("env") or {}):
-            yield "spec.env", "spec.env must map names to values"
-        elif duplicate := _first_duplicate(spec.get("env")):
-            yield "spec.env", f"spec.env: {duplicate} is defined twice; remove one"
-    yield from (
-        (name, f"{name} must be a mapping") for name, value in sections.items() if not isinstance(value, dict)
-    )
+def _malformed_sections(document: Mapping[str, Any]) -> Iterator[_Problem]:
+    """Yield the problems that prevent merging overrides and flags."""
+    for name in (*_TOP_LEVEL_KEYS, "stages"):
+        if not isinstance(document.get(name) or {}, dict):
+            yield name, f"{name} must be a mapping", name
+    if isinstance(spec := document.get("spec"), dict):
+        yield from _malformed_spec(spec, "spec")
+    if isinstance(overrides := document.get("stages"), dict):
+        for key, override in overrides.items():
+            yield from _malformed_override(key, override)
 
 
-def variables_of(env: Any) -> dict[str, Any]:
-    """Return variables by name, for both forms that function.yaml allows."""
-    if isinstance(env, Mapping):
-        return dict(env)
-    return {
-        variable["name"]: variable.get(
-            "value", {key: value for key, value in variable.items() if key != "name"}
+def _malformed_override(key: str, override: Any) -> Iterator[_Problem]:
+    path = f"stages.{key}"
+    if not is_stage_key(key):
+        allowed = f"{STAGE_ALLOWED}, with {WILDCARD} for any characters"
+        yield path, f"stages: invalid stage {key!r}; allowed: {allowed}", "stages"
+    elif isinstance(override, dict):
+        if "spec" in override:
+            yield (
+                f"{path}.spec",
+                f"{path}.spec is not allowed; put its fields directly under {path}",
+                "stages",
+            )
+        yield from _malformed_spec(override, path)
+    elif override is not None:
+        yield path, f"{path} must be a mapping with fields of spec", "stages"
+
+
+def _malformed_spec(spec: Mapping[str, Any], path: str) -> Iterator[_Problem]:
+    if "stages" in spec:
+        yield (
+            f"{path}.stages",
+            f"{path}.stages is not allowed; move it to the top level, next to spec",
+            "stages",
         )
-        for variable in env or ()
-    }
-
-
-def variables_as_list(variables: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """Return the result of `variables_of` in the form of a container's `env`."""
-    return [
-        {"name": name, **value} if isinstance(value, Mapping) else {"name": name, "value": value}
-        for name, value in variables.items()
-    ]
+    for field, problem in find_variable_problems(spec, path):
+        yield field, problem, field.removeprefix(f"{path}.")
+    for name in _MERGED_SECTIONS:
+        if not isinstance(spec.get(name) or {}, dict):
+            yield f"{path}.{name}", f"{path}.{name} must be a mapping", name
 
 
 def _kind_of(key_path: _KeyPath) -> "_Kind":
     match key_path:
+        case ("stages", _, *rest):
+            return _kind_of(("spec", *rest))
         case ("spec", "jobs", "resources" | "nodeSelector" | "node_selector", *_):
             return _Kind.TEXT
         case ("spec", section, *_) if section in _NUMERIC_SECTIONS:
@@ -156,25 +226,19 @@ def _kind_of(key_path: _KeyPath) -> "_Kind":
     return _Kind.TEXT
 
 
-def _misplaced_keys(document: dict[str, Any]) -> list[tuple[str, str]]:
-    """Return misspelled or misplaced top-level keys with their errors. Other unknown keys are ignored."""
-    problems = []
-    for name in document:
-        if name in (*_TOP_LEVEL_KEYS, "apiVersion", "kind"):
+def _misplaced_keys(document: dict[str, Any]) -> Iterator[_Problem]:
+    """Yield the problems of misspelled or misplaced top-level keys. Other unknown keys are ignored."""
+    spec_keys = (*_NUMERIC_SECTIONS, *_STRING_SECTIONS, "schedules", "answers", "canary")
+    for name, value in document.items():
+        if name in (*_TOP_LEVEL_KEYS, "stages", "apiVersion", "kind"):
             continue
-        if matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
-            problems.append((name, f"unknown key {name}; did you mean {matches[0]}?"))
-        elif name in (
-            *_NUMERIC_SECTIONS,
-            *_STRING_SECTIONS,
-            *_METADATA_KEYS,
-            "schedules",
-            "answers",
-            "canary",
-        ):
+        if isinstance(value, dict) and get_close_matches(name.lower(), ["stages"], 1, _STAGES_TYPO_RATIO):
+            yield name, f"unknown key {name}; did you mean stages?", "stages"
+        elif matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
+            yield name, f"unknown key {name}; did you mean {matches[0]}?", ""
+        elif name in (*spec_keys, *_METADATA_KEYS):
             section = "metadata" if name in _METADATA_KEYS else "spec"
-            problems.append((name, f"{name} is not allowed at the top level; move it under {section}"))
-    return problems
+            yield name, f"{name} is not allowed at the top level; move it under {section}", ""
 
 
 def _describe_yaml_error(text: str, error: Any) -> str:
@@ -188,19 +252,6 @@ def _describe_yaml_error(text: str, error: Any) -> str:
     remedy = f"; quote strings that start with {special}" if special else ""
     remedy = "; indent with spaces, not tabs" if "\t" in characters else remedy
     return f"{error.problem.removeprefix('but ')} in line {error.problem_mark.line + 1}{remedy}"
-
-
-def _first_duplicate(env: Any) -> str:
-    """Return the first duplicate name in a list of variables, or "" if there is none."""
-    names = [str(variable["name"]) for variable in env] if isinstance(env, list) else []
-    return next((name for index, name in enumerate(names) if name in names[:index]), "")
-
-
-def _is_valid_env(env: Any) -> bool:
-    """Return whether a value is a mapping of variables, or a list as in a container spec."""
-    return isinstance(env, dict) or (
-        isinstance(env, list) and all(isinstance(variable, dict) and "name" in variable for variable in env)
-    )
 
 
 class _Kind(Enum):
@@ -240,13 +291,18 @@ class _LiteralYamlReader:
         if tag == "map":
             return self._read_mapping(node, key_path)
         if tag == "seq":
-            for index, item in enumerate(node.value):
-                self.lines[_format_path((*key_path, index))] = item.start_mark.line + 1
-            return [self._read_value(item, (*key_path, index)) for index, item in enumerate(node.value)]
+            return [self._read_item(item, (*key_path, index)) for index, item in enumerate(node.value)]
         if isinstance(node.value, str) and tag in ("null", "str", "bool", "int", "float"):
             return self._read_scalar(tag, node.value, key_path, is_plain=not node.style)
         self._report(key_path, f"unsupported tag {tag}; remove the tag")
         return None
+
+    def _read_item(self, node: Any, key_path: _KeyPath) -> Any:
+        value = self._read_value(node, key_path)
+        self.lines[_format_path(key_path)] = node.start_mark.line + 1
+        if key_path[-2:-1] == ("env",) and isinstance(value, dict):  # Errors also refer to it by its name.
+            self.lines[_format_path((*key_path[:-1], str(value.get("name"))))] = node.start_mark.line + 1
+        return value
 
     def _read_mapping(self, node: Any, key_path: _KeyPath) -> dict[str, Any]:
         mapping: dict[str, Any] = {}

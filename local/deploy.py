@@ -8,9 +8,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, NoReturn
 
+from components import naming
 from kn_common import textfiles
 from kn_lambda.errors import CommandError
 from kn_lambda.function_yaml import read_manifest
+from kn_lambda.spec_variables import choose_secrets, expand_secrets
 from local.client import JOBS, SERVICES, TENANT, TRIGGERS, Client, selector, source_prefix
 from local.emulator.addresses import NAMESPACE, SOURCE_BUCKET
 from local.event_recorder import EventRecorder, RecordedEvent
@@ -25,6 +27,7 @@ _DEFAULT_TIMEOUT = 60
 _CORE_OBJECTS = [
     f"/api/v1/namespaces/{NAMESPACE}/{name}" for name in ("pods", "configmaps", "serviceaccounts")
 ]
+_SECRETS = f"/api/v1/namespaces/{NAMESPACE}/secrets"
 _POLL_SECONDS = 1.0
 """Interval in seconds for checking whether an event has become a dead letter."""
 
@@ -162,8 +165,21 @@ class Deployment:
         if not self.example.spec:
             return await self._request("build.start", {})
         location = {"bucket": SOURCE_BUCKET, "key": source_prefix(self.example.parser_id)}
-        spec = {**self.example.spec, "source": {"type": "s3", "s3": location}}
+        spec = {**await self._expand_secrets(), "source": {"type": "s3", "s3": location}}
         return await self._request("command.function.deploy", {"spec": spec}, TYPE_PREFIX)
+
+    async def _expand_secrets(self) -> dict[str, Any]:
+        """Return the example's spec with references in place of `secrets`. Raises DeployFailed."""
+        keys, function = self.example.spec.get("secrets") or (), self.example.parser_id
+        secrets = (await self._client.api("GET", _SECRETS))["items"] if keys else []
+        stored = {secret["metadata"]["name"]: secret.get("data") or {} for secret in secrets}
+        own_keys = stored.get(naming.function_secret(TENANT, function), ())
+        secrets_by_key = choose_secrets(f"{TENANT}/{function}", keys, own_keys)
+        for key, secret in secrets_by_key.items():
+            if key not in stored.get(secret, ()):
+                command = f"secret set {TENANT}/{function} {key}"
+                self._fail(f"the secret {key} has no value; store it with `kn-lambda {command}`")
+        return expand_secrets(self.example.spec, secrets_by_key)
 
     async def call(self, phase: Phase = Phase.FIRST_CALL) -> None:
         """Send a parser.start event through the Broker and store the function's result.

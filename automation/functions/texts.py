@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from components import naming
+from components import naming, stages
 
 # Descriptions of a function's state.
 #
@@ -39,11 +39,22 @@ def secret_set_command(name: str, secret: str, key: str) -> str:
 
     The result is empty if `secret set` cannot write this Secret or key.
     """
-    tenant, function = name.split("/")
-    for owner in (function, secret.removeprefix(naming.secret_prefix(tenant))):
-        if naming.function_secret(tenant, owner) == secret and VARIABLE_NAME.fullmatch(key):
-            return f"secret set {tenant}/{owner} {key}"
+    tenant_id, function = name.split("/")
+    if not VARIABLE_NAME.fullmatch(key):
+        return ""
+    if secret == naming.shared_secret(tenant_id):
+        return secret_command("set", tenant_id, "", key)
+    for owner in (function, secret.removeprefix(naming.secret_prefix(tenant_id))):
+        if naming.function_secret(tenant_id, owner) == secret:
+            return secret_command("set", tenant_id, owner, key)
     return ""
+
+
+def secret_command(action: str, tenant_id: str, function: str, key: str) -> str:
+    """Return the `kn-lambda` arguments that change a secret. An empty `function` selects a shared one."""
+    tenant, stage = stages.split_tenant(tenant_id)
+    words = [f"{tenant}/{function}", key] if function else ["--shared", key, "--tenant", tenant]
+    return " ".join(["secret", action, *words, *(("--stage", stage) if stage else ())])
 
 
 def describe_rollout_traffic(rollout: Mapping[str, Any] | None) -> str:

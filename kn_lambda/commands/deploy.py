@@ -12,16 +12,17 @@ from components import stages
 from kn_lambda import function_names, git, rollout
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.build import follow_build
-from kn_lambda.commands.missing_secrets import require_secrets
+from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
 from kn_lambda.commands.runs_check import print_waiting_runs, suggest_check
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import parse_duration
 from kn_lambda.function_checks import explain_rejection, find_warnings
 from kn_lambda.function_secrets import function_secret_name
-from kn_lambda.function_yaml import read_manifest, variables_as_list, variables_of
+from kn_lambda.function_yaml import read_manifest
 from kn_lambda.gitignore import remedy_for_missing
 from kn_lambda.output import Output
 from kn_lambda.plans import notes_of, print_reply, send_change
+from kn_lambda.spec_variables import expand_secrets, reference_secret, variables_as_list, variables_of
 
 AUTO: Final = "auto"
 """Flag value that restores the default."""
@@ -39,7 +40,7 @@ def deploy(args: Namespace, output: Output, shared: Service | None = None) -> in
     with contextlib.nullcontext(shared) if shared else connect_service(args) as service:
         name, data, excluded = prepare_deployment(args, service, output)
         data |= git.commit_of(args)
-        with rollout.explain_interrupt(name), explain_rejection(_function_folder(args)):
+        with rollout.explain_interrupt(name), explain_rejection(_function_folder(args), _stage_of(name)):
             reply = send_change(service, EVENT_TYPE, data, args, name)
         if reply["status"] in ("planned", "parked") or args.no_wait:
             status = print_reply(reply, output, [name], service)
@@ -119,21 +120,23 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
             f"{folder} does not exist; specify a folder that contains code", Exit.USAGE_ERROR, "init hello"
         )
     has_folder = not (args.image and args.folder == ".")
-    manifest = read_manifest(_function_folder(args)) if has_folder else {}
-    metadata, spec = dict(manifest.get("metadata") or {}), dict(manifest.get("spec") or {})
+    metadata = dict(read_manifest(_function_folder(args)).get("metadata") or {}) if has_folder else {}
     short_name = args.name or function_names.name_from_metadata(metadata)
     if not short_name:
         short_name = function_names.name_from_folder(folder)
         if short_name not in (folder.resolve().name, folder.resolve().stem):
             output.info(f"using the function name {short_name}; to choose another, use --name NAME")
     name = service.qualify_name(short_name)
+    spec = (
+        dict(read_manifest(_function_folder(args), _stage_of(name)).get("spec") or {}) if has_folder else {}
+    )
     function_secret = function_secret_name(name)
     # The control plane stores values from function.yaml and from flags separately. Older versions read only
     # the merged `spec`.
     layers = {"flags": apply_flags({}, args, function_secret), "unset": _unset_paths(args)}
     if has_folder:
         layers["file"] = {key: value for key, value in spec.items() if key != "source"}
-    if "env" not in spec and (args.env or args.secret or args.unset):
+    if not {"env", "secrets"} & spec.keys() and (args.env or args.secret or args.unset):
         spec["env"] = _fetch_current_variables(service, name)
     spec = apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
@@ -144,7 +147,7 @@ def _time_to_live(args: Namespace, name: str) -> dict[str, int]:
     """Return the event's field for `--ttl`, if it is set. Raises CommandError."""
     if args.ttl is None:
         return {}
-    if not stages.stage_of(name.partition("/")[0]):
+    if not _stage_of(name):
         raise CommandError(
             "--ttl deletes a stage, so it requires --stage NAME, such as pr-12", Exit.USAGE_ERROR
         )
@@ -159,6 +162,10 @@ def _time_to_live(args: Namespace, name: str) -> dict[str, int]:
     return {"ttl_seconds": seconds}
 
 
+def _stage_of(name: str) -> str:
+    return stages.stage_of(name.partition("/")[0])
+
+
 def _function_folder(args: Namespace) -> Path:
     """Return the folder with the function's function.yaml. The argument may also be a single file."""
     path = Path(args.folder)
@@ -169,7 +176,7 @@ def _fetch_current_variables(service: Service, name: str) -> dict[str, Any]:
     """Fetch a function's current variables, because the flags change individual variables."""
     configuration = service.find(function_path(name)).get("configuration", {})
     secrets = {
-        secret["name"]: {"valueFrom": {"secretKeyRef": {"name": secret["secret"], "key": secret["key"]}}}
+        secret["name"]: reference_secret(secret["secret"], secret["key"])
         for secret in configuration.get("secrets", ())
     }
     return {**configuration.get("env", {}), **secrets}
@@ -194,7 +201,7 @@ def apply_flags(spec: dict[str, Any], args: Namespace, function_secret: str) -> 
     secrets = [entry if "=" in entry else f"{entry}={function_secret}/{entry}" for entry in args.secret]
     for name, reference in _parse_pairs(secrets, "--secret", "KEY, or KEY=SECRET/ENTRY").items():
         secret, _, key = reference.partition("/")
-        variables[name] = {"valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}
+        variables[name] = reference_secret(secret, key)
     for name in args.unset:
         variables.pop(name, None)
     if variables or args.unset:
@@ -243,7 +250,7 @@ def plan(args: Namespace, output: Output) -> int:
     vars(args).update(plan=True, plan_id="", id="", reason="")
     with connect_service(args) as service:
         name, data, _ = prepare_deployment(args, service, output)
-        with explain_rejection(_function_folder(args)):
+        with explain_rejection(_function_folder(args), _stage_of(name)):
             reply = send_change(service, EVENT_TYPE, data, args, name)
     print_reply(reply, output, [name])
     suggest_check(reply, args, name, output)
@@ -262,9 +269,15 @@ def prepare_deployment(
     """Upload the code. Return the function's name, the event data and the excluded files."""
     name, data = build_event_data(args, service, output)
     if "file" in data["layers"] and Path(args.folder).is_dir():
-        for warning in find_warnings(Path(args.folder)):
+        for warning in find_warnings(Path(args.folder), _stage_of(name)):
             output.warn(warning)
     require_secrets(args, service, name, data["layers"], output)
+    if "file" in data["layers"]:
+        secrets, missing = resolve_secrets(service, name, data["spec"].get("secrets") or ())
+        from_flags = variables_of(data["layers"]["flags"].get("env"))
+        report_missing_values(args, name, [key for key in missing if key not in from_flags], output)
+        data["spec"] = expand_secrets(data["spec"], secrets)
+        data["layers"]["file"] = expand_secrets(data["layers"]["file"], secrets)
     if args.image:
         data["spec"]["source"] = {"type": "image", "image": _parse_image(args.image)}
         return name, data, ()

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
+from components import stages
 from components.manifests.function import WEB
 from kn_lambda import child_processes
 from kn_lambda.dev_debugging import Debugger, Terminal
@@ -30,6 +31,7 @@ from kn_lambda.function_names import find_function_folders, name_from_folder
 from kn_lambda.function_yaml import MANIFESTS, read_manifest
 from kn_lambda.output import Output
 from kn_lambda.project_files import collect_contents
+from kn_lambda.settings import parse_stage
 
 _DEFAULT_PORT: Final = 8080
 _STOP_SECONDS: Final = 7
@@ -54,13 +56,21 @@ def dev(args: Namespace, output: Output) -> int:
     root = Path(args.folder).resolve()
     if not root.is_dir():
         raise CommandError(f"{args.folder} is not a folder", Exit.USAGE_ERROR, "init hello")
+    args.stage = _select_stage(args)
     folders = [] if args.handler else _find_application(root)
     child_processes.exit_on_signals()
     if folders:
-        _run_application(root, _name_functions(folders, output), args, output)
+        _run_application(root, _name_functions(folders, args.stage, output), args, output)
     else:
         _run_function(root, args, output)
     return Exit.DONE
+
+
+def _select_stage(args: Namespace) -> str:
+    """Return the stage from the flag or its variable, or "" for production. Raises CommandError."""
+    if args.stage is not None:
+        return parse_stage(args.stage, "--stage")
+    return parse_stage(os.environ.get(stages.VARIABLE) or stages.PRODUCTION, stages.VARIABLE)
 
 
 def _find_application(root: Path) -> list[Path]:
@@ -81,7 +91,7 @@ def _run_function(folder: Path, args: Namespace, output: Output) -> None:
     name, ports = _function_name(folder), Ports()
     event = read_data(args.event) if args.event else None
     port = ports.take(_DEFAULT_PORT if args.port is None else args.port, is_required=args.port is not None)
-    if _is_durable(folder, args.handler):  # Fail now, because no file change can fix this.
+    if _is_durable(folder, args.handler, args.stage):  # Fail now, because no file change can fix this.
         raise CommandError(
             f"{folder.name} is a durable function and needs a platform to store its runs; start one with "
             f"`kn-lambda run` in another terminal, then deploy {folder.name} after each change",
@@ -108,6 +118,7 @@ def _run_function(folder: Path, args: Namespace, output: Output) -> None:
             output=output,
             announce=announce,
             handler=args.handler,
+            stage=args.stage,
             debugger=debugger,
         ).run()
 
@@ -145,6 +156,7 @@ def _run_application(root: Path, folders: Mapping[str, Path], args: Namespace, o
                 server=server,
                 output=prefixed,
                 announce=functools.partial(_announce_url, router.targets[name].port, prefixed),
+                stage=args.stage,
                 debugger=debuggers.get(name),
             )
         )
@@ -184,7 +196,7 @@ def _run_all(runners: Sequence[FunctionRunner]) -> None:
             thread.join(max(0, deadline - time.monotonic()))
 
 
-def _name_functions(folders: Sequence[Path], output: Output) -> dict[str, Path]:
+def _name_functions(folders: Sequence[Path], stage: str, output: Output) -> dict[str, Path]:
     """Return the folders that can run here, by function name. Raises CommandError."""
     by_name: dict[str, Path] = {}
     for folder in folders:
@@ -196,7 +208,7 @@ def _name_functions(folders: Sequence[Path], output: Output) -> dict[str, Path]:
                 "set a different `metadata.name` in the function.yaml of one of them",
             )
         with contextlib.suppress(CommandError):  # Its runner reports the error, and waits for a fix.
-            if _is_durable(folder, ""):
+            if _is_durable(folder, "", stage):
                 output.warn(f"{name} is not started, because a durable function needs `kn-lambda run`")
                 continue
         by_name[name] = folder
@@ -211,8 +223,8 @@ def _function_name(folder: Path) -> str:
     return folder.name
 
 
-def _is_durable(folder: Path, handler: str) -> bool:
-    spec = read_spec(folder)
+def _is_durable(folder: Path, handler: str, stage: str) -> bool:
+    spec = read_spec(folder, stage)
     return is_durable(spec, collect_contents(folder, resolve_handler(spec, handler)).durable)
 
 

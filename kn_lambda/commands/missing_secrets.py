@@ -1,15 +1,15 @@
-"""Finds references to missing Secrets or keys, using the user's cluster credentials."""
+"""Resolves the names in `spec.secrets`, and finds references to missing Secrets or keys."""
 
 from argparse import Namespace
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from automation.functions.texts import secret_set_command
+from automation.functions.texts import secret_command, secret_set_command
 from kn_lambda.client import Service, build_path, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_secrets import locate_secrets
-from kn_lambda.function_yaml import variables_of
+from kn_lambda.function_secrets import SecretOwner, fetch_keys, locate_secrets
 from kn_lambda.output import Output
+from kn_lambda.spec_variables import choose_secrets, variables_of
 
 Reference = tuple[str, str]
 """The name of a Secret, and one of its keys."""
@@ -18,8 +18,37 @@ _TIMEOUT_SECONDS: Final = 10
 """Timeout for each read. The check is optional, so an unreachable cluster must not block a deployment."""
 
 
+def resolve_secrets(
+    service: Service, name: str, keys: Collection[str], kube_context: str = ""
+) -> tuple[dict[str, str], list[str]]:
+    """Return the Secret for each name in `spec.secrets`, and the names without a value.
+
+    Raises CommandError if the keys of the Secrets cannot be listed.
+    """
+    tenant, function = name.split("/")
+    own_keys = fetch_keys(service, SecretOwner(tenant, function), kube_context) if keys else []
+    others = [key for key in keys if key not in own_keys]
+    shared_keys = fetch_keys(service, SecretOwner(tenant), kube_context) if others else []
+    return choose_secrets(name, keys, own_keys), [key for key in others if key not in shared_keys]
+
+
+def report_missing_values(args: Namespace, name: str, keys: Collection[str], output: Output) -> None:
+    """Raise CommandError for the names in `spec.secrets` that have no value. A dry run only warns."""
+    tenant, function = name.split("/")
+    message = "\n".join(
+        f"{name} lists {key} in secrets, but no value is stored\n"
+        f"  to store a shared value: kn-lambda {secret_command('set', tenant, '', key)}\n"
+        f"  or a value for this function only: kn-lambda {secret_command('set', tenant, function, key)}"
+        for key in keys
+    )
+    if keys and not args.plan:
+        raise CommandError(f"{message}\nnothing was built or deployed", Exit.FAILED)
+    if keys:
+        output.warn(message)
+
+
 def find_missing(args: Namespace, service: Service, references: Collection[Reference]) -> set[Reference]:
-    """Return the references that do not exist. Raises CommandError if the Secrets cannot be read."""
+    """Return the references that do not exist. Raises CommandError if the user cannot read the Secrets."""
     cluster, _, path = locate_secrets(args, service)
     secrets = {
         name: cluster.request("get", path + build_path(name), timeout=_TIMEOUT_SECONDS) or {}

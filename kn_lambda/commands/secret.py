@@ -1,20 +1,26 @@
-"""`secret set|ls|rm`: manage a function's secret environment variables.
+"""`secret set|ls|rm`: manage secret environment variables.
 
-Each function has one Secret. See `kn_lambda.function_secrets` for how it is written.
+Each function has one Secret, and each stage of a tenant has one that its functions share. See
+`kn_lambda.function_secrets` for how they are written.
 """
 
+import contextlib
 import shlex
 from argparse import Namespace
+from dataclasses import replace
+from pathlib import Path
 
-from automation.functions.texts import VARIABLE_NAME
+from automation.functions.texts import VARIABLE_NAME, secret_command, secret_references
+from components import stages
 from kn_lambda import conditions, prompts, rollout
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.secret_rotation import Restart, find_consumers, preview_restarts, restart_consumers
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of
-from kn_lambda.function_secrets import FunctionSecret, open_secret
-from kn_lambda.output import Output
+from kn_lambda.function_names import folder_of, qualify_name, qualify_tenant
+from kn_lambda.function_secrets import FunctionSecret, SecretOwner, open_secret
+from kn_lambda.function_yaml import read_manifest
+from kn_lambda.output import Output, summarize_names
 
 
 def set_value(args: Namespace, output: Output) -> None:
@@ -27,7 +33,7 @@ def set_value(args: Namespace, output: Output) -> None:
             "pass only the key, not the value: arguments are visible to other users and are saved in the "
             "shell history",
             Exit.USAGE_ERROR,
-            f"secret set {args.name} {args.key.partition('=')[0]}{_cluster_flags(args)}",
+            _format_command(args, "set", args.key.partition("=")[0]),
         )
     if not VARIABLE_NAME.fullmatch(args.key):
         raise CommandError(
@@ -36,7 +42,7 @@ def set_value(args: Namespace, output: Output) -> None:
         )
     rollout.deadline(args.timeout)  # Reject an invalid timeout before the value is stored.
     with connect_service(args) as service:
-        secret = open_secret(args, service)
+        secret = open_secret(args, service, _find_owner(args, service))
         value = prompts.read_secret(f"value for {args.key}", may_ask=not args.no_input)
         if b"\0" in value:
             raise CommandError(
@@ -52,9 +58,27 @@ def set_value(args: Namespace, output: Output) -> None:
     output.result(result, "", [f"{secret.name}/{args.key}"])
 
 
+def _find_owner(args: Namespace, service: Service) -> SecretOwner:
+    """Return the owner of the Secret that the arguments select. Raises CommandError."""
+    if args.shared and args.name:
+        raise CommandError(
+            f"--shared applies to all functions of a tenant; remove either {args.name} or --shared",
+            Exit.USAGE_ERROR,
+        )
+    settings = replace(service.settings, third_party=args.third_party or service.settings.third_party)
+    if not args.shared:
+        return SecretOwner(*qualify_name(args.name, settings).split("/"))
+    if not settings.third_party:
+        raise CommandError(
+            "no tenant specified for --shared: use --tenant TENANT, or set KN_LAMBDA_THIRD_PARTY",
+            Exit.USAGE_ERROR,
+        )
+    return SecretOwner(qualify_tenant(settings.third_party, settings))
+
+
 def _preview_set(service: Service, secret: FunctionSecret, args: Namespace, output: Output) -> None:
     """Print where the value would be stored, and which functions would restart."""
-    names = find_consumers(service, secret.function, secret.name, args.key)
+    names = find_consumers(service, secret.owner, args.key)
     if args.no_restart:
         restarts = [Restart(name, "skipped") for name in names]
     else:
@@ -72,12 +96,12 @@ def _preview_set(service: Service, secret: FunctionSecret, args: Namespace, outp
 def _apply_value(service: Service, secret: FunctionSecret, args: Namespace, output: Output) -> list[Restart]:
     """Restart the functions that use the stored key. If none do, print how to use it."""
     try:
-        names = find_consumers(service, secret.function, secret.name, args.key)
+        names = find_consumers(service, secret.owner, args.key)
     except CommandError as error:
         message = f"the value is stored, but no function was restarted: {error.message}"
-        raise CommandError(message, error.status, f"restart {secret.function}") from error
+        raise CommandError(message, error.status, f"restart {secret.owner.full_name or 'NAME'}") from error
     if not names:
-        output.info(f"  next: kn-lambda deploy {folder_of(args.name)} --secret {args.key}")
+        _explain_unused(service, secret.owner, args, output)
     elif args.no_restart:
         output.info("  running instances keep the old value")
         conditions.print_next_commands((f"restart {name}" for name in names), output)
@@ -86,32 +110,71 @@ def _apply_value(service: Service, secret: FunctionSecret, args: Namespace, outp
     return restart_consumers(service, names, args.key, deadline, output)
 
 
+def _explain_unused(service: Service, owner: SecretOwner, args: Namespace, output: Output) -> None:
+    """Print how to use a value that no function references."""
+    key = args.key
+    if not owner.function:
+        output.info(f"  next: deploy the functions that have `secrets: [{key}]` under spec in function.yaml")
+        return
+    if _uses_shared_value(service, owner, key):
+        shared = SecretOwner(owner.tenant)
+        output.info(f"  {owner.full_name} uses the shared value of {key} until its next deployment")
+        output.info(f"  to use the new value: kn-lambda {_deploy_command(owner, args)}")
+        output.info(
+            f"  to change the shared value instead: kn-lambda {secret_command('rm', *owner, key)} && "
+            f"kn-lambda {secret_command('set', *shared, key)}"
+        )
+    else:
+        flag = "" if key in _listed_secrets(owner, args) else f" --secret {key}"
+        output.info(f"  next: kn-lambda {_deploy_command(owner, args)}{flag}")
+
+
+def _uses_shared_value(service: Service, owner: SecretOwner, key: str) -> bool:
+    with contextlib.suppress(CommandError):  # The value is stored, so the command must not fail.
+        details = service.find(function_path(owner.full_name))
+        return bool(details) and f"{SecretOwner(owner.tenant).secret_name}/{key}" in secret_references(
+            details
+        )
+    return False
+
+
+def _listed_secrets(owner: SecretOwner, args: Namespace) -> list[str]:
+    """Return `spec.secrets` of the function's folder, if that folder is known and valid."""
+    with contextlib.suppress(CommandError):
+        manifest = read_manifest(Path(*shlex.split(folder_of(args.name))), stages.stage_of(owner.tenant))
+        return (manifest.get("spec") or {}).get("secrets") or []
+    return []
+
+
+def _deploy_command(owner: SecretOwner, args: Namespace) -> str:
+    stage = stages.stage_of(owner.tenant)
+    return f"deploy {folder_of(args.name)}" + (f" --stage {stage}" if stage else "")
+
+
 def list_keys(args: Namespace, output: Output) -> None:
     """List the keys, without their values."""
     with connect_service(args) as service:
-        secret = open_secret(args, service)
+        secret = open_secret(args, service, _find_owner(args, service))
         keys = secret.list_keys()
     output.result(keys, "\n".join(keys), keys)
     if not keys:
-        output.info(f"{secret.function} has no secrets")
+        owner = secret.owner
+        output.info(
+            f"{owner.full_name} has no secrets" if owner.function else f"{owner.tenant} has no shared secrets"
+        )
 
 
 def remove(args: Namespace, output: Output) -> None:
-    """Delete a value that the function does not use."""
+    """Delete a value that no function uses."""
     with connect_service(args) as service:
-        secret = open_secret(args, service)
+        secret = open_secret(args, service, _find_owner(args, service))
         if args.key not in secret.list_keys():
             raise CommandError(
                 f"key {args.key} not found in {secret}",
                 Exit.UNKNOWN,
-                f"secret ls {args.name}{_cluster_flags(args)}",
+                _format_command(args, "ls"),
             )
-        if args.key in _keys_in_use(service, secret):
-            raise CommandError(
-                f"cannot delete {args.key}: {secret.function} uses it and could not start without it",
-                Exit.USAGE_ERROR,
-                f"deploy {folder_of(args.name)} --unset {args.key}",
-            )
+        _require_unused(service, secret.owner, args)
         secret.write(args.key, None)
     if args.plan:
         message = f"{args.key} would be deleted from {secret}"
@@ -121,13 +184,38 @@ def remove(args: Namespace, output: Output) -> None:
     output.info(f"deleted {args.key}")
 
 
-def _keys_in_use(service: Service, secret: FunctionSecret) -> set[str]:
-    """Return the keys that the function's variables reference."""
-    references = service.find(function_path(secret.function)).get("configuration", {}).get("secrets", ())
-    return {reference["key"] for reference in references if reference["secret"] == secret.name}
+def _require_unused(service: Service, owner: SecretOwner, args: Namespace) -> None:
+    """Raise CommandError if a function references the key."""
+    key, shared = args.key, SecretOwner(owner.tenant)
+    if owner.function and key in _keys_in_use(service, owner):
+        deploy = _deploy_command(owner, args)
+        hint = f"{deploy} --unset {key}"
+        if key in _listed_secrets(owner, args):
+            hint = (
+                f"remove it from secrets in function.yaml, and run: kn-lambda {deploy}\n  or switch to the "
+                f"shared value first: kn-lambda {deploy} --secret {key}={shared.secret_name}/{key}"
+            )
+        raise CommandError(
+            f"cannot delete {key}: {owner.full_name} uses it and could not start without it",
+            Exit.USAGE_ERROR,
+            hint,
+        )
+    if not owner.function and (names := find_consumers(service, owner, key)):
+        raise CommandError(
+            f"cannot delete {key}: it is used by {summarize_names(names)}, which could not start without it",
+            Exit.USAGE_ERROR,
+            "remove it from secrets in the function.yaml of each function, and deploy them first",
+        )
 
 
-def _cluster_flags(args: Namespace) -> str:
-    """Return the flags that selected the cluster, for use in a hint."""
-    flags = {"--kube-context": args.kube_context, "--namespace": args.namespace}
-    return "".join(f" {flag} {shlex.quote(value)}" for flag, value in flags.items() if value)
+def _keys_in_use(service: Service, owner: SecretOwner) -> set[str]:
+    """Return the keys of a function's own Secret that its variables reference."""
+    references = service.find(function_path(owner.full_name)).get("configuration", {}).get("secrets", ())
+    return {reference["key"] for reference in references if reference["secret"] == owner.secret_name}
+
+
+def _format_command(args: Namespace, action: str, *keys: str) -> str:
+    """Return a `secret` command for the Secret that the arguments select, for use in a hint."""
+    flags = {"--tenant": args.third_party, "--kube-context": args.kube_context, "--namespace": args.namespace}
+    selected = (f"{flag} {shlex.quote(value)}" for flag, value in flags.items() if value)
+    return " ".join(["secret", action, "--shared" if args.shared else args.name, *keys, *selected])

@@ -10,6 +10,7 @@ from kn_lambda.client import Service, function_path
 from kn_lambda.commands.restart import request_restart, wait_for_restart
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import name_of
+from kn_lambda.function_secrets import SecretOwner
 from kn_lambda.output import Output
 from kn_lambda.plans import other_user_flag
 from kn_lambda.restoration import all_functions
@@ -31,13 +32,13 @@ class Restart:
         return {"name": self.name, "result": self.result, "message": self.message or None, **details}
 
 
-def find_consumers(service: Service, owner: str, secret: str, key: str) -> list[str]:
+def find_consumers(service: Service, owner: SecretOwner, key: str) -> list[str]:
     """Return the functions that use a key of `owner`'s Secret. Raises CommandError."""
-    reference = f"{secret}/{key}"
+    reference = f"{owner.secret_name}/{key}"
     # An older control plane omits secret references from the function list, but includes them in a function's
     # details.
-    owner_details = service.find(function_path(owner))
-    names = [owner] if owner_details and reference in secret_references(owner_details) else []
+    owner_details = service.find(function_path(owner.full_name)) if owner.function else {}
+    names = [owner.full_name] if owner_details and reference in secret_references(owner_details) else []
     names += (
         name_of(function) for function in all_functions(service) if reference in function.get("secrets", ())
     )

@@ -2,6 +2,7 @@
 
 import os
 import threading
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
@@ -54,7 +55,9 @@ class Connection(Service):
         values = unwrap(config)
         flags = {key: values.get(key) for key in ("server", "context", "token")}
         settings = resolve_settings({**flags, "third_party": values.get("tenant")}, os.environ, Path.cwd())
-        super().__init__(settings, progress.report)
+        # Only a resource's input selects a stage. Otherwise a changed context would replace its function.
+        origins = {key: origin for key, origin in settings.origins.items() if key != "stage"}
+        super().__init__(replace(settings, stage="", origins=origins), progress.report)
         self.canceled = canceled
         self.kube_context: str = values.get("kubeContext", "")
 

@@ -18,15 +18,17 @@ from engine.values.model import contains_unknown
 from kn_common.kubernetes_client import progress
 from kn_lambda import git, rollout
 from kn_lambda.commands.deploy import apply_flags, wait_for_deployment
-from kn_lambda.commands.missing_secrets import require_secrets
+from kn_lambda.commands.missing_secrets import report_missing_values, require_secrets, resolve_secrets
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.flags import default_flags
+from kn_lambda.function_checks import explain_rejection, find_warnings
 from kn_lambda.function_secrets import function_secret_name
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, sanitize
 from kn_lambda.plans import other_user_flag, send_change, show_plan
 from kn_lambda.pulumi.connection import Connection
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
+from kn_lambda.spec_variables import expand_secrets
 from kn_lambda.uploads import find_current, pack_code, upload
 
 _EVENT_TYPE: Final = "function.deploy"
@@ -35,7 +37,7 @@ _UNKNOWN_VALUE: Final = "[unknown]"
 _CANCEL_POLL_SECONDS: Final = 0.1
 
 
-def read_source_manifest(path: str) -> dict[str, Any]:
+def read_source_manifest(path: str, stage: str = "") -> dict[str, Any]:
     """Return the function.yaml that belongs to a folder or file. Raises CommandError."""
     source = Path(path)
     if not source.exists():
@@ -43,15 +45,23 @@ def read_source_manifest(path: str) -> dict[str, Any]:
             f"path {path!r} does not exist; specify a folder that contains code, relative to {Path.cwd()}",
             Exit.USAGE_ERROR,
         )
-    return read_manifest(source if source.is_dir() else source.parent)
+    return read_manifest(_function_folder(path), stage)
+
+
+def _function_folder(path: str) -> Path:
+    return Path(path) if Path(path).is_dir() else Path(path).parent
 
 
 def hash_source(connection: Connection, name: str, inputs: Properties) -> str:
-    """Return a hash of the code and of function.yaml. Uploads nothing. Raises CommandError."""
-    file_spec = read_source_manifest(inputs["path"]).get("spec") or {}
+    """Return a hash of the code, of function.yaml and of the origin of its secrets.
+
+    Uploads nothing. Raises CommandError.
+    """
+    file_spec = read_source_manifest(inputs["path"], inputs.get("stage", "")).get("spec") or {}
     spec, current = _merge(file_spec, inputs.get("spec", {})), find_current(connection, name)
+    secrets, _ = resolve_secrets(connection, name, spec.get("secrets") or (), connection.kube_context)
     with pack_code(Path(inputs["path"]), connection, name, spec, current, Output(quiet=True)) as code:
-        return hash_json([code.sha256, file_spec])
+        return hash_json([code.sha256, file_spec, *sorted(secrets.items())])
 
 
 def hash_json(value: Any) -> str:
@@ -70,6 +80,8 @@ class Deployment:
     def __init__(self, connection: Connection, name: str, inputs: Properties, *, preview: bool) -> None:
         """Upload the code, which the control plane needs for a plan as well."""
         self._connection, self._name = connection, name
+        self._folder, self._stage = _function_folder(inputs["path"]), inputs.get("stage", "")
+        self._has_spec_input = bool(inputs.get("spec"))
         self._secret_values = secret_values(inputs)
         self._secret_keys = (
             SecretVariables(connection, name).choose_keys(self._secret_values) if self._secret_values else {}
@@ -89,11 +101,18 @@ class Deployment:
             unset=list(env),
         )
         output = self._output(progress.notify if preview else progress.report)
-        spec = _merge(read_source_manifest(inputs["path"]).get("spec") or {}, inputs.get("spec", {}))
+        spec = _merge(
+            read_source_manifest(inputs["path"], inputs.get("stage", "")).get("spec") or {},
+            inputs.get("spec", {}),
+        )
         # `unset` exempts the variables of function.yaml that the inputs override.
         require_secrets(flags, connection, name, {"flags": {}, "file": spec}, output)
         flags.unset = []
-        spec = apply_flags(spec, flags, function_secret_name(name))
+        secrets, missing = resolve_secrets(
+            connection, name, spec.get("secrets") or (), connection.kube_context
+        )
+        report_missing_values(flags, name, [key for key in missing if key not in env], output)
+        spec = apply_flags(expand_secrets(spec, secrets), flags, function_secret_name(name))
         code, self._excluded = upload(flags, connection, name, spec, output)
         tenant, function = name.split("/")
         metadata = {"namespace": tenant, "name": function}
@@ -101,11 +120,20 @@ class Deployment:
 
     def plan(self) -> dict[str, Any]:
         """Return the control plane's plan. It rejects the same settings as the deployment."""
-        return send_change(self._connection, _EVENT_TYPE, self._data, _deploy_flags(plan=True), self._name)
+        # With the input `spec`, a rejected value need not come from function.yaml.
+        explain = (
+            contextlib.nullcontext() if self._has_spec_input else explain_rejection(self._folder, self._stage)
+        )
+        with explain:
+            return send_change(
+                self._connection, _EVENT_TYPE, self._data, _deploy_flags(plan=True), self._name
+            )
 
     def show(self, plan: Mapping[str, Any]) -> None:
         """Add a plan to the output of the preview."""
         output = self._output(progress.notify)
+        for warning in find_warnings(self._folder, self._stage):
+            output.warn(warning)
         show_plan(plan, output)
         for note in plan["reply"].get("notes", ()):
             output.info(sanitize(note))

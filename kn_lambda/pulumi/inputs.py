@@ -4,13 +4,16 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from automation.functions.texts import VARIABLE_NAME
+from components.stages import PRODUCTION, STAGE_ALLOWED, is_stage
 from engine.provider import CheckFailure, DiffKind, DiffResult, Properties, PropertyDiff
 from engine.values.model import UNKNOWN, Secret, contains_secret, contains_unknown, same, secret, unwrap
+from kn_lambda.spec_variables import find_variable_problems
 
-INPUT_TYPES: Final = {"path": str, "env": dict, "spec": dict, "name": str, "tenant": str}
+INPUT_TYPES: Final = {"path": str, "env": dict, "spec": dict, "name": str, "tenant": str, "stage": str}
 SOURCE_HASH: Final = "sourceHash"
 """The input that the provider adds: a hash of the code and function.yaml. A refresh removes it on drift."""
-_IDENTITY: Final = ("name", "tenant")
+IDENTITY: Final[tuple[str, ...]] = ("name", "tenant", "stage")
+"""The inputs that identify a function. A change replaces it."""
 _RESERVED_SECTIONS: Final = {"env": "env", "source": "path"}
 """Sections of `spec`, with the inputs that set them."""
 
@@ -18,6 +21,8 @@ _RESERVED_SECTIONS: Final = {"env": "env", "source": "path"}
 def normalize(inputs: Properties) -> Properties:
     """Return the program's inputs without nulls. The values of a secret `env` become secrets of their own."""
     result = {key: value for key, value in inputs.items() if value is not None and key != SOURCE_HASH}
+    if result.get("stage") in ("", PRODUCTION):  # Naming the default stage must not replace the function.
+        del result["stage"]
     if isinstance(env := result.get("env"), Secret) and isinstance(env.value, dict):
         result["env"] = {name: secret(value) for name, value in env.value.items()}
     return result
@@ -35,7 +40,13 @@ def find_failures(inputs: Properties) -> Iterator[CheckFailure]:
             yield CheckFailure(key, f"{reason}; pass secrets in env")
         elif problem := _type_problem(key, unwrap(value), INPUT_TYPES[key]):
             yield CheckFailure(key, problem)
+    if isinstance(stage := inputs.get("stage"), str) and not is_stage(stage):
+        yield CheckFailure("stage", f"invalid stage {stage!r}; allowed: {STAGE_ALLOWED}")
     if isinstance(spec := inputs.get("spec"), dict):
+        if not contains_unknown(secrets := unwrap(spec.get("secrets"))):
+            yield from (
+                CheckFailure(*entry) for entry in find_variable_problems({"secrets": secrets}, "spec")
+            )
         for section in sorted(spec.keys() & _RESERVED_SECTIONS):
             reason = f"spec.{section} is not allowed; use the input {_RESERVED_SECTIONS[section]}"
             yield CheckFailure(f"spec.{section}", reason)
@@ -64,7 +75,7 @@ def compare(olds: Properties, news: Properties) -> DiffResult:
 
     `path` is ignored, because the hash covers the content. A variable that becomes secret is a change.
     """
-    changes = _differences(olds, news, (*_IDENTITY, "spec", SOURCE_HASH))
+    changes = _differences(olds, news, (*IDENTITY, "spec", SOURCE_HASH))
     old_env, new_env = olds.get("env", {}), news.get("env", {})
     if isinstance(old_env, dict) and isinstance(new_env, dict):
         variables = _differences(old_env, new_env, tuple(sorted({*old_env, *new_env})))
@@ -73,10 +84,10 @@ def compare(olds: Properties, news: Properties) -> DiffResult:
         changes |= _differences(olds, news, ("env",))
     return DiffResult(
         changes=bool(changes),
-        replaces=tuple(key for key in _IDENTITY if key in changes),
+        replaces=tuple(key for key in IDENTITY if key in changes),
         diffs=tuple(dict.fromkeys(path.partition(".")[0] for path in changes)),
         detailed={
-            path: PropertyDiff(kind.replacing if path in _IDENTITY else kind, input_diff=True)
+            path: PropertyDiff(kind.replacing if path in IDENTITY else kind, input_diff=True)
             for path, kind in changes.items()
         },
     )

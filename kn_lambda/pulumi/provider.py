@@ -9,6 +9,7 @@ import threading
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from components import stages
 from engine.provider import (
     CheckFailure,
     CheckResult,
@@ -35,7 +36,7 @@ from kn_lambda.pulumi.deployment import (
     hash_source,
     read_source_manifest,
 )
-from kn_lambda.pulumi.inputs import SOURCE_HASH, compare, find_failures, normalize
+from kn_lambda.pulumi.inputs import IDENTITY, SOURCE_HASH, compare, find_failures, normalize
 from kn_lambda.pulumi.resources import FUNCTION_TYPE
 from kn_lambda.pulumi.secret_variables import SecretVariables, secret_values
 
@@ -112,7 +113,7 @@ class FunctionProvider:
     ) -> CreateResult:
         """Deploy a function that does not exist yet."""
         with self._connect(inputs) as connection:
-            name = "" if contains_unknown([inputs["name"], inputs["tenant"]]) else _full_name(inputs)
+            name = "" if contains_unknown([inputs.get(key) for key in IDENTITY]) else _full_name(inputs)
             if name and _exists(connection.find(function_path(name))):
                 message = (
                     f"the function {name} already exists. To manage it with this resource, set the resource "
@@ -190,7 +191,7 @@ class FunctionProvider:
             )
             # An import reads no variables. The state would have them in plain text, even if they are secret.
             kept = {key: value for key, value in inputs.items() if key != SOURCE_HASH or is_unchanged}
-            identity = {key: live[key] for key in ("name", "tenant")}
+            identity = {key: live[key] for key in IDENTITY if key in live}
             return ReadResult(id=name, inputs={**kept, **identity}, outputs=live)
 
     def invoke(self, token: str, args: Properties) -> Properties:
@@ -214,7 +215,7 @@ def _preview(connection: Connection, inputs: Properties, old_outputs: Properties
     """Show the control plane's plan, and return the outputs that are known before the deployment."""
     outputs = {
         **dict.fromkeys(("url", "publicUrl", "revision", "revisionHash", "secretName"), UNKNOWN),
-        **{key: inputs[key] for key in ("name", "tenant")},
+        **{key: inputs[key] for key in IDENTITY if key in inputs},
         "namespace": connection.fetch_namespace(),
         **({"url": old_outputs["url"]} if old_outputs.get("url") else {}),
     }
@@ -260,12 +261,14 @@ def _deploy(
 
 def _base_outputs(connection: Connection, name: str, old_outputs: Properties) -> Properties:
     """Return the outputs as far as they are known without reading the function."""
-    tenant, function = name.split("/")
+    tenant_id, function = name.split("/")
+    tenant, stage = stages.split_tenant(tenant_id)
     defaults = {"url": "", "publicUrl": "", "revision": 0, "secretName": ""}
     return {
         **{key: old_outputs.get(key, default) for key, default in defaults.items()},
         "name": function,
         "tenant": tenant,
+        **({"stage": stage} if stage else {}),
         "namespace": connection.fetch_namespace(),
     }
 
@@ -297,13 +300,17 @@ def _check_identity(inputs: Properties) -> CheckFailure | None:
     if inputs["tenant"] == "":
         remedy = "set tenant, kn-lambda:tenant in the stack's configuration, or KN_LAMBDA_THIRD_PARTY"
         return CheckFailure("tenant", f"no tenant is specified; {remedy}")
+    if isinstance(inputs["tenant"], str) and stages.stage_of(inputs["tenant"]):
+        return CheckFailure(
+            "tenant", f"invalid tenant {inputs['tenant']!r}; pass the stage in the input stage"
+        )
     if isinstance(inputs["name"], str) and "/" in inputs["name"]:
         return CheckFailure("name", f"invalid name {inputs['name']!r}; pass the tenant in the input tenant")
     return None
 
 
 def _is_source_known(inputs: Properties) -> bool:
-    return not contains_unknown([inputs.get(key) for key in ("path", "spec", "name", "tenant")])
+    return not contains_unknown([inputs.get(key) for key in ("path", "spec", *IDENTITY)])
 
 
 def _exists(function: Mapping[str, Any]) -> bool:
@@ -312,7 +319,7 @@ def _exists(function: Mapping[str, Any]) -> bool:
 
 
 def _full_name(inputs: Properties) -> str:
-    return f"{inputs['tenant']}/{inputs['name']}"
+    return f"{stages.join_tenant(inputs['tenant'], inputs.get('stage', ''))}/{inputs['name']}"
 
 
 def _describe(error: CommandError) -> str:

@@ -17,6 +17,8 @@ class Function(pulumi.CustomResource):
     """The function's name, without its tenant."""
     tenant: pulumi.Output[str]
     """The function's tenant."""
+    stage: pulumi.Output[str | None]
+    """The function's stage. None for production."""
     url: pulumi.Output[str]
     """The function's URL inside the cluster."""
     public_url: pulumi.Output[str]
@@ -36,6 +38,7 @@ class Function(pulumi.CustomResource):
         spec: pulumi.Input[Mapping[str, Any]] | None = None,
         name: pulumi.Input[str] | None = None,
         tenant: pulumi.Input[str] | None = None,
+        stage: pulumi.Input[str] | None = None,
     ) -> None:
         """Declare a function.
 
@@ -44,6 +47,8 @@ class Function(pulumi.CustomResource):
         :param spec: Settings in the format of `spec` in function.yaml. They override that file.
         :param name: The function's name. Defaults to the name in function.yaml, or else `resource_name`.
         :param tenant: The function's tenant. Defaults to the tenant in function.yaml, or else the provider's.
+        :param stage: The function's stage, which also selects the overrides in function.yaml. Defaults to
+            production.
         """
         inputs = {
             "path": os.fspath(path) if isinstance(path, os.PathLike) else path,
@@ -51,6 +56,7 @@ class Function(pulumi.CustomResource):
             "spec": spec,
             "name": name,
             "tenant": tenant,
+            "stage": stage,
         }
         outputs = dict.fromkeys(("url", "public_url", "revision", "namespace"))
         super().__init__(FUNCTION_TYPE, resource_name, {**inputs, **outputs}, opts)

@@ -14,7 +14,7 @@ from typing import Any, Final
 from engine.provider import Properties
 from engine.values.model import Secret
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_secrets import ClusterSecret
+from kn_lambda.function_secrets import ClusterSecret, SecretOwner
 from kn_lambda.pulumi.connection import Connection
 
 _KEY: Final = re.compile(r"pulumi\.(?P<variable>.+)\.(?P<number>[0-9]+)")
@@ -39,8 +39,8 @@ class SecretVariables:
                 Exit.USAGE_ERROR,
                 "set kn-lambda:kubeContext in the stack's configuration, or kube_context on the Provider",
             )
-        flags = Namespace(name=name, kube_context=connection.kube_context, namespace="")
-        self._secret = ClusterSecret(flags, connection)
+        flags = Namespace(kube_context=connection.kube_context, namespace="")
+        self._secret = ClusterSecret(flags, connection, SecretOwner(*name.split("/")))
 
     def choose_keys(self, values: Mapping[str, str]) -> dict[str, str]:
         """Return the key for each variable: the one that already has its value, or else an unused one."""

@@ -9,7 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.errors import InvalidEvent
-from automation.events.field_readers import NAME, format_value
+from automation.events.field_readers import TENANT_ID, format_value
 from automation.events.function_spec.env import VARIABLE_NAME
 from automation.events.model import FunctionId
 from automation.function_secrets import secret_name_of, shared_owner
@@ -72,7 +72,7 @@ def _owner_from_path(request: Request) -> FunctionId:
     if "parser_id" in request.path_params:
         return function_from_path(request)
     tenant = request.path_params["third_party_id"]
-    if not NAME.accepts(tenant):
-        raise NotFound(f"{format_value(tenant)} is not a valid tenant; allowed: {NAME.allowed}")
+    if not TENANT_ID.accepts(tenant):
+        raise NotFound(f"{format_value(tenant)} is not a valid tenant; allowed: {TENANT_ID.allowed}")
     select_tenant(request, tenant)
     return shared_owner(tenant)

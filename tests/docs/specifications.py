@@ -2,6 +2,7 @@
 
 from automation.events.model import FunctionDeploy
 from automation.events.parser import parse
+from kn_lambda.spec_variables import choose_secrets, expand_secrets
 
 
 def parse_command(kind, data):
@@ -19,4 +20,5 @@ def parse_command(kind, data):
 
 def with_code(spec):
     """Return a specification with a source, as `kn-lambda deploy` sends it."""
+    spec = expand_secrets(spec, choose_secrets("demo/hello", spec.get("secrets", ()), own_keys=()))
     return {"source": {"type": "s3", "s3": {"bucket": "code", "key": "hello/"}}, **spec}

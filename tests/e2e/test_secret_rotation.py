@@ -6,6 +6,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from kn_lambda.errors import Exit
+from tests.kn_lambda.cli_helpers import write_files
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -55,3 +56,33 @@ async def test_rotated_token_applies_without_build(kn, session, http, tmp_path):
     assert described["address_problem"] is None
     await kn("delete guarded consumer --yes")
     await kn("secret rm guarded TOKEN")
+
+
+@pytest.mark.long
+async def test_functions_share_a_secret(kn, tmp_path):
+    handler = "import os\n\ndef handler(event):\n    return os.environ.get('SHARED_KEY', 'unset')\n"
+    for name in ("left", "right"):
+        write_files(
+            tmp_path / name, {"handler.py": handler, "function.yaml": "spec: {secrets: [SHARED_KEY]}"}
+        )
+
+    async def values():
+        return [(await kn(f"invoke {name} {{}}")).out.strip() for name in ("left", "right")]
+
+    assert "secret set --shared SHARED_KEY" in (await kn("deploy left", Exit.FAILED)).err
+    await kn("secret set --shared SHARED_KEY", keys=b"first")
+    await kn("deploy left right")
+    await kn("secret set --shared SHARED_KEY", keys=b"second")
+    assert await values() == ["second", "second"]
+
+    assert "uses the shared value" in (await kn("secret set left SHARED_KEY", keys=b"own")).err
+    await kn("deploy left")
+    assert await values() == ["own", "second"]
+    assert "used by demo/right," in (await kn("secret rm --shared SHARED_KEY", Exit.USAGE_ERROR)).err
+
+    write_files(tmp_path / "right", {"function.yaml": "spec: {secrets: []}"})
+    await kn("deploy right")
+    await kn("secret rm --shared SHARED_KEY")
+    assert await values() == ["own", "unset"]
+    await kn("delete left right --yes")
+    await kn("secret rm left SHARED_KEY")

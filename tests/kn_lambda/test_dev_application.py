@@ -231,3 +231,16 @@ def test_nodejs_function_waits_for_the_inspector(start):
             dev.url("a")
         finally:
             client.kill()
+
+
+def test_applies_stage_and_names_missing_secrets(start, monkeypatch):
+    monkeypatch.setenv("FROM_SHELL", "shell")
+    files = {
+        "function.yaml": "spec: {env: {MODE: live}, secrets: [FROM_FILE, FROM_SHELL, ABSENT]}\n"
+        "stages: {staging: {env: {MODE: test}}}",
+        ".env": "FROM_FILE=file",
+        "parser.py": "import os\ndef handler(names): return [os.environ[name] for name in names]",
+    }
+    dev = start(files, "--stage=staging", "--event", '["MODE", "FROM_FILE", "FROM_SHELL"]')
+    dev.expect(r'\["test", "file", "shell"\]')
+    assert "shop lists ABSENT in secrets, but no value is set; add ABSENT=VALUE to " in dev.text

@@ -302,7 +302,10 @@ def test_local_secret_write_retries_on_conflict(cli, server, home, monkeypatch):
     second = json_response(data={"B": "Yg=="}), json_response(409, reason="Conflict")
     third = json_response(data={"C": "Yw=="}), json_response()
     unused = json_response(404), json_response(functions=[], **{"continue": None})
-    assert cli("secret set f A --namespace ns", *first, *second, *third, *unused, piped=b"a").status == 0
+    assert (
+        cli("secret set f A --namespace ns", *first, *second, *third, *unused, unused[0], piped=b"a").status
+        == 0
+    )
     assert server.asked("PUT")[-1].json()["data"] == {"A": "YQ==", "C": "Yw=="}
     assert {request.headers["Authorization"] for request in server.seen[:6]} == {"Bearer own"}
     forbidden = json_response(403, reason="Forbidden", message="not yours")

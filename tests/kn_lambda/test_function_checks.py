@@ -17,7 +17,7 @@ from tests.kn_lambda.cli_helpers import Like, containing, json_response, write_f
         "did you mean resources.limits.memory?\n  example: resources: {limits: {cpu: 500m, memory",
     ),
     ("environment: {A: b}", "did you mean env?\n  example: env: {MODE: fast}"),
-    ("secrets: [KEY]", "did you mean env?…secretKeyRef"),
+    ("secret: [KEY]", "did you mean secrets?\n  example: secrets: [WEBHOOK_KEY]"),
     ("schedule: '@daily'", "did you mean schedules?\n  example: schedules: [{name: nightly"),
     ("maxReplicas: 3", "did you mean scaling.maxReplicas?"),
     ("scaling: {maxReplica: 3}", "spec.scaling.maxReplica: unknown field; did you mean maxReplicas?"),

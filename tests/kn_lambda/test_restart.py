@@ -223,6 +223,8 @@ def test_missing_secret_in_rollout_suggests_command(kubelet_message, platform, c
 @cases(
     ("a-b/My_fn", None, "KEY", "secret set a-b/My_fn KEY"),
     ("shop/hello", "function-shop-db", "KEY", "secret set shop/db KEY"),
+    ("shop/hello", "function-shop-shared.secrets", "KEY", "secret set --shared KEY --tenant shop"),
+    ("shop..qa/hello", None, "KEY", "secret set shop/hello KEY --stage qa"),
     ("shop/hello", "function-bank-db", "KEY", ""),
     ("shop/hello", SECRET, "tls.key", ""),
 )

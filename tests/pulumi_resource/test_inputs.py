@@ -55,6 +55,8 @@ def unreachable(home):
         ({"spec": {"env": {}}}, "spec.env", "use the input env"),
         ({"spec": {"source": {}}}, "spec.source", "use the input path"),
         ({"spec": {"schedules": [{"payload": Secret("x")}]}}, "spec", "must not contain a secret"),
+        ({"stage": "Staging"}, "stage", "invalid stage 'Staging'"),
+        ({"spec": {"secrets": "KEY"}}, "spec.secrets", "must be a list of names"),
         ({"name": Secret("shop")}, "name", "must not contain a secret"),
     ],
 )

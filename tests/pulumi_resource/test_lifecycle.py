@@ -9,7 +9,7 @@ from argparse import Namespace
 import pytest
 
 from kn_lambda.client import connect_service
-from kn_lambda.function_secrets import ClusterSecret
+from kn_lambda.function_secrets import ClusterSecret, SecretOwner
 from tests.kn_lambda.cli_helpers import write_files
 from tests.on_the_path import needs
 from tests.pulumi_resource.stacks import ENGINE, PULUMI, files_containing, wait_until
@@ -164,6 +164,25 @@ def test_new_name_or_tenant_replaces_function(stack, kn, tenant):
     assert (names(kn, tenant), names(kn, f"{tenant}b")) == ([], ["store"])
 
 
+def test_stage_selects_overrides_and_shared_secrets(stack, kn, tenant):
+    manifest = "spec: {env: {VALUE: live}}\nstages: {staging: {secrets: [VALUE]}}"
+    write_files(stack.folder, {"code/function.yaml": manifest})
+    stack.write(SHOP.format('stage="staging"') + 'pulumi.export("all", [shop.id, shop.tenant, shop.stage])')
+    assert f"secret set --shared VALUE --tenant {tenant} --stage staging" in stack.run("preview")
+
+    kn("secret set --shared VALUE --stage staging", keys=b"shared")
+    stack.run("up")
+    assert stack.outputs()["all"] == [f"{tenant}..staging/shop", tenant, "staging"]
+    assert kn("invoke shop {} --stage staging")["value"] == "shared"
+    stack.run("preview", "--refresh", "--expect-no-changes")
+
+    stack.write(SHOP.format('stage="production"'))
+    assert "1 replaced" in stack.run("up")
+    assert kn("invoke shop {}")["value"] == "live"
+    stack.write(SHOP.format(""))
+    stack.run("preview", "--expect-no-changes")
+
+
 def test_secrets_never_appear_in_plain_text(stack, kn, tenant, platform, home):
     values = [f"{word}-secret-of-{tenant}" for word in ("first", "second")]
     stack.write(SHOP.format('env={"VALUE": pulumi.Config().require_secret("value")}'))
@@ -198,9 +217,11 @@ def test_variable_that_becomes_secret(stack, kn):
     assert "was-plain" not in json.dumps(kn("get shop")["configuration"])
     assert kn("invoke shop {}")["value"] == "was-plain"
 
-    flags = Namespace(name="shop", kube_context="", namespace="", server="", context="", quiet=True)
+    flags = Namespace(kube_context="", namespace="", server="", context="", quiet=True)
     with connect_service(flags) as service:
-        ClusterSecret(flags, service).update(lambda values: {})
+        ClusterSecret(flags, service, SecretOwner(service.settings.third_party, "shop")).update(
+            lambda values: {}
+        )
     stack.run("up", "--refresh")
     assert kn("secret ls shop") == ["pulumi.VALUE.1"], "a refresh detects the deleted Secret"
 

@@ -51,7 +51,7 @@ def variables(spec: Fields) -> tuple[tuple[tuple[str, str], ...], tuple[SecretVa
     secrets: dict[str, SecretVariable] = {}
     for number, entry in enumerate(entries if isinstance(entries, list) else ()):
         fields = Fields(entry if isinstance(entry, dict) else {}, spec.problems, f"spec.env[{number}]")
-        reject_unknown_fields(fields, "spec.env", "name", "value", "value_from")
+        reject_unknown_fields(fields, f"spec.env[{number}]", "name", "value", "value_from")
         name = fields.required("name", syntax=VARIABLE_NAME)
         if name in RESERVED:
             fields.add_problem("spec.env", reserved_name_message(name))

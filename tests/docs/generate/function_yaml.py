@@ -16,6 +16,7 @@ import yaml
 from automation.events.configuration import Durable, FailureLimit, RolloutPolicy
 from automation.events.job_limits import JobLimits
 from components.manifests.function import FunctionArgs
+from kn_lambda.function_schema import SECRETS_SCHEMA
 
 ROOT: Final = Path(__file__).parents[3]
 PAGE: Path = ROOT / "docs" / "reference" / "function-yaml.md"
@@ -32,7 +33,8 @@ function.yaml is an optional file in a function's folder. It contains the functi
 fields under `spec` are rejected. [Deploy a function](../guides/deploy.md#configure-a-function) explains how
 the file and the flags of `kn-lambda deploy` combine.
 
-The same format is the data of a deployment event. The control plane serves its JSON Schema at
+The data of a deployment event has the same format, without [`stages`](#stages) and
+[`spec.secrets`](#specsecrets), which the CLI resolves. The control plane serves the event's JSON Schema at
 `GET /schemas/io.knative.lambda.command.service.update/v1.0`.
 
 ## metadata
@@ -45,6 +47,41 @@ The same format is the data of a deployment event. The control plane serves its 
 ```yaml
 metadata: {name: hello, namespace: demo}
 ```
+
+## stages
+
+Overrides of `spec` for each stage. A key is a stage name, or a pattern in which `*` matches any characters.
+A value has the fields of `spec`.
+
+```yaml
+spec:
+  env: {MODE: live, REGION: eu}
+  secrets: [PAYMENT_KEY]
+  scaling: {maxReplicas: 20}
+stages:
+  staging:
+    env: {MODE: test}
+    scaling: {maxReplicas: 2}
+  pr-*:
+    env: {MODE: test, PAYMENT_KEY: fake}
+  production:
+    scaling: {minReplicas: 1}
+```
+
+`--stage NAME` selects the stage. The matching patterns apply first, in the order of the file. The entry with
+the exact name applies last. `production` applies if no stage is selected. No pattern matches production,
+so `"*"` means all other stages.
+
+| Value in an override | Effect |
+|---|---|
+| A mapping | Merges with the inherited mapping, field by field. |
+| A list, a string, a number or a boolean | Replaces the inherited value. |
+| `null`, or no value | Removes the inherited field. To enable `http`, write `http: {}`. |
+| `env`, as a mapping or a list | Merges with the inherited variables by name. `null` removes a variable. |
+| A name in `env` or `secrets` | Takes the place of the same name in the other field. |
+
+Flags such as `--env` override the merged result. `deploy`, `plan` and `dev` warn about invalid values in the
+stages that are not selected. They also warn if the selected stage has no entry, but resembles one.
 """
 
 
@@ -101,6 +138,7 @@ FIELDS: Final = {
         "{name: TOKEN, valueFrom: {secretKeyRef: {name: function-demo-hello, key: TOKEN}}}]",
         "secrets.md",
     ),
+    "secrets": Field(_NONE, "secrets: [WEBHOOK_KEY]", "secrets.md#store-a-secret"),
     "resources": Field("see the fields below", "resources: {limits: {memory: 1Gi}}"),
     "resources.requests": Field(
         "`cpu: {}`, `memory: {}`".format(*FunctionArgs.requests),
@@ -281,7 +319,7 @@ def _walk(schema: Schema, path: str) -> Iterator[tuple[str, Schema]]:
 
 def schema_fields() -> dict[str, Schema]:
     """Return the schemas of the fields under `spec`, by path."""
-    return dict(_walk(DEFINITIONS["functionSpec"], ""))
+    return dict(_walk(DEFINITIONS["functionSpec"], "")) | {"secrets": SECRETS_SCHEMA}
 
 
 def _format_variant(schema: Schema) -> str:

@@ -1,0 +1,98 @@
+"""Reads and converts the fields of `spec` that define environment variables: `env` and `secrets`."""
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any
+
+
+def variables_of(env: Any) -> dict[str, Any]:
+    """Return variables by name, for both forms that function.yaml allows."""
+    if isinstance(env, Mapping):
+        return dict(env)
+    return {
+        variable["name"]: variable.get(
+            "value", {key: value for key, value in variable.items() if key != "name"}
+        )
+        for variable in env or ()
+    }
+
+
+def variables_as_list(variables: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the result of `variables_of` in the form of a container's `env`."""
+    return [
+        {"name": name, **value} if isinstance(value, Mapping) else {"name": name, "value": value}
+        for name, value in variables.items()
+    ]
+
+
+def reference_secret(secret: str, key: str) -> dict[str, Any]:
+    """Return the value of a variable that comes from a key of a Secret."""
+    return {"valueFrom": {"secretKeyRef": {"name": secret, "key": key}}}
+
+
+def choose_secrets(name: str, keys: Collection[str], own_keys: Collection[str]) -> dict[str, str]:
+    """Return the Secret for each key in `secrets`: the function's own if it has the key, or the shared one.
+
+    `name` is the function's full name.
+    """
+    from components import naming
+
+    tenant, function = name.split("/")
+    own, shared = naming.function_secret(tenant, function), naming.shared_secret(tenant)
+    return {key: own if key in own_keys else shared for key in keys}
+
+
+def expand_secrets(spec: Mapping[str, Any], secrets_by_key: Mapping[str, str]) -> dict[str, Any]:
+    """Return a spec as the control plane accepts it: without `secrets`, and with references in `env`.
+
+    A variable that is already in `env` keeps its value.
+    """
+    variables = variables_of(spec.get("env"))
+    for key, secret in secrets_by_key.items():
+        variables.setdefault(key, reference_secret(secret, key))
+    expanded = {field: value for field, value in spec.items() if field != "secrets"}
+    return expanded | ({"env": variables_as_list(variables)} if variables else {})
+
+
+def find_variable_problems(spec: Mapping[str, Any], path: str) -> Iterator[tuple[str, str]]:
+    """Yield the field and the message of each problem that prevents merging `env` and `secrets`."""
+    env, secrets = spec.get("env") or {}, spec.get("secrets")
+    if not _is_valid_env(env):
+        yield f"{path}.env", f"{path}.env must map names to values"
+        return
+    if duplicate := _first_duplicate(env):
+        yield f"{path}.env", f"{path}.env: {duplicate} is defined twice; remove one"
+    if isinstance(secrets, list):
+        for index, key in enumerate(secrets):
+            if problem := _secret_problem(key, secrets[:index], variables_of(env)):
+                yield f"{path}.secrets[{index}]", f"{path}.secrets[{index}]: {problem}"
+    elif secrets is not None:
+        yield f"{path}.secrets", f"{path}.secrets must be a list of names"
+
+
+def _secret_problem(key: Any, earlier_keys: Collection[Any], variables: Collection[str]) -> str:
+    from automation.functions.texts import VARIABLE_NAME
+    from components.manifests.function_variables import RESERVED, reserved_name_message
+
+    if not isinstance(key, str) or "=" in key:  # Do not print it, because it may contain the value.
+        return "list only the name, and store the value with `secret set`"
+    if not VARIABLE_NAME.fullmatch(key):
+        return f"invalid name {key!r}; allowed: letters, digits and '_', not starting with a digit"
+    if key in RESERVED:
+        return reserved_name_message(key)
+    if key in earlier_keys:
+        return f"{key} is listed twice; remove one"
+    return f"{key} is also defined in env; remove one" if key in variables else ""
+
+
+def _first_duplicate(env: Any) -> str:
+    """Return the first duplicate name in a list of variables, or "" if there is none."""
+    names = [variable["name"] for variable in env] if isinstance(env, list) else []
+    return next((name for index, name in enumerate(names) if name in names[:index]), "")
+
+
+def _is_valid_env(env: Any) -> bool:
+    """Return whether a value is a mapping of variables, or a list as in a container spec."""
+    return isinstance(env, dict) or (
+        isinstance(env, list)
+        and all(isinstance(variable, dict) and isinstance(variable.get("name"), str) for variable in env)
+    )
