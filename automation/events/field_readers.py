@@ -23,8 +23,11 @@ MAX_ATTRIBUTE_CHARACTERS: Final = 1024
 """Maximum length of a CloudEvents attribute. It is several times what senders need."""
 
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
-_UNSAFE_DOTS: Final = re.compile(r"(?<![A-Za-z0-9])\.\.|\.\.(?![a-z0-9])")
-"""Two dots, unless they could separate a tenant from its stage."""
+_DOTTED_NAME: Final = r"[A-Za-z0-9_-]+(?:\.[A-Za-z0-9_-]+)*"
+_STAGE_FOLDER: Final = re.compile(
+    rf"^(?:third-party|build-context/{_DOTTED_NAME})/{_DOTTED_NAME}\.\.(?=[a-z0-9])"
+)
+"""The start of a key in a stage's own folder, up to the two dots that precede the stage's name."""
 
 
 def is_printable(text: str) -> bool:
@@ -37,7 +40,7 @@ def is_object_key(key: str) -> bool:
     return (
         0 < len(key.encode("utf-8", "replace")) <= MAX_KEY_BYTES
         and not key.startswith("/")
-        and not _UNSAFE_DOTS.search(key)
+        and ".." not in _STAGE_FOLDER.sub("", key)
         and "\\" not in key
         and is_printable(key)
     )

@@ -146,17 +146,8 @@ def _parse_deploy(context: ParseContext, *, is_complete: bool) -> FunctionDeploy
         force=build.flag("force_rebuild", "force"),
         reason=fields.free_text("reason", limit=MAX_REASON_CHARACTERS),
         commit=_parse_commit(section(fields, "commit")) if fields.has("commit") else None,
-        ttl_seconds=_parse_ttl(fields, context.required_function),
+        ttl_seconds=fields.integer("ttl_seconds", minimum=1, maximum=stages.MAX_TTL_SECONDS),
     )
-
-
-def _parse_ttl(fields: Fields, function: FunctionId) -> int | None:
-    seconds = fields.integer("ttl_seconds", minimum=1, maximum=stages.MAX_TTL_SECONDS)
-    if seconds and not function.stage:
-        fields.add_problem(
-            "ttl_seconds", "production cannot expire; deploy to a stage, such as namespace: acme..pr-12"
-        )
-    return seconds
 
 
 def _parse_commit(fields: Fields) -> Commit:

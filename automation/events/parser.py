@@ -163,7 +163,7 @@ def versioned_build_start(context: ParseContext) -> BuildStart:
         fields.required("build_id", syntax=field_readers.BUILD_ID)
         fields.required("context_id", syntax=PRINTABLE)
     if version == types.SECOND_VERSION:
-        fields.required("organization_id", syntax=field_readers.NAME)
+        fields.required("organization_id", syntax=field_readers.TENANT_ID)
         fields.required("priority", syntax=_PRIORITY)
     return build_start(context)
 

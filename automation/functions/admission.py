@@ -10,7 +10,7 @@ from automation.events.model import BuildComplete, BuildFailed, FunctionDeploy, 
 from automation.functions import build_transitions, tenant_images
 from automation.functions.rollouts import NO_LIMIT
 from automation.settings import AutomationSettings
-from components import naming
+from components import naming, stages
 from components.manifests.function_connections import FUNCTIONS
 from components.manifests.placement import ANYWHERE
 from components.settings.tenant_placement import Workload
@@ -31,6 +31,9 @@ def admit(event: FunctionDeploy, settings: AutomationSettings) -> None:
     schedule_names = {schedule.name for schedule in event.configuration.schedules}
     if event.jobs and "schedules" in event.said and (unknown := set(event.jobs.schedules) - schedule_names):
         problems.append(f"spec.jobs.schedules: {', '.join(sorted(unknown))} not found in spec.schedules")
+    if event.ttl_seconds and not event.function.stage:
+        example = stages.join_tenant(event.function.owner, "pr-12")
+        problems.append(f"ttl_seconds: production cannot expire; deploy to a stage, such as {example}")
     if problems:
         raise InvalidEvent(problems[0], details=tuple(problems))
 

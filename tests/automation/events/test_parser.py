@@ -127,7 +127,7 @@ def test_function_comes_from_data_subject_or_source(kind, data, envelope, functi
 
 @cases(
     edges=["", "-a", "a-", ".a", "a.", "_a", "a" * 64],
-    paths=["a..b", "..", "../../etc", "a/b", "a\\b", "%2e%2e"],
+    paths=["a...b", "..", "../../etc", "a/b", "a\\b", "%2e%2e"],
     characters=["a b", "a\n", "a\x00", "ä", "$(id)", "a;b", "\ud800", "a\u2028"],
     no_texts=[1, True, 1.5, [], {}, ["a"]],
 )
