@@ -31,7 +31,7 @@ from kn_lambda.function_names import find_function_folders, name_from_folder
 from kn_lambda.function_yaml import MANIFESTS, read_manifest
 from kn_lambda.output import Output
 from kn_lambda.project_files import collect_contents
-from kn_lambda.settings import parse_stage
+from kn_lambda.settings import parse_stage, resolve_context
 
 _DEFAULT_PORT: Final = 8080
 _STOP_SECONDS: Final = 7
@@ -67,10 +67,16 @@ def dev(args: Namespace, output: Output) -> int:
 
 
 def _select_stage(args: Namespace) -> str:
-    """Return the stage from the flag or its variable, or "" for production. Raises CommandError."""
+    """Return the stage from the flag, its variable or the context. Raises CommandError."""
     if args.stage is not None:
         return parse_stage(args.stage, "--stage")
-    return parse_stage(os.environ.get(stages.VARIABLE) or stages.PRODUCTION, stages.VARIABLE)
+    if stage := os.environ.get(stages.VARIABLE):
+        return parse_stage(stage, stages.VARIABLE)
+    try:
+        name, context = resolve_context({"context": args.context}, os.environ)
+    except CommandError:  # `dev` needs no control plane, so it also runs without a valid context.
+        return ""
+    return parse_stage(str(context.get("stage") or stages.PRODUCTION), f"context {name}")
 
 
 def _find_application(root: Path) -> list[Path]:

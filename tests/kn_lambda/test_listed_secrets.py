@@ -60,3 +60,14 @@ def test_invalid_list_is_rejected(text, expected, tmp_path):
 def test_shared_takes_no_function(cli):
     status, _, errors = cli("secret set f KEY --shared")
     assert (status, errors) == (Exit.USAGE_ERROR, containing("remove either f or --shared"))
+
+
+def test_stage_uses_its_own_secrets(cli, server, monkeypatch):
+    monkeypatch.setitem(KEYS, "/functions/shop..qa/f/secrets", [])
+    monkeypatch.setitem(KEYS, "/tenants/shop..qa/secrets", [])
+    write_files("f", {"function.yaml": "spec: {secrets: [SHARED]}"})
+    status, _, errors = cli(f"{DEPLOY} --stage qa")
+    assert (status, errors) == (
+        Exit.FAILED,
+        containing("secret set --shared SHARED --tenant shop --stage qa\n"),
+    )
