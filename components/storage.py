@@ -12,6 +12,7 @@ The state bucket:
   replica owns them, which are unfinished, and which wait for input. The control plane deletes them
   `retentionDays` after they end.
 - `secret-index/{tenant}/{parser}`: an empty object for each Secret that the control plane has written.
+- `temporary-stages/{tenant}/{expiry}/{unique ID}`: an empty object for each stage with a time to live.
   Deleted with the Secret.
 
 The context bucket, whose objects are deleted after `storageContextDays` (7) unless noted:

@@ -54,7 +54,7 @@ class _ScriptedHandler(http.server.BaseHTTPRequestHandler):
             self.end_headers()
             self.wfile.write(body)
 
-    do_GET = do_POST = do_PUT = do_HEAD = do_CONNECT = _respond
+    do_DELETE = do_GET = do_POST = do_PUT = do_HEAD = do_CONNECT = _respond
 
     def log_message(self, *args):
         pass
