@@ -49,6 +49,7 @@ class _Deployment:
     exit: int = Exit.DONE
     reply: dict[str, Any] = field(default_factory=dict)
     url: str = ""
+    public_url: str = ""
 
 
 def deploy_folders(args: Namespace, output: Output) -> int:
@@ -160,7 +161,7 @@ def _wait(
     revision = None if build else deployment.reply.get("revision")
     deadline, replay_test_id = rollout.deadline(args.timeout), deployment.reply.get("trial_id", "")
     function = rollout.wait(service, deployment.name, revision, deadline, output, build, replay_test_id)
-    deployment.url = function.get("url") or ""
+    deployment.url, deployment.public_url = function.get("url") or "", function.get("public_url") or ""
     if deployment.result == _UNCHANGED:
         return
     deployment.result = _READY
@@ -171,13 +172,17 @@ def _report(deployments: list[_Deployment], output: Output) -> None:
     changed = [deployment for deployment in deployments if deployment.result != _UNCHANGED]
     if unchanged_count := len(deployments) - len(changed):
         output.info(f"unchanged: {unchanged_count} of {len(deployments)}")
-    rows = [(deployment.name, deployment.result, deployment.url) for deployment in changed]
+    rows = [
+        (deployment.name, deployment.result, deployment.public_url or deployment.url)
+        for deployment in changed
+    ]
     data = [
         {
             "name": deployment.name,
             "folder": str(deployment.folder),
             "result": deployment.result,
             "url": deployment.url,
+            **({"public_url": deployment.public_url} if deployment.public_url else {}),
             "reply": deployment.reply,
         }
         for deployment in deployments
