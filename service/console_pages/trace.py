@@ -9,6 +9,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.logs.lines import SECOND
+from components.stages import split_tenant
 from service.console.trace_bars import build_chart
 from service.console_pages.function_log import to_log_line
 from service.console_pages.responses import Console
@@ -43,6 +44,7 @@ def endpoints(console: Console) -> list[Endpoint]:
             "trace",
             place="runs",
             run=run.as_json(),
+            stage=split_tenant(run.function.third_party_id)[1],
             trace=trace,
             chart=build_chart(trace["runs"], now),
             lines=[to_log_line(function, line) for function, line in correlated.steps],
