@@ -1,9 +1,12 @@
-"""Tests a newcomer's first steps after `make run`: hints, tutorial, recipes and templates."""
+"""Tests a newcomer's first steps after `make run`: hints, tutorial, previews, recipes and templates."""
 
+import contextlib
 import hmac
+import itertools
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -11,7 +14,9 @@ import sys
 import time
 
 import pytest
+import yaml
 
+from local.emulator.ports import free_port
 from service.console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
 from tests.kn_lambda.cli_helpers import isolate_home, run_command_line
@@ -20,6 +25,7 @@ from tests.runtimes.toolchains import GO_SETTINGS
 pytestmark = pytest.mark.long
 
 TUTORIAL, RECIPES = read_page("get-started/tutorial.md"), read_page("guides/recipes.md")
+PAYMENTS = ROOT / "examples" / "payments"
 MAKE_RUN = """
 import sys
 from local import __main__, commands
@@ -117,10 +123,26 @@ def hint(output):
     return re.search(r"^  next[^:]*: (.+)$", output, re.MULTILINE)[1]
 
 
-def test_tutorial_output_matches_commands(terminal):
-    start, *parts = re.findall(r"^```(sh|text)\n(.*?)\n```", TUTORIAL, re.DOTALL | re.MULTILINE)
-    assert start == ("sh", "make run")
+@contextlib.contextmanager
+def running_dev(home, folder):
+    """Run `kn-lambda dev .` for the payments example. Yield the webhook's URL and a reader of the output."""
+    log = folder.with_suffix(".log")
+    with log.open("w") as output:
+        # Other tests may use the default ports.
+        command = [f"{sys.prefix}/bin/kn-lambda", "dev", ".", "--port", str(free_port(0))]
+        process = subprocess.Popen(
+            command, cwd=folder, env=variables(home), stdin=subprocess.DEVNULL, stdout=output, stderr=output
+        )
+    try:
+        until(lambda: log.read_text().count("available at") == 4, log.read_text, seconds=200)
+        yield re.search(r"webhook +\| available at (\S+)", log.read_text())[1], log.read_text
+    finally:
+        process.send_signal(signal.SIGINT)
+        process.wait(60)
 
+
+def follow_page(terminal, parts):
+    """Run the `sh` blocks, and check that each `text` block is in the output of the preceding command."""
     last = output = ""
     for kind, block in parts:
         if kind == "sh":
@@ -130,8 +152,97 @@ def test_tutorial_output_matches_commands(terminal):
             assert last.startswith("kn-lambda"), output
             terminal.wait_for_output(block, last)
 
-    assert "unchanged: 3 of 3" in terminal.run_command("kn-lambda deploy --changed")
-    terminal.run_command("kn-lambda plan confirm --expect-no-changes")
+
+def test_tutorial_output_matches_commands(home, terminal):
+    start, *parts = re.findall(r"^```(sh|text)\n(.*?)\n```", TUTORIAL, re.DOTALL | re.MULTILINE)
+    assert start == ("sh", "make run")
+    index = next(index for index, (_, block) in enumerate(parts) if block.endswith("\nkn-lambda dev ."))
+    (_, start_dev), (_, send), (_, dev_output), *deployments = parts[index:]
+
+    follow_page(terminal, [*parts[:index], ("sh", start_dev.removesuffix("kn-lambda dev ."))])
+    with running_dev(home, home / "payments") as (url, read_output):
+        terminal.run_command(send.replace("http://127.0.0.1:8083", url))
+        until(lambda: dev_output in read_output(), read_output, seconds=60)
+    follow_page(terminal, deployments)
+
+    terminal.run_command("kn-lambda plan ledger --expect-no-changes")
+
+
+def run_workflow_step(terminal, name, values):
+    """Run a step of the example's workflow as GitHub does. `values` has the values of its expressions."""
+    workflow = yaml.safe_load((PAYMENTS / ".github/workflows/deploy.yml").read_text())
+    ((job, step),) = [
+        (job, step) for job in workflow["jobs"].values() for step in job["steps"] if step.get("name") == name
+    ]
+    assignments = [
+        variable + "=" + re.sub(r"\$\{\{ (.+?) \}\}", lambda match: values[match[1]], value)
+        for variable, value in (workflow["env"] | job.get("env", {}) | step["env"]).items()
+    ]
+    return terminal.run_command(shlex.join(["env", *assignments, "bash", "-e", "-c", step["run"]]))
+
+
+def test_application_goes_through_dev_preview_staging_and_production(home, terminal):
+    """Follows the guide to previews. Its tenant keeps this test apart from the tutorial's functions."""
+    run, folder = terminal.run_command, shutil.copytree(PAYMENTS, terminal.folder / "payments")
+    summary = terminal.folder / "summary.md"
+    run("source .venv/bin/activate && cd payments && git init --quiet")
+    run(f"export KN_LAMBDA_THIRD_PARTY=acme GITHUB_STEP_SUMMARY={summary}")
+
+    def query(command):
+        return json.loads(run(f"kn-lambda {command} -o json 2>/dev/null"))
+
+    (folder / ".env").write_text("WEBHOOK_KEY=dev-key\n")
+    with running_dev(home, folder) as (url, read_output):
+        assert "accepted" in run(f"./send-payment.sh {url} dev-key order-dev")
+        until(lambda: "booked order-dev" in read_output() and "for order-dev" in read_output(), read_output)
+
+    create_tokens, store_secrets = map(commands, blocks(read_page("guides/previews.md"), "sh"))
+    recipients = {"pr-12": "dev", "staging": "qa", "production": "ada"}
+    tokens = [run(f"{command} 2>/dev/null").strip() for command in create_tokens]
+    for command in store_secrets:
+        run(f"echo {command.split()[-1]}-key | {command}")
+    addresses = json.loads((home / ".local/run/addresses.json").read_text())
+    values = {
+        "vars.KN_LAMBDA_SERVER": addresses["service"],
+        "vars.KN_LAMBDA_TENANT": "acme",
+        "vars.KN_LAMBDA_CLI_SOURCE": "",
+        "github.event.pull_request.number": "12",
+        "secrets.WEBHOOK_KEY": "pr-12-key",
+    }
+    preview, staging, production = (values | {"secrets.KN_LAMBDA_TOKEN": token} for token in tokens)
+    run_workflow_step(terminal, "Deploy the preview", preview)
+    run_workflow_step(terminal, "Deploy staging", staging)
+    run_workflow_step(terminal, "Deploy production", production)
+
+    # Each stage has its own address, and accepts only its own secret.
+    urls = {stage: run(f"kn-lambda deploy webhook --stage {stage} -q").strip() for stage in recipients}
+    assert (len(set(urls.values())), urls["pr-12"] in summary.read_text()) == (3, True)
+    for stage, key_stage in itertools.product(urls, repeat=2):
+        response = run(f"./send-payment.sh {urls[stage]} {key_stage}-key order-{stage}")
+        assert ("accepted" if stage == key_stage else "the signature is invalid") in response
+
+    # Each event reaches the subscribers of its stage, and no others.
+    for stage, recipient in recipients.items():
+        mail = f"mail to {recipient}@example.com: We received 12.50 EUR for order-{stage}."
+        terminal.wait_for_output(mail, f"kn-lambda logs mailer --stage {stage}")
+        terminal.wait_for_output(f"booked order-{stage}", f"kn-lambda logs ledger --stage {stage}")
+    for stage, function in itertools.product(urls, ("ledger", "mailer")):
+        logs = run(f"kn-lambda logs {function} --stage {stage}")
+        assert set(re.findall(r"order-([\w-]+)", logs)) == {stage}
+
+    schedules = {stage: run(f"kn-lambda describe reminders --stage {stage}") for stage in urls}
+    assert {stage: re.findall(r"0 8 \* \* (\*|mon)", text) for stage, text in schedules.items()} == {
+        "pr-12": [],
+        "staging": ["*"],
+        "production": ["mon"],
+    }
+
+    run_workflow_step(terminal, "Delete the preview", preview)
+    until(lambda: query("ls --stage pr-12") == [], seconds=60, pause=1)
+    assert "WEBHOOK_KEY" not in run("kn-lambda secret ls --shared --stage pr-12")
+    terminal.wait_for_output("404", f"curl -s -o /dev/null -w '%{{http_code}}' {urls['pr-12']}/payments")
+    assert len(query("ls --stage staging")) == 4
+    assert "accepted" in run(f"./send-payment.sh {urls['production']} production-key order-last")
 
 
 def test_startup_hints_work(home, terminal):

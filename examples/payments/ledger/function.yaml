@@ -1,0 +1,2 @@
+spec:
+  on: [payment.received]
