@@ -323,7 +323,10 @@ def test_doctor_reports_control_plane_findings(broker, unknown, status, said, cl
 
 @cases(
     ("", ".function.schema.json event.json function.yaml parser.py requirements.txt test_parser.py"),
-    ("--language go", ".function.schema.json event.json function.yaml go.mod parser.go parser_test.go"),
+    (
+        "--language go",
+        ".function.schema.json event.json function.yaml go.mod knlambda parser.go parser_test.go",
+    ),
 )
 def test_init_writes_files_and_deploy_hint(flags, files, cli, here):
     assert cli(f"init 'My Function' {flags}")[::2] == (0, containing("kn-lambda deploy 'My Function'"))

@@ -78,7 +78,7 @@ def test_events_and_dead_letters_use_the_stage(cli, server):
     cli("dlq ls", json_response(letters=[], total=0))
 
     sent, selected, unselected = server.seen
-    assert sent.json["thirdpartyid"] == "shop..qa"
+    assert sent.json()["thirdpartyid"] == "shop..qa"
     assert ("tenant%3Dshop..qa" in selected.target, "filter" in unselected.target) == (True, False)
 
 
