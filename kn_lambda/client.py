@@ -9,7 +9,7 @@ import ssl
 import time
 import uuid
 from argparse import Namespace
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from difflib import get_close_matches
 from pathlib import Path
@@ -94,6 +94,10 @@ class Service:
     def is_in_stage(self, record: Mapping[str, Any]) -> bool:
         """Return whether a function, a run or a similar record belongs to the selected stage."""
         return is_in_stage(record["third_party_id"], self.settings)
+
+    def restrict_to_stage(self, records: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+        """Return the records of the stage that the user has specified, or all if there is none."""
+        return list(filter(self.is_in_stage, records) if "stage" in self.settings.origins else records)
 
     def get(self, path: str, **query: object) -> dict[str, Any]:
         """Return the object at a path. Raises CommandError."""

@@ -36,9 +36,7 @@ def approve(args: Namespace, output: Output) -> int:
                 error = error_from_response(response, path)
                 raise CommandError(error.message, error.status, f"approve {args.pending_plan}{approver_flag}")
             return print_reply(response.json(), output, [args.pending_plan])
-        plans = service.get("/plans")["plans"]
-        # An approver needs to see every pending plan, so only an explicit stage restricts the list.
-        plans = list(filter(service.is_in_stage, plans)) if "stage" in service.settings.origins else plans
+        plans = service.restrict_to_stage(service.get("/plans")["plans"])
     rows = [
         (
             plan["plan_id"],

@@ -49,9 +49,8 @@ def _print_correlated(service: Service, args: Namespace, since: int | None, outp
     result = service.get("/logs", correlation_id=args.correlation, since=since)
     lines = [
         (name_of(line), line)
-        for line in result["lines"]
-        if _contains(line, args.grep)
-        and (name_of(line) == function_filter if function_filter else service.is_in_stage(line))
+        for line in (result["lines"] if function_filter else service.restrict_to_stage(result["lines"]))
+        if _contains(line, args.grep) and function_filter in (None, name_of(line))
     ]
     width = max((len(name) for name, _ in lines), default=0)
     for name, line in lines:

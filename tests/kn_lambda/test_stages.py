@@ -108,3 +108,14 @@ def test_hints_stay_in_the_stage(hint, expected, monkeypatch):
     monkeypatch.setattr(sys, "argv", ["python", "deploy", "--stage=qa"])
 
     assert make_copyable(hint) == expected
+
+
+def test_correlated_logs_cover_all_stages_unless_one_is_specified(cli):
+    lines = [
+        {**function(tenant_id), "time": "2026-01-01T00:00:00Z", "pod": "p", "revision": 1, "text": "paid"}
+        for tenant_id in ("shop", "shop..qa")
+    ]
+    found = json_response(lines=lines, complete=True)
+
+    assert cli("logs --correlation order-1", found).out.count("paid") == 2
+    assert cli("logs --correlation order-1 --stage qa", found).out.count("paid") == 1
