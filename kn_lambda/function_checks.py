@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from components.stages import PRODUCTION
 from kn_lambda.errors import CommandError
-from kn_lambda.function_yaml import MANIFESTS, Manifest, load_manifest
+from kn_lambda.function_yaml import MANIFESTS, Manifest, describe_ignored_keys, load_manifest
 from kn_lambda.spec_variables import choose_secrets, expand_secrets, variables_of
 from kn_lambda.stage_overrides import suggest_key
 
@@ -118,6 +118,7 @@ def find_warnings(folder: Path, stage: str = "") -> list[str]:
     """Return warnings about ignored files, placeholders and stages. Raises CommandError."""
     warnings = list(_misnamed_files(folder))
     if manifest := load_manifest(folder, stage):
+        warnings += describe_ignored_keys(manifest)
         warnings += _placeholders(manifest, "", manifest.document)
         warnings += _stage_warnings(manifest) if manifest.overrides else ()
     return warnings

@@ -226,15 +226,25 @@ def _kind_of(key_path: _KeyPath) -> "_Kind":
     return _Kind.TEXT
 
 
+def describe_ignored_keys(manifest: Manifest) -> Iterator[str]:
+    """Yield warnings about top-level keys that look like settings. Release 0.2.0 deployed such files."""
+    for name, value in manifest.document.items():
+        is_near_stages = get_close_matches(name.lower(), ["stages"], 1, _STAGES_TYPO_RATIO)
+        if name == "secrets":
+            yield manifest.describe_problem(name, "secrets is ignored at the top level; move it under spec")
+        elif name != "stages" and isinstance(value, dict) and is_near_stages:
+            yield manifest.describe_problem(
+                name, f"{name} is ignored; did you mean stages?", example_of="stages"
+            )
+
+
 def _misplaced_keys(document: dict[str, Any]) -> Iterator[_Problem]:
     """Yield the problems of misspelled or misplaced top-level keys. Other unknown keys are ignored."""
     spec_keys = (*_NUMERIC_SECTIONS, *_STRING_SECTIONS, "schedules", "answers", "canary")
-    for name, value in document.items():
-        if name in (*_TOP_LEVEL_KEYS, "stages", "apiVersion", "kind"):
+    for name in document:
+        if name in (*_TOP_LEVEL_KEYS, "stages", "secrets", "apiVersion", "kind"):
             continue
-        if isinstance(value, dict) and get_close_matches(name.lower(), ["stages"], 1, _STAGES_TYPO_RATIO):
-            yield name, f"unknown key {name}; did you mean stages?", "stages"
-        elif matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
+        if matches := get_close_matches(name.lower(), _TOP_LEVEL_KEYS, 1):
             yield name, f"unknown key {name}; did you mean {matches[0]}?", ""
         elif name in (*spec_keys, *_METADATA_KEYS):
             section = "metadata" if name in _METADATA_KEYS else "spec"

@@ -71,7 +71,6 @@ def test_production_applies_without_a_stage(tmp_path):
 @cases(
     ("spec:\n  stages: {staging: {}}", ":2: spec.stages is not allowed; move it to the top…example: stages:"),
     ("stages:\n  staging:\n    spec: {}", ":3: stages.staging.spec is not allowed; put…example: stages:"),
-    ("stage: {staging: {}}", ":1: unknown key stage; did you mean stages?\n  example: stages:"),
     ("stages: [staging]", ":1: stages must be a mapping\n  example: stages:"),
     ("stages:\n  staging: true", ":2: stages.staging must be a mapping"),
     ("stages:\n  Staging: {}", ":2: stages: invalid stage 'Staging'; allowed: "),
@@ -164,3 +163,12 @@ def test_warns_about_a_near_miss_of_a_declared_stage(stage, suggestion, tmp_path
 )
 def test_schema_covers_overrides(text, is_valid):
     assert Draft202012Validator(build_schema()).is_valid(yaml.safe_load(f"stages: {{{text}}}")) == is_valid
+
+
+def test_top_level_keys_that_were_ignored_before_only_warn(tmp_path):
+    (tmp_path / "function.yaml").write_text("stage: {staging: {}}\nsecrets: [KEY]\n")
+
+    stage, secrets = find_warnings(tmp_path)
+
+    assert ":1: stage is ignored; did you mean stages?\n  example: stages:" in stage
+    assert ":2: secrets is ignored at the top level; move it under spec" in secrets
