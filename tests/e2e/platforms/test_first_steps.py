@@ -238,10 +238,10 @@ def test_application_goes_through_dev_preview_staging_and_production(home, termi
     }
 
     run_workflow_step(terminal, "Delete the preview", preview)
-    until(lambda: query("ls --stage pr-12") == [], seconds=60, pause=1)
+    until(lambda: query("ls --tenant acme --stage pr-12") == [], seconds=60, pause=1)
     assert "WEBHOOK_KEY" not in run("kn-lambda secret ls --shared --stage pr-12")
     terminal.wait_for_output("404", f"curl -s -o /dev/null -w '%{{http_code}}' {urls['pr-12']}/payments")
-    assert len(query("ls --stage staging")) == 4
+    assert len(query("ls --tenant acme --stage staging")) == 4
     assert "accepted" in run(f"./send-payment.sh {urls['production']} production-key order-last")
 
 
