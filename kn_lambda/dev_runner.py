@@ -73,7 +73,7 @@ class FunctionRunner:
     def _run_once(self, work_dir: Path, watcher: FolderWatcher, had_crashed: bool) -> bool:
         """Run the function until it must be restarted. Return whether it has crashed."""
         target = self.server.router.targets[self.name]
-        watcher.watch_also([*self._env_files(), *self._shared_paths()])
+        watcher.reset([*self._env_files(), *self._shared_paths()])
         for warning in (*find_warnings(self.folder, self.stage), *validate_locally(self.folder, self.stage)):
             self.output.warn(warning)
         self.subscribe()

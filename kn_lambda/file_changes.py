@@ -36,11 +36,16 @@ class FolderWatcher:
         self._files = self._relevant_files()
         self._extra_paths: Collection[Path] = ()
         self._extra_snapshot: Snapshot = {}
+        self._has_changed = False
 
-    def watch_also(self, paths: Collection[Path]) -> None:
-        """Replace the other files and folders in which every change counts. They need not exist."""
-        self._extra_paths = paths
-        self._extra_snapshot = _snapshot_of_paths(paths)
+    def reset(self, extra_paths: Collection[Path] = ()) -> None:
+        """Forget the reported change. Call it before the files are read.
+
+        `extra_paths` are other files and folders, in which every change counts. They need not exist.
+        """
+        self._has_changed = False
+        self._extra_paths = extra_paths
+        self._extra_snapshot = _snapshot_of_paths(extra_paths)
 
     def wait(self, is_cancelled: Callable[[], bool] = bool) -> bool:
         """Block until a file changes. Return False if the wait is cancelled first."""
@@ -51,12 +56,16 @@ class FolderWatcher:
         return True
 
     def has_changed(self) -> bool:
-        """Return whether a file was changed, added or deleted since the previous call."""
-        has_extra_change = _snapshot_of_paths(self._extra_paths) != self._extra_snapshot
-        if has_extra_change:
-            time.sleep(_SETTLE_SECONDS)
-            self.watch_also(self._extra_paths)
-        return self._has_folder_changed() or has_extra_change
+        """Return whether a file was changed, added or deleted.
+
+        The result stays true until `reset`, so that one caller cannot hide a change from the next one.
+        """
+        if not self._has_changed:
+            has_extra_change = _snapshot_of_paths(self._extra_paths) != self._extra_snapshot
+            if has_extra_change:
+                time.sleep(_SETTLE_SECONDS)
+            self._has_changed = self._has_folder_changed() or has_extra_change
+        return self._has_changed
 
     def _has_folder_changed(self) -> bool:
         before, current = self._snapshot, _take_snapshot(self._folder)

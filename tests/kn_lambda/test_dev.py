@@ -15,6 +15,7 @@ import pytest
 
 from automation.source.nodejs import COMPILER
 from kn_lambda import child_processes
+from kn_lambda.dev_process import wait_until_ready
 from kn_lambda.errors import Exit
 from kn_lambda.file_changes import FolderWatcher
 from kn_lambda.project_files import list_files
@@ -261,7 +262,30 @@ def test_watcher_detects_only_relevant_changes(steps, here, clock):
     watched = FolderWatcher(here, lambda: list_files(here).values())
     for commands, is_change in steps.items():
         subprocess.run(commands, shell=True, check=True)
-        assert (watched.has_changed(), watched.has_changed()) == (is_change, False), commands
+        assert (watched.has_changed(), watched.has_changed()) == (is_change, is_change), commands
+        watched.reset()
+        assert not watched.has_changed(), commands
+
+
+def test_restarts_after_a_change_during_a_failing_start(dev, here, monkeypatch):
+    has_changed = FolderWatcher.has_changed
+    failing = returning(1, "import time\ntime.sleep(60)")
+
+    def fix_while_the_process_exits(watcher):
+        if (here / "parser.py").read_text() == failing["parser.py"]:
+            write_files(here, returning(2))
+            processes[0].kill()
+            processes[0].wait()
+        return has_changed(watcher)
+
+    def record_process(function, *arguments):
+        processes.append(function.process)
+        return wait_until_ready(function, *arguments)
+
+    processes = []
+    monkeypatch.setattr(FolderWatcher, "has_changed", fix_while_the_process_exits)
+    monkeypatch.setattr("kn_lambda.dev_runner.wait_until_ready", record_process)
+    assert dev(failing, {})[0] == [2]
 
 
 SHOP = """
