@@ -32,9 +32,9 @@ from benchmarks.measure import Measured, cpu_seconds, options, publish, rss_mib,
 from components.manifests import rabbitmq_topology
 from components.manifests.function import START_EVENT, start_source
 from components.settings.delivery import DeliverySettings
+from kn_common.free_ports import free_port
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
-from local.emulator.ports import free_port
 from tests import minio
 from tests.cluster.private_cluster import run_control_plane
 from tests.rabbitmq import conftest as rabbitmq

@@ -23,9 +23,9 @@ from benchmarks.fake_knative import (
 from benchmarks.main import Bench, with_platform
 from benchmarks.measure import Measured, options, publish, timed
 from benchmarks.scale import STATES, states_in_bucket
+from kn_common.free_ports import free_port
 from local.api_tokens import tokens_file
 from local.emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
-from local.emulator.ports import free_port
 
 _TEMPLATE: Final = "function-0000"
 _BUILT: Final = "network.notifi.lambda.build.complete"

@@ -18,7 +18,7 @@ from typing import IO
 
 import psutil
 
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 
 ROUNDS = 120
 REQUESTS = 160

@@ -1,9 +1,9 @@
 """Chooses free local ports for `kn-lambda dev`."""
 
-import socket
 import threading
 from typing import Final
 
+from kn_common.free_ports import free_port, is_free, try_reserve
 from kn_lambda.errors import CommandError, Exit
 
 LOCALHOST: Final = "127.0.0.1"
@@ -19,20 +19,15 @@ class Ports:
 
     def take(self, preferred: int, *, is_required: bool = False) -> int:
         """Return the first free port from `preferred` upwards, or any for 0. Raises CommandError."""
-        reason: object = "it is in use"
         with self._lock:
             for offset in range(1 if is_required and preferred else _MAX_CANDIDATES):
-                try:
-                    with socket.create_server((LOCALHOST, preferred and preferred + offset)) as probe:
-                        port: int = probe.getsockname()[1]
-                except (OSError, OverflowError) as error:
-                    reason = error
-                    continue
-                if port not in self._taken:
+                port = preferred + offset if preferred else free_port(0)
+                # Whoever requires a port may have reserved it for this process.
+                if port not in self._taken and is_free(port) and (try_reserve(port) or is_required):
                     self._taken.add(port)
                     return port
         raise CommandError(
-            f"port {preferred} is not available: {reason}",
+            f"port {preferred} is not available: it is in use, or this user cannot listen on it",
             Exit.USAGE_ERROR,
             "choose another port with --port",
         )

@@ -21,6 +21,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
+from kn_common.free_ports import free_port
 from kn_lambda import restoration
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.client import Service
@@ -29,7 +30,7 @@ from local import stack, unused_images
 from local.api_tokens import admin_token, tokens_file
 from local.emulator.addresses import OBJECTS, Addresses
 from local.emulator.log_files import shorten
-from local.emulator.ports import Ports, free_port
+from local.emulator.ports import Ports
 from local.settings import dead_letter_environment, service_environment
 
 ROOT = Path(__file__).resolve().parent.parent

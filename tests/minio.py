@@ -13,7 +13,7 @@ from typing import Final
 import boto3
 import pytest
 
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 
 USER: Final = "local"
 SECRET: Final = "local-secret"

@@ -20,8 +20,8 @@ from components import naming
 from components.event_paths import FOREIGN_EVENTS_PATH
 from components.manifests import consumer
 from components.settings.delivery import EVENT_TYPES, DeliverySettings
+from kn_common.free_ports import free_port
 from local.client import TRIGGERS, Client
-from local.emulator.ports import free_port
 from local.processes import ROOT, SERVICE, Session
 from local.settings import service_environment
 from tests.rabbitmq.conftest import ARGS, Operator, Rabbit, eventually

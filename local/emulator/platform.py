@@ -19,6 +19,7 @@ from typing import TypeVar
 
 import uvloop
 
+from kn_common.free_ports import preferred_or_any
 from local.emulator import installed_languages
 from local.emulator.addresses import (
     CONTEXT_BUCKET,
@@ -40,7 +41,6 @@ from local.emulator.images import ImageConfig, ImageStore
 from local.emulator.node import JobController, Node, NodeOptions
 from local.emulator.node.visible_folders import visible_folder
 from local.emulator.objectstore import ObjectStore
-from local.emulator.ports import preferred_or_any
 from local.emulator.serving import Serving, ServingOptions
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -13,7 +13,7 @@ import httpx
 import pytest
 import yaml
 
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _DURATION = re.compile(r"(?:^|(?<=\[)|(?<=\d[smhd]:)|(?<=offset ))(\d+)([smhd])\b")

@@ -14,12 +14,12 @@ from pathlib import Path
 import pytest
 
 from automation.source.nodejs import COMPILER
+from kn_common.free_ports import free_port
 from kn_lambda import child_processes
 from kn_lambda.dev_process import wait_until_ready
 from kn_lambda.errors import Exit
 from kn_lambda.file_changes import FolderWatcher
 from kn_lambda.project_files import list_files
-from local.emulator.ports import free_port
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import CALL, PYTHON, Like, containing, ctrl_c, handlers, write_files
 from tests.on_the_path import needs
@@ -265,6 +265,13 @@ def test_watcher_detects_only_relevant_changes(steps, here, clock):
         assert (watched.has_changed(), watched.has_changed()) == (is_change, is_change), commands
         watched.reset()
         assert not watched.has_changed(), commands
+
+
+def test_skips_port_that_another_process_will_use():
+    port = free_port(0)
+    code = f"from kn_lambda.dev_ports import Ports; print(Ports().take({port}))"
+    root = Path(__file__).parents[2]
+    assert int(subprocess.check_output([sys.executable, "-c", code], cwd=root)) > port
 
 
 def test_restarts_after_a_change_during_a_failing_start(dev, here, monkeypatch):

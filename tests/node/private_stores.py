@@ -18,7 +18,7 @@ import urllib3
 
 from automation.adapters.registry_client import ImageName, Repository, create_repository_client
 from components import naming
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 from tests import minio
 from tests.cluster.server import eventually
 from tests.infrastructure.layout import Layout

@@ -30,7 +30,7 @@ import pytest
 from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from components.topology import TopologyArgs
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 from tests import certificate_authority
 from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 from tests.rabbitmq.subscribers import Subscriber

@@ -13,8 +13,8 @@ from typing import Any
 
 import httpx
 
+from kn_common.free_ports import free_port
 from local.emulator.eventing.retries import parse_duration
-from local.emulator.ports import free_port
 from tests.rabbitmq.conftest import Rabbit
 
 PROGRAMS = "EVENTING_RABBITMQ"

@@ -4,7 +4,7 @@ from urllib.parse import quote
 
 import pytest
 
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 
 PYTHON_APPLICATIONS = """
 def inner(environ, start_response):

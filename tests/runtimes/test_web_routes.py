@@ -8,7 +8,7 @@ import psutil
 import pytest
 
 from components.manifests.function import OWN_PATHS, OWN_SERVER, WEB
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import JSON, PATIENCE_SECONDS
 

@@ -19,7 +19,7 @@ from automation.rollout_watcher import InvocationCounts
 from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 from tests.automation.environments import settings
 from tests.automation.factories import FUNCTION
 from tests.automation.tables import cases, expect_error

@@ -16,7 +16,7 @@ import time
 import pytest
 import yaml
 
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 from service.console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
 from tests.kn_lambda.cli_helpers import isolate_home, run_command_line

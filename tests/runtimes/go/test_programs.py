@@ -2,7 +2,7 @@
 
 import pytest
 
-from local.emulator.ports import free_port
+from kn_common.free_ports import free_port
 from tests.runtimes.conftest import go_module
 from tests.runtimes.process import TRACEPARENT
 

@@ -1,0 +1,56 @@
+"""Finds and reserves free TCP ports on loopback, for servers that start later."""
+
+import contextlib
+import random
+import socket
+
+_FREE_RANGE = range(20_000, 32_000)
+"""Below the ephemeral range, where an outgoing connection could take a port before the server."""
+
+
+_reservations: dict[int, int] = {}
+"""The file descriptor of each port that this process has reserved."""
+
+
+def preferred_or_any(preferred: int) -> int:
+    """Return the preferred port if it is free on loopback, or else 0, which selects any port."""
+    return preferred if preferred and is_free(preferred) and try_reserve(preferred) else 0
+
+
+def free_port(preferred: int) -> int:
+    """Return the preferred port or another free one on loopback, for a server that starts later."""
+    if preferred and is_free(preferred) and try_reserve(preferred):
+        return preferred
+    candidates = random.sample(_FREE_RANGE, 200)
+    try:
+        return next(port for port in candidates if is_free(port) and try_reserve(port))
+    except StopIteration:
+        raise OSError(f"no free TCP port on 127.0.0.1 after trying 200 ports in {_FREE_RANGE}") from None
+
+
+def is_free(port: int) -> bool:
+    """Return whether a server can listen on a port."""
+    with socket.socket() as probe, contextlib.suppress(OSError, OverflowError):
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        probe.bind(("127.0.0.1", port))
+        return True
+    return False
+
+
+def try_reserve(port: int) -> bool:
+    """Reserve a port, and return whether no other process has reserved it.
+
+    Otherwise, two programs that start concurrently could take the same port. The reservation is the UDP port
+    with the same number. Unlike a lock file, it applies to all users and temporary folders, as the TCP port
+    does. The kernel releases it when the process exits.
+    """
+    if port in _reservations:
+        return True
+    reservation = socket.socket(type=socket.SOCK_DGRAM)
+    try:
+        reservation.bind(("127.0.0.1", port))
+    except OSError:
+        reservation.close()
+        return False
+    _reservations[port] = reservation.detach()
+    return True
