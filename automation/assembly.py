@@ -49,7 +49,7 @@ from automation.durable.orchestrator import DURABLE_SECONDS
 from automation.events.model import FunctionId
 from automation.function_stacks import records
 from automation.functions.inputs import ImageScanned, Observation, TrialEnded
-from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, STAGES, TRIALS, PeriodicTask
+from automation.periodic_tasks import BUILDS, LOGS, ROLLOUTS, RUNS, SCANS, TRIALS, PeriodicTask
 from automation.ports import NULL_TRACER, Tracer
 from automation.reconciler import RECONCILER_SECONDS, Reconciler
 from automation.replay_test_watcher import REPLAY_TEST_POLL_SECONDS, ReplayTestWatcher
@@ -270,7 +270,7 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
             MAX_SCAN_INTERVAL_SECONDS,
             automation.health_monitor.next_interval,
         ),
-        PeriodicTask(STAGES, automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
+        PeriodicTask("expired stages", automation.stages.delete_expired, stage_manager.EXPIRY_SECONDS),
         PeriodicTask("task failures", automation.task_failures.run_once, SHARE_SECONDS),
     ]
     if settings.scans.image:

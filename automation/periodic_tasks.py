@@ -22,7 +22,6 @@ BUILDS: Final = "turns"
 LOGS: Final = "logs"
 RUNS: Final = "runs"
 SCANS: Final = "scans"
-STAGES: Final = "expired stages"
 TRIALS: Final = "trials"
 """Names of the tasks that events can trigger."""
 

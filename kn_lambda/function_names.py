@@ -74,15 +74,15 @@ def qualify_tenant(tenant: str, settings: "Settings") -> str:
     return tenant_id
 
 
-def require_tenant(settings: "Settings") -> str:
-    """Return the ID of the default tenant in the selected stage. Raises CommandError."""
-    if not settings.third_party:
-        raise CommandError(
-            "a stage belongs to a tenant, but none is specified: set KN_LAMBDA_THIRD_PARTY, or the "
-            "context's --tenant",
-            Exit.USAGE_ERROR,
-        )
-    return qualify_tenant(settings.third_party, settings)
+def require_tenant(settings: "Settings", *, flag: str | None = None) -> str:
+    """Return the ID of a tenant in the selected stage. Raises CommandError.
+
+    `flag` is the value of --tenant, for a command that has it. It overrides the default tenant.
+    """
+    if tenant := flag or settings.third_party:
+        return qualify_tenant(tenant, settings)
+    remedy = "store one with `kn-lambda context set`" if flag is None else "use --tenant TENANT"
+    raise CommandError(f"no tenant specified: {remedy}, or set KN_LAMBDA_THIRD_PARTY", Exit.USAGE_ERROR)
 
 
 def is_in_stage(tenant_id: str, settings: "Settings") -> bool:

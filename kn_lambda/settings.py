@@ -136,8 +136,7 @@ def resolve_context(flags: Mapping[str, str | None], env: Mapping[str, str]) -> 
 def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], folder: Path) -> Settings:
     """Return the settings for a command in a folder. Raises CommandError."""
     name, context = resolve_context(flags, env)
-    if flags.get("stage") == "":  # An unset shell variable must not select production.
-        parse_stage("", "--stage")
+    stage = resolve_stage(flags, env, name, context)
     layers: list[tuple[str, Mapping[str, Any]]] = [
         ("flag", flags),
         ("environment", {key: env.get(f"KN_LAMBDA_{key.upper()}") for key in _VARIABLES}),
@@ -146,11 +145,20 @@ def resolve_settings(flags: Mapping[str, str | None], env: Mapping[str, str], fo
         layers.append((f"context {name} of {config_file(env)}", context))
     elif not any(layer.get("server") for _, layer in layers):
         layers += _local_platform_layer(folder, env, name)
-    settings = _merge_layers(layers, name)
-    if "stage" not in settings.origins:
-        return settings
-    origin = {"flag": "--stage", "environment": "KN_LAMBDA_STAGE"}.get(settings.origins["stage"])
-    return replace(settings, stage=parse_stage(str(settings.stage), origin or settings.origins["stage"]))
+    return replace(_merge_layers(layers, name), stage=stage)
+
+
+def resolve_stage(
+    flags: Mapping[str, str | None], env: Mapping[str, str], context_name: str, context: Mapping[str, Any]
+) -> str:
+    """Return the selected stage, or an empty string for production. Raises CommandError."""
+    if (stage := flags.get("stage")) is not None:  # An unset shell variable must not select production.
+        return parse_stage(stage, "--stage")
+    if stage := env.get("KN_LAMBDA_STAGE"):
+        return parse_stage(stage, "KN_LAMBDA_STAGE")
+    if context_name != LOCAL and context.get("stage"):
+        return parse_stage(str(context["stage"]), f"context {context_name} of {config_file(env)}")
+    return ""
 
 
 def parse_stage(name: str, origin: str) -> str:

@@ -14,7 +14,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from components import stages
 from components.manifests.function import WEB
 from kn_lambda import child_processes
 from kn_lambda.dev_debugging import Debugger, Terminal
@@ -31,7 +30,7 @@ from kn_lambda.function_names import find_function_folders, name_from_folder
 from kn_lambda.function_yaml import MANIFESTS, read_manifest
 from kn_lambda.output import Output
 from kn_lambda.project_files import collect_contents
-from kn_lambda.settings import parse_stage, resolve_context
+from kn_lambda.settings import resolve_context, resolve_stage
 
 _DEFAULT_PORT: Final = 8080
 _STOP_SECONDS: Final = 7
@@ -68,15 +67,12 @@ def dev(args: Namespace, output: Output) -> int:
 
 def _select_stage(args: Namespace) -> str:
     """Return the stage from the flag, its variable or the context. Raises CommandError."""
-    if args.stage is not None:
-        return parse_stage(args.stage, "--stage")
-    if stage := os.environ.get(stages.VARIABLE):
-        return parse_stage(stage, stages.VARIABLE)
+    flags = {"context": args.context, "stage": args.stage}
     try:
-        name, context = resolve_context({"context": args.context}, os.environ)
+        name, context = resolve_context(flags, os.environ)
     except CommandError:  # `dev` needs no control plane, so it also runs without a valid context.
-        return ""
-    return parse_stage(str(context.get("stage") or stages.PRODUCTION), f"context {name}")
+        name, context = "", {}
+    return resolve_stage(flags, os.environ, name, context)
 
 
 def _find_application(root: Path) -> list[Path]:

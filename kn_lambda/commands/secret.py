@@ -17,7 +17,7 @@ from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.commands.secret_rotation import Restart, find_consumers, preview_restarts, restart_consumers
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of, qualify_name, qualify_tenant
+from kn_lambda.function_names import folder_of, qualify_name, require_tenant
 from kn_lambda.function_secrets import FunctionSecret, SecretOwner, open_secret
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.output import Output, summarize_names
@@ -65,15 +65,10 @@ def _find_owner(args: Namespace, service: Service) -> SecretOwner:
             f"--shared applies to all functions of a tenant; remove either {args.name} or --shared",
             Exit.USAGE_ERROR,
         )
+    if args.shared:
+        return SecretOwner(require_tenant(service.settings, flag=args.third_party or ""))
     settings = replace(service.settings, third_party=args.third_party or service.settings.third_party)
-    if not args.shared:
-        return SecretOwner(*qualify_name(args.name, settings).split("/"))
-    if not settings.third_party:
-        raise CommandError(
-            "no tenant specified for --shared: use --tenant TENANT, or set KN_LAMBDA_THIRD_PARTY",
-            Exit.USAGE_ERROR,
-        )
-    return SecretOwner(qualify_tenant(settings.third_party, settings))
+    return SecretOwner(*qualify_name(args.name, settings).split("/"))
 
 
 def _preview_set(service: Service, secret: FunctionSecret, args: Namespace, output: Output) -> None:

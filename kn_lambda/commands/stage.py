@@ -9,6 +9,7 @@ from components import stages
 from kn_lambda.client import build_path, connect_service
 from kn_lambda.dry_runs import print_dry_run
 from kn_lambda.errors import CommandError, Exit
+from kn_lambda.function_names import require_tenant
 from kn_lambda.output import Output, summarize_names, table
 from kn_lambda.prompts import confirm
 from kn_lambda.responses import error_from_response
@@ -45,11 +46,7 @@ def delete(args: Namespace, output: Output) -> int:
             "ls",
         )
     with connect_service(args) as service:
-        tenant = stages.owner_of(args.third_party or service.settings.third_party)
-        if not tenant:
-            raise CommandError(
-                "no tenant specified: use --tenant TENANT, or set KN_LAMBDA_THIRD_PARTY", Exit.USAGE_ERROR
-            )
+        tenant = stages.owner_of(require_tenant(service.settings, flag=args.third_party or ""))
         path = build_path("stages", stages.join_tenant(tenant, name))
         response = service.request("DELETE", path, query={"dry_run": "true"}, accept=(HTTPStatus.NOT_FOUND,))
         if response.is_unsupported:
