@@ -81,15 +81,22 @@ def require_tenant(settings: "Settings", *, flag: str | None = None) -> str:
     """
     if tenant := flag or settings.third_party:
         return qualify_tenant(tenant, settings)
-    remedy = "store one with `kn-lambda context set`" if flag is None else "use --tenant TENANT"
+    remedy = "set the context's --tenant" if flag is None else "use --tenant TENANT"
     raise CommandError(f"no tenant specified: {remedy}, or set KN_LAMBDA_THIRD_PARTY", Exit.USAGE_ERROR)
 
 
-def is_in_stage(tenant_id: str, settings: "Settings") -> bool:
-    """Return whether a tenant ID belongs to the selected stage, or to the stage of the default tenant."""
+def listed_stage(settings: "Settings") -> str:
+    """Return the stage that lists show: the selected one, or else that of the default tenant."""
     from components import stages
 
-    return stages.stage_of(tenant_id) == (settings.stage or stages.stage_of(settings.third_party))
+    return settings.stage or stages.stage_of(settings.third_party)
+
+
+def is_in_stage(tenant_id: str, settings: "Settings") -> bool:
+    """Return whether a tenant ID belongs to the stage that lists show."""
+    from components import stages
+
+    return stages.stage_of(tenant_id) == listed_stage(settings)
 
 
 def name_of(record: Mapping[str, Any]) -> str:

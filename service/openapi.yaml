@@ -1009,6 +1009,7 @@ paths:
       - name: parser_id
         in: query
         schema: *name
+      - {name: stage, in: query, schema: {type: string, pattern: '^[a-z0-9]([a-z0-9-]{0,28}[a-z0-9])?$'}, description: 'A stage, or production.'}
       - {name: status, in: query, schema: {type: string, enum: [pending, running, succeeded, failed]}}
       - &correlation_id {name: correlation_id, in: query, schema: {type: string, pattern: '^[!-~]{1,128}$'}}
       - *limit

@@ -26,6 +26,7 @@ from automation.functions.state import Build, BuildStatus, FunctionState
 from automation.ports import LiveLogs, Tracer
 from automation.source import image_layers
 from automation.threads import BoundedExecutor
+from components import stages
 from kn_common.state_storage.system import REAL, System
 
 _LOG: Final = logging.getLogger(__name__)
@@ -259,6 +260,8 @@ class Query:
     """One of `archive.STATUSES`."""
     correlation_id: str = ""
     limit: int = DEFAULT_LIMIT
+    stage: str = ""
+    """The name of a stage, or `production`."""
 
 
 class BuildQueries:
@@ -357,4 +360,5 @@ def _may_match(build: IndexedBuild | Entry, query: Query) -> bool:
     """Return whether a build may match. A build without a final status matches any status."""
     has_status = not query.status or build.status in (None, query.status)
     function = FunctionId(build.third_party_id, build.parser_id)
-    return has_status and function.matches(query.third_party_id, query.parser_id)
+    has_stage = query.stage in ("", function.stage or stages.PRODUCTION)
+    return has_status and has_stage and function.matches(query.third_party_id, query.parser_id)

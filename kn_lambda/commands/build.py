@@ -4,10 +4,11 @@ import json
 import time
 from argparse import Namespace
 
+from components import stages
 from kn_lambda import dry_runs
 from kn_lambda.client import Service, build_path, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
-from kn_lambda.function_names import folder_of, name_of
+from kn_lambda.function_names import folder_of, listed_stage, name_of
 from kn_lambda.output import Output, sanitize, sanitize_lines, table
 
 
@@ -17,7 +18,10 @@ def list_builds(args: Namespace, output: Output) -> None:
         name = args.name and service.qualify_name(args.name)
         filters = {**service.select_functions(name), "correlation_id": args.correlation}
         builds = service.get("/builds", **filters, limit=args.limit)["builds"]
-        builds = builds if name else list(filter(service.is_in_stage, builds))
+        if not name and not all(map(service.is_in_stage, builds)):
+            # A control plane without stages rejects the parameter, so it is sent only if it matters.
+            filters["stage"] = listed_stage(service.settings) or stages.PRODUCTION
+            builds = service.get("/builds", **filters, limit=args.limit)["builds"]
     rows = [
         (
             build["build_id"],

@@ -18,6 +18,7 @@ from automation.errors import InvalidEvent
 from automation.events.field_readers import ATTRIBUTE, BUILD_ID, NAME, TENANT_ID, Syntax
 from automation.events.types import NEWER
 from automation.provenance import PAYLOAD_TYPE, digest_hex
+from components import stages
 from service.cloudevents import Received, parse_received, reply_body
 from service.dependencies import ServiceDependencies
 from service.errors import NotFound, StateConflict
@@ -40,6 +41,7 @@ _LARGE_FIELDS: Final = frozenset({"logs_preview", "pod_events", "scan"})
 _PARAMETERS: Final[Mapping[str, Syntax]] = {
     "third_party_id": TENANT_ID,
     "parser_id": NAME,
+    "stage": Syntax(stages.STAGE_ALLOWED, stages.is_stage),
     "status": Syntax(", ".join(STATUSES), STATUSES.__contains__),
     "correlation_id": parameters.CORRELATION_ID,
     "limit": parameters.integer_range(MAX_LIMIT),

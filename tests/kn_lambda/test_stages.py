@@ -72,6 +72,15 @@ def test_list_shows_one_stage_and_names_the_others(cli):
     assert "other stages: qa" in cli("ls", functions, json_response(conditions=[])).err
 
 
+def test_builds_of_other_stages_do_not_use_up_the_limit(cli, server):
+    def builds(tenant_id):
+        unknown = dict.fromkeys(("duration", "requested_at", "message"))
+        return json_response(builds=[function(tenant_id) | {"build_id": tenant_id, "status": "", **unknown}])
+
+    assert cli("build ls --limit 1 -o name", builds("shop..qa"), builds("shop")).out == "shop\n"
+    assert ["stage=production" in str(request) for request in server.seen] == [False, True]
+
+
 def test_events_and_dead_letters_use_the_stage(cli, server):
     cli("send order.paid {} --stage qa", json_response(status="published", message="sent"))
     cli("dlq ls --stage qa", json_response(letters=[], total=0))

@@ -303,3 +303,13 @@ async def test_stage_with_only_a_pending_plan_expires(make_world):
     await sweep(world, minutes=1)
 
     assert (await list_stages(world), (await client_for(world).json("/plans"))["plans"]) == ({}, [])
+
+
+async def test_builds_are_filtered_by_stage_before_the_limit(world):
+    source = {"type": "inline", "inline": {"code": "def handler(event): pass"}}
+    for name in ("acme/a", "acme..qa/b", "acme..pr-1/c"):
+        await deploy_all(world, name, source=source, runtime={"language": "python"})
+
+    for stage, expected in {"production": "a", "qa": "b", "pr-1": "c"}.items():
+        builds = (await client_for(world, TOKEN).json(f"/builds?stage={stage}&limit=1"))["builds"]
+        assert [build["parser_id"] for build in builds] == [expected]
