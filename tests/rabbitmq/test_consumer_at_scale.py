@@ -54,6 +54,19 @@ def queue_depths(rabbit, vhost, infix):
     return sorted(queue.get("messages", 0) for queue in queues if infix in queue["name"])
 
 
+def wait_for_acknowledgements(rabbit, vhost, count):
+    """Wait until RabbitMQ has received this many acknowledgements for the events queue.
+
+    A consumer counts an event before it sends the acknowledgement. A kill in between duplicates the event.
+    """
+
+    def is_acknowledged():
+        queue = rabbit.call("GET", f"queues/{vhost}/{ARGS.events_queue}")
+        return queue.get("message_stats", {}).get("ack", 0) == count
+
+    eventually(is_acknowledged)
+
+
 def test_backlog_of_one_function_blocks_no_other(replica, subscriber, look, rabbit, vhost):
     subscriber.settings.update(busy={"concurrency": 3, "durable": False})
     subscriber.hold(path("busy"))
@@ -117,13 +130,13 @@ def test_replicas_share_a_concurrency_limit(replica, subscriber, look, limit):
     assert subscriber.peak[path("busy")] == limit
 
 
-def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, look):
+def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, look, rabbit, vhost):
     subscriber.answers["f-0"] = [503]
     options = {"DELIVERY_RETRIES": "1", "DELIVERY_FIRST_WAIT_SECONDS": "3"}
     first = replica(**options)
     invoke(first, "f")
     eventually(lambda: first.metric('knative_lambda_delivery_retries_total{receiver="function"}') == 1)
-    eventually(lambda: first.metric("knative_lambda_deliveries_under_way") == 0)
+    wait_for_acknowledgements(rabbit, vhost, 1)
     first.process.kill()
 
     replica(**options)
@@ -342,13 +355,14 @@ def test_kills_and_a_restart_under_load_lose_no_accepted_event(replica, subscrib
     assert look[1]() == []
 
 
-def test_switch_to_triggers_loses_no_waiting_event(replica, subscriber, look, request):
+def test_switch_to_triggers_loses_no_waiting_event(replica, subscriber, look, rabbit, vhost, request):
     subscriber.settings.update(busy={"concurrency": 1, "durable": False})
     subscriber.answers["busy-5"] = [503]
     subscriber.hold(path("busy"))
     first = replica()
     names = invoke(first, "busy", 20)
     eventually(lambda: first.metric(DEFERRED) == 19 and subscriber.running[path("busy")])
+    wait_for_acknowledgements(rabbit, vhost, 19)
 
     first.process.kill()
     source = request.getfixturevalue("taker")
