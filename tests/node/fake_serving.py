@@ -1,6 +1,7 @@
 """A substitute for Knative Serving that gives each function a pod, a Service and a status."""
 
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Any
@@ -18,8 +19,12 @@ _CONDITIONS = ("ConfigurationsReady", "RoutesReady", "Ready")
 
 
 @contextmanager
-def serving(environment: Environment) -> Iterator[None]:
-    """Serve functions until the end of the block, each by one pod of its newest revision."""
+def serving(environment: Environment, *, drain_seconds: float = 0) -> Iterator[None]:
+    """Serve functions until the end of the block, each by one pod of its newest revision.
+
+    A replaced pod keeps serving for `drain_seconds`, as Knative's queue-proxy does. A test that invokes a
+    function during a rollout needs that, because kube-proxy updates the routes only after a delay.
+    """
     if environment.server.exists(ACTIVATOR):
         yield
         return
@@ -30,7 +35,7 @@ def serving(environment: Environment) -> Iterator[None]:
             with suppress(RequestRejected, OSError):  # deleted meanwhile, or a busy API server
                 for service in environment.get(SERVICES)["items"]:
                     if not _is_up(service):
-                        _bring_up(environment, service)
+                        _bring_up(environment, service, drain_seconds)
 
     _allow_direct_traffic(environment)
     thread = threading.Thread(target=reconcile)
@@ -73,7 +78,7 @@ def _revision(service: dict[str, Any]) -> str:
     return "{name}-{generation:05}".format(**service["metadata"])
 
 
-def _bring_up(environment: Environment, service: dict[str, Any]) -> None:
+def _bring_up(environment: Environment, service: dict[str, Any], drain_seconds: float) -> None:
     """Start a revision's pod. Once it is ready, point the function's Service at it and update the status."""
     name, uid, revision = service["metadata"]["name"], service["metadata"]["uid"], _revision(service)
     owner = {"apiVersion": service["apiVersion"], "kind": "Service", "name": name, "uid": uid}
@@ -101,6 +106,7 @@ def _bring_up(environment: Environment, service: dict[str, Any]) -> None:
         _set_status(environment, service, "True", latestReadyRevisionName=revision)
         for existing in pods:
             if existing.startswith(f"{name}-0") and existing != pod_name:
+                time.sleep(drain_seconds)
                 environment.server.delete(environment.path_of_pod(existing))
 
 

@@ -113,7 +113,7 @@ def test_release_upgrades_and_then_isolates_its_running_function(
     def is_serving() -> bool:
         return environment.read("/functions/acme/legacy")["phase"] == "ready"
 
-    with ready_triggers(environment.server, environment.namespace), serving(environment):
+    with ready_triggers(environment.server, environment.namespace), serving(environment, drain_seconds=10):
         environment.put_code("legacy", parser_py=PUBLISHER)
         environment.send("build.start", "legacy", "acme")
         eventually(is_serving, seconds=240)
