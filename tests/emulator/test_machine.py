@@ -6,7 +6,8 @@ import socket
 import subprocess
 import sys
 
-from local.emulator import installed_languages, ports
+from kn_common import free_ports
+from local.emulator import installed_languages
 
 
 def load_fresh(module):
@@ -29,17 +30,17 @@ def test_detects_languages_and_explains_missing(tmp_path, monkeypatch):
 
 
 def test_uses_requested_port_only_if_free():
-    reserved, other = ports.free_port(0), load_fresh(ports)
-    assert ports.free_port(reserved) == ports.preferred_or_any(reserved) == reserved
+    reserved, other = free_ports.free_port(0), load_fresh(free_ports)
+    assert free_ports.free_port(reserved) == free_ports.preferred_or_any(reserved) == reserved
     assert (other["preferred_or_any"](reserved), other["free_port"](reserved) in (0, reserved)) == (0, False)
     with socket.create_server(("127.0.0.1", 0)) as server:
         used = server.getsockname()[1]
-        assert (ports.preferred_or_any(used), ports.free_port(used) in (0, used)) == (0, False)
+        assert (free_ports.preferred_or_any(used), free_ports.free_port(used) in (0, used)) == (0, False)
 
 
 def test_reservation_applies_to_process_with_other_temporary_folder(tmp_path):
-    reserved = ports.free_port(0)
-    program = f"import runpy; print(runpy.run_path({ports.__file__!r})['preferred_or_any']({reserved}))"
+    reserved = free_ports.free_port(0)
+    program = f"import runpy; print(runpy.run_path({free_ports.__file__!r})['preferred_or_any']({reserved}))"
     variables = {**os.environ, "TMPDIR": str(tmp_path), "HOME": str(tmp_path)}
 
     assert subprocess.check_output([sys.executable, "-c", program], env=variables, text=True) == "0\n"
