@@ -29,7 +29,7 @@ class ServiceImage(BaseComponent):
         )
         config_maps = manifests.config_maps(args, job_name, service_sources.pack_sources(sources))
         # The hash is part of these resources' names, so a preview does not compare or print their content.
-        # Another version of xz can compress the same sources differently.
+        # Another version of bzip2 can compress the same sources differently.
         options = pulumi.ResourceOptions(parent=self, ignore_changes=["binaryData"])
         parts = [
             kubernetes_object(f"{name}-source-{source_hash[:8]}-{number}", config_map, options)

@@ -33,9 +33,13 @@ def hash_sources(sources: Mapping[str, bytes], *options: str) -> str:
 
 
 def pack_sources(sources: Mapping[str, bytes]) -> bytes:
-    """Return the files as a tar archive, compressed with xz because the state stores it."""
+    """Return the files as a compressed tar archive.
+
+    The archive must be small because the state stores it, and quick to make because every preview makes it.
+    For source code, bzip2 compresses as well as xz in a fraction of the time.
+    """
     buffer = io.BytesIO()
-    with tarfile.open(fileobj=buffer, mode="w:xz") as archive:
+    with tarfile.open(fileobj=buffer, mode="w:bz2") as archive:
         for name, content in sources.items():
             entry = tarfile.TarInfo(name)
             entry.size = len(content)

@@ -152,7 +152,7 @@ def _step(name: str, args: ServiceImageArgs, *mounts: Manifest, **fields: object
 
 
 def _unpacker(args: ServiceImageArgs) -> Manifest:
-    archive = f"{_CONTEXT}.tar.xz"
+    archive = f"{_CONTEXT}.tar.bz2"
     script = f"cat {_PARTS}/0* > {archive} && python -W ignore -m tarfile --extract {archive} {_CONTEXT}"
     return _step("unpack", args, read_only("parts", _PARTS), command=["sh", "-c", script])
 

@@ -1,16 +1,18 @@
 """The in-cluster stores, the build of the control plane's image, and the image mirror."""
 
-import io
+import base64
 import json
+import os
 import re
-import tarfile
+import subprocess
+import sys
 
 import bcrypt
 import pulumi
 import pytest
 
 from components import component_args, service_sources
-from components.manifests import iam, stores
+from components.manifests import iam, service_image, stores
 from components.manifests.image_mirror import mirrored
 from components.settings import PlatformSettings, SettingsError
 from components.stores import _render_htpasswd, merge_docker_configs
@@ -79,10 +81,31 @@ def test_sources_are_what_the_dockerfile_copies():
     assert all(name.startswith("service/console/starters/") for name in tests)
 
 
-def test_sources_survive_packing_and_change_the_hash():
+def test_build_unpacks_the_sources_from_their_config_maps(tmp_path):
+    sources = service_sources.read_sources()
+    args = component_args.service_image(parse_without_aws(), "dev")
+    config_maps = service_image.config_maps(args, "build", service_sources.pack_sources(sources))
+    names = [config_map["metadata"]["name"] for config_map in config_maps]
+    pod = service_image.job(args, "build", "image", names)["spec"]["template"]["spec"]
+    (volume,) = [volume for volume in pod["volumes"] if volume["name"] == "parts"]
+    (tmp_path / "parts").mkdir()
+    for config_map, source in zip(config_maps, volume["projected"]["sources"], strict=True):
+        (item,) = source["configMap"]["items"]
+        (tmp_path / "parts" / item["path"]).write_bytes(
+            base64.b64decode(config_map["binaryData"][item["key"]])
+        )
+    *shell, script = pod["initContainers"][0]["command"]
+    script = script.replace("/parts/", "parts/").replace("/kaniko/work/", "")
+    path = os.pathsep.join([os.path.dirname(sys.executable), os.defpath])
+
+    subprocess.run([*shell, script], cwd=tmp_path, env={"PATH": path}, check=True)
+
+    assert len(config_maps) > 1
+    assert service_sources.read_sources(tmp_path / "context") == sources
+
+
+def test_sources_and_options_change_the_hash():
     sources = {"a/b.py": b"1", "c": b""}
-    with tarfile.open(fileobj=io.BytesIO(service_sources.pack_sources(sources))) as archive:
-        assert {entry.name: archive.extractfile(entry).read() for entry in archive} == sources
     variants = [(sources,), (sources, "arm64"), ({"a/b.py": b"", "c": b"1"},)]
     assert len({service_sources.hash_sources(*variant) for variant in variants}) == 3
 
