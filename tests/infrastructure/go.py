@@ -7,6 +7,10 @@ from pathlib import Path
 from tests.infrastructure.commands import report, require_program, run
 
 _VARIABLES = {"GOFLAGS": "-mod=mod -buildvcs=false", "CGO_ENABLED": "0", "GOWORK": "off"}
+# Without debug information and with fewer garbage collections, the compiler needs a fifth less CPU time.
+# Optimizations stay enabled, because the benchmarks measure these programs.
+_COMPILER_FLAGS = "-gcflags=all=-dwarf=false"
+_COMPILER_VARIABLES = {**_VARIABLES, "GOGC": "400", "GOMEMLIMIT": "6GiB"}
 
 
 def download(module: str) -> Path:
@@ -32,8 +36,8 @@ def build(
         folder.mkdir(parents=True, exist_ok=True)
     (workspace / "go.mod").write_text("\n".join(["module build", "go 1.24", *directives, ""]))
     partial = target.with_name(f"{target.name}.partial")  # an interrupted build must not look cached
-    flags = f"-s -w {linker_flags}"
-    run("go", "build", "-ldflags", flags, "-o", partial, package, cwd=workspace, env=_VARIABLES)
+    flags = (_COMPILER_FLAGS, f"-ldflags=-s -w {linker_flags}")
+    run("go", "build", *flags, "-o", partial, package, cwd=workspace, env=_COMPILER_VARIABLES)
     return partial.replace(target)
 
 
