@@ -19,10 +19,11 @@ from components import naming
 from engine import Engine, FileBackend
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.server import Server
-from tests.node.conftest import FUNCTIONS, HOST, KEY, REGISTRY, deploy_environment, settings
+from tests.node.conftest import FUNCTIONS, HOST, REGISTRY, deploy_environment, settings
 from tests.node.environment import Environment
 from tests.node.images import Builder
 from tests.node.relay import Relay, running
+from tests.node.storage import DEFAULT_BUCKETS, KEY
 from tests.registries import serving
 
 
@@ -57,8 +58,8 @@ def node(target: Cluster) -> Iterator[Node]:
         memory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="bench-node-", dir="/dev/shm")))
         buckets, state, requests = memory / "buckets", folder / "state", memory / "requests"
         state.mkdir()
-        for bucket in (naming.source_bucket, naming.context_bucket, naming.state_bucket):
-            (buckets / bucket("dev")).mkdir(parents=True)
+        for bucket in DEFAULT_BUCKETS:
+            (buckets / bucket).mkdir(parents=True)
         keys = {"access_key": KEY["aws_access_key_id"], "secret_key": KEY["aws_secret_access_key"]}
         url, _ = stack.enter_context(object_store(buckets, requests, host=HOST, **keys))
         storage = boto3.client("s3", endpoint_url=url, **KEY)

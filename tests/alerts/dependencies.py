@@ -10,13 +10,12 @@ from typing import Any
 
 import boto3
 
-from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from tests import certificate_authority
 from tests.cluster.server import Manifest, Server, eventually, path_of
 from tests.node import servers
-from tests.node.conftest import KEY
 from tests.node.connecting import is_reachable
+from tests.node.storage import DEFAULT_BUCKETS, KEY
 from tests.rabbitmq.conftest import ARGS, PASSWORD, Operator, Rabbit
 
 STORAGE, RABBITMQ, PROMETHEUS, KUBE_STATE_METRICS = "minio", ARGS.cluster, "prometheus", "kube-state-metrics"
@@ -126,8 +125,8 @@ class DependencyPods:
         self.start(STORAGE, ["minio", "server", "buckets"], MINIO_BROWSER="off", MINIO_UPDATE="off", **login)
         client = boto3.client("s3", endpoint_url=self.url(STORAGE), **KEY)
         self._stack.callback(client.close)
-        for bucket in (naming.source_bucket, naming.context_bucket, naming.state_bucket):
-            client.create_bucket(Bucket=bucket("dev"))
+        for bucket in DEFAULT_BUCKETS:
+            client.create_bucket(Bucket=bucket)
         return client
 
     def rabbitmq(self) -> Rabbit:

@@ -23,6 +23,7 @@ from tests.cluster.server import Server, eventually
 from tests.node.conftest import HOST, Make
 from tests.node.environment import DEPLOYER, is_ready
 from tests.node.fake_serving import serving
+from tests.node.storage import DEFAULT_BUCKETS
 
 TENANT = "acme"
 HEALTHY_CODE = "def handler(event):\n    return 1\n"
@@ -54,6 +55,7 @@ class Environment:
             "monitoringNamespace": around.namespace,
             "rabbitmqNamespace": around.namespace,
             "storageEndpoint": around.url(STORAGE, inside=True),
+            **DEFAULT_BUCKETS.stack_keys(),
             "functionPrometheusUri": around.url(PROMETHEUS, inside=True),
             "brokerUri": self.broker.url,
         }

@@ -67,9 +67,18 @@ class Server:
         """Delete the object at the path. Raises RequestRejected."""
         self._send("DELETE", path, None)
 
+    def read_log(self, pod_path: str) -> str:
+        """Return the log of a pod's default container. Raises RequestRejected."""
+        return self._request("GET", f"{pod_path}/log", None).decode(errors="replace")
+
     def _send(
         self, method: str, path: str, body: Manifest | None, token: str = "", kind: str = ""
     ) -> Manifest:
+        return json.loads(self._request(method, path, body, token, kind))
+
+    def _request(
+        self, method: str, path: str, body: Manifest | None, token: str = "", kind: str = ""
+    ) -> bytes:
         merge = "application/strategic-merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"Content-Type": kind or merge}
         if authorization := f"Bearer {token}" if token else self._connection.authorization():
@@ -83,7 +92,7 @@ class Server:
         )
         try:
             with urllib.request.urlopen(request, timeout=10, context=tls) as response:
-                return json.load(response)
+                return response.read()
         except urllib.error.HTTPError as error:
             with error:
                 raise RequestRejected(error.read().decode()) from error

@@ -29,6 +29,7 @@ from tests.node.conftest import FUNCTIONS, is_reachable, registries, settings  #
 from tests.node.environment import DEPLOYER, TOKEN, Environment
 from tests.node.images import TOOLS, Builder, Images
 from tests.node.relay import Relay
+from tests.node.storage import DEFAULT_BUCKETS
 from tests.registries import Registries
 
 
@@ -78,10 +79,11 @@ def dns(server: Server, images: Images, conda_prefix: Path) -> Iterator[None]:
 
 @pytest.fixture(scope="session")
 def storage_url(conda_prefix: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A real MinIO. Durable runs need atomic conditional writes, which the node tests' storage lacks."""
-    buckets = [name("dev") for name in (naming.source_bucket, naming.context_bucket, naming.state_bucket)]
+    """The address of a MinIO with the environment's buckets."""
     program = str(conda_prefix / "bin" / "minio")
-    with minio.running(tmp_path_factory.mktemp("minio"), *buckets, host=HOST_IP, program=program) as url:
+    with minio.running(
+        tmp_path_factory.mktemp("minio"), *DEFAULT_BUCKETS, host=HOST_IP, program=program
+    ) as url:
         yield url
 
 
@@ -130,7 +132,6 @@ def stack_config(
         "eventingDelivery": "amqp",
         "rabbitmqNamespace": f"{config['namespace']}-rabbitmq",
         "rabbitmqStorageClass": storage_class,
-        "storageAccessKeyId": minio.USER,
         "functionDomain": DOMAIN,
         "tlsEnabled": "false",
         "observabilityEnabled": "false",

@@ -7,12 +7,11 @@ import shutil
 import tempfile
 import urllib.request
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Generator, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import AbstractContextManager
 from pathlib import Path
 
-import boto3
 import pulumi
 import pytest
 
@@ -23,14 +22,16 @@ from components.settings import PlatformSettings
 from components.settings.stack_configuration import KEYS
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
-from tests import certificate_authority, emulated_aws
+from tests import certificate_authority
 from tests.cluster.server import Server, eventually
-from tests.node import servers
+from tests.node import diagnostics, servers
 from tests.node.environment import DEPLOYER, TOKEN, Environment
 from tests.node.images import RUN_PREFIX, TOOLS, Builder, Images
-from tests.node.private_stores import PrivateStores
-from tests.node.private_stores import running as run_private_stores
+from tests.node.private_registry import PrivateRegistry
+from tests.node.private_registry import running as run_private_registry
 from tests.node.relay import DEAD_LETTERS, Relay, ready_triggers, running
+from tests.node.storage import KEY, Storage
+from tests.node.storage import running as run_storage
 from tests.registries import Registries, serving
 
 REGISTRY = os.environ.get("NODE_REGISTRY", "10.200.0.1:5000")
@@ -40,7 +41,17 @@ REAL_EXECUTOR = os.environ.get("KANIKO_IMAGE", "")
 """A Kaniko image in the registry. If set, it replaces the fake executor."""
 FUNCTIONS = f"{RUN_PREFIX}/functions"
 """The repository of what is built in the cluster."""
-KEY = {"aws_access_key_id": "tests", "aws_secret_access_key": "nobody's secret", "region_name": "us-west-2"}
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Describe the environments of a failed test in its report."""
+    report = yield
+    if report.failed and report.when != "teardown":
+        for value in item.funcargs.values():
+            if isinstance(value, Environment):
+                report.sections.extend(diagnostics.describe(value))
+    return report
 
 
 @pytest.fixture(scope="session")
@@ -69,15 +80,11 @@ def images(server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 
 
 @pytest.fixture(scope="session")
-def storage() -> Iterator[tuple[str, object]]:
-    """A server that speaks S3, with the environment's buckets, and its address."""
-    with emulated_aws.running(HOST) as url:
-        client = boto3.client("s3", endpoint_url=url, **KEY)
-        location = {"LocationConstraint": KEY["region_name"]}
-        for bucket in (naming.source_bucket, naming.context_bucket, naming.state_bucket):
-            client.create_bucket(Bucket=bucket("dev"), CreateBucketConfiguration=location)
-        yield url, client
-        client.close()
+def storage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Storage]:
+    folder = tmp_path_factory.mktemp("storage")
+    with run_storage(folder, HOST) as running_storage:
+        yield running_storage
+    shutil.rmtree(folder)
 
 
 @pytest.fixture(scope="session")
@@ -117,7 +124,7 @@ Make = Callable[..., AbstractContextManager[Environment]]
 def make(
     server: Server,
     images: Images,
-    storage: tuple[str, object],
+    storage: Storage,
     registries: Registries,
     real_kubeconfig: str,
     shared_providers: KubernetesProviders,
@@ -125,21 +132,23 @@ def make(
 ) -> Iterator[Make]:
     """Creates environments with the given stack keys and a ready control plane.
 
-    Each is a `dev` environment with a random namespace and its own relay. It is destroyed in the background,
-    because deleting a namespace takes half a minute.
+    Each is a `dev` environment with a random namespace, and its own relay and buckets. It is destroyed in the
+    background, because deleting a namespace is slow.
     """
     ends: list[Future[None]] = []
 
     @contextlib.contextmanager
-    def create_environment(storage_client: object = None, **keys: str) -> Iterator[Environment]:
+    def create_environment(**keys: str) -> Iterator[Environment]:
         folder = tmp_path_factory.mktemp("platform")
         engine = Engine(FileBackend(str(folder)), {"kubernetes": shared_providers}, passphrase="tests")
         config, cleanup = {"kubernetes:kubeconfig": real_kubeconfig}, contextlib.ExitStack()
         try:
             relay = cleanup.enter_context(running(HOST))
-            texts = settings(images, storage[0], relay.url, registries) | keys
+            texts = settings(images, storage.url, relay.url, registries)
+            buckets = storage.create_buckets(texts["namespace"])
+            texts |= buckets.stack_keys() | keys
             namespace = cleanup.enter_context(deploy_environment(texts, engine, config, server, relay))
-            yield Environment(namespace, server, relay, storage_client or storage[1])
+            yield Environment(namespace, server, relay, storage.client, buckets)
         finally:
             ends.append(threads.submit(cleanup.close))
 
@@ -157,21 +166,19 @@ def environment(make: Make) -> Iterator[Environment]:
 
 
 @pytest.fixture(scope="module")
-def private_stores(images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[PrivateStores]:
-    """A registry with the base image of Python functions, and object storage. Both require credentials."""
-    folder = tmp_path_factory.mktemp("stores")
-    with run_private_stores(folder, HOST) as stores:
-        stores.copy_base_image(images.base)
-        yield stores
+def private_registry(images: Images, tmp_path_factory: pytest.TempPathFactory) -> Iterator[PrivateRegistry]:
+    """A registry that requires credentials, with the base image of Python functions."""
+    folder = tmp_path_factory.mktemp("registry")
+    with run_private_registry(folder, HOST) as registry:
+        registry.copy_base_image(images.base)
+        yield registry
     shutil.rmtree(folder)
 
 
 @pytest.fixture(scope="module")
-def isolated(make: Make, private_stores: PrivateStores, names: None) -> Iterator[Environment]:
+def isolated(make: Make, private_registry: PrivateRegistry, names: None) -> Iterator[Environment]:
     """An environment with `tenantIsolation`. Its pods reach the control plane by name."""
-    with make(
-        private_stores.storage, tenantIsolation="true", **private_stores.stack_keys(REGISTRY)
-    ) as environment:
+    with make(tenantIsolation="true", **private_registry.stack_keys(REGISTRY)) as environment:
         yield environment
 
 

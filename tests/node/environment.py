@@ -17,6 +17,7 @@ from components import naming
 from tests.cluster.pods import pod
 from tests.cluster.server import Server, eventually
 from tests.node.relay import Delivered, Relay
+from tests.node.storage import DEFAULT_BUCKETS, Buckets
 
 TOKEN = "a token of the tests"
 """A token with read permission."""
@@ -32,6 +33,7 @@ class Environment:
     server: Server
     relay: Relay
     storage: Any
+    buckets: Buckets = DEFAULT_BUCKETS
 
     def put_code(self, parser: str, **files: str) -> None:
         """Upload a function's files to the source bucket. `parser_py` means parser.py."""
@@ -42,7 +44,7 @@ class Environment:
         folder = naming.own_source_prefix(tenant, parser) if tenant else naming.source_prefix(parser)
         for path, text in files.items():
             key = folder + path
-            self.storage.put_object(Bucket=naming.source_bucket("dev"), Key=key, Body=text.encode())
+            self.storage.put_object(Bucket=self.buckets.source, Key=key, Body=text.encode())
 
     def send(self, type_: str, parser: str, third_party: str = "tp", **fields: object) -> dict[str, Any]:
         """Post an event to the control plane, and return the response."""
@@ -119,9 +121,12 @@ class Environment:
             return response.read().decode()
 
     def reported(self, type_: str, parser: str) -> Delivered | None:
-        """Return the monitor's event for a function's build, or None if there is none yet."""
+        """Return the monitor's event for a function's build, or None if there is none yet.
+
+        An attempt that got a server error does not count, because the monitor retries it.
+        """
         wanted = f"network.notifi.lambda.{type_}"
-        events = [event for event in self.relay.delivered if event.type == wanted]
+        events = [event for event in self.relay.delivered if event.type == wanted and event.status < 500]
         return next((event for event in events if event.data["parser_id"] == parser), None)
 
     def get(self, path: str) -> dict[str, Any]:

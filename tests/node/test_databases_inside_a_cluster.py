@@ -16,10 +16,11 @@ import pytest
 from tests.cluster.server import Server, eventually
 from tests.docs.pages import blocks, read_page
 from tests.node import public_packages, servers
-from tests.node.conftest import KEY, Make
+from tests.node.conftest import Make
 from tests.node.environment import Environment
 from tests.node.fake_serving import serving
 from tests.node.images import Images
+from tests.node.storage import KEY, Storage
 from tests.registries import Registries
 
 PYTHON = """
@@ -123,9 +124,9 @@ def data(server: Server, images: Images, programs: Path) -> Iterator[str]:
 
 
 @pytest.fixture(scope="module")
-def environment(make: Make, data: str, names: None, storage: tuple[str, Any]) -> Iterator[Environment]:
+def environment(make: Make, data: str, names: None, storage: Storage) -> Iterator[Environment]:
     addresses = {name: f"{service}.{data}.svc:{port}" for name, (service, port) in servers.NAMES.items()}
-    addresses["files"] = storage[0].removeprefix("http://").replace(":", "/32:")
+    addresses["files"] = storage.url.removeprefix("http://").replace(":", "/32:")
     with make(functionConnections=json.dumps(addresses)) as environment, serving(environment):
         yield environment
 
@@ -199,7 +200,7 @@ def handler(event, context):
 
 @pytest.mark.downloads
 def test_state_guide_ignores_duplicate_events(
-    environment: Environment, registries: Registries, data: str, storage: tuple[str, Any], tmp_path: Path
+    environment: Environment, registries: Registries, data: str, storage: Storage, tmp_path: Path
 ) -> None:
     guide, (storage_url, s3) = read_page("guides/state.md"), storage
     examples = dict(zip(STATE_EXAMPLES, blocks(guide, "python"), strict=True))
@@ -214,7 +215,7 @@ def test_state_guide_ignores_duplicate_events(
     for path, text in files.items():
         (tmp_path / "state" / path).write_text(text)
     public_packages.mirror_dependencies(registries, tmp_path / "state", tmp_path / "packages")
-    s3.create_bucket(Bucket=data, CreateBucketConfiguration={"LocationConstraint": KEY["region_name"]})
+    s3.create_bucket(Bucket=data)
     variables = {
         "REDIS_URL": f"redis://redis.{data}.svc",
         "DATABASE_URL": f"postgresql://postgres@postgres.{data}.svc/postgres",

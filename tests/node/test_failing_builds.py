@@ -20,6 +20,7 @@ from tests.cluster.server import eventually
 from tests.node.conftest import FUNCTIONS, HOST, REGISTRY, Make
 from tests.node.environment import Environment
 from tests.node.executor import Registry
+from tests.node.storage import Storage
 
 DEADLINE_SECONDS = 100
 CODE = {"parser.py": "def handler(event):\n    return 1\n"}
@@ -176,9 +177,9 @@ def registry() -> Iterator[tuple[Proxy, str]]:
 
 
 @pytest.fixture(scope="module")
-def store(storage: tuple[str, object]) -> Iterator[str]:
+def store(storage: Storage) -> Iterator[str]:
     """A proxy for the storage that denies one build its context and corrupts another's."""
-    with proxy(storage[0], HOST) as (faults, url):
+    with proxy(storage.url, HOST) as (faults, url):
         faults.fail("GET", "/build-context/locked/", faults.s3_error(403, "AccessDenied"))
         faults.fail("GET", "/build-context/garbled/", faults.respond_with(200, garbled_context()))
         yield url

@@ -230,7 +230,7 @@ print(json.dumps({
 
 
 def test_environment_has_network_policies(environment: Environment) -> None:
-    """This node does not enforce them. tests/components checks their content."""
+    """test_connections_inside_a_cluster.py checks their effect, and tests/components their content."""
     policies = environment.get("/apis/networking.k8s.io/v1/namespaces/{}/networkpolicies")["items"]
 
     names = {policy["metadata"]["name"].removeprefix("knative-lambda-") for policy in policies}

@@ -18,7 +18,7 @@ from tests.cluster.server import RequestRejected, eventually
 from tests.node import build_probe, function_probe
 from tests.node.environment import Environment
 from tests.node.fake_serving import serving
-from tests.node.private_stores import FUNCTIONS, LAYER_CACHE, PrivateStores
+from tests.node.private_registry import FUNCTIONS, LAYER_CACHE, PrivateRegistry
 from tests.node.test_reused_images_inside_a_cluster import REUSE_MESSAGE, deploy_and_wait, finished_build
 
 DOCKERFILE = """\
@@ -92,23 +92,23 @@ EXPECTED_OF_FUNCTION = {
 
 
 @pytest.fixture(scope="module")
-def victim(isolated: Environment, private_stores: PrivateStores) -> dict[str, Any]:
+def victim(isolated: Environment, private_registry: PrivateRegistry) -> dict[str, Any]:
     """The finished build of the function `victim/app`."""
-    finished = build(isolated, private_stores, "victim", "cache confidential", {})
+    finished = build(isolated, private_registry, "victim", "cache confidential", {})
     assert finished["status"] == "succeeded", finished
     return finished
 
 
 def test_function_reaches_nothing_of_another_tenant(
-    isolated: Environment, private_stores: PrivateStores, victim: dict[str, Any]
+    isolated: Environment, private_registry: PrivateRegistry, victim: dict[str, Any]
 ) -> None:
     files = {
-        "Dockerfile": FUNCTION_DOCKERFILE.format(base=private_stores.base_image),
+        "Dockerfile": FUNCTION_DOCKERFILE.format(base=private_registry.base_image),
         "function_probe.py": Path(function_probe.__file__).read_text(),
     }
     isolated.put_files("probe", files, tenant="acme")
     isolated.send("build.start", "probe", "acme")
-    targets = describe_victim(isolated, private_stores, victim)
+    targets = describe_victim(isolated, private_registry, victim)
 
     def invoke(payload: dict[str, Any]) -> dict[str, Any]:
         return isolated.command("invoke.sync", "probe", {"payload": payload})
@@ -146,11 +146,11 @@ def test_function_reaches_nothing_of_another_tenant(
 
 
 def test_build_reaches_nothing_of_another_tenant(
-    isolated: Environment, private_stores: PrivateStores, victim: dict[str, Any]
+    isolated: Environment, private_registry: PrivateRegistry, victim: dict[str, Any]
 ) -> None:
-    targets = describe_victim(isolated, private_stores, victim)
+    targets = describe_victim(isolated, private_registry, victim)
 
-    intruder = build(isolated, private_stores, "intruder", "probe", targets)
+    intruder = build(isolated, private_registry, "intruder", "probe", targets)
 
     assert intruder["status"] == "succeeded", isolated.log(intruder["build_id"])
     service = isolated.get("/apis/serving.knative.dev/v1/namespaces/{}/services/lambda-intruder-app")
@@ -159,14 +159,14 @@ def test_build_reaches_nothing_of_another_tenant(
         urllib.request.urlopen(url, timeout=10) as response,
     ):
         assert json.load(response) == EXPECTED_OF_BUILD
-    assert describe_victim(isolated, private_stores, victim) == targets
+    assert describe_victim(isolated, private_registry, victim) == targets
     published = [event.data for event in isolated.relay.delivered if event.type.endswith("build.complete")]
     assert {victim["job_name"], intruder["job_name"]} <= {result.get("job_name") for result in published}
     assert targets["result"] not in published
 
 
-def test_result_from_broker_is_rejected(isolated: Environment, private_stores: PrivateStores) -> None:
-    image = f"{private_stores.node_address}/{FUNCTIONS}:victim-app-0123abcd"
+def test_result_from_broker_is_rejected(isolated: Environment, private_registry: PrivateRegistry) -> None:
+    image = f"{private_registry.node_address}/{FUNCTIONS}:victim-app-0123abcd"
 
     with pytest.raises(urllib.error.HTTPError) as raised:
         isolated.send("build.complete", "adopted", "intruder", status="success", image_uri=image)
@@ -198,11 +198,11 @@ def test_injected_credentials_are_rejected(isolated: Environment) -> None:
 
 
 def build(
-    environment: Environment, stores: PrivateStores, tenant: str, step: str, targets: dict[str, Any]
+    environment: Environment, registry: PrivateRegistry, tenant: str, step: str, targets: dict[str, Any]
 ) -> dict[str, Any]:
     """Build the tenant's function `app` with a step of the probe, and return the finished build."""
     files = {
-        "Dockerfile": DOCKERFILE.format(base=stores.base_image, step=step),
+        "Dockerfile": DOCKERFILE.format(base=registry.base_image, step=step),
         "build_probe.py": Path(build_probe.__file__).read_text(),
         "targets.json": json.dumps(targets),
     }
@@ -213,29 +213,30 @@ def build(
 
 
 def describe_victim(
-    environment: Environment, stores: PrivateStores, victim: dict[str, Any]
+    environment: Environment, registry: PrivateRegistry, victim: dict[str, Any]
 ) -> dict[str, Any]:
     """Return the names and digests of the other tenant's objects, which a real build would have to guess."""
     images, cache_tag = (
-        stores.repository(FUNCTIONS),
+        registry.repository(FUNCTIONS),
         f"{naming.tenant_hash('victim')}-{build_probe.CACHE_KEY}",
     )
     layer = images.manifest(victim["tag"])["layers"][-1]
-    (cached_layer,) = stores.repository(LAYER_CACHE).manifest(cache_tag)["layers"]
+    (cached_layer,) = registry.repository(LAYER_CACHE).manifest(cache_tag)["layers"]
     context = naming.context_key("victim", "app", victim["content_hash"])
     source = naming.own_source_prefix("victim", "app") + "Dockerfile"
+    storage_url = environment.storage.meta.endpoint_url
     service = environment.get("/api/v1/namespaces/{}/services/knative-lambda-builder")
     return {
-        "registry": stores.pod_address,
+        "registry": registry.pod_address,
         "tag": victim["tag"],
         "digest": images.find(victim["tag"]).digest,
         "layer": {"digest": layer["digest"], "size": layer["size"]},
         "cache_tag": cache_tag,
         "cached_layer": cached_layer,
-        "source_url": f"{stores.storage_url}/{naming.source_bucket('dev')}/{source}",
-        "context_url": f"{stores.storage_url}/{naming.context_bucket('dev')}/{context}",
+        "source_url": f"{storage_url}/{environment.buckets.source}/{source}",
+        "context_url": f"{storage_url}/{environment.buckets.context}/{context}",
         "password_hashes": [
-            hashlib.sha256(word.encode()).hexdigest() for word in (stores.login, minio.SECRET)
+            hashlib.sha256(word.encode()).hexdigest() for word in (registry.login, minio.SECRET)
         ],
         "broker_url": environment.relay.url,
         "service_url": f"http://{service['spec']['clusterIP']}",

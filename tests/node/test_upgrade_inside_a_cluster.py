@@ -17,11 +17,12 @@ from engine import Engine, FileBackend
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.server import Server, eventually
 from tests.node import apply_stack
-from tests.node.conftest import HOST, KEY, REGISTRY, create_tls_secret, is_reachable, settings
+from tests.node.conftest import HOST, REGISTRY, create_tls_secret, is_reachable, settings
 from tests.node.environment import TOKEN, Environment, is_ready
 from tests.node.fake_serving import SERVICES, serving
 from tests.node.images import ROOT, Builder, Images
 from tests.node.relay import ready_triggers, running
+from tests.node.storage import KEY, Storage
 from tests.registries import Registries
 
 RELEASE_COMMIT = "120b5d4d"
@@ -68,7 +69,7 @@ def release_image(release: Path, images: Images, tmp_path: Path) -> Iterator[str
 def stack(
     server: Server,
     images: Images,
-    storage: tuple[str, Any],
+    storage: Storage,
     registries: Registries,
     shared_providers: KubernetesProviders,
     tmp_path: Path,
@@ -77,7 +78,9 @@ def stack(
     backend = tmp_path / "state"
     backend.mkdir()
     with running(HOST) as relay:
-        keys = settings(images, storage[0], relay.url, registries)
+        keys = settings(images, storage.url, relay.url, registries)
+        buckets = storage.create_buckets(keys["namespace"])
+        keys |= buckets.stack_keys()
 
         def update(source: Path, **changes: str) -> None:
             request = {"backend": str(backend), "kubeconfig": server.kubeconfig}
@@ -85,7 +88,7 @@ def stack(
             command = [sys.executable, "-P", apply_stack.__file__, request_text]
             subprocess.run(command, cwd=source, env=os.environ | {"PYTHONPATH": str(source)}, check=True)
 
-        yield Environment(keys["namespace"], server, relay, storage[1]), update
+        yield Environment(keys["namespace"], server, relay, storage.client, buckets), update
         providers = {"kubernetes": shared_providers}
         engine = Engine(FileBackend(str(backend)), providers, passphrase=apply_stack.PASSPHRASE)
         engine.destroy(apply_stack.STACK, config={"kubernetes:kubeconfig": server.kubeconfig})

@@ -1,4 +1,4 @@
-"""A registry and object storage that require credentials, as an environment with isolated tenants needs."""
+"""An image registry that requires credentials, as an environment with isolated tenants needs."""
 
 import base64
 import contextlib
@@ -10,16 +10,13 @@ import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import bcrypt
-import boto3
 import urllib3
 
 from automation.adapters.registry_client import ImageName, Repository, create_repository_client
 from components import naming
 from kn_common.free_ports import free_port
-from tests import minio
 from tests.cluster.server import eventually
 from tests.infrastructure.layout import Layout
 
@@ -28,22 +25,20 @@ LAYER_CACHE = naming.cache_repository("dev")
 
 
 @dataclass(frozen=True)
-class PrivateStores:
-    """The running stores. Like the in-cluster registry, this one has separate node and pod addresses."""
+class PrivateRegistry:
+    """A running registry. Like the in-cluster registry, it has separate node and pod addresses."""
 
     node_address: str
     pod_address: str
     login: str
     """The registry's user and password, in Base64."""
-    storage_url: str
-    storage: Any
 
     @property
     def base_image(self) -> str:
         return f"{self.pod_address}/bases/python:1"
 
     def stack_keys(self, other_registry: str) -> dict[str, str]:
-        """Return the keys of a stack that uses these stores, including its secrets."""
+        """Return the keys of a stack that uses this registry, including its secrets."""
         auths = {address: {"auth": self.login} for address in (self.node_address, self.pod_address)}
         return {
             "allowedRegistries": f"{other_registry},{self.node_address}",
@@ -52,9 +47,6 @@ class PrivateStores:
             "registryRepository": FUNCTIONS,
             "registryPullConfig": json.dumps({"auths": auths}),
             "buildPythonImage": self.base_image,
-            "storageEndpoint": self.storage_url,
-            "storageAccessKeyId": minio.USER,
-            "storageSecretAccessKey": minio.SECRET,
         }
 
     def repository(self, name: str) -> Repository:
@@ -74,19 +66,10 @@ class PrivateStores:
 
 
 @contextlib.contextmanager
-def running(folder: Path, host: str) -> Iterator[PrivateStores]:
-    """Start both stores, with the buckets of a `dev` environment."""
-    buckets = [name("dev") for name in (naming.source_bucket, naming.context_bucket, naming.state_bucket)]
+def running(folder: Path, host: str) -> Iterator[PrivateRegistry]:
+    """Start a registry that pods reach at this host."""
     port, password = free_port(0), secrets.token_hex(16)
-    with minio.running(folder, *buckets, host=host) as url, _running_registry(folder, port, password):
-        keys = {"aws_access_key_id": minio.USER, "aws_secret_access_key": minio.SECRET}
-        login = base64.b64encode(f"builder:{password}".encode()).decode()
-        with contextlib.closing(boto3.client("s3", endpoint_url=url, region_name="us-west-2", **keys)) as s3:
-            yield PrivateStores(f"localhost:{port}", f"{host}:{port}", login, url, s3)
-
-
-@contextlib.contextmanager
-def _running_registry(folder: Path, port: int, password: str) -> Iterator[None]:
+    login = base64.b64encode(f"builder:{password}".encode()).decode()
     hashed = bcrypt.hashpw(password.encode(), bcrypt.gensalt(4)).decode()
     (folder / "htpasswd").write_text(f"builder:{hashed}\n")
     config = {
@@ -104,7 +87,7 @@ def _running_registry(folder: Path, port: int, password: str) -> Iterator[None]:
         server = subprocess.Popen([program, "serve", folder / "registry.yml"], stdout=log, stderr=log)
         try:
             eventually(lambda: "listening on" in log_file.read_text())
-            yield
+            yield PrivateRegistry(f"localhost:{port}", f"{host}:{port}", login)
         finally:
             server.kill()
             server.wait()
