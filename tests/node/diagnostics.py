@@ -1,5 +1,6 @@
 """Describes an environment for the report of a failed test, because its namespace is deleted afterwards."""
 
+from collections import Counter
 from collections.abc import Iterator
 
 from tests.cluster.server import RequestRejected
@@ -7,6 +8,7 @@ from tests.node.environment import Environment
 
 MAX_LINES = 30
 MAX_LINE_CHARACTERS = 1000
+_ROUTINE_LOG_PREFIXES = ('{"level": "debug"', '{"level": "info"')
 
 
 def describe(environment: Environment) -> Iterator[tuple[str, str]]:
@@ -28,7 +30,11 @@ def describe(environment: Environment) -> Iterator[tuple[str, str]]:
 
 def _list_rejected_events(environment: Environment) -> list[str]:
     rejected = [event for event in environment.relay.delivered if event.status >= 300]
-    return [f"{event.status} for {event.type}: {event.body.decode(errors='replace')}" for event in rejected]
+    attempts = Counter((event.status, event.type, event.body.decode(errors="replace")) for event in rejected)
+    return [
+        f"{status} for {type_} (attempts: {count}): {body}"
+        for (status, type_, body), count in attempts.items()
+    ]
 
 
 def _list_warnings(environment: Environment) -> list[str]:
@@ -39,4 +45,4 @@ def _list_warnings(environment: Environment) -> list[str]:
 def _list_log_warnings(environment: Environment) -> list[str]:
     paths = [environment.path_of_pod(pod["metadata"]["name"]) for pod in environment.pods("service")]
     lines = [line for path in paths for line in environment.server.read_log(path).splitlines()]
-    return [line for line in lines if '"level": "info"' not in line]
+    return [line for line in lines if not line.startswith(_ROUTINE_LOG_PREFIXES)]

@@ -42,7 +42,8 @@ class Storage(NamedTuple):
     def create_buckets(self, namespace: str) -> Buckets:
         """Create the buckets of one environment.
 
-        Environments must not share buckets, because a control plane manages every function that it finds.
+        Environments must not share buckets, because a control plane restores every function that it finds
+        in them. Those functions would use up its quota.
         """
         buckets = Buckets(*(f"{namespace}-{use}" for use in Buckets._fields))
         for bucket in buckets:
