@@ -72,7 +72,8 @@ class StorageSettings(Group):
     state_bucket: str = setting(values.bucket, "", derived=from_environment_name(naming.state_bucket))
     """Bucket for the stacks of functions and the code of their revisions.
 
-    The stack output `state_url` contains its address.
+    The stack output `state_url` contains its address. Two environments must not share this bucket, because a
+    control plane deploys the functions that it finds there.
     """
     kms_key_arn: str = setting(values.kms_key_arn, "")
     """S3 only. KMS key that encrypts the buckets.
