@@ -6,7 +6,7 @@ from contextlib import contextmanager
 
 
 @contextmanager
-def running(host: str = "127.0.0.1") -> Iterator[str]:
+def running() -> Iterator[str]:
     """Start a server on a free port, and return its address."""
     from moto import backends
     from moto.server import ThreadedMotoServer
@@ -15,9 +15,9 @@ def running(host: str = "127.0.0.1") -> Iterator[str]:
     services = tuple(backends.list_of_moto_modules())
     backends.list_of_moto_modules = lambda: services
     logging.getLogger("werkzeug").setLevel(logging.WARNING)  # A line per request would bury a failure.
-    server = ThreadedMotoServer(ip_address=host, port=0, verbose=False)
+    server = ThreadedMotoServer(ip_address="127.0.0.1", port=0, verbose=False)
     server.start()
     try:
-        yield f"http://{host}:{server.get_host_and_port()[1]}"
+        yield f"http://127.0.0.1:{server.get_host_and_port()[1]}"
     finally:
         server.stop()

@@ -179,7 +179,7 @@ class Build:
         for layer in self.manifest["layers"]:
             target.mount(layer["digest"], self.base)
         new_layers = [
-            {"mediaType": LAYER, **target.push_blob(gzip.compress(layer, 1, mtime=0))}
+            {"mediaType": LAYER, **target.push_blob(gzip.compress(layer, compresslevel=1, mtime=0))}
             for layer in self.layers
         ]
         config = target.push_blob(json.dumps(self.config).encode())
