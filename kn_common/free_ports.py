@@ -1,11 +1,13 @@
 """Finds and reserves free TCP ports on loopback, for servers that start later."""
 
 import contextlib
+import os
 import random
 import socket
 
-_FREE_RANGE = range(20_000, 32_000)
-"""Below the ephemeral range, where an outgoing connection could take a port before the server."""
+_FREE_RANGE = range(20_000, 30_000)
+"""Below Kubernetes' node ports, which are redirected without a listening socket, and below the ephemeral
+range, where an outgoing connection could take a port before the server."""
 
 
 _reservations: dict[int, int] = {}
@@ -18,12 +20,15 @@ def preferred_or_any(preferred: int) -> int:
 
 
 def free_port(preferred: int) -> int:
-    """Return the preferred port or another free one on loopback, for a server that starts later."""
-    if preferred and is_free(preferred) and try_reserve(preferred):
-        return preferred
+    """Return the preferred port or another free one on loopback, for a server that starts later.
+
+    Another port is never one that this process has already reserved, because its server may not listen yet.
+    """
+    if port := preferred_or_any(preferred):
+        return port
     candidates = random.sample(_FREE_RANGE, 200)
     try:
-        return next(port for port in candidates if is_free(port) and try_reserve(port))
+        return next(port for port in candidates if is_free(port) and _try_reserve_new(port))
     except StopIteration:
         raise OSError(f"no free TCP port on 127.0.0.1 after trying 200 ports in {_FREE_RANGE}") from None
 
@@ -44,8 +49,17 @@ def try_reserve(port: int) -> bool:
     with the same number. Unlike a lock file, it applies to all users and temporary folders, as the TCP port
     does. The kernel releases it when the process exits.
     """
-    if port in _reservations:
-        return True
+    return port in _reservations or _try_reserve_new(port)
+
+
+def release(port: int) -> None:
+    """Release this process's reservation of a port, if it has one."""
+    if (descriptor := _reservations.pop(port, None)) is not None:
+        os.close(descriptor)
+
+
+def _try_reserve_new(port: int) -> bool:
+    """Reserve a port, and return whether it had no reservation, not even one of this process."""
     reservation = socket.socket(type=socket.SOCK_DGRAM)
     try:
         reservation.bind(("127.0.0.1", port))

@@ -3,10 +3,10 @@
 import contextlib
 import functools
 import os
-import socket
 from collections.abc import Iterator
 from pathlib import Path
 
+from kn_common.free_ports import free_port
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
 from tests.cluster.server import Server
@@ -39,8 +39,7 @@ def run_control_plane(folder: Path) -> Iterator[str]:
     """
     shared = Layout.from_environment()
     control_plane.prepare(shared)
-    api_port, etcd_port, peer_port = _find_free_ports(3)
-    layout = Layout(folder, api_port, (etcd_port, peer_port), "127.0.0.1")
+    layout = Layout(folder, free_port(0), (free_port(0), free_port(0)), "127.0.0.1")
     layout.bin.symlink_to(shared.bin)
     supervisor = Supervisor(layout.run)
     try:
@@ -51,9 +50,3 @@ def run_control_plane(folder: Path) -> Iterator[str]:
             if process := supervisor.find(name):
                 process.stop(grace_seconds=0)
                 os.waitpid(process.pid, 0)
-
-
-def _find_free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [listener.getsockname()[1] for listener in sockets]

@@ -8,6 +8,7 @@ import sys
 
 from kn_common import free_ports
 from local.emulator import installed_languages
+from local.emulator.node.pod_addresses import Addresses
 
 
 def load_fresh(module):
@@ -36,6 +37,25 @@ def test_uses_requested_port_only_if_free():
     with socket.create_server(("127.0.0.1", 0)) as server:
         used = server.getsockname()[1]
         assert (free_ports.preferred_or_any(used), free_ports.free_port(used) in (0, used)) == (0, False)
+
+
+def test_never_chooses_a_port_twice(monkeypatch):
+    ports = [free_ports.free_port(0) for _ in range(8)]
+    for port in ports:
+        free_ports.release(port)
+    monkeypatch.setattr(free_ports.random, "sample", lambda *_: ports)
+
+    assert free_ports.free_port(0) != free_ports.free_port(0)
+
+
+def test_pod_keeps_its_mapped_ports_until_it_is_released():
+    addresses, is_unreserved = Addresses(), load_fresh(free_ports)["try_reserve"]
+    address = addresses.allocate([8080, 9090], wildcard_ports=[8080, 9090])
+    assert [is_unreserved(port) for port in address.ports.values()] == [False, False]
+
+    addresses.release(address)
+
+    assert [is_unreserved(port) for port in address.ports.values()] == [True, True]
 
 
 def test_reservation_applies_to_process_with_other_temporary_folder(tmp_path):

@@ -26,8 +26,8 @@ class Layout:
 
     home: Path
     api_port: int = API_PORT
-    etcd_ports: tuple[int, int] = (23790, 23800)
-    """Ports for etcd's clients and peers."""
+    etcd_ports: tuple[int, int] = (12379, 12380)
+    """Ports for etcd's clients and peers. They are outside the range from which `free_port` chooses."""
     bind_address: str = "0.0.0.0"
     """Address of the API server. Pods connect to HOST_IP, which exists only after a node is added."""
 

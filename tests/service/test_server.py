@@ -15,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 import pytest
 
+from kn_common.free_ports import free_port
 from service import __main__ as program
 from service.http_settings import TlsSettings, read_http
 from service.server import _KEEP_ALIVE_SECONDS, Certificate, CertificateUnusable, Server
@@ -188,11 +189,7 @@ async def status_of(method, url, folder):
 
 async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged, tmp_path):
     issue(tmp_path)
-    with (
-        socket.create_server(("127.0.0.1", 0)) as first_socket,
-        socket.create_server(("127.0.0.1", 0)) as second_socket,
-    ):
-        functions, broker = first_socket.getsockname()[1], second_socket.getsockname()[1]
+    functions, broker = free_port(0), free_port(0)
     automation.foreign_events = None
     app = serve(durable_port=functions, broker_port=broker).app
     async with run_server(app, tmp_path, DURABLE_PORT=str(functions), BROKER_PORT=str(broker)) as server:

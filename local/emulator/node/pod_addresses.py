@@ -13,6 +13,7 @@ import socket
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
+from kn_common import free_ports
 from local.emulator.objects import Json
 
 PORTS_ANNOTATION = "node.local/ports"
@@ -64,21 +65,19 @@ class Addresses:
         self._random = random.Random()  # noqa: S311 - spreads platforms of one machine, guards nothing
 
     def allocate(self, ports: Iterable[int], wildcard_ports: Collection[int] = ()) -> PodAddress:
-        """Return an address with free ports. Those in `wildcard_ports` must be free on all addresses."""
+        """Return an address with free ports. Those in `wildcard_ports` are always mapped."""
         if not self.own:
-            return PodAddress(SHARED, {port: _find_free_port(SHARED) for port in ports})
+            return PodAddress(SHARED, {port: free_ports.free_port(0) for port in sorted(set(ports))})
         ip = self._pick_unused_address()
         self._used.add(ip)
-        mapped = {
-            port: _find_free_port(ip)
-            for port in ports
-            if port not in wildcard_ports and not _can_bind(ip, port)
-        }
-        return PodAddress(ip, {**mapped, **{port: _find_free_port("") for port in wildcard_ports}})
+        mapped = {*wildcard_ports, *(port for port in ports if not _can_bind(ip, port))}
+        return PodAddress(ip, {port: free_ports.free_port(0) for port in sorted(mapped)})
 
     def release(self, address: PodAddress) -> None:
-        """Release an address."""
+        """Release an address and its mapped ports."""
         self._used.discard(address.ip)
+        for port in address.ports.values():
+            free_ports.release(port)
 
     def _pick_unused_address(self) -> str:
         while True:
@@ -97,9 +96,3 @@ def _can_bind(ip: str, port: int) -> bool:
         probe.bind((ip, port))
         return True
     return False
-
-
-def _find_free_port(ip: str) -> int:
-    with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-        probe.bind((ip, 0))
-        return int(probe.getsockname()[1])
