@@ -12,6 +12,7 @@ import json
 import os
 import shutil
 import socket
+import ssl
 import subprocess
 import threading
 import time
@@ -230,6 +231,7 @@ def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, **settings):
         process = subprocess.Popen([SERVER], env=environment, stdout=out, stderr=out, cwd=home)
     try:
         _wait(process, server, home / "out")
+        _check_tls(server, home)
         yield server
     finally:
         process.terminate()
@@ -249,6 +251,21 @@ def _wait(process, server, out):
         except OSError:
             assert time.monotonic() < deadline, out.read_text()[-2000:]
             time.sleep(0.2)
+
+
+def _check_tls(server, home):
+    """Fail unless the TLS listener works. RabbitMQ can start without it after a port conflict."""
+    context = ssl.create_default_context(cafile=server.authority)
+    context.load_cert_chain(home / "client.crt", home / "client.key")
+    try:
+        with socket.create_connection(("127.0.0.1", server.tls_port), 60) as connection:
+            context.wrap_socket(connection, server_hostname="127.0.0.1").close()
+    except OSError as error:
+        settings = (home / "rabbitmq.conf").read_text()
+        log = "".join(path.read_text() for path in (home / "log").glob("*.log"))
+        pytest.fail(
+            f"RabbitMQ has no TLS on port {server.tls_port}: {error}\n{settings}\n{log[-3000:]}", False
+        )
 
 
 @pytest.fixture
