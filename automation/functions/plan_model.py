@@ -34,6 +34,7 @@ class Permission:
     holder: str
     """The role, account or function that has the permission."""
     what: str
+    """The text is hashed into plan IDs. Rewording it invalidates the plans that are waiting for approval."""
     configured: bool = False
     """Whether it comes from the function's configuration, such as a Secret or a connection."""
 
