@@ -16,6 +16,7 @@ from collections import defaultdict
 import urllib3
 
 from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS
+from kn_common.free_ports import free_port
 from tests.automation.storage import CONTEXTS
 
 AHEAD = 4 / 3
@@ -97,7 +98,7 @@ class Processes:
         self.kills = []
         """The times before and after each kill or pause. A step may start while the signal is in flight."""
         self.silent = silent
-        self._answered, self._running, self._port = set(), {}, 0
+        self._answered, self._running, self._port = set(), {}, free_port(0)
         self._errors = (folder / "errors").open("ab")
         """Collects stderr, because peers of a killed process log many errors."""
         storage = storage or self._start("store", "store", folder / "objects")
@@ -114,7 +115,7 @@ class Processes:
 
     def start_function(self):
         """Start the function, at the same port as before."""
-        self._port = int(self._start("function", "function", self._port, self.log, self.silent / 3))
+        self._start("function", "function", self._port, self.log, self.silent / 3)
 
     def start(self, name):
         """Starts a replica. Replica clocks differ by more than the lease duration."""
