@@ -22,7 +22,7 @@ def preferred_or_any(preferred: int) -> int:
 def free_port(preferred: int) -> int:
     """Return the preferred port or another free one on loopback, for a server that starts later.
 
-    Another port is never one that this process has already reserved, because its server may not listen yet.
+    When it chooses a port, it skips those that this process has reserved. Their servers may not listen yet.
     """
     if port := preferred_or_any(preferred):
         return port
@@ -59,7 +59,7 @@ def release(port: int) -> None:
 
 
 def _try_reserve_new(port: int) -> bool:
-    """Reserve a port, and return whether it had no reservation, not even one of this process."""
+    """Reserve a port. Return False if any process has reserved it, including this one."""
     reservation = socket.socket(type=socket.SOCK_DGRAM)
     try:
         reservation.bind(("127.0.0.1", port))

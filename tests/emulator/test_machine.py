@@ -49,13 +49,15 @@ def test_never_chooses_a_port_twice(monkeypatch):
 
 
 def test_pod_keeps_its_mapped_ports_until_it_is_released():
-    addresses, is_unreserved = Addresses(), load_fresh(free_ports)["try_reserve"]
+    addresses, other = Addresses(), load_fresh(free_ports)
     address = addresses.allocate([8080, 9090], wildcard_ports=[8080, 9090])
-    assert [is_unreserved(port) for port in address.ports.values()] == [False, False]
+    assert [other["try_reserve"](port) for port in address.ports.values()] == [False, False]
 
     addresses.release(address)
 
-    assert [is_unreserved(port) for port in address.ports.values()] == [True, True]
+    assert [other["try_reserve"](port) for port in address.ports.values()] == [True, True]
+    for port in address.ports.values():
+        other["release"](port)
 
 
 def test_reservation_applies_to_process_with_other_temporary_folder(tmp_path):

@@ -263,9 +263,8 @@ def _check_tls(server, home):
     except OSError as error:
         settings = (home / "rabbitmq.conf").read_text()
         log = "".join(path.read_text() for path in (home / "log").glob("*.log"))
-        pytest.fail(
-            f"RabbitMQ has no TLS on port {server.tls_port}: {error}\n{settings}\n{log[-3000:]}", False
-        )
+        message = f"TLS handshake with RabbitMQ on port {server.tls_port} failed: {error}"
+        pytest.fail(f"{message}\n{settings}\n{log[-3000:]}", pytrace=False)
 
 
 @pytest.fixture

@@ -66,11 +66,12 @@ class Addresses:
 
     def allocate(self, ports: Iterable[int], wildcard_ports: Collection[int] = ()) -> PodAddress:
         """Return an address with free ports. Those in `wildcard_ports` are always mapped."""
-        if not self.own:
-            return PodAddress(SHARED, {port: free_ports.free_port(0) for port in sorted(set(ports))})
-        ip = self._pick_unused_address()
-        self._used.add(ip)
-        mapped = {*wildcard_ports, *(port for port in ports if not _can_bind(ip, port))}
+        if self.own:
+            ip = self._pick_unused_address()
+            self._used.add(ip)
+            mapped = {*wildcard_ports, *(port for port in ports if not _can_bind(ip, port))}
+        else:
+            ip, mapped = SHARED, set(ports)
         return PodAddress(ip, {port: free_ports.free_port(0) for port in sorted(mapped)})
 
     def release(self, address: PodAddress) -> None:
