@@ -58,6 +58,7 @@ def wait_for_acknowledgements(rabbit, vhost, count):
     """Wait until RabbitMQ has received this many acknowledgements for the events queue.
 
     A consumer counts an event before it sends the acknowledgement. A kill in between duplicates the event.
+    RabbitMQ updates this count only every five seconds, so nothing may be acknowledged in the meantime.
     """
 
     def is_acknowledged():
@@ -65,6 +66,12 @@ def wait_for_acknowledgements(rabbit, vhost, count):
         return queue.get("message_stats", {}).get("ack", 0) == count
 
     eventually(is_acknowledged)
+
+
+def end_first_backoff(rabbit, vhost):
+    """Reject the event in the first retry queue. RabbitMQ then routes it as if it had expired."""
+    query = {"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}
+    eventually(lambda: rabbit.call("POST", f"queues/{vhost}/{ARGS.events_queue}-retry-1/get", query))
 
 
 def test_backlog_of_one_function_blocks_no_other(replica, subscriber, look, rabbit, vhost):
@@ -132,7 +139,7 @@ def test_replicas_share_a_concurrency_limit(replica, subscriber, look, limit):
 
 def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, look, rabbit, vhost):
     subscriber.answers["f-0"] = [503]
-    options = {"DELIVERY_RETRIES": "1", "DELIVERY_FIRST_WAIT_SECONDS": "3"}
+    options = {"DELIVERY_RETRIES": "1", "DELIVERY_FIRST_WAIT_SECONDS": "600"}
     first = replica(**options)
     invoke(first, "f")
     eventually(lambda: first.metric('knative_lambda_delivery_retries_total{receiver="function"}') == 1)
@@ -140,6 +147,7 @@ def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, 
     first.process.kill()
 
     replica(**options)
+    end_first_backoff(rabbit, vhost)
 
     (dead_letter,) = eventually(look[1])
     assert dead_letter["properties"]["headers"]["x-death-count"] == 1
@@ -256,7 +264,8 @@ def test_full_backlog_queue_makes_replayable_dead_letters(replica, subscriber, l
     eventually(look[1])
     subscriber.release_all()
     eventually(lambda: look[0]() == 0 and len(look[1]()) + len(subscriber.delivered()) == len(names))
-    assert {letter["properties"]["headers"]["ce-knativeerrorcode"] for letter in look[1]()} == {"429"}
+    letters = eventually(look[1])
+    assert {letter["properties"]["headers"]["ce-knativeerrorcode"] for letter in letters} == {"429"}
 
 
 @pytest.mark.parametrize("queue", ["-retry-1", "-backlog-0"])
