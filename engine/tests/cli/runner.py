@@ -22,6 +22,7 @@ def world(env: Mapping[str, str]) -> World:
 
 
 def _hang(_: str, __: Properties) -> None:
+    os.write(2, b"\nthe provider call hangs\n")  # tests wait for this line before they interrupt
     threading.Event().wait(30)
 
 

@@ -105,7 +105,8 @@ def test_declining_changes_nothing(dev: SampleProject, answer: str) -> None:
 def test_live_view_handles_two_interrupts(dev: SampleProject) -> None:
     screen = Screen(dev, "up", "--yes", "--skip-preview", HANG="first")
 
-    screen.wait_for("creating (1")  # after one second, the provider has been called
+    screen.wait_for("the provider call hangs")
+    screen.wait_for("creating (1")  # the view counts the seconds
     screen.type("\x03")
     screen.wait_for("press ^C again")
     screen.type("\x03")

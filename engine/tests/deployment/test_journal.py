@@ -191,7 +191,12 @@ def test_finished_steps_are_flushed_during_slow_call(
 ) -> None:
     """Otherwise, after a crash minutes later, recovery would delete the resource and its data."""
     monkeypatch.setattr("engine.deployment.journal.FLUSH_SECONDS", 0.05)
-    _, resume = world.hang("create", "slow")
+    started, resume = world.hang("create", "slow")
+
+    def wait_for_slow_call(*_: object) -> None:
+        assert started.wait(20)
+
+    world.faults["create", "quick"] = wait_for_slow_call
 
     def both() -> None:
         Thing("slow")

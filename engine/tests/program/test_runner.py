@@ -12,6 +12,7 @@ import pytest
 
 from engine import Engine, StackRef, UpdateFailed
 from engine.program import runner as running
+from engine.provider import ProviderError
 from engine.tests.fake import Group, Thing, World
 from tests import states
 
@@ -123,14 +124,21 @@ def test_steps_are_saved_after_program_failure(
         finish(*arguments)
 
     monkeypatch.setattr(running, "_finish_steps", finishing)
-    resume = threading.Event()
+    slow_started, resume = threading.Event(), threading.Event()
 
     def be_slow(*_: object) -> None:
+        slow_started.set()
         resume.wait(60)
 
+    def fail_after_others_start(*_: object) -> None:
+        # The engine starts no step after a failure.
+        assert slow_started.wait(20)
+        assert quick_started.wait(20)
+        raise ProviderError("it broke")
+
     world.faults["create", "slow"] = be_slow
-    _, be_quick = world.hang("create", "quick")
-    world.fail("create", "bad")
+    quick_started, be_quick = world.hang("create", "quick")
+    world.faults["create", "bad"] = fail_after_others_start
 
     def three() -> None:
         for name in ("slow", "quick", "bad"):

@@ -11,6 +11,7 @@ import pytest
 from local.emulator import log_files
 from local.emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
 from local.emulator.node import kubernetes_events, probes
+from local.emulator.node.pod import PodWorker
 from tests.emulator.node.harness import NS, alive, python, running_node, shell, until
 from tests.tinyserver import Response, TinyServer
 
@@ -144,11 +145,19 @@ async def test_probes_control_readiness_startup_and_liveness(tmp_path, monkeypat
             assert "Killing" in mute.events()
 
 
-async def test_termination_sends_sigterm_then_sigkill(world, tmp_path):
+async def test_termination_sends_sigterm_then_sigkill(world, tmp_path, monkeypatch):
+    started, enforce_deadline = asyncio.Event(), PodWorker._enforce_deadline
+
+    async def enforce_deadline_after_start(worker):
+        await started.wait()  # on a busy machine, starting a process can take longer than the deadline
+        await enforce_deadline(worker)
+
+    monkeypatch.setattr(PodWorker, "_enforce_deadline", enforce_deadline_after_start)
     polite = world.run(shell(f"trap 'sleep 0.1; touch {tmp_path}/bye; exit' TERM; sleep 600 & echo; wait"))
     stubborn = world.run(shell(STUBBORN), terminationGracePeriodSeconds=1)
     late = world.run(shell("echo $$$$; exec sleep 600"), activeDeadlineSeconds=1)
     pids = " ".join([await pod.first_line() for pod in (late, polite, stubborn)])
+    started.set()
 
     await asyncio.gather(polite.delete(), stubborn.delete(), late.wait_for_field("phase", "Failed"))
     assert (tmp_path / "bye").exists()

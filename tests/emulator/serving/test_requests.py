@@ -86,7 +86,9 @@ async def test_crash_returns_502_and_later_requests_wait(fn):
     assert "closed the connection" in responses[0]["message"]
 
 
-async def test_truncated_response_fails_and_pod_is_avoided(fn):
+async def test_truncated_response_fails_and_pod_is_avoided(fn, monkeypatch):
+    # The quarantine must outlast the next request, even on a busy machine.
+    monkeypatch.setattr("local.emulator.serving.revision._QUARANTINE_SECONDS", 600)
     revision = await fn.deploy(scale={"min-scale": "2"})
     await revision.wait_for_field("actualReplicas", 2)
     first = await fn.send()
