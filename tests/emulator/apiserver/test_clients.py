@@ -71,7 +71,7 @@ def test_kubectl_shows_explains_and_waits(kubectl, local_api):
     local_api.post(KSERVICES, KSERVICE)
     ready = {"url": "http://fn", "conditions": [{"type": "Ready", "status": "True"}]}
     local_api.patch(f"{KSERVICES}/a/status", {"status": ready})
-    pods = "NAME READY STATUS RESTARTS AGE\npod/a 0/1 Pending 0 .s"
+    pods = "NAME READY STATUS RESTARTS AGE\npod/a 0/1 Pending 0 [0-9]+s"
     services = "NAME URL LATESTCREATED LATESTREADY READY REASON\nservice.serving.knative.dev/a http://fn True"
     for line, pattern in [
         ("get pods,events,ksvc", f"{pods}.* Tested job/a seen.*{services}"),
