@@ -25,6 +25,7 @@ from automation.durable.operations import RequestRejected, Update
 from automation.durable.orchestrator import Orchestrator
 from automation.durable.wakeups import Wakeups
 from automation.errors import DependencyUnavailable
+from kn_common.state_storage.system import REAL
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
 from tests.automation.durable.handlers import Client, Platform, begin_data, until, waiting_callbacks
@@ -163,8 +164,10 @@ def test_run_ends_with_result_or_error(handler, payload, status, said, replica, 
     assert said in run.error["ErrorMessage"] if run.error else json.loads(run.result) == said
 
 
-def test_callback_times_out_after_last_heartbeat(replica):
-    config = CallbackConfig(heartbeat_timeout=Duration(6))
+def test_callback_times_out_after_last_heartbeat(replica, monkeypatch):
+    skipped_seconds = 0
+    monkeypatch.setattr(REAL, "time", lambda: time.time() + skipped_seconds)
+    config = CallbackConfig(heartbeat_timeout=Duration(6000))  # 600 seconds, because of `short_seconds`
     executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
     executions.start("r1", begin_data())
     (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
@@ -173,6 +176,7 @@ def test_callback_times_out_after_last_heartbeat(replica):
             capability_keys.callback_id("r2", callback.id, "s"), "heartbeat", None, None
         )
     executions.complete_callback(callback.callback_id, "heartbeat", None, None)
+    skipped_seconds = 600
     assert "Callback timed out" in executions.wait("r1", 60).error["ErrorMessage"]
     with pytest.raises(RequestRejected) as late:
         executions.complete_callback(callback.callback_id, "succeed", "yes", None)
@@ -291,7 +295,7 @@ def test_one_tenant_cannot_use_all_slots(replica, bucket, goes_on, monkeypatch):
     add_orphaned_run(bucket, "q", 0, by="", function="quick")
     # Recording an invocation takes a moment, during which others must be recorded too.
     replica(platform, 0.05, Bucket(bucket, lambda *request: '"called"' in str(request) and time.sleep(0.1)))
-    until(lambda: "q" in platform.ended_runs)
+    until(lambda: "q" in platform.ended_runs and len(platform.calls) >= 3)
     assert len(platform.calls) == 3
     goes_on.set()
     until(lambda: len(platform.ended_runs) == 13)
@@ -351,9 +355,12 @@ def test_overdue_run_resumes_when_storage_returns(replica, bucket):
 
 
 def test_wakeups_fire_in_time_order():
-    wakeups, done, now = Wakeups(), [], time.time()
+    done, now = [], time.time()
+    system = Mock(wraps=REAL, time=Mock(return_value=now))  # time stands still until all wakeups are added
+    wakeups = Wakeups(system)
     for seconds in (3600, 0.1, 0.05, -5):
         wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))
+    system.time.return_value = now + 1
     until(lambda: len(done) == 3)
     assert (done, len(wakeups)) == ([-5, 0.05, 0.1], 1)
     wakeups.close()
