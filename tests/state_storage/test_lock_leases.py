@@ -95,12 +95,11 @@ def test_a_lock_is_not_given_back_while_it_is_being_touched(tmp_path: Path) -> N
 
     def hold() -> None:
         with locks.acquire_lock(backend, STACK):
-            backend.go_on.clear()
             assert backend.going.wait(20)
         released.set()
 
     holder = threading.Thread(target=hold)
-    backend.going.clear()
+    backend.go_on.clear()  # before the lock exists, so that its first touch blocks
     holder.start()
     assert backend.going.wait(20)
     assert not released.wait(0.1)
