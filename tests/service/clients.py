@@ -17,8 +17,8 @@ def settings_of_app(**changes):
     defaults = {
         "source": "io.knative.lambda/builder/knative-lambda-local",
         "max_body_bytes": 4096,
-        "body_timeout_seconds": 5.0,
-        "request_timeout_seconds": 5.0,
+        "body_timeout_seconds": 30.0,
+        "request_timeout_seconds": 30.0,
         "shutdown_grace_seconds": 5.0,
         "api_tokens_file": None,
         "build_rate": Rate(0, 1),

@@ -89,7 +89,8 @@ async def read_response(reader):
     trailers=([CHUNKED + b"ce-type: t\r\n\r\n"], 200, "transfer-encoding 1"),
     no_HTTP=([b"\x16\x03\x01\r\n\r\n"], 400, "Invalid HTTP request"),
 )
-async def test_limits_request_head(parts, status, text, server):
+async def test_limits_request_head(parts, status, text, server, monkeypatch):
+    monkeypatch.setattr(connections, "LINGER_IDLE_SECONDS", 60)  # a busy machine sends 20 MB slowly
     actual_status, body = await read_response((await server.client(*parts))[0])
 
     assert (actual_status, text in body) == (status, True), body

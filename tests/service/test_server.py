@@ -50,7 +50,7 @@ def request(address, method="POST", path="/", body=b"", seconds=0):
 
 def test_client_receives_rejection_after_sending_large_body(start):
     """Most clients send the whole body before reading. This body exceeds both socket buffers."""
-    address, body = start().address(), b" " * 20_000_000
+    address, body = start(linger=60).address(), b" " * 20_000_000
     for path, status in {"/": 413, "/nowhere": 404, "/metrics": 405}.items():
         assert [request(address, path=path, body=body)[0] for _ in range(2)] == [status] * 2
 

@@ -7,9 +7,11 @@ import json
 import re
 import threading
 import time
+from unittest.mock import Mock
 
 import pytest
 
+from automation.adapters.http import identity_provider
 from automation.adapters.http.identity_provider import fetch_jwks
 from automation.errors import DependencyUnavailable
 from service import identity
@@ -241,12 +243,16 @@ async def test_unreadable_provider_keys_return_503(about, status, keys, said, br
 
 
 async def test_slow_provider_does_not_delay_other_requests(browser, issuer, monkeypatch):
-    monkeypatch.setattr(identity, "FETCH_TIMEOUT_SECONDS", 0.3)
+    deadline = asyncio.timeout(None)  # the test expires it, so that it cannot pass early
+    monkeypatch.setattr(identity, "asyncio", Mock(wraps=asyncio, timeout=Mock(return_value=deadline)))
+    monkeypatch.setattr(identity_provider, "IDENTITY_TIMEOUT_SECONDS", 60)
     issuer.gate.clear()
     waiting = asyncio.gather(*(browser.get("/console", headers=issuer.bearer()) for _ in range(5)))
     await eventually(lambda: issuer.asked)
 
     assert (await browser.status("/health"), waiting.done()) == (200, False)
+    identity.asyncio.timeout.assert_called_once_with(identity.FETCH_TIMEOUT_SECONDS)
+    deadline.reschedule(0)
     pages = await waiting
     assert ({page.status_code for page in pages}, len(issuer.asked)) == ({503}, 1)
     assert "did not send its keys within" in pages[0].text
