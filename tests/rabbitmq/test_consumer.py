@@ -41,6 +41,7 @@ def test_retries_transient_and_dead_letters_permanent_failures(consume, publish,
         publish(name)
 
     letters = eventually(lambda: len(found := look[1]()) == 2 and found)
+    eventually(subscriber.delivered)
 
     codes = {
         name: [code for event_id, code, *_ in subscriber.seen if event_id == name]
@@ -71,8 +72,7 @@ def test_invalid_unicode_does_not_block_queue(consume, publish, subscriber, look
     publish("good")
 
     eventually(lambda: "good" in [name for name, *_ in subscriber.seen])
-    eventually(lambda: look[0]() == 0)
-    assert len(look[1]()) == 2
+    eventually(lambda: look[0]() == 0 and len(look[1]()) == 2)
 
 
 def test_closed_connections_lose_no_event(consume, publish, subscriber, look, rabbit, vhost):
@@ -156,8 +156,8 @@ def test_function_reply_is_published(consume, publish, subscriber, look):
     assert sorted(name for name, *_ in subscriber.seen) == ["e-1", "e-1", "r-1", "r-1"]
     eventually(lambda: look[0]() == 0)
     delivered = 'knative_lambda_deliveries_total{outcome="delivered",receiver='
-    assert consumer.metric(delivered + '"function"}') == 1
-    assert consumer.metric(delivered + '"service"}') == 3
+    eventually(lambda: consumer.metric(delivered + '"function"}') == 1)
+    eventually(lambda: consumer.metric(delivered + '"service"}') == 3)
 
 
 def test_checks_responses_of_isolated_functions(consume, publish, subscriber, look):
@@ -193,8 +193,8 @@ def test_function_failure_alone_causes_dead_letter(consume, publish, subscriber,
         dead_letter["properties"]["headers"]["ce-knativeerrordest"]
         == "http://127.0.0.1:1/lambda-acme-greeter"
     )
+    eventually(lambda: subscriber.paths and look[0]() == 0)
     assert subscriber.paths == ["/"]
-    eventually(lambda: look[0]() == 0)
 
 
 def test_events_without_a_subscriber_are_acknowledged(consume, publish, subscriber, look):

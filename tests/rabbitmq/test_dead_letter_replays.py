@@ -111,7 +111,7 @@ def test_too_many_replays_go_to_poison_queue(start, depth):
     assert sink.metric("dlq_poison_depth") == 1
 
 
-def test_concurrent_replays_do_not_duplicate(start, taker):
+def test_concurrent_replays_do_not_duplicate(start, taker, depth):
     sinks = [start() for _ in range(2)]
     for number in range(20):
         sinks[0].store(id=f"e-{number}")
@@ -127,6 +127,7 @@ def test_concurrent_replays_do_not_duplicate(start, taker):
     for thread in threads:
         thread.join()
 
+    eventually(lambda: len(taker) >= 20 and depth(ARGS.events_queue) == 0)
     assert sorted(event.headers["ce-id"] for event in taker) == sorted(f"e-{number}" for number in range(20))
 
 
