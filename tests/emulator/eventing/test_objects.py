@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from local.emulator import json_lines
 from local.emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
+from local.emulator.eventing.broker import TriggerQueue
 from local.emulator.eventing.undelivered_events import Journal
 from tests.emulator.eventing.conftest import FUNCTION, NS, until
 
@@ -100,12 +101,19 @@ async def test_restart_redelivers_only_pending_events(world):
     assert (sorted(await done.ids(3)), await slow.ids(4)) == (["1", "2", "3"], ["1", "1", "2", "3"])
 
 
-async def test_stop_finishes_in_flight_delivery(world):
+async def test_stop_finishes_in_flight_delivery(world, monkeypatch):
     subscriber = await world.subscribe()
     subscriber.open.clear()
     await world.post()
     await subscriber.wait_for_requests()
-    asyncio.get_running_loop().call_soon(subscriber.open.set)
+    close = TriggerQueue.close
+
+    async def respond_during_close(queue, **options):
+        asyncio.get_running_loop().call_soon(subscriber.open.set)
+        await close(queue, **options)
+
+    monkeypatch.setattr(TriggerQueue, "close", respond_during_close)
+    monkeypatch.setattr(world.eventing, "_grace", 60)
     await world.eventing.stop()
     assert (world.journal.stat().st_size > 0, list(Journal(world.journal).pending())) == (True, [])
 
