@@ -33,13 +33,13 @@ def test_runs_survive_killed_function_and_replicas(tmp_path):
 
 
 def test_running_step_outlives_its_replica(tmp_path):
-    """The shutdown grace period is 6 seconds here, and a killed replica's lease expires after 3."""
+    """The shutdown grace period is 12 seconds here, and a killed replica's lease expires after 6."""
     runs = {"ended": "replica-0", "old": "replica-0", "killed": "replica-2"}
-    with processes(tmp_path, 3, silent=3) as running:
+    with processes(tmp_path, 3, silent=6) as running:
         for run, replica in runs.items():
-            running.begin(run, at=replica, steps=1, seconds=10, waits=False)
+            running.begin(run, at=replica, steps=1, seconds=17, waits=False)
         until(lambda: len(running.logged("step")) == len(runs))
-        time.sleep(2)  # the function reports a long invocation after one second
+        time.sleep(3)  # the function reports a long invocation after two seconds
         running.kill("replica-2")
         running.kill("replica-0", signal.SIGTERM)
         until(lambda: not running.unfinished(list(runs)))
