@@ -28,7 +28,7 @@ class Delivered:
     body: bytes
     status: int
     at: float
-    """Seconds since 1970."""
+    """When the relay received the event, in seconds since 1970."""
 
     @property
     def data(self) -> dict[str, Any]:
@@ -55,11 +55,12 @@ def running(address: str) -> Iterator[Relay]:
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_POST(self) -> None:
+            received_at = time.time()
             body = self.rfile.read(int(self.headers["Content-Length"]))
             kind = self.headers["ce-type"] or json.loads(body)["type"]
             wanted = kind in EVENT_TYPES and self.path != DEAD_LETTERS
             status = relay.deliver(body, dict(self.headers)) if wanted else 202
-            relay.delivered.append(Delivered(kind, body, status, time.time()))
+            relay.delivered.append(Delivered(kind, body, status, received_at))
             self.send_response(status)
             self.send_header("Content-Length", "0")
             self.end_headers()

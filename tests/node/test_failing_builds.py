@@ -193,7 +193,7 @@ def environment(make: Make, registry: tuple[Proxy, str], store: str) -> Iterator
         "registryAddress": registry[1],
         "storageEndpoint": store,
         "buildDeadlineSeconds": str(DEADLINE_SECONDS),
-        "buildStartGraceSeconds": "10",
+        "buildStartGraceSeconds": "30",  # it also applies to the builds that must start
         "buildRequestsMillicores": "10",
         "buildRequestsMib": "64",
         "buildLimitsMib": "512",

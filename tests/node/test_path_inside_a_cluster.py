@@ -109,7 +109,9 @@ def test_job_survives_rollout_kill_and_drain(environment: Environment) -> None:
         )
     assert (record["state"], record["attempts"]) == ("succeeded", 2)
     assert record["result"] == {"tries": 1, "revision": 1}
-    response_types = [each.type for each in environment.relay.delivered if b'"tries"' in each.body]
+    response_types = eventually(
+        lambda: [each.type for each in environment.relay.delivered if b'"tries"' in each.body]
+    )
     assert [each.rpartition("lambda.")[2] for each in response_types] == ["response.success"]
 
 

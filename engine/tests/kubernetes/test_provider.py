@@ -349,10 +349,11 @@ def test_awaits_deployment_create_and_update(real, namespace):
 
 
 def test_unready_deployment_reports_reasons(real, namespace):
+    """The timeout leaves a busy Deployment controller enough time to write the status."""
     with pytest.raises(PartialFailure) as caught:
-        Resource(real, DEPLOYMENT_URN).create(deployment(namespace, 1), timeout=2)
+        Resource(real, DEPLOYMENT_URN).create(deployment(namespace, 1), timeout=10)
 
-    assert caught.value.reasons[0] == f"Deployment {namespace}/web was not ready after 2 s"
+    assert caught.value.reasons[0] == f"Deployment {namespace}/web was not ready after 10 s"
     assert any("minimum availability" in reason for reason in caught.value.reasons)
     assert caught.value.outputs["status"]["observedGeneration"] == 1
 
