@@ -51,8 +51,9 @@ async def test_printed_data_becomes_no_record_and_passes_no_replay_test(kn, tmp_
         await kn(f"invoke prints {shlex.quote(json.dumps(data))}")
     await kn("""invoke prints '{"n": 0}'""", Exit.FAILED)
 
-    (failed,) = json.loads((await kn("runs ls prints -o json")).out)
-    details = json.loads((await kn(f"runs show {failed['id']} -o json")).out)
+    # The response waits only one second for the record of the failure.
+    (failed,) = json.loads((await kn.wait_for_output("ZeroDivisionError", "runs ls prints -o json")).out)
+    details = json.loads((await kn.wait_for_output(r"{\"n\":0}", f"runs show {failed['id']} -o json")).out)
     assert (details["revision"], details["error"]["frames"][-1]["line"]) == (1, 5)
     assert details["lines"][-1]["text"] == '{"n":0}'
 

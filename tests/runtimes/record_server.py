@@ -24,6 +24,8 @@ class RecordServer(ThreadingHTTPServer):
         self.responds = threading.Event()
         self.responds.set()
         self.requests: list[Batch] = []
+        self.statuses: list[int] = []
+        """The status of each response to a batch."""
         self.batches: list[Batch] = []
         """The accepted requests."""
         self.clients: set[tuple[int, str]] = set()
@@ -61,6 +63,7 @@ class _Handler(BaseHTTPRequestHandler):
         server.responds.wait()
         if (status := server.status) == 204:
             server.batches.append(batch)
+        server.statuses.append(status)
         self.send_response(status)
         self.send_header(
             *((INTERVAL_HEADER, str(server.interval)) if status == 204 else ("content-length", "0"))

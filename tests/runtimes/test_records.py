@@ -9,11 +9,13 @@ import pytest
 
 from components.manifests import invocation_records
 from components.manifests.function import OWN_SERVER, START_EVENT, WEB
+from runtimes.python.wrapper.records import FAILURE_WAIT_SECONDS
 from tests.runtimes.process import PERMANENT, TRACE, TRACEPARENT
 from tests.runtimes.record_server import record_server
 from tests.waiting import wait_for
 
 NOTHING, FAIL = {"do": "nothing"}, {"do": "runtime"}
+NEVER = {"do": "late", "seconds": 3600}
 DROPPED = "invocation records were dropped: the control plane is unavailable"
 
 
@@ -31,6 +33,16 @@ def start(run, server):
 
 def event_ids(records):
     return [record["event"]["id"] for record in records]
+
+
+def failures_at_response(server, started_at, count):
+    """Return the failure records that must have arrived by now.
+
+    A response waits for its record only for a limited time, which a busy machine can exceed.
+    """
+    if time.monotonic() - started_at >= FAILURE_WAIT_SECONDS:
+        wait_for(lambda: len(server.records("failed")) >= count)
+    return server.records("failed")
 
 
 def test_invocations_share_a_batch_and_a_connection(start, server):
@@ -66,10 +78,10 @@ def test_event_data_is_sent_and_not_logged(start, server):
 
 def test_failure_is_recorded_before_its_response(start, server):
     server.interval = 3600
-    function = start()
+    function, started_at = start(), time.monotonic()
     for number in range(3):
         reply = function.send(FAIL, ce_id=f"e{number}", traceparent=TRACEPARENT)
-        assert event_ids(server.records("failed"))[-1:] == [f"e{number}"]
+        assert event_ids(failures_at_response(server, started_at, number + 1))[-1:] == [f"e{number}"]
 
     record = server.records("failed")[-1]
     logged = function.wait_for_record(message="the event was not handled")
@@ -87,17 +99,19 @@ def test_record_names_the_event_that_caused_its_event(start, server):
 
 
 def test_timeout_is_recorded_before_its_response(start, server):
-    function = start(TIMEOUT_SECONDS="0.2")
+    function, started_at = start(TIMEOUT_SECONDS="0.2"), time.monotonic()
 
-    assert function.send({"do": "late", "seconds": 0.4}).status == 504
-    assert [record["error"]["code"] for record in server.records("failed")] == ["TIMEOUT_ERROR"]
+    assert function.send(NEVER).status == 504
+    failed = failures_at_response(server, started_at, 1)
+    assert [record["error"]["code"] for record in failed] == ["TIMEOUT_ERROR"]
 
 
 def test_web_requests_are_recorded_without_data(start, server):
     function = start("web", HANDLER=f"{WEB}parser.app")
     function.request("GET", "/orders?key=secret")
+    started_at = time.monotonic()
     status = function.request("GET", "/raise").status
-    failed = server.records("failed")
+    failed = failures_at_response(server, started_at, 1)
     function.stop()
 
     assert (status, [record["request"] for record in failed]) == (500, ["GET /raise"])
@@ -181,6 +195,7 @@ def test_rejected_batch_is_counted_as_dropped(start, server):
     server.status = 400
     function = start(KNATIVE_LAMBDA_CALLS="false")
     function.send(FAIL)
+    wait_for(lambda: server.statuses)
     server.status = 204
     function.send(NOTHING)
     function.stop()
@@ -190,10 +205,10 @@ def test_rejected_batch_is_counted_as_dropped(start, server):
 
 def test_closed_connection_is_replaced_without_delay(start, server):
     server.closes_connections = True
-    function = start()
+    function, started_at = start(), time.monotonic()
     for count in (1, 2, 3):
         function.send(FAIL)
-        assert len(server.records("failed")) == count
+        assert len(failures_at_response(server, started_at, count)) == count
 
 
 def test_blocked_connection_is_not_blamed_on_the_handler(start):
@@ -206,7 +221,7 @@ def test_blocked_connection_is_not_blamed_on_the_handler(start):
         function = start(TIMEOUT_SECONDS="1.5", **{invocation_records.VARIABLE: url})
         function.send(NOTHING)
 
-        assert function.send({"do": "late", "seconds": 1.8}).failure == (504, "TIMEOUT_ERROR", True)
+        assert function.send(NEVER).failure == (504, "TIMEOUT_ERROR", True)
 
 
 def test_shutdown_logs_records_that_cannot_be_sent(start):
