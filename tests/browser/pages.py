@@ -53,6 +53,7 @@ async def signed_in(browser, server, path="/console", clock=False, **context):
     page.on("console", lambda said: errors.append(said.text) if said.type == "error" else None)
     page.on("pageerror", lambda error: errors.append(str(error)))
     await page.wait_for_selector("live-view")
+    await page.wait_for_load_state()  # Elements appear before the scripts run.
     return page, errors
 
 
