@@ -13,7 +13,7 @@ import time
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
-from http.client import HTTPConnection
+from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Self
 
@@ -142,9 +142,7 @@ class FunctionProcess:
         """Send one request over a connection of its own."""
         with self.http() as connection:
             connection.request(method, path, body, headers or {})
-            response = connection.getresponse()
-            items = {name.lower(): value for name, value in response.getheaders()}
-            return Reply(response.status, items, response.read())
+            return _read_reply(connection)
 
     def send(self, data: Any, **headers: str) -> Reply:
         """Post a binary-mode event with this data; headers by their names with `_` for `-`."""
@@ -172,6 +170,24 @@ class FunctionProcess:
         connection = HTTPConnection("127.0.0.1", self.port, timeout=PATIENCE_SECONDS)
         connection.request("POST", "/", json.dumps(data).encode(), _head(headers))
         return connection
+
+    def send_together(self, events: Mapping[str, Any]) -> dict[str, Reply]:
+        """Post events by ID so that they arrive at once. Return the replies of those that get one."""
+        replies = {}
+        with contextlib.ExitStack() as stack:
+            # The kernel queues the requests meanwhile, so a stall of this process cannot separate them.
+            self.process.send_signal(signal.SIGSTOP)
+            try:
+                connections = {
+                    event_id: stack.enter_context(contextlib.closing(self.begin(data, ce_id=event_id)))
+                    for event_id, data in events.items()
+                }
+            finally:
+                self.process.send_signal(signal.SIGCONT)
+            for event_id, connection in connections.items():
+                with contextlib.suppress(ConnectionError, HTTPException):
+                    replies[event_id] = _read_reply(connection)
+        return replies
 
     def samples(self, path: str = "/metrics") -> dict[str, float]:
         """Return metric values by series, without the common prefix and labels."""
@@ -218,6 +234,12 @@ class FunctionProcess:
         assert self.process.stdout is not None
         self.process.stdout.close()
         self._tmp.cleanup()
+
+
+def _read_reply(connection: HTTPConnection) -> Reply:
+    response = connection.getresponse()
+    headers = {name.lower(): value for name, value in response.getheaders()}
+    return Reply(response.status, headers, response.read())
 
 
 def _head(extra: Mapping[str, str]) -> dict[str, str]:

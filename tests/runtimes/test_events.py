@@ -4,6 +4,7 @@ parity_cases.py covers the forms of data and attributes.
 """
 
 import datetime
+import time
 
 import pytest
 
@@ -101,11 +102,13 @@ def test_invocation_unwraps_payload_and_echoes_ids(actions, kind):
 
 
 def test_handler_gets_metadata_trace_and_deadline(actions):
-    traced = invoke(actions, {"do": "facts"}, traceId=TRACE, spanId=SPAN, deadlineAt=after(5))
+    started_at = time.monotonic()
+    traced = invoke(actions, {"do": "facts"}, traceId=TRACE, spanId=SPAN, deadlineAt=after(30))
+    elapsed = time.monotonic() - started_at
     metadata = {"retryCount": 2, "tea": "green"}
     assert invoke(actions, {"do": "metadata"}, **metadata).result == metadata
     assert (traced.result["traceparent"], traced.headers["x-trace-id"]) == (TRACEPARENT, TRACE)
-    assert 3 < traced.result["remaining"] <= 5
+    assert 29 - elapsed < traced.result["remaining"] <= 30
     assert 50 < invoke(actions, {"do": "facts"}, deadlineAt=after(3600)).result["remaining"] <= 60
     in_other_types = ECHO | {"payload": 2, "metadata": {"deadlineAt": after(-1)}}
     assert actions.send(in_other_types).result == {"data": 1}

@@ -1,12 +1,12 @@
 """Tests timeouts, concurrency, shutdown and events that crash an instance."""
 
-import concurrent.futures
 import functools
 
 import pytest
 
 from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
+from tests.runtimes.test_events import after, invoke
 from tests.waiting import wait_for
 
 STUCK_MESSAGE = "a handler timed out and cannot be stopped; exiting so that the instance is replaced"
@@ -36,7 +36,8 @@ def wait_for_calls(function, number):
 @side_by_side()
 def test_only_stuck_handler_ends_instance(run):
     function = run(TIMEOUT_SECONDS="0.3")
-    calls = [{"do": "late", "seconds": 0.45}, {"do": "late", "seconds": 0}, {"do": "hang"}]
+    overdue = {"do": "late", "seconds": 0.45, "outlasts_timeout": True}
+    calls = [overdue, {"do": "late", "seconds": 0}, {"do": "hang"}]
     assert ([function.send(event).status for event in calls], function.exit_status()) == ([504, 200, 504], 1)
     assert function.wait_for_record(message=STUCK_MESSAGE)["level"] == "error"
     assert set(function.printed()) <= {"hanging"}, "no trace"
@@ -44,12 +45,12 @@ def test_only_stuck_handler_ends_instance(run):
 
 @side_by_side()
 def test_other_invocations_finish_before_stuck_exit(run):
-    stuck = (function := run(TIMEOUT_SECONDS="3")).send_later(NEVER)
-    concurrent.futures.wait([stuck], timeout=2)  # so that the other call has time left
-    (other,) = hold(function)
+    (other,) = hold(function := run())
+    # A short timeout of the function would apply to the other invocation, too.
+    stuck = invoke(function, NEVER, deadlineAt=after(3))
     function.wait_for_record(message=STUCK_MESSAGE)
     release(function)
-    assert (stuck.result().status, other.result().result, function.exit_status()) == (504, 0, 1)
+    assert (stuck.status, other.result().result, function.exit_status()) == (504, 0, 1)
     assert function.printed() == ["holding"], "no trace"
 
 
@@ -78,11 +79,10 @@ def test_excess_invocations_queue_and_abandoned_are_skipped(run, places):
 
 @side_by_side()
 def test_queue_timeout_returns_503(run):
-    first = (function := run(MAX_CONCURRENCY="1", TIMEOUT_SECONDS="1")).send_later(NEVER)
-    wait_for_calls(function, 1)
-    reply = function.send({"do": "nothing"})
-    assert (reply.failure, reply.headers["retry-after"]) == ((503, "SYSTEM_ERROR", True), "1")
-    assert first.result().status == 504
+    replies = run(MAX_CONCURRENCY="1", TIMEOUT_SECONDS="1").send_together({"one": NEVER, "two": NEVER})
+    queued, started = sorted(replies.values(), key=lambda reply: reply.status)
+    assert (queued.failure, queued.headers["retry-after"]) == ((503, "SYSTEM_ERROR", True), "1")
+    assert started.status == 504
 
 
 def refuses_connections(function):
@@ -132,8 +132,7 @@ class Pod:
 
     def deliver(self, events):
         """Send events at the same moment, each by its id; return the ids of those that were handled."""
-        calls = {id: self.function.send_later(data, ce_id=id) for id, data in events.items()}
-        replies = {id: call.result() for id, call in calls.items() if not call.exception()}
+        replies = self.function.send_together(events)
         if len(replies) < len(events):
             self.restart()
         return {id for id, reply in replies.items() if reply.status == 200}

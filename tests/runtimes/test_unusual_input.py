@@ -5,6 +5,7 @@ The inputs are so large that quadratic time would exceed the timeout of a reques
 
 import json
 
+import psutil
 import pytest
 
 from tests.runtimes import process
@@ -62,10 +63,13 @@ def test_long_attributes_are_parsed_in_linear_time(actions):
 
 def test_header_of_spaces_parses_in_linear_time(actions):
     request = b"GET /health HTTP/1.1\r\nHost: f\r\nA:" + b" " * 30_000 + b"\x01\r\n\r\n"
+    wrapper = psutil.Process(actions.process.pid)
+    cpu_seconds = sum(wrapper.cpu_times()[:2])
     with actions.connect() as peer:
-        peer.settimeout(2)  # a head is too short for quadratic time to reach the usual timeout
         peer.sendall(request)
         assert peer.recv(100).startswith(b"HTTP/1.1 400")
+    # A head is too short for quadratic time to reach the timeout. CPU time does not include stalls.
+    assert sum(wrapper.cpu_times()[:2]) - cpu_seconds < 2
 
 
 def test_long_errors_classify_in_linear_time(actions):

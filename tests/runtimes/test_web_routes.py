@@ -143,12 +143,18 @@ def test_custom_server_gets_requests_and_events(run):
 
 
 @side_by_side()
-def test_custom_server_streams_and_shutdown(run):
-    function = run("own_server", **CUSTOM_SERVER, TIMEOUT_SECONDS="1")
+def test_custom_server_stream_ends_on_disconnect(run):
+    function = run("own_server", **CUSTOM_SERVER)
     with function.http() as connection:
         connection.request("GET", "/endless")
         assert connection.getresponse().readline() == b"tick\n"
     assert logged(function, "/endless", 200)["level"] == "info"
+    assert function.stop() == 0
+
+
+@side_by_side()
+def test_custom_server_stream_timeout_and_shutdown(run):
+    function = run("own_server", **CUSTOM_SERVER, TIMEOUT_SECONDS="1")
     with pytest.raises(http.client.IncompleteRead):
         function.request("GET", "/endless")
     assert function.stop() == 0

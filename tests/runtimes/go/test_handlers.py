@@ -92,6 +92,7 @@ def test_unserializable_result_fails_permanently(taking, kind, told):
 def test_late_panic_names_its_invocation(functions):
     function = functions.run("go", "kinds", TAKES="answer", GODEBUG="tracebacklabels=1")
     reply = function.send("late")
+    (function.tmp / "released").touch()
     assert (reply.status, function.exit_status()) == (200, 2)
     (trace,) = [line for line in function.lines if line.startswith("goroutine") and "running" in line]
     for label in (f"invocation_id: {reply.data['invocationId']}", "event_id: e-1"):

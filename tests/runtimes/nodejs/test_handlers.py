@@ -1,12 +1,15 @@
 """Tests Node.js-specific behavior: the shared event loop and signal listeners."""
 
+import contextlib
+
 from tests.runtimes.conftest import side_by_side
 
 BUSY = """
-exports.handler = ({ id, busy, idle }) => {
+exports.handler = ({ id, busy, until, idle }) => {
   console.log(`begun ${id}`);
   const never = new Int32Array(new SharedArrayBuffer(4));
   for (const end = Date.now() + busy; Date.now() < end;) Atomics.wait(never, 0, 0, 50);
+  while (until && !require('fs').existsSync(until)) Atomics.wait(never, 0, 0, 50);
   if (idle) return require('timers/promises').setTimeout(idle);
 };
 exports.later = async (event) => exports.handler(event);
@@ -16,11 +19,15 @@ exports.later = async (event) => exports.handler(event);
 @side_by_side(["handler"], ["later"], languages=["nodejs"])
 def test_skips_invocation_abandoned_while_loop_blocked(run, name):
     function = run({"parser.js": BUSY}, HANDLER=f"parser.{name}")
-    first = function.send_later({"id": "first", "busy": 1000})
+    released = function.tmp / "released"
+    first = function.send_later({"id": "first", "busy": 1000, "until": str(released)})
     function.wait_for_line("begun first")
     for number in range(5):
         function.begin({"id": f"gone-{number}", "busy": 200}).close()
-    assert (function.send({"id": "last"}).status, first.result().status, function.stop()) == (200, 200, 0)
+    with contextlib.closing(function.begin({"id": "last"})) as last:
+        released.touch()
+        assert (last.getresponse().status, first.result().status) == (200, 200)
+    assert function.stop() == 0
     assert [line for line in function.lines if line.startswith("begun")] == ["begun first", "begun last"]
 
 

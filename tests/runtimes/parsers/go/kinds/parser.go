@@ -89,8 +89,12 @@ func answer(kind string) (any, error) {
 		return math.Inf(1), nil
 	case "late":
 		go func() {
-			time.Sleep(50 * time.Millisecond)
-			panic("too late")
+			for {
+				if _, err := os.Stat(os.TempDir() + "/released"); err == nil {
+					panic("too late")
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
 		}()
 	}
 	return kind, nil
