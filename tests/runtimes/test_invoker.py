@@ -1,6 +1,8 @@
 """Tests timeouts, concurrency, shutdown and events that crash an instance."""
 
 import functools
+import signal
+import time
 
 import pytest
 
@@ -41,6 +43,22 @@ def test_only_stuck_handler_ends_instance(run):
     assert ([function.send(event).status for event in calls], function.exit_status()) == ([504, 200, 504], 1)
     assert function.wait_for_record(message=STUCK_MESSAGE)["level"] == "error"
     assert set(function.printed()) <= {"hanging"}, "no trace"
+
+
+@side_by_side()
+def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
+    """CPU throttling can pause a container until long after an invocation's deadline."""
+    function = run("later", TIMEOUT_SECONDS="1")
+    for number in (1, 2, 3):
+        call = function.send_later({"seconds": 3600})
+        wait_for(lambda call=call: call.done() or function.samples()["in_flight"])
+        function.process.send_signal(signal.SIGSTOP)
+        time.sleep(2)  # the timeout, and twice the grace period
+        function.process.send_signal(signal.SIGCONT)
+        assert call.result().status == 504
+        function.wait_for_line("stopped", number)
+    assert function.send({"seconds": 0}).status == 200
+    assert function.stop() == 0
 
 
 @side_by_side()

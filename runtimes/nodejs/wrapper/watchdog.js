@@ -1,10 +1,13 @@
 'use strict';
 // Interrupts JavaScript that blocks the event loop indefinitely.
 //
-// A second thread sleeps until the earliest deadline. If the main thread has not responded by then, it is in a loop.
-// The thread calls the inspector's Runtime.terminateExecution, which aborts the current code and lets the event loop
-// continue. Code that blocks in a system call (execSync) cannot be interrupted. Knative then sends the timeout
-// response, and routes no requests to the instance meanwhile.
+// A second thread sleeps until the earliest deadline. If the main thread does not respond within the grace period, it
+// is in a loop. The thread calls the inspector's Runtime.terminateExecution, which aborts the current code and lets the
+// event loop continue. Code that blocks in a system call (execSync) cannot be interrupted. Knative then sends the
+// timeout response, and routes no requests to the instance meanwhile.
+//
+// CPU throttling can pause the whole process, so that a healthy main thread cannot respond. The grace period is
+// therefore counted in short steps, and a pause of any length counts as one step.
 //
 // A handler in a worker thread could also be terminated, but each invocation would cost two messages and two data
 // copies.
@@ -15,6 +18,7 @@
 const { Worker, isMainThread, parentPort, workerData } = require('node:worker_threads');
 
 const INTERRUPTION = 'interrupted a handler that did not return';
+const GRACE_STEP_MS = 100;
 
 class Watchdog {
   #shared = new Float64Array(new SharedArrayBuffer(8));
@@ -54,14 +58,19 @@ class Watchdog {
 }
 
 let timer = null;
+let missed = null; // the deadline that has passed, and how much of its grace period is used
 
 function watch({ shared, timeoutMs, graceMs }) {
   const [seconds, nanoseconds] = process.hrtime();
   const now = seconds * 1000 + nanoseconds / 1e6;
-  const due = shared[0] + graceMs;
-  if (now >= due) interrupt(() => now >= shared[0] + graceMs);
+  const deadline = shared[0];
+  if (now >= deadline) {
+    const usedMs = missed?.deadline === deadline ? missed.usedMs + Math.min(now - missed.checkedAt, GRACE_STEP_MS) : 0;
+    missed = usedMs < graceMs ? { deadline, usedMs, checkedAt: now } : null;
+    if (usedMs >= graceMs) interrupt(() => shared[0] === deadline);
+  }
   // An invocation that starts from now on has its deadline a full timeout ahead.
-  const next = now >= due ? graceMs : Math.min(due - now, timeoutMs + graceMs);
+  const next = now >= deadline ? GRACE_STEP_MS : Math.min(deadline - now, timeoutMs);
   clearTimeout(timer);
   timer = setTimeout(watch, Math.max(1, next), { shared, timeoutMs, graceMs });
 }
