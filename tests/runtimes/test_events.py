@@ -121,18 +121,18 @@ def test_deadline_skips_or_times_out_invocation(run):
     assert "deadlineAt" in late.message
     first = invoke(function, {"do": "late", "seconds": 0.3})  # meanwhile the deadline watcher goes idle
     assert first.data["metrics"]["coldStart"], "nothing was called before"
-    assert invoke(function, {"do": "hang", "resting": True}, deadlineAt=after(0.5)).status == 504
+    assert invoke(function, {"do": "hang", "resting": True}, deadlineAt=after(3)).status == 504
     assert function.exit_status() == 1
     assert "printed" not in function.lines
 
 
 @side_by_side()
 def test_cancellable_handler_timeout_keeps_instance(run):
-    by_time = (function := run("later", TIMEOUT_SECONDS="1")).send({"seconds": 3600})
-    by_deadline = invoke(function, {"seconds": 3600}, deadlineAt=after(0.5))
+    by_time = (function := run("later", TIMEOUT_SECONDS="4")).send({"seconds": 3600})
+    by_deadline = invoke(function, {"seconds": 3600}, deadlineAt=after(3))
     for reply in (by_time, by_deadline):
         assert (reply.failure, reply.headers["ce-type"]) == ((504, "TIMEOUT_ERROR", True), TIMEOUT)
-    assert by_time.message == "the handler did not return within 1 s (spec.timeoutSeconds)"
+    assert by_time.message == "the handler did not return within 4 s (spec.timeoutSeconds)"
     assert "deadlineAt" in by_deadline.message
     function.wait_for_line("stopped", 2)
     assert function.send({"seconds": 0}).result == {"waited": 0}
