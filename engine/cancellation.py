@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from kn_common.interruptible_waits import wait_for_item
+
 GRACE_SECONDS: Final = 5.0
 """Seconds that a canceled program may continue after its last provider call."""
 
@@ -101,7 +103,7 @@ class Supervision:
             with self._cancellation.heard_by(self._wake):
                 self._start(lambda: context.run(self._work, work))
                 while not (self._finished or self._cancellation.cancelled):
-                    self._wakeups.get()
+                    wait_for_item(self._wakeups)
                 if not self._finished:
                     cancel()
                     self._wait()

@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from importlib.util import find_spec
 from typing import Final
 
+from kn_common.interruptible_waits import wait_for_event, wait_for_item
 from kn_lambda import platform_code
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.errors import CommandError, Exit, UnreachableError
@@ -58,7 +59,7 @@ class Tunnel:
         self._thread = threading.Thread(target=self._supervise, daemon=True)
         self._thread.start()
         try:
-            result = self._startup_result.get()
+            result = wait_for_item(self._startup_result)
             if isinstance(result, CommandError):
                 raise result
         except BaseException:
@@ -76,7 +77,7 @@ class Tunnel:
 
     def wait(self) -> None:
         """Block until the tunnel is closed, for example by Ctrl-C."""
-        self._closed.wait()
+        wait_for_event(self._closed)
 
     def _supervise(self) -> None:
         """Restart kubectl on the same port whenever it exits."""

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from components.manifests.function import WEB
+from kn_common.interruptible_waits import wait_for_item
 from kn_lambda import child_processes
 from kn_lambda.dev_debugging import Debugger, Terminal
 from kn_lambda.dev_ports import LOCALHOST, Ports
@@ -177,7 +178,7 @@ def _run_all(runners: Sequence[FunctionRunner]) -> None:
     for runner in runners:  # before any function can publish
         with contextlib.suppress(CommandError):  # Its runner reports the error.
             runner.subscribe()
-    defects: queue.Queue[Exception] = queue.Queue()
+    defects: queue.SimpleQueue[Exception] = queue.SimpleQueue()
 
     def run(runner: FunctionRunner) -> None:
         try:
@@ -189,7 +190,7 @@ def _run_all(runners: Sequence[FunctionRunner]) -> None:
     try:
         for thread in threads:
             thread.start()
-        raise defects.get()
+        raise wait_for_item(defects)
     finally:
         for runner in runners:
             runner.is_stopping.set()

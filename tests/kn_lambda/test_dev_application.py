@@ -13,6 +13,7 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
+import psutil
 import pytest
 
 from kn_lambda.errors import Exit
@@ -244,3 +245,17 @@ def test_applies_stage_and_names_missing_secrets(start, monkeypatch):
     dev = start(files, "--stage=staging", "--event", '["MODE", "FROM_FILE", "FROM_SHELL"]')
     dev.expect(r'\["test", "file", "shell"\]')
     assert "shop lists ABSENT in secrets, but no value is set; add ABSENT=VALUE to " in dev.text
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux accepts a thread ID in `kill`")
+def test_stops_if_another_thread_receives_ctrl_c(start):
+    dev = start(SHOP)
+    dev.url("webhook")
+    thread_ids = {thread.id for thread in psutil.Process(dev.process.pid).threads()} - {dev.process.pid}
+
+    for thread_id in thread_ids:
+        with contextlib.suppress(ProcessLookupError):  # Some threads are short-lived.
+            os.kill(thread_id, signal.SIGINT)
+            break
+
+    assert dev.process.wait(60) == 130

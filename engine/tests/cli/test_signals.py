@@ -12,11 +12,12 @@ from engine.tests.cli.conftest import SampleProject
 pytestmark = pytest.mark.long
 
 
-def interrupt_when(started: threading.Event, times: int = 1) -> threading.Thread:
+def interrupt_when(started: threading.Event) -> threading.Thread:
+    """Deliver SIGINT to another thread than the main one, as the kernel may do."""
+
     def interrupt() -> None:
         assert started.wait(20)
-        for _ in range(times):
-            os.kill(os.getpid(), signal.SIGINT)
+        signal.pthread_kill(threading.get_ident(), signal.SIGINT)
 
     thread = threading.Thread(target=interrupt)
     thread.start()
