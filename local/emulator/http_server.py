@@ -1,5 +1,6 @@
 """The base class and helpers of the local platform's HTTP servers."""
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
 from ssl import SSLContext
@@ -8,6 +9,9 @@ from typing import Any
 from aiohttp import StreamReader, web
 
 HOST = "127.0.0.1"
+_BACKLOG = 128
+_ACCEPT_ITERATIONS = 3
+"""Iterations of the event loop from accepting a connection until aiohttp knows it."""
 
 
 class HttpServer:
@@ -30,6 +34,7 @@ class HttpServer:
         self._tls = tls
         self._server = partial(web.Server, handle, **{"access_log": None, **options})
         self._runner: web.ServerRunner | None = None
+        self._listener: asyncio.Server | None = None
 
     @property
     def url(self) -> str:
@@ -38,16 +43,33 @@ class HttpServer:
 
     async def start(self) -> None:
         """Listen. Raises OSError if the port is in use."""
-        self._runner = web.ServerRunner(self._server(), shutdown_timeout=1.0)
+        server = self._server()
+        self._runner = web.ServerRunner(server, shutdown_timeout=1.0)
         await self._runner.setup()
-        await web.TCPSite(self._runner, self._host, self.port, ssl_context=self._tls).start()
-        self.port = self._runner.addresses[0][1]
+        self._listener = await asyncio.get_running_loop().create_server(
+            server, self._host, self.port, ssl=self._tls, backlog=_BACKLOG
+        )
+        self.port = self._listener.sockets[0].getsockname()[1]
 
     async def stop(self) -> None:
         """Stop listening, give running requests a second, and close all connections."""
+        if (listener := self._listener) is not None:
+            self._listener = None
+            await _close_listener(listener)
         if self._runner is not None:
             await self._runner.cleanup()
             self._runner = None
+
+
+async def _close_listener(listener: asyncio.Server) -> None:
+    """Stop accepting, then close. asyncio leaks a connection whose setup ends after the listener closed."""
+    try:
+        for listening_socket in listener.sockets:
+            asyncio.get_running_loop().remove_reader(listening_socket.fileno())
+        for _ in range(_ACCEPT_ITERATIONS):
+            await asyncio.sleep(0)
+    finally:
+        listener.close()
 
 
 async def send_continue(request: web.BaseRequest) -> None:
