@@ -1,4 +1,4 @@
-"""Unlimited waits that let signal handlers run.
+"""Waits without a timeout that still let signal handlers run.
 
 Python runs signal handlers on the main thread. The kernel may deliver a signal to another thread, for example
 when a stopped process continues. That does not wake the main thread, so these functions wake it regularly.

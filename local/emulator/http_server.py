@@ -10,8 +10,9 @@ from aiohttp import StreamReader, web
 
 HOST = "127.0.0.1"
 _BACKLOG = 128
+"""The default of aiohttp, which is larger than that of asyncio."""
 _ACCEPT_ITERATIONS = 3
-"""Iterations of the event loop from accepting a connection until aiohttp knows it."""
+"""Iterations of the event loop from accepting a connection until aiohttp registers it."""
 
 
 class HttpServer:

@@ -103,6 +103,11 @@ class Rabbit:
                 raise AssertionError(f"{method} {path}: {error.read().decode()}") from error
         return json.loads(text) if text else None
 
+    def reject_next(self, vhost, queue):
+        """Wait for a queue's next message and reject it. RabbitMQ then routes it as if it had expired."""
+        query = {"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}
+        eventually(lambda: self.call("POST", f"queues/{vhost}/{queue}/get", query))
+
     def connections(self, vhost, user=None):
         """Names of the connections to a virtual host, of one user if given."""
         listed = self.call("GET", "connections")

@@ -68,12 +68,6 @@ def wait_for_acknowledgements(rabbit, vhost, count):
     eventually(is_acknowledged)
 
 
-def end_first_backoff(rabbit, vhost):
-    """Reject the event in the first retry queue. RabbitMQ then routes it as if it had expired."""
-    query = {"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}
-    eventually(lambda: rabbit.call("POST", f"queues/{vhost}/{ARGS.events_queue}-retry-1/get", query))
-
-
 def test_backlog_of_one_function_blocks_no_other(replica, subscriber, look, rabbit, vhost):
     subscriber.settings.update(busy={"concurrency": 3, "durable": False})
     subscriber.hold(path("busy"))
@@ -147,7 +141,7 @@ def test_retry_waits_in_rabbitmq_and_survives_the_consumer(replica, subscriber, 
     first.process.kill()
 
     replica(**options)
-    end_first_backoff(rabbit, vhost)
+    rabbit.reject_next(vhost, f"{ARGS.events_queue}-retry-1")  # ends the backoff
 
     (dead_letter,) = eventually(look[1])
     assert dead_letter["properties"]["headers"]["x-death-count"] == 1

@@ -167,8 +167,7 @@ def test_replays_dead_letters_from_rabbitmq(start, rabbit, vhost, depth, exchang
         "properties": {"content_type": "application/cloudevents+json", "delivery_mode": 2},
     }
     rabbit.call("POST", f"exchanges/{vhost}/{exchange}/publish", published)
-    query = {"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"}
-    eventually(lambda: rabbit.call("POST", f"queues/{vhost}/{ARGS.events_queue}/get", query))
+    rabbit.reject_next(vhost, ARGS.events_queue)
 
     (dead_letter,) = eventually(lambda: list_dead_letters(sink)["letters"])
     assert (dead_letter["event_id"], dead_letter["reason"], dead_letter["category"]) == (

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.long
 
 
 def interrupt_when(started: threading.Event) -> threading.Thread:
-    """Deliver SIGINT to another thread than the main one, as the kernel may do."""
+    """Deliver SIGINT to a thread other than the main thread, as the kernel may do."""
 
     def interrupt() -> None:
         assert started.wait(20)
