@@ -2,7 +2,7 @@
 
 Arguments: the operation (preview, up or refresh), the backend folder, the namespace, and the edits by part as
 JSON. Prints one JSON object with `changes`, `steps` (name, op, keys and detailed of each change) and `failed`
-(the names of failed resources, or the text of any other error).
+(the error message of each failed resource by name; any other error is under the name of the stack).
 """
 
 import json
@@ -43,19 +43,17 @@ def main(verb: str, folder: str, namespace: str, edits: str) -> None:
 
 def _report(events: list[Any], error: str) -> dict[str, Any]:
     diagnostics = [event.diagnostic_event for event in events if event.diagnostic_event]
-    failed = sorted(
-        {
-            _name(item.urn)
-            for item in diagnostics
-            if item.severity == "error" and "kubernetes:" in (item.urn or "")
-        }
-    )
+    failed = {
+        _name(item.urn): item.message
+        for item in diagnostics
+        if item.severity == "error" and "kubernetes:" in (item.urn or "")
+    }
     summaries = [event.summary_event.resource_changes for event in events if event.summary_event]
     started = [event.resource_pre_event.metadata for event in events if event.resource_pre_event]
     return {
         "changes": {str(getattr(op, "value", op)): count for op, count in (summaries or [{}])[0].items()},
         "steps": [_step(item) for item in started if _op(item) not in _SAME and "kubernetes:" in item.type],
-        "failed": failed or ([error] if error else []),
+        "failed": failed or ({STACK.name: error} if error else {}),
     }
 
 

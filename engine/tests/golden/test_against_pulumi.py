@@ -97,11 +97,14 @@ def test_previews_match_pulumi(edits: dict[str, str], site: GoldenStack) -> None
 
 def test_engine_and_pulumi_share_state(site: GoldenStack) -> None:
     edits = {part: edit for part, edit in ROUNDS[0].items() if part not in ("quota", "configmap-autonamed")}
+    # This edit updates the Job in place. When Pulumi's provider replaces a Job that has skipAwait, it does
+    # not wait for the deletion, and fails unless the garbage collector has already removed the old Job.
+    edits["job"] = "ttl-removed"
     nothing = {"same": 28}
 
     assert run_pulumi(site, "preview", {})["changes"] == nothing
     updated = run_pulumi(site, "up", edits)
-    assert not updated["failed"]
+    assert not updated["failed"], json.dumps(updated["failed"], indent=2)
     assert run_engine(site, "preview", edits)["changes"] == nothing
     assert run_engine(site, "up", edits)["changes"] == nothing
     run_engine(site, "up", {})
