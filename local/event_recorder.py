@@ -18,6 +18,7 @@ from aiohttp import web
 
 from local.client import TRIGGERS, Client, ClientError
 from local.emulator.addresses import BROKER, NAMESPACE
+from local.emulator.http_server import HttpServer
 
 _MAX_EVENTS = 1000
 _LABEL = "local/event-recorder"
@@ -44,7 +45,7 @@ class EventRecorder:
         self._name = f"event-recorder-{os.getpid()}"
         self._events: deque[RecordedEvent] = deque(maxlen=_MAX_EVENTS)
         self._arrived = asyncio.Condition()
-        self._runner: web.AppRunner | None = None
+        self._server = HttpServer(self._handle_event)
 
     @staticmethod
     async def remove_stale_triggers(client: Client) -> None:
@@ -53,25 +54,27 @@ class EventRecorder:
 
     async def __aenter__(self) -> Self:
         """Start listening, create the Trigger and return when it is ready."""
-        app = web.Application()
-        app.router.add_post("/", self._handle_event)
-        self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=1)
-        await self._runner.setup()
-        site = web.TCPSite(self._runner, "127.0.0.1", 0)
-        await site.start()
-        port = self._runner.addresses[0][1]
-        await self._client.api("POST", TRIGGERS, self._trigger(f"http://127.0.0.1:{port}/"))
-        await self._wait_until_ready()
+        await self._server.start()
+        try:
+            await self._client.api("POST", TRIGGERS, self._trigger(f"{self._server.url}/"))
+            await self._wait_until_ready()
+        except BaseException:
+            await self._stop()
+            raise
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Delete the Trigger and stop listening. The platform may already have stopped."""
-        with contextlib.suppress(ClientError, OSError):
-            await self._client.api("DELETE", f"{TRIGGERS}/{self._name}")
-        assert self._runner is not None
-        await self._runner.cleanup()
+        """Delete the Trigger and stop listening."""
+        await self._stop()
+
+    async def _stop(self) -> None:
+        try:
+            with contextlib.suppress(ClientError, OSError):  # the platform may already have stopped
+                await self._client.api("DELETE", f"{TRIGGERS}/{self._name}")
+        finally:
+            await self._server.stop()
 
     def _trigger(self, uri: str) -> dict[str, Any]:
         return {
@@ -90,7 +93,7 @@ class EventRecorder:
                 return
             await asyncio.sleep(0.01)
 
-    async def _handle_event(self, request: web.Request) -> web.Response:
+    async def _handle_event(self, request: web.BaseRequest) -> web.Response:
         attributes = {
             name.lower().removeprefix("ce-"): value
             for name, value in request.headers.items()

@@ -21,6 +21,7 @@ from kn_lambda.errors import Exit
 from kn_lambda.settings import state_folder
 from local.client import Client, selector
 from local.deploy import TENANT, Deployment, Example
+from local.emulator.http_server import HttpServer
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from local.settings import tracing_environment
@@ -39,36 +40,27 @@ def handler(event, context):
 """
 
 
-class Scheduler:
+class Scheduler(HttpServer):
     """A fake of Notifi's scheduler that records callbacks. It rejects the first one with 503."""
 
     def __init__(self) -> None:
+        super().__init__(self._handle_callback)
         self.callbacks, self.failures_left = asyncio.Queue(), 1
-        self._runner: web.AppRunner | None = None
 
-    async def start(self) -> str:
-        app = web.Application()
-        app.router.add_post("/fusion/execution/response", self._handle_callback)
-        self._runner = web.AppRunner(app, access_log=None)
-        await self._runner.setup()
-        await web.TCPSite(self._runner, "127.0.0.1", 0).start()
-        return f"http://127.0.0.1:{self._runner.addresses[0][1]}"
-
-    async def _handle_callback(self, request: web.Request) -> web.Response:
+    async def _handle_callback(self, request: web.BaseRequest) -> web.Response:
+        if (request.method, request.path) != ("POST", "/fusion/execution/response"):
+            return web.Response(status=404)
         if self.failures_left:
             self.failures_left -= 1
             return web.Response(status=503)
         self.callbacks.put_nowait(await request.json())
         return web.Response()
 
-    async def stop(self) -> None:
-        await self._runner.cleanup()
-
 
 @pytest_asyncio.fixture(scope="session", loop_scope="session")
 async def scheduler():
     scheduler = Scheduler()
-    scheduler.url = await scheduler.start()
+    await scheduler.start()
     yield scheduler
     await scheduler.stop()
 

@@ -10,6 +10,8 @@ import aiohttp
 from aiohttp import web
 from yarl import URL
 
+from local.emulator.http_server import HttpServer, send_continue
+
 FAULTS = ("reset", "refused", "unavailable", "answer lost", "done and refused")
 """In order: reset before forwarding, 500, 503, reset after forwarding, 502 after forwarding."""
 
@@ -28,16 +30,13 @@ class FlakyProxy:
         timeout = aiohttp.ClientTimeout(total=None)
         connector = aiohttp.TCPConnector(limit=0, force_close=True)
         self._http = aiohttp.ClientSession(connector=connector, timeout=timeout, auto_decompress=False)
-        app = web.Application(client_max_size=2**30)
-        app.router.add_route("*", "/{path:.*}", self._handle)
-        self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=1)
-        await self._runner.setup()
-        await web.TCPSite(self._runner, "127.0.0.1", 0).start()
-        self.url = f"http://127.0.0.1:{self._runner.addresses[0][1]}"
+        self._server = HttpServer(self._handle)
+        await self._server.start()
+        self.url = self._server.url
         return self
 
     async def __aexit__(self, *_):
-        await self._runner.cleanup()
+        await self._server.stop()
         await self._http.close()
 
     def proxied_url(self, url):
@@ -49,7 +48,8 @@ class FlakyProxy:
         fails = self._random.random() < self.share and not self._spared(request)
         fault = self._random.choice(FAULTS) if fails else "none"
         self.counts[fault] += 1
-        body = await request.read()
+        await send_continue(request)
+        body = await request.content.read()
         if fault == "reset":
             return _reset(request)
         if fault in ("refused", "unavailable"):

@@ -11,6 +11,7 @@ from aiohttp import web
 from local.emulator.apiserver.kinds import BROKER, KSERVICE, NAMESPACE, TRIGGER
 from local.emulator.apiserver.store import Store
 from local.emulator.eventing import Eventing
+from local.emulator.http_server import HttpServer
 from tests.emulator.node.harness import until
 
 NS = "knative-lambda-local"
@@ -47,7 +48,7 @@ class EventingHarness:
     """A store, eventing on it, and a client."""
 
     def __init__(self, data):
-        self.data, self.client, self.runners = data, aiohttp.ClientSession(), []
+        self.data, self.client, self.servers = data, aiohttp.ClientSession(), []
         self.journal = data / "journal" / NS / "default.jsonl"
         self._make()
 
@@ -66,10 +67,9 @@ class EventingHarness:
 
     async def subscriber(self, *responses, **options):
         subscriber = Subscriber(*responses, **options)
-        self.runners.append(runner := web.ServerRunner(web.Server(subscriber.handle), shutdown_timeout=0.1))
-        await runner.setup()
-        await web.TCPSite(runner, "127.0.0.1", 0).start()
-        subscriber.url = f"http://127.0.0.1:{runner.addresses[0][1]}"
+        self.servers.append(server := HttpServer(subscriber.handle, handler_cancellation=True))
+        await server.start()
+        subscriber.url = server.url
         return subscriber
 
     def make(self, kind, name, spec, **metadata):
@@ -129,8 +129,8 @@ class EventingHarness:
     async def close(self):
         await self.eventing.stop()
         await self.client.close()
-        for runner in self.runners:
-            await runner.cleanup()
+        for server in self.servers:
+            await server.stop()
 
 
 def binary(**attributes):
