@@ -68,6 +68,7 @@ def guards(engine: Engine, real_kubeconfig: str, server: Server, mesh: Mesh | No
         Admission("admission", wanted, after)
 
     engine.up(stack, program, config=config)
+    server.wait_for_default_account(namespace)
     token = server.token(namespace, "knative-lambda-builder")
     for component, manifest in (
         ("function", function_objects(namespace)[1]),

@@ -67,6 +67,15 @@ class Server:
         """Delete the object at the path. Raises RequestRejected."""
         self._send("DELETE", path, None)
 
+    def create_namespace(self, name: str) -> None:
+        """Create a namespace, and wait until it accepts pods."""
+        self.call("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+        self.wait_for_default_account(name)
+
+    def wait_for_default_account(self, namespace: str) -> None:
+        """Wait until a controller has created the ServiceAccount `default`. Pods are rejected without it."""
+        eventually(lambda: self.exists(f"/api/v1/namespaces/{namespace}/serviceaccounts/default"))
+
     def read_log(self, pod_path: str) -> str:
         """Return the log of a pod's default container. Raises RequestRejected."""
         return self._request("GET", f"{pod_path}/log", None).decode(errors="replace")

@@ -52,7 +52,7 @@ class Build:
 def build(real_kubeconfig: str) -> Iterator[Build]:
     server = Server(real_kubeconfig)
     name = f"builds-{uuid.uuid4().hex[:8]}"
-    server.call("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+    server.create_namespace(name)
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "kaniko-builder"}}
     server.call(f"/api/v1/namespaces/{name}/serviceaccounts", account)
     try:

@@ -44,8 +44,7 @@ class Environment:
 def authorities(server: Server) -> Iterator[str]:
     """The namespace that cert-manager would have, made by whoever installs it."""
     name = f"authorities-{uuid.uuid4().hex[:8]}"
-    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-    server.call("/api/v1/namespaces", namespace)
+    server.create_namespace(name)
     yield name
     server.delete(f"/api/v1/namespaces/{name}")
 

@@ -10,7 +10,7 @@ from components.manifests import service
 from components.service import ServiceArgs
 from components.settings.environment_defaults import CAPACITIES
 from tests.cluster.pods import build_objects, function_objects, pod, schedule_objects
-from tests.cluster.server import Manifest, Server, eventually, rejection_message
+from tests.cluster.server import Manifest, Server, rejection_message
 
 
 @pytest.fixture(scope="module")
@@ -19,7 +19,7 @@ def strict(server: Server) -> Iterator[str]:
     name = f"strict-{uuid.uuid4().hex[:8]}"
     labels = {"pod-security.kubernetes.io/enforce": "restricted"}
     server.call("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
-    eventually(lambda: server.exists(f"/api/v1/namespaces/{name}/serviceaccounts/default"))
+    server.wait_for_default_account(name)
     yield name
     server.delete(f"/api/v1/namespaces/{name}")
 

@@ -14,7 +14,7 @@ from tests.cluster.server import Server, eventually
 @pytest.fixture
 def namespace(real_kubeconfig: str) -> Iterator[tuple[Server, str]]:
     server, name = Server(real_kubeconfig), f"silent-{uuid.uuid4().hex[:8]}"
-    server.call("/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+    server.create_namespace(name)
     account = {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "lambda-tp-p"}}
     server.call(f"/api/v1/namespaces/{name}/serviceaccounts", account)
     try:

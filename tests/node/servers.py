@@ -99,6 +99,8 @@ def applied(server: Server, objects: list[Manifest]) -> Iterator[None]:
     """Apply objects within this context. If the last one is a pod, wait until it is ready."""
     try:
         for manifest in objects:
+            if manifest["kind"] == "Pod":
+                server.wait_for_default_account(manifest["metadata"]["namespace"])
             server.apply(manifest, "tests")
         if objects[-1]["kind"] == "Pod":
             eventually(lambda: is_ready(server.call(path_of(objects[-1]))), seconds=120)

@@ -43,8 +43,7 @@ def spaces(server: Server) -> Iterator[Mapping[str, str]]:
     namespaces = {name: f"{name}-{run}" for name in needed}
     try:
         for name in namespaces.values():
-            space = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-            server.call("/api/v1/namespaces", space)
+            server.create_namespace(name)
         yield namespaces
     finally:
         for name in namespaces.values():

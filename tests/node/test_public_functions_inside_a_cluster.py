@@ -31,9 +31,7 @@ def spaces(server: Server) -> Iterator[Mapping[str, str]]:
     namespaces = {name: f"{name}-{uuid.uuid4().hex[:6]}" for name in ("ingress", "other")}
     try:
         for name in namespaces.values():
-            server.call(
-                "/api/v1/namespaces", {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
-            )
+            server.create_namespace(name)
         yield namespaces
     finally:
         for name in namespaces.values():

@@ -21,6 +21,8 @@ Json = dict[str, Any]
 
 CONTAINERS = {"containers": [{"name": "a", "image": "registry.local/a:1"}]}
 NEVER = {"matchLabels": {"nothing": "has-this"}}
+POD_ACCOUNT = "pod"
+"""A Pod is rejected until its ServiceAccount exists. A controller creates `default` only after a delay."""
 
 
 def template(**spec: Any) -> Json:
@@ -91,7 +93,9 @@ def builtin(namespace: str, name: str, number: int) -> dict[str, Json]:
                 "resources": {"requests": {"storage": "1Gi"}},
             }
         },
-        "v1/Pod": {"spec": {**CONTAINERS, "nodeSelector": {"nothing": "has-this"}}},
+        "v1/Pod": {
+            "spec": {**CONTAINERS, "serviceAccountName": POD_ACCOUNT, "nodeSelector": {"nothing": "has-this"}}
+        },
         "v1/PodTemplate": {"template": template()},
         "v1/ReplicationController": {
             "spec": {"replicas": 0, "selector": {"app": "a"}, "template": template()}

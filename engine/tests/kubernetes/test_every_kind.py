@@ -19,7 +19,7 @@ from local.emulator.apiserver.kinds import KINDS
 from tests import external_data
 from tests.emulator.apiserver.conftest import running  # noqa: F401 (a fixture)
 
-from .every_kind import builtin, custom, definition
+from .every_kind import POD_ACCOUNT, builtin, custom, definition
 from .recorder import Recorder
 
 pytestmark = pytest.mark.long
@@ -62,8 +62,10 @@ class KindsStack:
         return {key: self._document(key, bodies[key], name, edition, labels) for key in self.kinds}
 
     def shared(self):
-        """Yield the objects' prerequisites: their namespace, and definitions of the program's own kinds."""
+        """Yield the objects' prerequisites: their namespace, the Pod's account, and custom definitions."""
         yield {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": self.prefix}}
+        account = {"name": POD_ACCOUNT, "namespace": self.prefix}
+        yield {"apiVersion": "v1", "kind": "ServiceAccount", "metadata": account}
         for kind, scope in self.defined.items():
             name = f"{kind.lower()}s.{self.prefix}.example.com"
             head = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
@@ -88,10 +90,10 @@ class KindsStack:
         documents = self.documents(edition, labels)
 
         def program():
-            needed = [
-                Thing(token(prerequisite), prerequisite["metadata"]["name"], prerequisite)
-                for prerequisite in self.shared()
-            ]
+            needed = []
+            for prerequisite in self.shared():
+                name = prerequisite["metadata"]["name"]
+                needed.append(Thing(token(prerequisite), name, prerequisite, depends_on=needed[:1]))
             for key, document in documents.items():
                 Thing(token(document), key, document, depends_on=needed)
 
@@ -178,7 +180,7 @@ def assert_changed(requests, count, definitions, *, writes):
 
 def run_lifecycle(world):
     """Create, change, replace and delete everything; check what each run writes."""
-    count, shared = len(world.kinds), 1 + len(world.defined)
+    count, shared = len(world.kinds), len(list(world.shared()))
     definitions = sum(key.endswith("/CustomResourceDefinition") for key in world.kinds)
     try:
         assert by_method(world.up()) == {"POST": count + shared}
