@@ -100,4 +100,14 @@ def _terminate(process: "subprocess.Popen[bytes]") -> None:
         finally:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(process.pid, signal.SIGKILL)
-            process.wait()
+            _reap(process)
+
+
+def _reap(process: "subprocess.Popen[bytes]") -> None:
+    """Wait for a killed process.
+
+    `Popen.wait` could block forever, because a Ctrl-C during `Popen.poll` can leave their shared lock held.
+    """
+    if process.returncode is None:
+        with contextlib.suppress(ChildProcessError):  # An interrupted wait has already reaped it.
+            process.returncode = os.waitstatus_to_exitcode(os.waitpid(process.pid, 0)[1])
