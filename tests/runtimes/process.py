@@ -171,12 +171,17 @@ class FunctionProcess:
         connection.request("POST", "/", json.dumps(data).encode(), _head(headers))
         return connection
 
+    def suspend(self) -> None:
+        """Send SIGSTOP, and wait until it takes effect. On a busy machine, some threads stop later."""
+        self.process.send_signal(signal.SIGSTOP)
+        assert os.WIFSTOPPED(os.waitpid(self.process.pid, os.WUNTRACED)[1]), "the process has exited"
+
     def send_together(self, events: Mapping[str, Any]) -> dict[str, Reply]:
         """Post events by ID so that they arrive at once. Return the replies of those that get one."""
         replies = {}
         with contextlib.ExitStack() as stack:
             # The kernel queues the requests meanwhile, so a stall of this process cannot separate them.
-            self.process.send_signal(signal.SIGSTOP)
+            self.suspend()
             try:
                 connections = {
                     event_id: stack.enter_context(contextlib.closing(self.begin(data, ce_id=event_id)))

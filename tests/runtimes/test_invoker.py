@@ -52,7 +52,7 @@ def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
     for number in (1, 2, 3):
         call = function.send_later({"seconds": 3600})
         wait_for(lambda call=call: call.done() or function.samples()["in_flight"])
-        function.process.send_signal(signal.SIGSTOP)
+        function.suspend()
         time.sleep(2)  # the timeout, and twice the grace period
         function.process.send_signal(signal.SIGCONT)
         assert call.result().status == 504
