@@ -93,7 +93,13 @@ class Api:
 
     @contextmanager
     def watch(self, resource, **query):
-        with closing(self._open("GET", resource, **{"watch": 1, "timeoutSeconds": 20, **query})) as reply:
+        """Yield the events of a watch. By default, it starts from any version.
+
+        For the newest version, a real server waits for its cache of the kind. With etcd 3.4, that times out
+        if the last write in the cluster was to another kind.
+        """
+        query = {"watch": 1, "timeoutSeconds": 20, "resourceVersion": 0, **query}
+        with closing(self._open("GET", resource, **query)) as reply:
             yield (ApiResponse(reply.status, json.loads(line)) for line in reply)
 
     def until(self, resource, condition=lambda answer: answer.status == 200):

@@ -59,8 +59,7 @@ def test_watch_sends_initial_missed_and_selected_events(api):
 
 
 def test_watch_ends_on_timeout(api):
-    # Start from any version. For the newest, a real server waits for its cache, which may take longer.
-    with api.watch("configmaps", resourceVersion=0, **NOTHING) as events:
+    with api.watch("configmaps", **NOTHING) as events:
         assert list(events) == []
 
 
@@ -71,7 +70,7 @@ def test_watch_ends_on_410_or_disconnect(pool, monkeypatch):
         first, *_ = (api.post("configmaps", configmap(name)).version for name in "abc")
         with api.watch("configmaps", resourceVersion=first) as events:
             assert [(event["type"], event["object.code"]) for event in events] == [("ERROR", 410)]
-        with api.watch("configmaps") as events:
+        with api.watch("configmaps", resourceVersion="") as events:
             assert (changes(events, 1), len(running.server.verbs.watches)) == (["ADDED a"], 1)
         wait_for(lambda: not running.server.verbs.watches)
         events = (watching := api.watch("configmaps")).__enter__()
@@ -80,8 +79,8 @@ def test_watch_ends_on_410_or_disconnect(pool, monkeypatch):
 
 
 def test_serves_objects_as_tables(api):
-    api.post(JOBS, job())
     api.post("configmaps", configmap("a", {"x": "1", "y": "2"}))
+    api.post(JOBS, job())
     jobs, single = api.get(JOBS, headers=TABLE), api.get("configmaps/a", headers=TABLE)
     columns = [column["name"] for column in jobs["columnDefinitions"]]
     assert columns[:5] == ["Name", "Status", "Completions", "Duration", "Age"]
