@@ -19,7 +19,10 @@ CHANGES = [json.loads(line) for line in Path(__file__).with_name("changes.jsonl"
 RARE = ("another limit for free postage", "heavy above 62", "the process ends at one order")
 """Changes that the first 20 orders do not reveal."""
 NONDETERMINISTIC = ("news", "session", "ticket")
-"""Functions with random output. Distinguishing a change from randomness takes many invocations."""
+"""Functions with random output. Distinguishing a change from randomness takes many invocations.
+
+The verdict is statistical, so an unlucky sample can hide a change. The test therefore seeds these functions.
+"""
 KNOWN_MISSES = {
     "seats from 0": pytest.mark.xfail(
         reason="one new value among 100 random ones is too rare to be told from chance",
@@ -60,6 +63,6 @@ def test_replay_test_gives_expected_verdict(
         pytest.skip(missing)
     monkeypatch.setattr(caller, "START_SECONDS", 1)  # nothing restarts a process here
     calls, request_count = calls_of(name)[:count], len(bank.asked)
-    report = workbench.report(name, calls, change)
+    report = workbench.report(name, calls, change, is_seeded=name in NONDETERMINISTIC)
     assert verdict(report) == expected, [result for result in report["calls"] if result["kind"] != "same"][:3]
     assert bank.asked[request_count:] == []

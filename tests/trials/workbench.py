@@ -87,10 +87,13 @@ class Workbench:
         invocations = merge_invocations(samples, HistorySettings(), datetime.datetime.now(datetime.UTC))
         return sorted(invocations, key=lambda call: int(call.event.id[1:]))
 
-    def report(self, name: str, calls: Sequence[InvocationRecord], change: Change = ()) -> dict[str, Any]:
+    def report(
+        self, name: str, calls: Sequence[InvocationRecord], change: Change = (), *, is_seeded: bool = False
+    ) -> dict[str, Any]:
         """Replay invocations against a changed function, with the variables of a replay test pod.
 
-        The old code keeps running for the next replay test of the same function and invocations.
+        The old code keeps running for the next replay test of the same function and invocations. With
+        `is_seeded`, all three processes are new, and each gets its own fixed RANDOM_SEED.
         """
         requests, file = (
             [replay_request(call, FunctionId("a", "b")) for call in calls],
@@ -103,13 +106,16 @@ class Workbench:
             "LOG_LEVEL": "debug",
             "KEY": MASKED,
         }
-        if name in STATEFUL_FUNCTIONS or (name, len(calls)) not in self._old:
+
+        def start(role: str, hash_seed: str, change: Change = ()) -> FunctionProcess:
+            seed = {"RANDOM_SEED": role} if is_seeded else {}
+            return self.start(name, change, PYTHONHASHSEED=hash_seed, **seed, **environment)
+
+        if is_seeded or name in STATEFUL_FUNCTIONS or (name, len(calls)) not in self._old:
             for process in itertools.chain(*self._old.values()):
                 process.close()
-            self._old = {
-                (name, len(calls)): [self.start(name, PYTHONHASHSEED=seed, **environment) for seed in "12"]
-            }
-        with contextlib.closing(self.start(name, change, PYTHONHASHSEED="1", **environment)) as new:
+            self._old = {(name, len(calls)): [start("old", "1"), start("again", "2")]}
+        with contextlib.closing(start("new", "1", change)) as new:
             ports = [
                 getattr(process, "port", 0) or process.started().port
                 for process in (*self._old[name, len(calls)], new)

@@ -1,7 +1,10 @@
+import os
 import random
 import time
 import uuid
 from datetime import UTC, datetime, timedelta
+
+random.seed(os.environ.get("RANDOM_SEED"))
 
 
 def handler(event):

@@ -5,6 +5,7 @@ import random
 import time
 from datetime import UTC, datetime
 
+random.seed(os.environ.get("RANDOM_SEED"))
 COUNT = 0
 
 
