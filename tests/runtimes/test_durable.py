@@ -179,12 +179,17 @@ def history(language, first, pause):
     return {**RUN, "InitialExecutionState": state}
 
 
-@only(*BOTH)
-def test_replay_check_reports_without_running_steps(language, run):
+def start_with_sdk(run, language, files):
+    """Start a function that supports replay checks."""
     env = {"AWS_REGION": "eu-west-1", "AWS_ACCESS_KEY_ID": "durable", "AWS_SECRET_ACCESS_KEY": "durable"}
     if language == "nodejs":
         env["NODE_PATH"] = str(npm("@aws/durable-execution-sdk-js@2.6.0") / "node_modules")
-    function = run(WITH_SDKS, DURABLE="replays", **env)
+    return run(files, DURABLE="replays", **env)
+
+
+@only(*BOTH)
+def test_replay_check_reports_without_running_steps(language, run):
+    function = start_with_sdk(run, language, WITH_SDKS)
     pauses = ("STARTED", "SUCCEEDED")
     runs = [history(language, first, pause) for first in ("charge", "pay") for pause in pauses]
     waits, resumes, *others = function.send({"DurableExecutionChecks": runs}).result["replays"]
@@ -196,6 +201,30 @@ def test_replay_check_reports_without_running_steps(language, run):
     assert function.stop() == 0
     assert "it ran" not in function.lines
     assert {entry["level"] for entry in function.records()} == {"info"}
+
+
+PARSES_HTTP = r"""
+if (!require('node:worker_threads').isMainThread) {
+  const server = require('node:http').createServer((request) => request.resume());
+  server.listen(0, '127.0.0.1', () => {
+    const socket = require('node:net').connect(server.address().port, '127.0.0.1');
+    socket.write('POST / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n');
+    const send = () => socket.write('1\r\na\r\n'.repeat(1000), () => setImmediate(send));
+    send();
+  });
+}
+"""
+"""Keeps the HTTP parser of the replay thread busy."""
+
+
+@only("nodejs")
+def test_replay_check_with_requests_in_flight_keeps_instance(run):
+    function = start_with_sdk(run, "nodejs", {"parser.js": WITH_SDKS["parser.js"] + PARSES_HTTP})
+    runs = [history("nodejs", "charge", "STARTED")]
+    for _ in range(5):
+        (replay,) = function.send({"DurableExecutionChecks": runs}).result["replays"]
+        assert replay["status"] == "PENDING"
+    assert function.stop() == 0
 
 
 @pytest.mark.long

@@ -13,6 +13,7 @@ const { defineGlobal } = require('./publishing');
 
 const CHECKS = 'DurableExecutionChecks'; // the data key with which the control plane requests replays
 const PLUGIN_LOAD_TIMEOUT_MS = 5000; // how long the SDK may take to load its plugins
+const EXIT_TIMEOUT_MS = 5000; // how long the thread may take to exit by itself
 const UNSUPPORTED_SDK_ERROR = 'this SDK version cannot replay without running steps; use @aws/durable-execution-sdk-js 2.3.1 or later';
 
 /**
@@ -33,11 +34,23 @@ function withReplayChecks(handler, wanted, code) {
 async function check(request, signal) {
   const env = { ...process.env, DURABLE_EXECUTION_PLUGINS: require.resolve('./durable_plugin') };
   const worker = new Worker(__filename, { workerData: request, env, stdout: true, stderr: true });
-  signal.addEventListener('abort', () => worker.terminate());
+  const exited = new Promise((resolve) => worker.once('exit', resolve));
+  signal.addEventListener('abort', () => stopWorker(worker, exited));
   const ended = once(worker, 'exit').then(() => [{ unfit: 'the function code terminated the replay thread' }]);
   const [result] = await Promise.race([once(worker, 'message'), ended]);
-  await worker.terminate();
+  await stopWorker(worker, exited);
   return result;
+}
+
+/**
+ * Ask the thread to exit, and terminate it only if it is stuck. Node.js aborts the whole process if a thread is
+ * terminated inside the HTTP parser, and the SDK's checkpoints may still be in flight.
+ */
+async function stopWorker(worker, exited) {
+  worker.postMessage('exit');
+  const timer = setTimeout(() => worker.terminate(), EXIT_TIMEOUT_MS);
+  await exited;
+  clearTimeout(timer);
 }
 
 async function replayAll({ calls, wanted, code }) {
@@ -86,6 +99,8 @@ async function startNullServer() {
 
 if (!isMainThread && workerData?.calls) {
   process.on('unhandledRejection', () => {}); // as when serving, other replays continue
+  const exit = process.exit.bind(process); // it is replaced while the function's code loads
+  parentPort.once('message', () => exit());
   replayAll(workerData).then(
     (result) => parentPort.postMessage(result),
     ({ message }) => parentPort.postMessage({ unfit: message }),
