@@ -227,6 +227,16 @@ def test_replay_check_with_requests_in_flight_keeps_instance(run):
     assert function.stop() == 0
 
 
+@only("nodejs")
+def test_stuck_replay_check_keeps_instance(run):
+    code = "if (!require('node:worker_threads').isMainThread) for (;;);\nexports.handler = async () => 1;"
+    function = run({"parser.js": code}, DURABLE="replays", TIMEOUT_SECONDS="1")
+    assert function.send({"DurableExecutionChecks": []}).status == 504
+    time.sleep(1)  # twice the grace period, after which a stuck handler ends the instance
+    assert function.request("GET", "/readyz").status == 200
+    assert function.stop() == 0
+
+
 @pytest.mark.long
 @side_by_side(languages=BOTH)
 def test_invocation_survives_replica_and_instance_shutdown(run):

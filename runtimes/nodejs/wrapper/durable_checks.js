@@ -35,10 +35,11 @@ async function check(request, signal) {
   const env = { ...process.env, DURABLE_EXECUTION_PLUGINS: require.resolve('./durable_plugin') };
   const worker = new Worker(__filename, { workerData: request, env, stdout: true, stderr: true });
   const exited = new Promise((resolve) => worker.once('exit', resolve));
-  signal.addEventListener('abort', () => stopWorker(worker, exited));
+  const aborted = once(signal, 'abort').then(() => [{ unfit: 'the replay did not finish in time' }]);
   const ended = once(worker, 'exit').then(() => [{ unfit: 'the function code terminated the replay thread' }]);
-  const [result] = await Promise.race([once(worker, 'message'), ended]);
-  await stopWorker(worker, exited);
+  const [result] = await Promise.race([once(worker, 'message'), ended, aborted]);
+  // After its timeout, a handler must return at once, or it counts as stuck and ends the instance.
+  await Promise.race([stopWorker(worker, exited), aborted]);
   return result;
 }
 
