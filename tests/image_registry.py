@@ -39,6 +39,8 @@ class ImageRegistry:
     """The required Authorization header, or empty for none."""
     written: int = 202
     """The status of a blob upload. ECR returns 201."""
+    rejects_head: bool = False
+    """Whether HEAD requests for blobs get 401, as in ECR Public."""
 
     def add(self, layers: list[bytes], config: dict[str, Any], tag: str) -> str:
         """Add an image of compressed layers; return its digest."""
@@ -96,7 +98,10 @@ def serving() -> Iterator[ImageRegistry]:
             self.respond(200 if blob else 404, blob or b"")
 
         def head_blobs(self, name: str, body: bytes, query: Any) -> None:
-            self.respond(200 if name in registry.blobs else 404)
+            if registry.rejects_head:
+                self.respond(401, WWW_Authenticate='Basic realm="images"')
+            else:
+                self.get_blobs(name, body, query)
 
         def post_blobs(self, name: str, body: bytes, query: Any) -> None:
             location = f"/v2/functions/blobs/uploads/{uuid.uuid4().hex}"
@@ -129,7 +134,8 @@ def serving() -> Iterator[ImageRegistry]:
                 self.send_header(name.replace("_", "-"), value)
             self.send_header("Content-Length", str(len(body)))
             self.end_headers()
-            self.wfile.write(body)
+            if self.command != "HEAD":
+                self.wfile.write(body)
 
         def log_message(self, *_: object) -> None:
             pass

@@ -81,6 +81,7 @@ class Repository:
         )
         self._login = login
         self._authorization: Mapping[str, str] = {}
+        self._rejects_head = False
 
     def manifest(self, reference: str) -> dict[str, Any] | None:
         """Return a manifest by tag or digest, or None if it is missing. Raises DependencyUnavailable."""
@@ -117,7 +118,18 @@ class Repository:
 
     def has_blob(self, digest: str) -> bool:
         """Return whether a blob exists. Raises DependencyUnavailable."""
-        return self._request("HEAD", f"blobs/{digest}").status == 200
+        return self.blob_size(digest) is not None
+
+    def blob_size(self, digest: str) -> int | None:
+        """Return a blob's size, or None if it is missing or not readable. Raises DependencyUnavailable."""
+        response = None if self._rejects_head else self._request("HEAD", f"blobs/{digest}")
+        if response is None or response.status == 401:
+            # ECR Public rejects every HEAD request for a blob, so read the headers of a download.
+            response = self._request("GET", f"blobs/{digest}", stream=True)
+            response.close()
+            response.release_conn()
+            self._rejects_head |= response.status == 200
+        return int(response.headers.get("Content-Length", 0)) if response.status == 200 else None
 
     def stream_blob(self, digest: str) -> Iterator[bytes]:
         """Yield a blob in chunks. Raises DependencyUnavailable."""

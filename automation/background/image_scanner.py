@@ -24,7 +24,7 @@ from automation.periodic_tasks import Isolated, TaskCursor
 from automation.ports import DeploymentEngine, LiveLogs
 from automation.settings import AutomationSettings
 from components.manifests import rescan
-from components.manifests.kaniko import in_cluster_reference
+from components.manifests.kaniko import in_cluster_reference, list_insecure_hosts
 from kn_common.state_storage.system import System
 from monitor import trivy
 
@@ -164,22 +164,29 @@ class ImageScanner:
         }
 
     def _job_manifest(self, running: Mapping[str, str]) -> dict[str, object]:
-        settings = self._settings
+        settings, options = self._settings, self._settings.registry_options
         assert settings.scanner is not None
         return rescan.job(
             rescan.RescanArgs(
                 namespace=settings.namespace,
                 stacks=tuple(running),
-                images=tuple(dict.fromkeys(running.values())),
+                images=tuple(dict.fromkeys(map(self._reference_for_pods, running.values()))),
                 scan=settings.scanner,
                 severities=self._policy.severities,
                 ignore_unfixed=self._policy.ignore_unfixed,
                 region=settings.storage.region,
                 push_secret=settings.push_secret,
-                push_registry=settings.registry_options.push_address,
-                insecure_registry=settings.registry_options.insecure,
+                insecure_hosts=list_insecure_hosts(
+                    settings.registry, options.push_address, options.insecure, options.insecure_hosts
+                ),
             )
         )
+
+    def _reference_for_pods(self, image: str) -> str:
+        """Return the name by which pods reach an image. Only the platform's registry has a second name."""
+        settings = self._settings
+        is_own = image.partition("/")[0] == settings.registry.partition("/")[0]
+        return in_cluster_reference(image, settings.registry_options.push_address) if is_own else image
 
     def _record(self, stack: str, scans: Mapping[str, Scan]) -> None:
         """Record the findings of a function's image. Log a warning if the image was not scanned."""
@@ -187,9 +194,7 @@ class ImageScanner:
         image = state.running_image if state else ""
         if state is None or not image:
             return
-        scan = scans.get(
-            in_cluster_reference(image, self._settings.registry_options.push_address), _NO_RESULT
-        )
+        scan = scans.get(self._reference_for_pods(image), _NO_RESULT)
         extra = {"kl_function": str(state.function), "kl_image": image}
         if scan.status != COMPLETE:
             _LOG.warning("deployed image was not scanned", extra={**extra, "kl_error": scan.message})

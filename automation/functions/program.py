@@ -158,6 +158,7 @@ def build_args(state: FunctionState, build: Build, settings: AutomationSettings)
         packages_secret=settings.build.packages_secret,
         push_registry=settings.registry_options.push_address,
         insecure_registry=settings.registry_options.insecure,
+        insecure_hosts=settings.registry_options.insecure_hosts,
         deadline_seconds=settings.build.deadline_seconds,
         start_grace_seconds=settings.build.start_grace_seconds,
         executor=settings.build.executor,

@@ -82,6 +82,8 @@ class BuildArgs:
     """Registry host and port for pods, if nodes use another name. Defaults to the image's registry."""
     insecure_registry: bool = False
     """Whether the registry uses plain HTTP."""
+    insecure_hosts: tuple[str, ...] = ()
+    """Other registries that use plain HTTP, as host[:port]."""
     deadline_seconds: int = 1800
     """Maximum duration of the Job, in seconds."""
     start_grace_seconds: int = 300

@@ -35,6 +35,8 @@ class ProxyRules:
     """Prefix that the proxy adds to the tags of cached layers. It is unique to the tenant."""
     private_bases: tuple[str, ...]
     """Repositories and paths whose base images are pulled with credentials. The first is the tenant's."""
+    insecure_hosts: tuple[str, ...] = ()
+    """Registries that use plain HTTP."""
 
     @property
     def registries(self) -> list[str]:
@@ -49,4 +51,4 @@ class ProxyRules:
     def from_json(cls, text: str) -> Self:
         """Return the rules that `to_json` wrote."""
         fields = json.loads(text)
-        return cls(**{**fields, "private_bases": tuple(fields["private_bases"])})
+        return cls(**fields | {name: tuple(fields[name]) for name in ("private_bases", "insecure_hosts")})

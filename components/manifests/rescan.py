@@ -11,7 +11,7 @@ from typing import Final
 
 from components.manifests import aws_regions, scan
 from components.manifests.containers import NO_API_ACCESS, variable, variables
-from components.manifests.kaniko import LOGIN, SERVICE_ACCOUNT, in_cluster_reference, registry_login
+from components.manifests.kaniko import LOGIN, SERVICE_ACCOUNT, registry_login
 from components.manifests.metadata import NO_EVICTION, Manifest, manifest_of, platform_labels, platform_meta
 from components.manifests.scan import ScanArgs
 
@@ -27,10 +27,10 @@ _START_SECONDS: Final = 600
 
 SCRIPT: Final = f"""\
 cd "$SCAN_FOLDER"
-mkdir -p cache tmp
+{scan.SHELL_FUNCTIONS}mkdir -p cache tmp
 for image in $IMAGES; do
   echo "{IMAGE}$image"
-  if trivy image --format json --output report.json "$image" 2>error; then
+  if download && scan "$image" --format json --output report.json; then
     cat report.json
     echo
   else
@@ -49,7 +49,7 @@ class RescanArgs:
     stacks: tuple[str, ...]
     """Stacks of the functions that run the images."""
     images: tuple[str, ...]
-    """Image references, with the registry host name that nodes use."""
+    """Image references, with the registry host name that pods use."""
     scan: ScanArgs
     severities: tuple[str, ...]
     """Severities of findings to report."""
@@ -59,10 +59,8 @@ class RescanArgs:
     """AWS region. It is also set for registries outside AWS."""
     push_secret: str = ""
     """Secret with Docker's config.json. Optional."""
-    push_registry: str = ""
-    """Registry host and port for pods, if nodes use another name. Defaults to the images' registry."""
-    insecure_registry: bool = False
-    """Whether the registry uses plain HTTP."""
+    insecure_hosts: tuple[str, ...] = ()
+    """Registries that use plain HTTP, including the platform's if it does."""
 
 
 def job(args: RescanArgs) -> Manifest:
@@ -97,9 +95,9 @@ def _scanner(args: RescanArgs) -> Manifest:
     ecr = aws_regions.cloud_from_registry_host(args.images[0].partition("/")[0])
     region = [variable("AWS_REGION", ecr.region if ecr else args.region)]
     login = LOGIN if args.push_secret else ""
-    container = scan.container(args.scan, insecure=args.insecure_registry, login=login, region=region)
+    container = scan.container(args.scan, insecure_hosts=args.insecure_hosts, login=login, region=region)
     values = {
-        "IMAGES": " ".join(in_cluster_reference(image, args.push_registry) for image in args.images),
+        "IMAGES": " ".join(args.images),
         "TRIVY_SEVERITY": ",".join(args.severities),
         "TRIVY_IGNORE_UNFIXED": str(args.ignore_unfixed).lower(),
         "TRIVY_LIST_ALL_PKGS": "false",

@@ -9,6 +9,7 @@ Each Trivy flag can be set by a variable named `TRIVY_` plus the flag's name (tr
 Versions that lack a flag ignore its variable.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -31,16 +32,32 @@ _LOGIN: Final = f"{FOLDER}-login"
 COMPUTE: Final = Compute(cpu_requests=250, memory_requests=512, cpu_limits=1000, memory_limits=2048)
 """Resources of the scanner."""
 
-SCRIPT: Final = """\
+SHELL_FUNCTIONS: Final = """\
+trivy_from() {
+  case " $INSECURE_HOSTS " in *" ${1%%/*} "*) insecure=true ;; *) insecure=false ;; esac
+  shift
+  TRIVY_INSECURE=$insecure TRIVY_NON_SSL=$insecure trivy image "$@" 2>error
+}
+download() { trivy_from "${TRIVY_DB_REPOSITORY:-default}" --download-db-only; }
+scan() { trivy_from "$1" --skip-db-update "$@"; }
+"""
+"""`download` fetches the database unless it is current, and `scan IMAGE FLAGS` scans an image.
+
+`TRIVY_INSECURE` switches off TLS verification for all hosts. The database and the image therefore get
+separate runs, and each has that variable only if its own registry uses plain HTTP.
+"""
+
+SCRIPT: Final = f"""\
 trap 'exit 0' TERM
 cd "$SCAN_FOLDER"
-until [ -e image ]; do
+{SHELL_FUNCTIONS}until [ -e image ]; do
   if [ -e end ]; then exit 0; fi
   sleep 1
 done
 mkdir -p cache tmp
-scan() { trivy image "$@" "$(cat image)" 2>error; }
-if scan --format json --output report.json && scan --format cyclonedx --output sbom.json; then
+image=$(cat image)
+if download && scan "$image" --format json --output report.json &&
+  scan "$image" --format cyclonedx --output sbom.json; then
   code=0
   cat sbom.json
 else
@@ -50,7 +67,7 @@ fi
 echo "$code" >status.part
 mv status.part status
 """
-"""Script for `sh -c`. The second Trivy run reuses the layers that the first one cached."""
+"""Script for `sh -c`. The second scan reuses the layers that the first one cached."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,7 +82,9 @@ class ScanArgs:
     """Maximum duration of a scan, in seconds."""
 
 
-def container(args: ScanArgs, *, insecure: bool, login: str, region: list[Manifest]) -> Manifest:
+def container(
+    args: ScanArgs, *, insecure_hosts: Sequence[str], login: str, region: list[Manifest]
+) -> Manifest:
     """Return the scanner container.
 
     `login` is the volume with the registry credentials. `region` contains the AWS region variable.
@@ -82,8 +101,7 @@ def container(args: ScanArgs, *, insecure: bool, login: str, region: list[Manife
         "TRIVY_SKIP_VERSION_CHECK": "true",
         "TRIVY_TIMEOUT": f"{args.timeout_seconds}s",
         "TRIVY_DB_REPOSITORY": args.database,
-        "TRIVY_INSECURE": "true" if insecure else "",
-        "TRIVY_NON_SSL": "true" if insecure else "",
+        "INSECURE_HOSTS": " ".join(insecure_hosts),
     }
     return {
         "name": SCANNER,

@@ -64,6 +64,8 @@ class ServiceImageArgs:
     push_registry: str = ""
     """Registry host and port for pods, if nodes use another name."""
     insecure_registry: bool = False
+    insecure_hosts: tuple[str, ...] = ()
+    """Other registries that use plain HTTP, as host[:port]."""
     push_secret: str = ""
     """Secret with the executor's Docker config.json. Optional."""
     packages_secret: str = ""
@@ -169,6 +171,9 @@ def _recorder(args: ServiceImageArgs, job_name: str) -> Manifest:
 
 
 def _executor(args: ServiceImageArgs, image: str) -> Manifest:
+    insecure_hosts = kaniko.list_insecure_hosts(
+        args.repository, args.push_registry, args.insecure_registry, args.insecure_hosts
+    )
     options = [
         f"--context=dir://{_CONTEXT}",
         "--dockerfile=Dockerfile",
@@ -178,7 +183,7 @@ def _executor(args: ServiceImageArgs, image: str) -> Manifest:
         # No layer cache: tenants' builds can write to it.
         *kaniko.COMMON_OPTIONS,
         *(f"--build-arg={name}={value}" for name, value in _build_arguments(args).items() if value),
-        *(kaniko.INSECURE_OPTIONS if args.insecure_registry else ()),
+        *kaniko.insecure_options(insecure_hosts),
     ]
     return {
         "name": kaniko.EXECUTOR,

@@ -31,6 +31,13 @@ _AUTHENTICATED_UPSTREAMS: Final = (
 """Host suffixes of upstream registries that ECR can only read with credentials."""
 
 
+def _hosts(value: str) -> tuple[str, ...]:
+    hosts = values.registries(value)
+    if any("/" in host for host in hosts):
+        raise ValueError("expected a comma-separated list of host[:port]; remove the paths")
+    return hosts
+
+
 def _provider(environment: str, explicit: Mapping[str, Any]) -> str:
     return OCI if environment == "local" or explicit.get("address") else ECR
 
@@ -75,7 +82,14 @@ class RegistrySettings(Group):
     Default: the value of `registryAddress`.
     """
     insecure: bool = setting(values.flag, False, variable="REGISTRY_INSECURE")
-    """OCI only. Whether the registry uses plain HTTP."""
+    """OCI only. Whether the registry uses plain HTTP. For other registries, see `registryInsecureHosts`."""
+    insecure_hosts: tuple[str, ...] = setting(_hosts, (), variable="REGISTRY_INSECURE_HOSTS")
+    """Other registries that builds and scans may reach over plain HTTP, such as the host of `imageMirror`.
+
+    Each entry must match the host and port in the image references exactly.
+
+    Type: list of `host[:port]`.
+    """
     kms_key_arn: str = setting(values.kms_key_arn, "")
     """ECR only. KMS key that encrypts the repositories.
 
@@ -165,6 +179,11 @@ class RegistrySettings(Group):
             errors.append(
                 f"registryAddress is required when registryProvider is {OCI!r}; set it to the registry's "
                 "host[:port]"
+            )
+        if not self.insecure and {self.address, self.push_address} & set(self.insecure_hosts):
+            errors.append(
+                "registryInsecureHosts lists the platform's own registry, but registryInsecure is false; "
+                "set registryInsecure to true, or remove that host"
             )
         if self.upstream:
             errors.append(

@@ -21,14 +21,13 @@ from service.registry_proxy.app import create_app
 def connect(
     rules: ProxyRules, environ: Mapping[str, str], repository: str, has_credentials: bool
 ) -> Repository:
-    """Return a repository's client. Only ECR gets a token, and only the platform's registry plain HTTP."""
+    """Return a repository's client. Only ECR gets a token, and only the listed hosts plain HTTP."""
     host = repository.partition("/")[0]
     ecr = aws_regions.cloud_from_registry_host(host)
     credentials = {"DOCKER_CONFIG": environ.get("DOCKER_CONFIG", ""), "ECR_REGION": ecr.region if ecr else ""}
-    is_insecure = "INSECURE_REGISTRY" in environ and rules.image.startswith(f"{host}/")
     options = {
         **(credentials if has_credentials else {}),
-        **({"INSECURE_REGISTRY": "true"} if is_insecure else {}),
+        **({"INSECURE_REGISTRY": "true"} if host in rules.insecure_hosts else {}),
     }
     return create_repository_client(repository, options)
 

@@ -99,12 +99,11 @@ class BuildAccess:
             partial.replace(self._result_file)
             return digest
 
-    def has_blob(self, name: str, digest: str) -> bool:
-        """Return whether a repository has a blob that the build may use."""
+    def blob_size(self, name: str, digest: str) -> int | None:
+        """Return the size of a blob, or None unless the repository has it and the build may use it."""
         upstream = self._find_upstream(name)
-        if digest in upstream.blobs:
-            return upstream.client.has_blob(digest)
-        return name in (IMAGE, CACHE) and self._adopt(upstream, digest)
+        is_usable = digest in upstream.blobs or (name in (IMAGE, CACHE) and self._adopt(upstream, digest))
+        return upstream.client.blob_size(digest) if is_usable else None
 
     def read_blob(self, name: str, digest: str) -> Iterator[bytes]:
         """Return the chunks of a blob."""

@@ -70,9 +70,10 @@ class _Endpoints:
     def get_blob(self, request: Request) -> Response:
         name, digest = request.path_params["name"], request.path_params["digest"]
         if request.method == "HEAD":
-            if not self._access.has_blob(name, digest):
+            size = self._access.blob_size(name, digest)
+            if size is None:
                 raise BlobUnknown(f"blob {digest} was not found")
-            return Response(headers={_DIGEST_HEADER: digest})
+            return Response(headers={_DIGEST_HEADER: digest, "content-length": str(size)})
         chunks = self._access.read_blob(name, digest)
         first_chunk = next(chunks, b"")  # so that an error of the registry determines the status
         return StreamingResponse(
@@ -85,8 +86,7 @@ class _Endpoints:
         """Start an upload. A mount succeeds only for a blob that the build may use, whatever `from` names."""
         name, digest = request.path_params["name"], request.query_params.get("mount", "")
         self._access.require_writable(name)
-        is_mounted = await run_in_threadpool(self._access.has_blob, name, digest)
-        if is_mounted:
+        if await run_in_threadpool(self._access.blob_size, name, digest) is not None:
             return _created(f"/v2/{name}/blobs/{digest}", digest)
         upload_id = uuid.uuid4().hex
         self._uploads[upload_id] = None

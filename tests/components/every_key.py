@@ -143,6 +143,7 @@ TABLE = {
     "registryCacheRepository": ("knative-lambdas-stg-cache", "team/layers"),
     "registryImmutable": (True, "false"),
     "registryInsecure": (False, "true"),
+    "registryInsecureHosts": ((), "mirror.test:5000"),
     "registryKmsKeyArn": ("", KEY),
     "registryProvider": ("ecr", "oci"),
     "registryPushAddress": ("", "registry.images.svc.cluster.local:5000"),

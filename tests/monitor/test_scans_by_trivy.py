@@ -57,7 +57,7 @@ def scanner(registry):
 
 
 def test_reads_report_and_logs_sbom(registry, tmp_path):
-    container = scan.container(scanner(registry), insecure=True, login="", region=[])
+    container = scan.container(scanner(registry), insecure_hosts=[registry.address], login="", region=[])
     (tmp_path / "image").write_text(image(registry, greeting="1.0.0", parting="3.1", other="1"))
 
     process = run(container, tmp_path)
@@ -84,7 +84,7 @@ def test_rescan_reports_per_image_by_policy(registry, tmp_path):
         severities=policy.severities,
         ignore_unfixed=policy.ignore_unfixed,
         region="us-west-2",
-        insecure_registry=True,
+        insecure_hosts=(registry.address,),
     )
     (container,) = rescan.job(args)["spec"]["template"]["spec"]["containers"]
 

@@ -27,8 +27,10 @@ SBOM = {"bomFormat": "CycloneDX", "components": [{"type": "library", "name": "se
 _PROGRAM = """\
 #!{python}
 import sys
-arguments = dict(zip(sys.argv[2:-1:2], sys.argv[3:-1:2]))
+arguments = dict(zip(sys.argv, sys.argv[1:]))
 open({log!r}, "a").write(" ".join(sys.argv[1:]) + "\\n")
+if "--download-db-only" in sys.argv:
+    sys.exit()
 if {code}:
     print("FATAL unable to find the image", file=sys.stderr)
     sys.exit({code})

@@ -233,9 +233,9 @@ def main():
         parser.add_argument(f"--{name}")
     for name in ("image-download-retry", "push-retry"):
         parser.add_argument(f"--{name}", type=int, default=0)
-    for name in ("use-new-run", "insecure", "insecure-pull"):
-        parser.add_argument(f"--{name}", action="store_true")
-    parser.add_argument("--registry-map", action="append", default=[])
+    parser.add_argument("--use-new-run", action="store_true")
+    for name in ("registry-map", "insecure-registry"):
+        parser.add_argument(f"--{name}", action="append", default=[])
     options = parser.parse_args()
     folder = Path("/workspace")
     fetch(options.context, folder)

@@ -36,10 +36,13 @@ def files(image):
 
 
 def main():
+    if sys.argv[1:] == ["image", "--download-db-only"]:
+        return
     parser = argparse.ArgumentParser()
     parser.add_argument("command", choices=["image"])
     parser.add_argument("--format", choices=["json", "cyclonedx"], required=True)
     parser.add_argument("--output", required=True)
+    parser.add_argument("--skip-db-update", action="store_true", required=True)
     parser.add_argument("image")
     options = parser.parse_args()
     if "@sha256:" not in options.image or os.environ.get("TRIVY_INSECURE") != "true":

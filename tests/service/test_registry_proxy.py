@@ -3,6 +3,7 @@
 import json
 from collections import defaultdict
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -65,6 +66,9 @@ class FakeRepository:
 
     def has_blob(self, digest):
         return digest in self.blobs
+
+    def blob_size(self, digest):
+        return len(self.blobs[digest]) if digest in self.blobs else None
 
     def stream_blob(self, digest):
         if digest not in self.blobs:
@@ -265,15 +269,40 @@ def test_only_allowed_repositories_get_the_login(tmp_path):
         registry.login = "Basic c2VjcmV0"
         registry.add([BASE], {}, "1")
         (tmp_path / "config.json").write_text(json.dumps({"auths": {registry.address: {"auth": "c2VjcmV0"}}}))
-        environ, name = (
-            {"DOCKER_CONFIG": str(tmp_path), "INSECURE_REGISTRY": "true"},
-            f"{registry.address}/functions",
-        )
-        rules = ProxyRules.from_json(replace(RULES, image=f"{name}:mine").to_json())
+        environ, name = {"DOCKER_CONFIG": str(tmp_path)}, f"{registry.address}/functions"
+        rules = ProxyRules.from_json(replace(RULES, insecure_hosts=(registry.address,)).to_json())
 
         assert program.connect(rules, environ, name, True).raw_manifest("1").body == registry.manifests["1"]
         with pytest.raises(RegistryAccessDenied):
             program.connect(rules, environ, name, False).raw_manifest("1")
+
+
+def test_only_listed_hosts_get_plain_http():
+    with image_registry.serving() as registry:
+        rules = replace(RULES, insecure_hosts=("127.0.0.1", "registry.test"))
+        client = program.connect(rules, {"INSECURE_REGISTRY": "true"}, f"{registry.address}/functions", False)
+
+        with pytest.raises(DependencyUnavailable, match="SSL"):
+            client.raw_manifest("1")
+
+
+@pytest.mark.parametrize("rejects_head", [False, True])
+async def test_head_reports_size_of_base_layer(rejects_head, tmp_path):
+    with image_registry.serving() as registry:
+        registry.rejects_head = rejects_head
+        registry.add([BASE], {}, "1")
+        rules = replace(RULES, private_bases=(f"{registry.address}/a",), insecure_hosts=(registry.address,))
+        access = BuildAccess(rules, partial(program.connect, rules, {}), tmp_path / "images")
+        build, path = Client(create_app(access)), f"/v2/registry-0/functions/blobs/{digest_of(BASE)}"
+        await build.get("/v2/registry-0/functions/manifests/1")
+
+        first = await build.request("HEAD", path)
+        registry.asked.clear()
+        await build.request("HEAD", path)
+        assert (first.status_code, first.headers["content-length"]) == (200, str(len(BASE)))
+        assert len(registry.asked) == 1
+        registry.blobs.clear()
+        assert (await build.request("HEAD", path)).status_code == 404
 
 
 def test_only_ecr_gets_the_role(monkeypatch):

@@ -3,6 +3,7 @@
 import json
 import os
 import subprocess
+from dataclasses import replace
 
 import pytest
 
@@ -12,6 +13,7 @@ from automation.background.image_scanner import parse_reports
 from automation.events.model import FunctionId, Kind
 from components.manifests import rescan
 from components.manifests.containers import plain_values
+from components.settings.registry import RegistrySettings
 from components.settings.scan import ALLOW, ScanSettings
 from tests.automation.fakes import JobCluster
 from tests.automation.outbox_harness import EmittingWorld, validated_data
@@ -101,6 +103,16 @@ async def test_one_job_reports_each_image(world):
     assert world.finish(OPENSSL) == both(FIXED) * 2
 
 
+async def test_only_the_own_registry_gets_its_address_for_pods(world):
+    options = RegistrySettings(push_address="images.svc", insecure=True, insecure_hosts=("mirror.test",))
+    world.settings = replace(world.settings, registry="registry.test", registry_options=options)
+    world.run(foreign := OTHER.replace("registry.test", "other.test"), "p2")
+    world.round()
+    values = plain_values(world.scanner)
+    assert values["IMAGES"].split() == [IMAGE.replace("registry.test", "images.svc"), foreign]
+    assert values["INSECURE_HOSTS"] == "registry.test images.svc mirror.test"
+
+
 @cases(({"ignore_unfixed": True}, [], []), ({"severity": ""}, [OPENSSL], both(FIXED)))
 async def test_findings_are_filtered_by_policy(scans, more, alerts, make_world):
     (world := make_world(ScannerHarness, **scans)).run()
@@ -114,8 +126,8 @@ async def test_scans_only_images_with_traffic(world):
     assert (world.round(), plain_values(world.scanner)["IMAGES"]) == (1, IMAGE)
     assert plain_values(world.scanner)["TRIVY_SEVERITY"] == "CRITICAL,HIGH"
     world.finish()
-    (call,) = world.calls.read_text().splitlines()
-    assert (call.startswith("image --format json"), IMAGE in call) == (True, True)
+    download, call = world.calls.read_text().splitlines()
+    assert ("--download-db-only" in download, IMAGE in call) == (True, True)
     await world.send(world.delete())
     assert (world.round(hours=24), world.jobs.all) == (0, {})
 

@@ -152,7 +152,6 @@ def test_api_token_and_registry_login_are_isolated():
 def test_s3_compatible_storage_uses_secret_keys():
     executor = pod(**MINIO)["containers"][0]
     assert variables(executor) == STORAGE | TO_OUTPUT
-    assert executor["args"][-2:] == ["--insecure", "--insecure-pull"]
 
 
 def test_pods_use_push_registry_address():
@@ -258,12 +257,10 @@ def test_scanner_is_unprivileged_and_isolated():
         2 volumeMounts * mountPath: [{watched.folder}, {scanner["DOCKER_CONFIG"]}]
         2 env SCAN_FOLDER value: {watched.folder}
         2 env TRIVY_TIMEOUT value: {watched.timeout.total_seconds():g}s
-        2 env TRIVY_INSECURE value: "true"
-        2 env TRIVY_NON_SSL value: "true"
     """)
 
 
-def test_rescan_job_uses_push_registry():
+def test_rescan_job_lists_images_and_policy():
     args = rescan.RescanArgs(
         namespace="ns",
         stacks=("fn-a", "fn-b"),
@@ -272,13 +269,12 @@ def test_rescan_job_uses_push_registry():
         severities=("CRITICAL", "HIGH"),
         ignore_unfixed=True,
         region="us-west-2",
-        push_registry="images.svc",
     )
     that(rescan.job(args)["spec"]).has("""
         activeDeadlineSeconds: 1200
         template metadata annotations build.notifi.network/stacks: fn-a fn-b
         template metadata annotations karpenter.sh/do-not-disrupt: "true"
-        template spec containers 0 env IMAGES value: images.svc/f@sha256:1 images.svc/f@sha256:2
+        template spec containers 0 env IMAGES value: registry.test/f@sha256:1 registry.test/f@sha256:2
         template spec containers 0 env TRIVY_SEVERITY value: CRITICAL,HIGH
         template spec containers 0 env TRIVY_IGNORE_UNFIXED value: "true"
     """)

@@ -218,6 +218,7 @@ OPENED = [
     ({"allowed_registries": ("registry.test:5000/team", "ghcr.io")}, "build service", "aws 5000"),
     ({"allowed_registries": ("registry.data.svc:5000",)}, "build service", "data 5000"),
     ({"scan_database": "mirror.test:5443/trivy-db:2"}, "build", "aws 5443"),
+    ({"insecure_hosts": ("mirror.data.svc", "mirror.test:8443")}, "build", "aws 8443, data 80"),
     ({"package_indexes": parse(**INDEXES).builds.package_indexes}, "build", "aws 4873 8443, data 80 8080"),
     ({"pod_identity": True}, "build service", "pod identity 80"),
     ({"subscriber_uri": "http://service.test:8000/"}, "dispatcher", "aws 8000"),
