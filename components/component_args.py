@@ -135,6 +135,7 @@ def service_image(args: PlatformSettings, namespace: pulumi.Output[str]) -> Serv
         executor_image=builds.executor_image,
         push_registry=registry.push_address,
         insecure_registry=registry.insecure,
+        insecure_hosts=registry.insecure_hosts,
         push_secret=PUSH_SECRET if has_push_secret else _pull_secret(args),
         packages_secret=builds.packages_secret,
         python_index_url=builds.python_index_url,
@@ -421,6 +422,7 @@ def network(args: PlatformSettings, namespace: pulumi.Output[str]) -> NetworkArg
         broker=delivery.has_broker,
         connections=functions.places,
         functions_https=functions.https,
+        insecure_hosts=args.registry.insecure_hosts,
         package_indexes=args.builds.package_indexes,
         image_build_registry=_service_base_image(args).partition("/")[0] if args.service.builds_image else "",
     )
