@@ -1,4 +1,4 @@
 """The version of the release."""
 
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 """The only definition of the version number."""
