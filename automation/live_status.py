@@ -33,6 +33,7 @@ from automation.runs.store import MAX_LIMIT, Failures, Runs
 from automation.settings import AutomationSettings
 from automation.threads import BoundedExecutor
 from components import naming
+from components.settings.delivery import group_by_trigger
 from kn_common.state_storage.system import System
 
 Json = Mapping[str, Any]
@@ -225,8 +226,9 @@ class LiveStatus:
     async def find_unready_triggers(self) -> list[str]:
         """Return what is wrong with each of the platform's own Triggers that is missing or not ready."""
         # Triggers for responses are optional, because a scheduler may be configured outside the stack.
-        event_types = self._settings.delivery.event_types
-        names = [naming.FOREIGN_EVENTS_TRIGGER, *map(naming.event_trigger_name, event_types)]
+        delivery = self._settings.delivery
+        own = group_by_trigger(delivery.event_types, is_shared=delivery.eventing_shared_triggers)
+        names = [naming.FOREIGN_EVENTS_TRIGGER, *own]
         return await _or_default(self._readers.run(partial(self._triggers.find_unready, names)), [])
 
     def close(self) -> None:

@@ -39,7 +39,7 @@ from components.quotas import QuotasArgs
 from components.registry import PULL_SECRET, PUSH_SECRET, Registry, RegistryArgs
 from components.service import ServiceArgs
 from components.settings import RESPONSES, PlatformSettings
-from components.settings.delivery import CDEVENTS
+from components.settings.delivery import CDEVENTS, group_by_trigger
 from components.settings.fields import arguments
 from components.settings.functions import SHORTEN
 from components.settings.registry import ECR
@@ -305,7 +305,8 @@ def stores_rejected_events(args: PlatformSettings) -> bool:
 def triggers(args: PlatformSettings) -> int:
     """Return the number of the platform's own Triggers."""
     custom_events = 1  # delivers all events that functions can subscribe to
-    return len(event_types(args)) + custom_events + args.gitops.triggers + stores_rejected_events(args)
+    own = group_by_trigger(event_types(args), is_shared=args.delivery.eventing_shared_triggers)
+    return len(own) + custom_events + args.gitops.triggers + stores_rejected_events(args)
 
 
 def broker(args: PlatformSettings, namespace: pulumi.Output[str]) -> BrokerArgs:

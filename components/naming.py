@@ -352,6 +352,9 @@ def role_name(actor: str, environment: str) -> str:
 
 FOREIGN_EVENTS_TRIGGER: Final = "knative-lambda-foreign-events"
 """Name of the Trigger that delivers all events that functions can subscribe to."""
+COMMANDS_TRIGGER: Final = "knative-lambda-commands"
+INVOCATIONS_TRIGGER: Final = "knative-lambda-invocations"
+"""Names of the control plane's two Triggers with `eventingSharedTriggers`."""
 
 
 def event_trigger_name(event_type: str) -> str:

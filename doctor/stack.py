@@ -78,6 +78,9 @@ class Stack:
                 config={**config.plain, INSPECTION_KEY: "true"},
                 secret_config=config.secret,
             )
+        # A patch changes a few fields of somebody else's object.
         return {
-            step.urn: unwrap(step.new_inputs) for step in planned.steps if "apiVersion" in step.new_inputs
+            step.urn: unwrap(step.new_inputs)
+            for step in planned.steps
+            if "apiVersion" in step.new_inputs and "Patch::" not in step.urn
         }

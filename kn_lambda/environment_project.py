@@ -17,6 +17,8 @@ STATE_FOLDER: Final = ".state"
 PASSPHRASE_FILE: Final = ".passphrase"  # noqa: S105 - a file's name
 """The state backend and the passphrase that `env up` creates in a project that has none."""
 NEW_STACK_DEFAULTS: Final = (
+    ("eventingSharedTriggers", "true", "saves 20 dispatcher pods"),
+    ("knativeEventingMinimal", "true", "saves 7 pods that the platform does not use"),
     ("parserStartReply", "false", "saves deliveries for each invocation"),
     ("tenantIsolation", "true", "tenants do not have to trust each other"),
 )

@@ -1,10 +1,12 @@
 """The environment's Knative Broker, backed by RabbitMQ."""
 
+import hashlib
 from typing import Any, Final
 
 from components.manifests.containers import Compute
 from components.manifests.function import MAX_TIMEOUT_SECONDS, TIMEOUT_MARGIN
 from components.manifests.metadata import Manifest, manifest_of, platform_meta
+from components.manifests.rabbitmq_topology import VHOST
 from components.manifests.trigger import IN_BACKGROUND, compute_annotations
 
 BROKER_CLASS: Final = "RabbitMQBroker"
@@ -17,6 +19,8 @@ INGRESS: Final = Compute(cpu_requests=50, memory_requests=32, cpu_limits=1000, m
 """Resources of the Broker's ingress and of its dead letter dispatcher.
 Both read the same annotations (eventing-rabbitmq, pkg/reconciler/broker/broker.go).
 """
+
+_MAX_NAME: Final = 63
 
 
 def broker_config(name: str, namespace: Any, *, cluster: str, cluster_namespace: str) -> Manifest:
@@ -55,3 +59,51 @@ def broker(name: str, namespace: Any, *, config: str, dead_letters: Manifest) ->
     }
     metadata = platform_meta(name, namespace, "broker", annotations)
     return manifest_of("eventing.knative.dev/v1", "Broker", metadata, spec=spec)
+
+
+def trigger_binding(
+    name: str,
+    namespace: Any,
+    *,
+    broker: str,
+    broker_uid: Any,
+    exchange: Any,
+    queue: Any,
+    attributes: dict[str, str],
+    cluster: str,
+    cluster_namespace: str,
+) -> Manifest:
+    """Return a Binding that adds the events with these attributes to a Trigger's queue.
+
+    A Trigger's filter can name only one type, and each Trigger runs a pod. However, eventing-rabbitmq filters
+    only through the queue's binding, so the dispatcher also delivers what further bindings add. The Binding
+    is deleted with the Broker, whose UID is part of the names of the exchange and the queue.
+    """
+    spec = {
+        "vhost": VHOST,
+        "source": exchange,
+        "destination": queue,
+        "destinationType": "queue",
+        "arguments": {"x-match": "all", **attributes},
+        "rabbitmqClusterReference": {"name": cluster, "namespace": cluster_namespace},
+    }
+    owner = {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": broker, "uid": broker_uid}
+    metadata = {**platform_meta(name, namespace, "trigger"), "ownerReferences": [owner]}
+    return manifest_of("rabbitmq.com/v1beta1", "Binding", metadata, spec=spec)
+
+
+def name_queue(namespace: str, trigger: str, broker_uid: str) -> str:
+    """Return the name of a Trigger's queue (eventing-rabbitmq, pkg/rabbitmqnaming)."""
+    return f"{namespace}.{trigger}.{broker_uid}"
+
+
+def name_exchange(namespace: str, broker: str, broker_uid: str) -> str:
+    """Return the name of a Broker's exchange (eventing-rabbitmq, pkg/rabbitmqnaming).
+
+    No release can change it without losing the queued events of all Brokers.
+    """
+    prefix = f"b.{namespace}.{broker}."
+    if len(prefix + broker_uid) <= _MAX_NAME:
+        return prefix + broker_uid
+    digest = hashlib.md5((prefix + broker_uid).encode(), usedforsecurity=False).hexdigest()
+    return (prefix[: _MAX_NAME - len(digest)] + digest + broker_uid)[:_MAX_NAME]

@@ -19,7 +19,7 @@ pkg/reconciler/trigger/resources/dispatcher.go). 26 of them would exceed any quo
 IDLE_DISPATCHER: Final = dataclasses.replace(DISPATCHER, cpu_requests=10, memory_requests=32)
 """Resources of a dispatcher with little load.
 
-The control plane's own events need 23 of them, and a small node must fit them together with a build.
+The control plane's own events can need 23 of them, and a small node must fit them together with a build.
 """
 
 LONG_RETRY_DELIVERY: Final = {

@@ -29,6 +29,12 @@ class KnativeSettings(Group):
     """
     eventing_namespace: str = setting(values.label, "knative-eventing")
     """Namespace of Knative Eventing. For Knative Serving, see `servingNamespace`."""
+    eventing_minimal: bool = setting(values.flag, False)
+    """Whether Knative Eventing runs only the pods that the platform uses.
+
+    With `true`, InMemoryChannels, channel-based Brokers, JobSinks and RequestReplies do not work anywhere in
+    the cluster. `kn-lambda env up` and `env new` set it to `true` for a new stack.
+    """
     untagged_registries: tuple[str, ...] = setting(values.registries, ())
     """Registries that use plain HTTP. Knative does not resolve their tags to digests."""
     issuer: str = setting(values.label, "")

@@ -1,8 +1,10 @@
 """Delivery of the platform's own events: their types, delivery mode and addresses."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
+from components import naming
 from components.manifests.function import START_EVENT
 from components.manifests.schedule import PING
 from components.settings import values
@@ -38,6 +40,15 @@ EVENT_TYPES: Final = (
 RESPONSES: Final = tuple(f"io.knative.lambda.response.{end}" for end in ("success", "error", "timeout"))
 """Additional event types when a scheduler waits for the results of functions."""
 
+_INVOCATION_PREFIXES: Final = (
+    "network.notifi.lambda.job.",
+    "network.notifi.lambda.parser.",
+    "io.knative.lambda.invoke.",
+    "io.knative.lambda.response.",
+    PING,
+)
+"""The types that arrive once for each invocation. All others are commands and build results."""
+
 LIFECYCLE: Final = "lifecycle"
 ALERTS: Final = "alerts"
 AUDIT: Final = "audit"
@@ -49,6 +60,20 @@ TRIGGERS: Final = "triggers"
 AMQP: Final = "amqp"
 DELIVERIES: Final = (TRIGGERS, AMQP)
 """Knative Eventing's Broker and Triggers, or the platform's consumer that reads RabbitMQ directly."""
+
+
+def group_by_trigger(event_types: Iterable[str], *, is_shared: bool) -> dict[str, list[str]]:
+    """Return the control plane's event types by the name of the Trigger that delivers them."""
+    groups: dict[str, list[str]] = {}
+    for event_type in event_types:
+        if not is_shared:
+            name = naming.event_trigger_name(event_type)
+        elif event_type.startswith(_INVOCATION_PREFIXES):
+            name = naming.INVOCATIONS_TRIGGER
+        else:
+            name = naming.COMMANDS_TRIGGER
+        groups.setdefault(name, []).append(event_type)
+    return groups
 
 
 def _emits(value: str) -> tuple[str, ...]:
@@ -72,6 +97,12 @@ class DeliverySettings(Group):
 
     Functions receive their events in either case. With `false`, each invocation needs fewer deliveries, and
     is counted from its invocation record. `kn-lambda env up` and `env new` set it to `false` for a new stack.
+    """
+    eventing_shared_triggers: bool = setting(values.flag, False, variable="SHARED_TRIGGERS")
+    """Whether the control plane has one Trigger for commands and build results, and one for invocations.
+
+    With `false`, each event type has its own Trigger and dispatcher pod. `kn-lambda env up` and `env new` set
+    it to `true` for a new stack.
     """
     eventing_switch: bool = setting(values.flag, False)
     """Whether both delivery modes run, so that a change of `eventingDelivery` loses no event.
@@ -110,8 +141,8 @@ class DeliverySettings(Group):
     scheduler_uri: str = setting(values.url, "", variable="SCHEDULER_URL")
     """URL of Notifi's scheduler, such as `http://notifi-scheduler.notifi.svc.cluster.local:5000`.
 
-    The scheduler is notified when a build with a `context_id` or a run with a `contextId` finishes. Setting
-    this key creates three more Triggers.
+    The scheduler is notified when a build with a `context_id` or a run with a `contextId` finishes. Without
+    `eventingSharedTriggers`, this key creates three more Triggers.
     """
     dead_letter_uri: str = setting(values.url, "")
     """URL that receives events whose retries are exhausted.
@@ -147,7 +178,7 @@ class DeliverySettings(Group):
         return tuple(name for name in EVENT_TYPES if name != START_EVENT or self.parser_start_reply)
 
     def problems(self, environment: str) -> list[str]:
-        """Reject AMQP delivery in `local`, which has no RabbitMQ."""
+        """Reject what needs RabbitMQ in `local`, which has none."""
         if self.over_amqp and environment == "local":
             return [
                 f"eventingDelivery is {AMQP!r}, but the local environment has no RabbitMQ; set it to "
@@ -155,4 +186,8 @@ class DeliverySettings(Group):
             ]
         if self.eventing_switch and environment == "local":
             return ["eventingSwitch is true, but the local environment has only Triggers; set it to false"]
+        if self.eventing_shared_triggers and environment == "local":
+            return [
+                "eventingSharedTriggers is true, but the local environment has no RabbitMQ; set it to false"
+            ]
         return []

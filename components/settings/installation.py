@@ -26,7 +26,7 @@ class InstallationSettings(Group):
     base images. Images that other keys name are used as written.
     """
     wait_for_ready: bool = setting(values.flag, False)
-    """Whether `up` waits until Knative, RabbitMQ, the Broker and the platform's pods are ready.
+    """Whether `up` waits until Knative, RabbitMQ, the Broker, its Triggers and the platform's pods are ready.
 
     The control plane's image must exist by then. Set `serviceImageBuild` or `serviceImage`.
     """

@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from components.knative_versions import PINNED_VERSION
+from components.manifests.knative import AUTOSCALED_UNUSED_WORKLOADS
 from components.manifests.network_policies import IMAGE_BUILD
 from components.manifests.service_image import DIGEST_ANNOTATION
 from components.operator_releases import OPERATORS, find_operator
@@ -27,7 +28,9 @@ _READY_CONDITIONS: Final[Mapping[tuple[str, str], tuple[str, ...]]] = {
     ("operator.knative.dev/v1beta1", "KnativeEventing"): ("Ready",),
     ("rabbitmq.com/v1beta1", "RabbitmqCluster"): ("AllReplicasReady", "ClusterAvailable"),
     ("rabbitmq.com/v1beta1", "Queue"): ("Ready",),
+    ("rabbitmq.com/v1beta1", "Binding"): ("Ready",),
     ("eventing.knative.dev/v1", "Broker"): ("Ready",),
+    ("eventing.knative.dev/v1", "Trigger"): ("Ready",),
     ("cert-manager.io/v1", "Certificate"): ("Ready",),
 }
 
@@ -135,7 +138,10 @@ def _list_knative_objects(kind: str, namespace: str) -> list[Manifest]:
         return [
             make_definition("eventing.knative.dev/v1", "Broker"),
             make_definition("eventing.knative.dev/v1", "Trigger"),
-            make_deployment(f"{namespace}/eventing-controller", "gcr.example/knative/eventing:1"),
+            *(
+                make_deployment(f"{namespace}/{name}", "gcr.example/knative/eventing:1")
+                for name in ("eventing-controller", *AUTOSCALED_UNUSED_WORKLOADS)
+            ),
         ]
     rule = {"apiGroups": ["serving.knative.dev"], "resources": ["services"], "verbs": ["get"]}
     role = make_object(RBAC, "ClusterRole", "knative-serving-core", rules=[rule])

@@ -140,6 +140,8 @@ def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
     assert "knative-lambda:parserStartReply" not in shipped
     assert new == {
         **shipped,
+        "knative-lambda:eventingSharedTriggers": "true",
+        "knative-lambda:knativeEventingMinimal": "true",
         "knative-lambda:parserStartReply": "false",
         "knative-lambda:tenantIsolation": "true",
     }

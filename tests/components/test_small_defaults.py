@@ -1,0 +1,129 @@
+"""Tests that a new stack runs few pods, and that an existing one keeps what it has."""
+
+import pytest
+
+from components import naming
+from components.manifests.broker import name_exchange
+from components.manifests.schedule import PING, SCHEDULE_EXTENSION
+from components.settings import EVENT_TYPES, RESPONSES, SettingsError
+from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from service.settings import read as read_service
+from tests.components.manifest_assertions import variables
+from tests.components.pulumi_mocks import environment, parse
+
+NEW_STACK = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
+UID = "0b0f7a4e-6a3c-4f0e-9d55-3f1f6f3c2a10"
+
+
+def list_filters(declared):
+    """Return the filters that lead to each of the Broker's Triggers, by its name."""
+    filters = {
+        trigger["metadata"]["name"]: [trigger["spec"].get("filter", {}).get("attributes")]
+        for trigger in declared.of_kind("Trigger").values()
+    }
+    for name, binding in declared.of_kind("Binding").items():
+        if name.startswith("platform-eventing"):
+            attributes = dict(binding["spec"]["arguments"])
+            assert attributes.pop("x-match") == "all"
+            filters[binding["spec"]["destination"].split(".")[1]].append(attributes)
+    return filters
+
+
+def test_existing_stack_keeps_a_trigger_for_each_type():
+    filters = list_filters(environment())
+
+    assert {name: [one["type"] for one in found] for name, found in filters.items() if "builder" in name} == {
+        naming.event_trigger_name(event_type): [event_type] for event_type in EVENT_TYPES
+    }
+
+
+def test_commands_and_build_results_share_no_queue_with_invocations():
+    declared = environment(
+        **NEW_STACK | {"parserStartReply": "true", "schedulerUri": "http://scheduler.test"}
+    )
+
+    filters = list_filters(declared)
+
+    commands, invocations = (
+        [attributes["type"] for attributes in filters.pop(name)]
+        for name in (naming.COMMANDS_TRIGGER, naming.INVOCATIONS_TRIGGER)
+    )
+    assert sorted(commands + invocations) == sorted((*EVENT_TYPES, *RESPONSES))
+    is_command = (".command.", ".build.", ".service.delete")
+    assert {*commands} == {name for name in EVENT_TYPES if any(part in name for part in is_command)}
+    assert [*filters] == [naming.FOREIGN_EVENTS_TRIGGER, "knative-lambda-refused-events"]
+
+
+def test_shared_triggers_keep_their_filters_when_other_keys_change():
+    """A Trigger with another filter is replaced, and loses the events in its queue."""
+    first, second = (
+        list_filters(environment(**NEW_STACK | keys))
+        for keys in ({}, {"parserStartReply": "true", "schedulerUri": "http://scheduler.test"})
+    )
+
+    assert {name: found[0] for name, found in first.items()} == {
+        name: found[0] for name, found in second.items()
+    }
+    assert {"type": PING, **SCHEDULE_EXTENSION} in first[naming.INVOCATIONS_TRIGGER]
+
+
+def test_control_plane_knows_that_triggers_are_shared():
+    container = environment(**NEW_STACK).pod("service")["containers"][0]
+
+    assert read_service(variables(container, lambda _: "ns")).automation.delivery.eventing_shared_triggers
+
+
+def test_update_waits_for_every_trigger_and_binding():
+    declared = environment(**NEW_STACK, waitForReady="true")
+    objects = declared.of_kind("Trigger") | declared.of_kind("Binding")
+
+    waits = {
+        manifest["metadata"]["annotations"]["pulumi.com/waitFor"]
+        for name, manifest in objects.items()
+        if name.startswith("platform-eventing")
+    }
+
+    assert waits == {"condition=Ready"}
+
+
+def test_local_environment_cannot_share_triggers():
+    with pytest.raises(SettingsError, match="eventingSharedTriggers is true, but the local environment"):
+        parse(environment="local", eventingSharedTriggers="true")
+
+
+@pytest.mark.parametrize(
+    ("namespace", "broker", "exchange"),
+    [
+        ("own", "short", f"b.own.short.{UID}"),
+        ("own", "a-broker-of-21-letters", "b.own.a-broker-of-21-letters.2a7982e6dd3b18a7300847ef98eb29140b"),
+        (
+            "knative-lambda-dev",
+            "knative-lambda-broker-dev",
+            "b.knative-lambda-dev.knative-la636d3c85b596b4b2b279f0b645b1a41c",
+        ),
+    ],
+)
+def test_exchange_name_is_that_of_eventing_rabbitmq(namespace, broker, exchange):
+    """The expected names are results of `kmeta.ChildName` in knative.dev/pkg."""
+    assert name_exchange(namespace, broker, UID) == exchange
+
+
+def test_only_new_stacks_stop_the_unused_parts_of_eventing():
+    existing, new = environment(), environment(**NEW_STACK)
+    (unchanged,), (minimal,) = (one.of_kind("KnativeEventing").values() for one in (existing, new))
+
+    assert ("workloads" in unchanged["spec"], existing.of_kind("DeploymentPatch")) == (False, {})
+    assert [workload["replicas"] for workload in minimal["spec"]["workloads"]] == [0] * 7
+    patches = new.of_kind("DeploymentPatch")
+    assert {patch["metadata"]["name"]: patch["spec"] for patch in patches.values()} == {
+        "mt-broker-filter": {"replicas": 0},
+        "mt-broker-ingress": {"replicas": 0},
+    }
+    assert minimal["metadata"]["annotations"]["pulumi.com/waitFor"] == "condition=Ready"
+    assert all("platform-backing-knative-eventing" in new.depends_on(name) for name in patches)
+
+
+def test_namespace_is_deleted_before_the_controllers_of_its_finalizers():
+    dependencies = environment().depends_on("platform-space-namespace")
+
+    assert {"platform-backing-knative-serving", "platform-backing-knative-eventing"} <= {*dependencies}
