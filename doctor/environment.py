@@ -3,7 +3,9 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from components.manifests.metadata import wait_for
 from components.manifests.service import NAME as SERVICE
+from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE, find_operator
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from engine.kubernetes.readiness.rules import condition
@@ -11,6 +13,8 @@ from engine.kubernetes.readiness.rules import condition
 _SUBJECT: Final = "environment"
 _READY_CONDITIONS: Final = ("Ready", "Available", "ClusterAvailable")
 """Readiness conditions of a Broker, a Deployment and a RabbitmqCluster."""
+_KINDS_OF_BROKER_CLASS: Final = ("Broker", "Trigger")
+"""Knative Eventing defines these kinds, but the controller of the Broker's class processes them."""
 _MAX_SHOWN: Final = 5
 
 
@@ -32,6 +36,8 @@ def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
             missing.append(f"{name} is missing")
         elif "deletionTimestamp" in live_object["metadata"]:
             missing.append(f"{name} is being deleted")
+        elif logs := find_silent_controller(cluster, manifest, live_object):
+            not_ready.append((f"{name} has no status, so its controller has not processed it", logs))
         elif reason := _not_ready_reason(live_object):
             command = f"kubectl -n {metadata.get('namespace', 'default')} describe {name}"
             not_ready.append((f"{name} is not ready: {reason}", command))
@@ -42,6 +48,23 @@ def check_objects(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
     more = f"; and {len(problems) - _MAX_SHOWN} more" if len(problems) > _MAX_SHOWN else ""
     remedy = "python -m engine up --refresh" if missing else not_ready[0][1]
     yield Finding(_SUBJECT, State.MISSING, "; ".join(problems[:_MAX_SHOWN]) + more, remedy)
+
+
+def find_silent_controller(cluster: Cluster, manifest: Manifest, live_object: Manifest) -> str:
+    """Return a command for an object that has no status: it shows its controller's log, or installs it.
+
+    The result is empty if the object has a status, or is not known to get one.
+    """
+    operator = find_operator(manifest["apiVersion"], manifest["kind"])
+    is_awaited = wait_for("").keys() <= (manifest["metadata"].get("annotations") or {}).keys()
+    if manifest["kind"] in _KINDS_OF_BROKER_CLASS:
+        operator, is_awaited = INSTALLABLE[EVENTING_RABBITMQ], True
+    if not (operator and is_awaited) or (live_object.get("status") or {}).get("conditions"):
+        return ""
+    for deployment in filter(operator.runs_as, cluster.deployments):
+        metadata = deployment["metadata"]
+        return f"kubectl -n {metadata['namespace']} logs deployment/{metadata['name']}"
+    return operator.install
 
 
 class LiveObjects:

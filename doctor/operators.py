@@ -7,7 +7,7 @@ from typing import Final
 
 from automation.functions.pod_status import last_termination
 from components.manifests.operator_objects import OPERATOR, OWNER, installation_record, read_annotation
-from components.operator_releases import OPERATORS, Operator
+from components.operator_releases import EVENTING_RABBITMQ, OPERATORS, Operator, find_operator
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
@@ -15,6 +15,8 @@ from doctor.network import find_function_domain
 from engine.kubernetes.objects.kinds import group_of, is_builtin
 
 _APP: Final = "app.kubernetes.io/name"
+_ENDPOINT_SLICES_RELEASE: Final = (1, 23)
+"""Since this release, Knative Eventing and eventing-rabbitmq watch EndpointSlices instead of Endpoints."""
 
 RequiredKinds = frozenset[tuple[str, str]]
 """Required objects by apiVersion and kind."""
@@ -178,7 +180,13 @@ class _OperatorStatus:
         if self.kinds and not self.deployment.get("status", {}).get("availableReplicas"):
             command = f"kubectl -n {self.deployment['metadata']['namespace']} get pods"
             return Finding(name, State.MISSING, f"{summary}, but none of its pods is ready", command)
-        release = tuple(map(int, re.findall(r"\d+", _version(self.deployment))))
+        release = _parse_release(self.deployment)
+        if self.kinds and self.operator.key == EVENTING_RABBITMQ and _lacks_permissions(cluster, release):
+            problem = (
+                f"{summary} cannot run with Knative Eventing 1.23 or newer, whose service account may not "
+                "list Endpoints"
+            )
+            return Finding(name, State.MISSING, problem, self._remedy(minor))
         if self.kinds and release and release < self.operator.oldest:
             return Finding(name, State.NOTE, f"{summary}: {self.operator.otherwise}", self._remedy(minor))
         return Finding(name, State.OK, summary)
@@ -197,6 +205,14 @@ class _OperatorStatus:
                 f"install a release older than {self.operator.release}, which requires Kubernetes 1.{oldest}"
             )
         return self.operator.install
+
+
+def _lacks_permissions(cluster: Cluster, release: tuple[int, ...]) -> bool:
+    """Return whether a release of eventing-rabbitmq needs a permission that Knative Eventing has dropped."""
+    eventing = find_operator("eventing.knative.dev/v1", "Broker")
+    assert eventing is not None
+    versions = map(_parse_release, filter(eventing.runs_as, cluster.deployments))
+    return bool(release) and release < _ENDPOINT_SLICES_RELEASE <= max(versions, default=())
 
 
 def _has_record(cluster: Cluster, operator: Operator, owner: str) -> bool:
@@ -225,6 +241,10 @@ def _find_crashes(cluster: Cluster, deployment: Manifest) -> Iterator[tuple[str,
             if exit_code and container["restartCount"] and not container["ready"]:
                 logs = f"kubectl -n {namespace} logs {metadata['name']} -c {container['name']} --previous"
                 yield f"its pod {metadata['name']} is crashing with exit code {exit_code}", logs
+
+
+def _parse_release(deployment: Manifest) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", _version(deployment))))
 
 
 def _image(deployment: Manifest) -> str:

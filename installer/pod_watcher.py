@@ -1,10 +1,13 @@
-"""Finds out why the pods of an update do not start."""
+"""Finds out why the pods of an update do not start, and which controller ignores an object."""
 
+import contextlib
 import datetime
 from collections.abc import Collection, Iterator
 from typing import Any, Final
 
 from components.manifests.metadata import TENANT_LABEL
+from doctor.cluster import Cluster, Manifest
+from doctor.environment import LiveObjects, find_silent_controller
 from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 
 _REASONS: Final = frozenset(
@@ -33,6 +36,16 @@ class PodWatcher:
             ]
         except (ApiError, Unreachable):
             return []
+
+    def find_silent_controller(self, manifest: Manifest) -> str:
+        """Return a command that shows why an object has no status, or "" if it has one."""
+        cluster = Cluster(self._client)
+        with contextlib.suppress(ApiError, Unreachable):
+            if cluster.kind(manifest["apiVersion"], manifest["kind"]) and (
+                live_object := LiveObjects(cluster).find(manifest)
+            ):
+                return find_silent_controller(cluster, manifest, live_object)
+        return ""
 
     def _check_pods(self, namespace: str) -> Iterator[str]:
         for pod in self._client.pages(f"/api/v1/namespaces/{namespace}/pods", labels=f"!{TENANT_LABEL}"):

@@ -3,7 +3,7 @@
 import threading
 import time
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from types import TracebackType
 from typing import Any, Final
 
@@ -44,9 +44,17 @@ _EXPLAIN_AFTER_SECONDS: Final = 60.0
 class PartsView:
     """Prints a preview as a table of parts. During an update, prints each wait and each pod's problem."""
 
-    def __init__(self, board: Board, console: terminal.Terminal, title: str, pods: PodWatcher) -> None:
+    def __init__(
+        self,
+        board: Board,
+        console: terminal.Terminal,
+        title: str,
+        pods: PodWatcher,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
         self._board, self._console, self._title, self._pods = board, console, title, pods
-        self._started_at = time.monotonic()
+        self._clock = clock
+        self._started_at = self._clock()
         self._printed: set[str] = set()
         self._awaited: set[str] = set()
         self._stopped = threading.Event()
@@ -54,7 +62,7 @@ class PartsView:
 
     def __call__(self, event: dict[str, Any]) -> None:
         """Process an event."""
-        self._board.apply(event, time.monotonic())
+        self._board.apply(event, self._clock())
 
     def __enter__(self) -> "PartsView":
         self._console.echo(f"\n{self._title}:")
@@ -68,7 +76,7 @@ class PartsView:
         if not self._board.preview:
             self._stopped.set()
             self._thread.join()
-            self._report_waits()
+            self.report_waits()
         elif error is None:
             self._console.echo(
                 terminal.table(("PART", "CREATE", "UPDATE", "REPLACE", "DELETE", "SAME"), self._count())
@@ -99,41 +107,68 @@ class PartsView:
 
     def _watch(self) -> None:
         while not self._stopped.wait(_INTERVAL_SECONDS):
-            self._report_waits()
+            self.report_waits()
             namespaces = {_read_metadata(row).get("namespace", "") for row in self._board}
             for problem in self._pods.find_problems(namespaces):
                 self._print_once(f"warning: {problem}")
 
-    def _report_waits(self) -> None:
+    def report_waits(self) -> None:
+        """Report the objects of one kind in one part together, because there can be dozens."""
+        groups: dict[tuple[str, str], list[Row]] = {}
         for row in self._board:
-            is_slow = row.began is not None and time.monotonic() - row.began >= _INTERVAL_SECONDS
-            if row.running and is_slow and _read_metadata(row):
-                self._awaited.add(row.urn)
-                self._print_once(f"{self._find_part(row)}: waiting for {_describe(row)}")
-                reasons = [message.text for message in row.messages if message.ephemeral]
-                if reasons and time.monotonic() - (row.began or 0) >= _EXPLAIN_AFTER_SECONDS:
-                    self._print_once(f"{self._find_part(row)}: {_describe(row)}: {shorten(reasons[-1])}")
-            elif row.ended is not None and row.urn in self._awaited:
-                outcome = (
-                    "failed" if row.failed else "is deleted" if row.op.startswith(Op.DELETE) else "is ready"
-                )
-                self._print_once(f"{self._find_part(row)}: {_describe(row)} {outcome}")
+            if row.urn in self._awaited or (
+                self._count_seconds(row) >= _INTERVAL_SECONDS and _read_metadata(row)
+            ):
+                groups.setdefault((self._find_part(row), row.type), []).append(row)
+        for (part, _), rows in groups.items():
+            urns = {row.urn for row in rows}
+            if self._awaited.isdisjoint(urns):
+                self._print_once(f"{part}: waiting for {_describe(*rows)}")
+            if any(row.running for row in rows):
+                self._awaited |= urns
+                self._explain(part, max(rows, key=self._count_seconds))
+                continue
+            self._awaited -= urns
+            # A wait that Ctrl-C cancels is a failed step too, so the final report gives the reason.
+            failed = [row for row in rows if row.failed]
+            verb = f"{'are' if (failed or rows)[1:] else 'is'}{' not' if failed else ''}"
+            outcome = "deleted" if rows[0].op.startswith(Op.DELETE) else "ready"
+            self._print_once(f"{part}: {_describe(*(failed or rows))} {verb} {outcome}")
+
+    def _explain(self, part: str, row: Row) -> None:
+        if self._count_seconds(row) < _EXPLAIN_AFTER_SECONDS:
+            return
+        reasons = [shorten(message.text) for message in row.messages if message.ephemeral]
+        if command := self._pods.find_silent_controller(_read_inputs(row)):
+            reasons.append(f"it has no status, so its controller has not processed it; see: {command}")
+        if reasons:
+            self._print_once(f"{part}: {_describe(row)}: {reasons[-1]}")
+
+    def _count_seconds(self, row: Row) -> float:
+        """Return for how long a step has been running, or 0 if none is."""
+        return self._clock() - row.began if row.began is not None and row.running else 0
 
     def _print_once(self, text: str) -> None:
         if text not in self._printed:
             self._printed.add(text)
-            minutes, seconds = divmod(int(time.monotonic() - self._started_at), 60)
+            minutes, seconds = divmod(int(self._clock() - self._started_at), 60)
             self._console.echo(f"{minutes:3}:{seconds:02}  {text}")
+
+
+def _read_inputs(row: Row) -> dict[str, Any]:
+    state = (row.metadata or {}).get("new") or (row.metadata or {}).get("old") or {}
+    return dict(state.get("inputs") or {})
 
 
 def _read_metadata(row: Row) -> Mapping[str, Any]:
     """Return the metadata of a Kubernetes object. It is empty for other resources."""
-    state = (row.metadata or {}).get("new") or (row.metadata or {}).get("old") or {}
-    metadata = (state.get("inputs") or {}).get("metadata")
+    metadata = _read_inputs(row).get("metadata")
     return metadata if isinstance(metadata, Mapping) else {}
 
 
-def _describe(row: Row) -> str:
-    metadata = _read_metadata(row)
+def _describe(row: Row, *others: Row) -> str:
+    kind, metadata = row.type.rpartition(":")[2], _read_metadata(row)
+    if others:
+        return f"{len(others) + 1} {kind} objects"
     name = "/".join(metadata[key] for key in ("namespace", "name") if metadata.get(key))
-    return f"{row.type.rpartition(':')[2]} {name or row.name}"
+    return f"{kind} {name or row.name}"

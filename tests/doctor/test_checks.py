@@ -345,7 +345,7 @@ def test_knative_check_respects_managed_install():
     assert preinstalled["Knative's operator"].startswith("missing: not installed; set knativeManaged: false")
     assert preinstalled["Knative Serving"] == "ok: 1.14.0 (serving.knative.dev/v1)"
     too_new = findings_by_name(cluster(minor="33+"), BROKER)["Knative Eventing"]
-    assert too_new.endswith("→ install a release older than knative-v1.22.2, which requires Kubernetes 1.34")
+    assert too_new.endswith("→ install a release older than knative-v1.23.0, which requires Kubernetes 1.34")
 
 
 @pytest.mark.parametrize(("place", "operator"), list(enumerate(operators.OPERATORS)))
