@@ -36,9 +36,11 @@ class ServiceImage(BaseComponent):
             for number, config_map in enumerate(config_maps)
         ]
         part_names = [config_map["metadata"]["name"] for config_map in config_maps]
-        job = self._add(
-            "job", manifests.job(args, job_name, tagged, part_names), [*parts, *(self._awaited or ())]
+        # A Job that builds a lost image again has the same name.
+        options = pulumi.ResourceOptions(
+            parent=self, depends_on=[*parts, *(self._awaited or ())], delete_before_replace=True
         )
+        job = kubernetes_object(f"{name}-job", manifests.job(args, job_name, tagged, part_names), options)
         self._finish(image=metadata_of(job).apply(lambda metadata: _add_digest(tagged, metadata)))
 
 

@@ -5,9 +5,11 @@ Everything that changes the cluster is in the Pulumi program, so `pulumi up` ins
   command        selects the stack, and runs the steps in order
   project        creates the project folder, the state backend and the passphrase
   choices        chooses a new stack's configuration from what the cluster has
+  service_image  finds out whether the control plane's image must be built again
   update         runs the doctor and the update, including each step of a Knative upgrade
   progress       shows the update by part
   pod_watcher    reports why pods do not start
+  readiness      checks that the control plane responds
   cli_context    configures `kn-lambda` for the environment
   bundle         writes the files and the image list for a site without internet access
   port_forward   replaces `kubectl port-forward` where kubectl is not installed

@@ -30,6 +30,9 @@ from engine.errors import EngineError
 from installer import project
 from installer.choices import choose_configuration
 from installer.cli_context import save_context
+from installer.pod_watcher import shorten
+from installer.readiness import request_readiness, wait_for_control_plane
+from installer.service_image import ImageBuild
 from installer.update import update_stack
 from kn_common.kubernetes_client import kubeconfig
 from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
@@ -115,8 +118,29 @@ class _Installation:
                 session.init()
             if not session.selection.get():
                 session.selection.put(session.stack.name)
-            code = update_stack(session, self._args, cluster)
-        return code if self._args.preview_only else self._finish(session)
+            if self._args.preview_only:
+                return update_stack(session, self._args, cluster)
+            self._prepare_image(session, cluster)
+            update_stack(session, self._args, cluster)
+            namespace = session.engine.outputs(session.stack).values["namespace"]
+            wait_for_control_plane(cluster.client, namespace, self._console.echo)
+        return self._finish(session, namespace)
+
+    def _prepare_image(self, session: Session, cluster: Cluster) -> None:
+        """Keep a build that an interrupted run has started, and repeat one whose image is lost."""
+        resources = session.stacks.export(session.stack)["deployment"].get("resources") or []
+        if not (build := ImageBuild.find(cluster, resources)):
+            return
+        if build.is_running():
+            # The update replaces a Job that is not complete.
+            if build.is_declared_in(Stack(session).manifests()):
+                self._console.echo("Waiting for the build of the control plane's image, which still runs")
+                build.wait()
+        elif error := build.find_pull_error():
+            self._console.echo(
+                f"The control plane's image is built again, because a pull failed: {shorten(error)}"
+            )
+            self._args.replace = [*(self._args.replace or ()), build.urn]
 
     def _open_session(self) -> Session:
         env = {**os.environ, **find_passphrase_variable(self._folder, os.environ)}
@@ -245,32 +269,32 @@ class _Installation:
                     f"cannot use the cluster: {error}; check the kubeconfig and its context"
                 ) from error
 
-    def _finish(self, session: Session) -> int:
+    def _finish(self, session: Session, namespace: str) -> int:
         """Configure the CLI, test the environment, and print the next commands."""
         source, stored = Stack(session).cluster(), session.file.config.get(_TOKENS, "")
         lines = config_values.text_of(config_values.reveal(stored, session.decrypt)).splitlines()
         parsed = filter(None, (token_rules.token(line.strip()) for line in lines))
         tokens = [line.token for line in parsed if token_rules.DEPLOY in line.rights and not line.tenant]
-        kube = {
-            "context": source.context,
-            "namespace": session.engine.outputs(session.stack).values["namespace"],
-        }
+        kube = {"context": source.context, "namespace": namespace}
         name, is_current = save_context(os.environ, session.stack.name, kube, tokens)
-        if not self._own.skip_test and (code := self._run_test(name, source)):
+        if source.kubeconfig and not kubeconfig.is_content(source.kubeconfig):
+            os.environ["KUBECONFIG"] = os.path.expanduser(source.kubeconfig)  # for port forwarding
+        if not self._own.skip_test and (code := self._run_test(name)):
             return code
+        state = "The environment is ready."
+        if self._own.skip_test and (problem := request_readiness(kube)):
+            state = f"The environment is updated, but its control plane did not respond: {problem}."
         flag = "" if is_current else f" --context {shlex.quote(name)}"
-        self._console.echo(f"\nThe environment is ready. Its kn-lambda context is {name}.")
+        self._console.echo(f"\n{state} Its kn-lambda context is {name}.")
         self._console.echo(f"  deploy a function:       kn-lambda init hello && kn-lambda deploy hello{flag}")
         self._console.echo(f"  get the console's link:  kn-lambda console{flag}")
         self._console.echo(f"  change the environment:  cd {shlex.quote(str(session.project.folder))}")
         return Exit.SUCCESS
 
-    def _run_test(self, context: str, source: kubeconfig.Source) -> int:
+    def _run_test(self, context: str) -> int:
         self._console.echo("\nTesting the environment:")
         # These variables would select another control plane.
         env = {name: value for name, value in os.environ.items() if not name.startswith("KN_LAMBDA_")}
-        if source.kubeconfig and not kubeconfig.is_content(source.kubeconfig):
-            env["KUBECONFIG"] = os.path.expanduser(source.kubeconfig)
         command = [sys.executable, "-P", "-m", "kn_lambda", "env", "test", f"--context={context}"]
         with subprocess.Popen(command, env=env) as process:
             with contextlib.suppress(KeyboardInterrupt):
