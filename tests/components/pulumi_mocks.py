@@ -44,6 +44,8 @@ class Declared(MockMonitor):
         if request.type.startswith("aws:"):
             response.id = next((inputs[key] for key in ("name", "bucket") if key in inputs), request.name)
             response.object["arn"] = f"arn:aws:{request.type.split(':')[1].split('/')[0]}:::{response.id}"
+        elif request.type.startswith("pulumi:providers:"):
+            response.id = request.name
         elif request.custom:
             metadata = dict(inputs["metadata"].items())
             response.id = f"{metadata.get('namespace', '')}/{metadata['name']}"

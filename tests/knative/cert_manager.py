@@ -1,33 +1,21 @@
-"""A stand-in for cert-manager: its CRDs without schemas, and a thread that issues every Certificate."""
+"""A stand-in for cert-manager's controller and CA injector. One authority signs all certificates."""
 
 import base64
-import tempfile
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
-from tests import certificate_authority
+from tests.certificate_authority import Authority
 from tests.cluster.server import Manifest, RequestRejected, Server, path_of
+from tests.knative import releases
 from tests.knative.installer import Installer
 
 ISSUER = "tests"
-_KINDS = {
-    "Certificate": "cert-manager.io",
-    "CertificateRequest": "cert-manager.io",
-    "ClusterIssuer": "cert-manager.io",
-    "Issuer": "cert-manager.io",
-    "Challenge": "acme.cert-manager.io",
-}
-"""Knative's controller requires all of these."""
-
-
-def define_kinds() -> list[Manifest]:
-    return [_define(kind, group) for kind, group in _KINDS.items()]
+_WEBHOOKS = "/apis/admissionregistration.k8s.io/v1/{}webhookconfigurations"
 
 
 def install(installer: Installer) -> None:
-    installer.apply(define_kinds())
+    installer.apply(releases.read_cert_manager_definitions())
     issuer = {"kind": "ClusterIssuer", "metadata": {"name": ISSUER}, "spec": {"selfSigned": {}}}
     installer.apply([{"apiVersion": "cert-manager.io/v1", **issuer}])
 
@@ -35,14 +23,13 @@ def install(installer: Installer) -> None:
 @contextmanager
 def issuing(server: Server) -> Iterator[None]:
     """Issue Certificates until the end of the block. Each Secret's `ca.crt` verifies its certificate."""
-    stopped = threading.Event()
+    stopped, authority = threading.Event(), Authority()
 
     def reconcile() -> None:
         while not stopped.wait(1):
-            with suppress(RequestRejected, OSError):  # deleted meanwhile, or a busy API server
-                for certificate in server.call("/apis/cert-manager.io/v1/certificates")["items"]:
-                    if not certificate.get("status"):
-                        _issue(server, certificate)
+            with suppress(RequestRejected, OSError):  # no CRDs yet, deleted meanwhile, or a busy API server
+                _issue_certificates(server, authority)
+                _inject_authority(server, authority)
 
     thread = threading.Thread(target=reconcile)
     thread.start()
@@ -53,40 +40,40 @@ def issuing(server: Server) -> Iterator[None]:
         thread.join()
 
 
-def _define(kind: str, group: str) -> Manifest:
-    plural = f"{kind.lower()}s"
-    version = {
-        "name": "v1",
-        "served": True,
-        "storage": True,
-        "subresources": {"status": {}},
-        "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}},
-    }
+def _issue_certificates(server: Server, authority: Authority) -> None:
+    for plural in ("issuers", "clusterissuers", "certificates"):
+        for item in server.call(f"/apis/cert-manager.io/v1/{plural}")["items"]:
+            if not item.get("status"):
+                if plural == "certificates":
+                    server.apply(_define_secret(item, authority), "tests")
+                ready = {
+                    "type": "Ready",
+                    "status": "True",
+                    "observedGeneration": item["metadata"]["generation"],
+                }
+                server.merge(f"{path_of(item)}/status", {"status": {"conditions": [ready]}})
+
+
+def _define_secret(certificate: Manifest, authority: Authority) -> Manifest:
+    spec = certificate["spec"]
+    signed, key = authority.sign(*(spec.get("dnsNames") or [spec["commonName"]]))
+    files = {"tls.crt": signed, "tls.key": key, "ca.crt": authority.certificate}
     return {
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "metadata": {"name": f"{plural}.{group}"},
-        "spec": {
-            "group": group,
-            "scope": "Cluster" if kind == "ClusterIssuer" else "Namespaced",
-            "names": {"plural": plural, "kind": kind},
-            "versions": [version],
-        },
-    }
-
-
-def _issue(server: Server, certificate: Manifest) -> None:
-    spec, metadata = certificate["spec"], certificate["metadata"]
-    with tempfile.TemporaryDirectory() as name:
-        certificate_authority.issue(Path(name), spec["dnsNames"][-1])
-        files = {key: Path(name, key).read_bytes() for key in ("tls.crt", "tls.key", "ca.crt")}
-    secret = {
         "apiVersion": "v1",
         "kind": "Secret",
         "type": "kubernetes.io/tls",
-        "metadata": {"name": spec["secretName"], "namespace": metadata["namespace"]},
-        "data": {key: base64.b64encode(content).decode() for key, content in files.items()},
+        "metadata": {"name": spec["secretName"], "namespace": certificate["metadata"]["namespace"]},
+        "data": {name: base64.b64encode(content).decode() for name, content in files.items()},
     }
-    server.apply(secret, "tests")
-    ready = {"type": "Ready", "status": "True", "observedGeneration": metadata["generation"]}
-    server.merge(f"{path_of(certificate)}/status", {"status": {"conditions": [ready]}})
+
+
+def _inject_authority(server: Server, authority: Authority) -> None:
+    config = {"caBundle": base64.b64encode(authority.certificate).decode()}
+    for path in map(_WEBHOOKS.format, ("mutating", "validating")):
+        for item in server.call(path)["items"]:
+            names = [
+                hook["name"] for hook in item.get("webhooks", ()) if not hook["clientConfig"].get("caBundle")
+            ]
+            if names and "cert-manager.io/inject-ca-from" in item["metadata"].get("annotations", {}):
+                webhooks = [{"name": name, "clientConfig": config} for name in names]
+                server.patch(f"{path}/{item['metadata']['name']}", {"webhooks": webhooks})

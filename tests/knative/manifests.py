@@ -1,6 +1,6 @@
 """Reads the operators' manifests, and adapts them to a small single-node cluster."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -22,16 +22,23 @@ def read(*folders: Path) -> list[Manifest]:
     return [manifest for file in files for manifest in parse(file.read_text())]
 
 
-def adapt(manifests: Iterable[Manifest], images: Mapping[str, str]) -> Iterator[Manifest]:
-    """Replace image references, and remove what needs more nodes, a metrics server or cert-manager."""
-    for original in manifests:
-        if original["kind"] in _OMITTED_KINDS:
-            continue
-        manifest = _replace_strings(original, images)
-        if manifest["kind"] == "Deployment":
+def dump(manifests: Iterable[Manifest]) -> bytes:
+    return yaml.dump_all(manifests, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper)).encode()
+
+
+def shrink(manifests: Iterable[Manifest], images: Mapping[str, str] | None = None) -> list[Manifest]:
+    """Replace image references, and fit the containers on a busy node with two cores. Keep all objects."""
+    copies = [replace_strings(manifest, images or {}) for manifest in manifests]
+    for manifest in copies:
+        if manifest["kind"] in ("Deployment", "StatefulSet", "Job"):
             for container in manifest["spec"]["template"]["spec"]["containers"]:
                 _adapt_container(container)
-        yield manifest
+    return copies
+
+
+def adapt(manifests: Iterable[Manifest], images: Mapping[str, str]) -> list[Manifest]:
+    """Shrink objects, and remove what needs more nodes, a metrics server or cert-manager."""
+    return shrink((manifest for manifest in manifests if manifest["kind"] not in _OMITTED_KINDS), images)
 
 
 def select(manifests: Iterable[Manifest], kind: str) -> list[Manifest]:
@@ -50,9 +57,9 @@ def _adapt_container(container: Manifest) -> None:
         container["readinessProbe"]["timeoutSeconds"] = 10
 
 
-def _replace_strings(value: Any, replacements: Mapping[str, str]) -> Any:
+def replace_strings(value: Any, replacements: Mapping[str, str]) -> Any:
     if isinstance(value, dict):
-        return {key: _replace_strings(item, replacements) for key, item in value.items()}
+        return {key: replace_strings(item, replacements) for key, item in value.items()}
     if isinstance(value, list):
-        return [_replace_strings(item, replacements) for item in value]
+        return [replace_strings(item, replacements) for item in value]
     return replacements.get(value, value) if isinstance(value, str) else value

@@ -29,6 +29,7 @@ class Module:
 
 
 SERVING = Module("knative.dev/serving", "v0.50.0")
+EVENTING = Module("knative.dev/eventing", "v0.50.0")
 OPERATOR = Module("knative.dev/operator", "v0.50.0")
 _RABBITMQ_LIBRARIES = (
     "github.com/rabbitmq/cluster-operator/v2 v2.20.0",

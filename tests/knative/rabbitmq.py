@@ -3,7 +3,7 @@
 from tests.infrastructure import images
 from tests.infrastructure.commands import report, run
 from tests.infrastructure.layout import CACHE, Layout
-from tests.knative import manifests
+from tests.knative import manifests, releases
 from tests.knative.installer import Installer
 from tests.knative.manifests import Manifest
 from tests.knative.programs import CLUSTER_OPERATOR, TOPOLOGY_OPERATOR, Module
@@ -24,23 +24,20 @@ exec "/usr/lib/rabbitmq/bin/${0##*/}" "$@"
 
 def install(installer: Installer) -> None:
     provide_server_image(installer.layout, _IMAGE)
-    for objects in read_operators(installer, DEFAULT_RABBITMQ_IMAGE=_IMAGE):
-        installer.apply(objects)
+    installer.apply(_read(installer, CLUSTER_OPERATOR, DEFAULT_RABBITMQ_IMAGE=_IMAGE))
+    installer.apply(_without_certificates(_read(installer, TOPOLOGY_OPERATOR, ENABLE_WEBHOOKS="false")))
 
 
-def read_operators(installer: Installer, **variables: str) -> tuple[list[Manifest], list[Manifest]]:
-    """Return the objects of the cluster operator, which gets the variables, and of the topology operator."""
-    topology = _read(installer, TOPOLOGY_OPERATOR, "messaging-topology-operator", ENABLE_WEBHOOKS="false")
-    return _read(installer, CLUSTER_OPERATOR, "cluster-operator", **variables), _without_certificates(
-        topology
-    )
+def provide_operator_image(installer: Installer, module: Module) -> dict[str, str]:
+    """Import an operator's image, and return it by the reference in its manifests."""
+    name = module.path.split("/")[2]
+    return {f"ghcr.io/rabbitmq/{name}:latest": installer.provide_image(module, "cmd", name)}
 
 
-def _read(installer: Installer, module: Module, name: str, **variables: str) -> list[Manifest]:
+def _read(installer: Installer, module: Module, **variables: str) -> list[Manifest]:
     """Return an operator's objects, with its image and additional environment variables."""
-    references = {f"ghcr.io/rabbitmq/{name}:latest": installer.provide_image(module, "cmd", name)}
-    originals = installer.kustomize(module.download() / "config" / "installation")
-    objects = list(manifests.adapt(originals, references))
+    originals = releases.read_rabbitmq_operator(installer, module)
+    objects = manifests.adapt(originals, provide_operator_image(installer, module))
     (deployment,) = manifests.select(objects, "Deployment")
     (container,) = deployment["spec"]["template"]["spec"]["containers"]
     container.setdefault("env", []).extend({"name": key, "value": value} for key, value in variables.items())

@@ -25,7 +25,7 @@ def install(installer: Installer, issuer: str) -> None:
         SERVING.download() / "config" / "core",
         *(module.download() / "config" for module in libraries),
     ]
-    objects = list(manifests.adapt(manifests.read(*folders), provide_images(installer)))
+    objects = manifests.adapt(manifests.read(*folders), provide_images(installer))
     arguments = knative.KnativeArgs(replicas=1, issuer=issuer, untagged_registries=(REGISTRY,))
     config = knative.serving(arguments)["spec"]["config"]
     for config_map in manifests.select(objects, "ConfigMap"):

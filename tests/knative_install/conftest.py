@@ -1,7 +1,18 @@
-"""Fixtures for an empty cluster with a node, and for mirrors of everything that an installation downloads."""
+"""Fixtures that run `kn-lambda env up` on an empty cluster with a node. Each test file needs its own cluster.
+
+The installation differs from a user's only where this machine cannot run it:
+
+- Images, release files and Python packages come from mirrors (`mirror_keys`). The images are built from the
+  makers' sources, or from Debian's packages. RabbitMQ's cluster operator is an older release.
+- Requests are reduced, and scans are off (`_SMALL_MACHINE`). The operators' containers have no limits,
+  liveness probes or leader election (`manifests.shrink`).
+- The capacity check is told that the cluster adds nodes, because it counts Knative's published requests.
+- Kourier, cert-manager's controllers and RabbitMQ's startup probe are stand-ins.
+"""
 
 import shutil
 from collections.abc import Iterator
+from importlib.metadata import version
 from pathlib import Path
 
 import pytest
@@ -9,15 +20,24 @@ import pytest
 from components.manifests.service_image import BASE_IMAGE
 from tests.cluster.server import Server
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
+from tests.knative import cert_manager
 from tests.knative.conftest import layout, pytest_itemcollected, server  # noqa: F401
 from tests.knative.installer import Installer
 from tests.knative_install import mirrors
+from tests.knative_install.workstation import Workstation
 from tests.node import servers
 from tests.node.images import ROOT, RUN_PREFIX, Builder
 from tests.node.public_packages import download_wheels
 from tests.registries import serving
 
 MIRROR = f"{REGISTRY}/{RUN_PREFIX}"
+DURABLE_SDK = f"aws-durable-execution-sdk-python=={version('aws-durable-execution-sdk-python')}\n"
+_SMALL_MACHINE = {
+    "scanImage": "none",
+    "buildRequestsMillicores": "100",
+    "buildRequestsMib": "256",
+    "serviceRequestsMillicores": "100",
+}
 
 
 @pytest.fixture(scope="session")
@@ -51,11 +71,16 @@ def empty_cluster(
             "provisioner": "kubernetes.io/no-provisioner",
         },
         *(_define_volume(tmp_path_factory.mktemp("volume")) for _ in range(3)),
+        {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": {"name": "cluster-autoscaler-status", "namespace": "kube-system"},
+        },
     ]
     programs = tmp_path_factory.mktemp("conda") / "installed"
     servers.install(programs, "coredns")
     Installer(layout).apply(objects)
-    with servers.resolving(server, python_image, programs):
+    with servers.resolving(server, python_image, programs), cert_manager.issuing(server):
         yield server
 
 
@@ -80,7 +105,9 @@ def mirror_keys(
     installer, releases = Installer(layout, MIRROR), tmp_path_factory.mktemp("releases")
     mirrors.write_release_files(installer, releases, python_image)
     mirrors.import_images(installer)
-    wheels = download_wheels(
+    sdk = tmp_path_factory.mktemp("requirements") / "sdk.txt"
+    sdk.write_text(DURABLE_SDK)
+    wheels = download_wheels(sdk, tmp_path_factory.mktemp("wheels")) | download_wheels(
         ROOT / "requirements" / "service.txt", tmp_path_factory.mktemp("wheels"), "--no-deps"
     )
     with serving(tmp_path_factory.mktemp("packages"), HOST_IP) as registries:
@@ -88,5 +115,23 @@ def mirror_keys(
         yield {
             "operatorsMirror": str(releases),
             "imageMirror": MIRROR,
+            "registryInsecureHosts": REGISTRY,
             "buildPythonIndexUrl": registries.mirror("python"),
         }
+
+
+@pytest.fixture(scope="session")
+def workstation(layout: Layout, tmp_path_factory: pytest.TempPathFactory) -> Workstation:  # noqa: F811
+    return Workstation(tmp_path_factory.mktemp("home"), layout.kubeconfig)
+
+
+@pytest.fixture(scope="module")
+def installation(
+    workstation: Workstation, empty_cluster: Server, mirror_keys: dict[str, str], chosen_keys: dict[str, str]
+) -> Iterator[str]:
+    """The output of the first `env up`. Afterwards, `env destroy` must leave only the stores' volumes."""
+    yield workstation.install(_SMALL_MACHINE | mirror_keys | chosen_keys)
+    workstation.run("env", "destroy", "--yes")
+    claims = empty_cluster.call("/api/v1/persistentvolumeclaims")["items"]
+    assert sorted(claim["metadata"]["name"] for claim in claims) == ["registry", "storage"]
+    assert not empty_cluster.call("/apis/apps/v1/deployments")["items"]

@@ -7,32 +7,32 @@ that the stack derives from `imageMirror`. The node does not verify a digest tha
 import re
 from pathlib import Path
 
-import yaml
-
 from components.knative_versions import PINNED_VERSION, load_releases
 from components.manifests import stores
 from components.manifests.image_mirror import mirrored
-from components.manifests.operator_objects import RABBITMQ_IMAGE
-from components.operator_releases import (
-    CERT_MANAGER,
-    CLUSTER_OPERATOR,
-    INSTALLABLE,
-    KNATIVE_OPERATOR,
-    TOPOLOGY_OPERATOR,
-)
+from components.manifests.knative import AUTOSCALED_UNUSED_WORKLOADS
+from components.manifests.operator_objects import RABBITMQ_IMAGE, list_images
+from components.operator_releases import EVENTING_RABBITMQ, INSTALLABLE
 from components.settings.builds import EXECUTOR_IMAGE
 from tests.infrastructure import go, images
 from tests.infrastructure.commands import report, run
 from tests.infrastructure.layout import CACHE
-from tests.knative import cert_manager, gateway, manifests, programs, rabbitmq
+from tests.knative import gateway, manifests, programs, rabbitmq, releases
 from tests.knative.installer import Installer
 from tests.knative.manifests import Manifest
-from tests.knative.programs import OPERATOR, SERVING, Module
+from tests.knative.programs import CLUSTER_OPERATOR, EVENTING, OPERATOR, SERVING, TOPOLOGY_OPERATOR, Module
 
 KANIKO = Module("github.com/osscontainertools/kaniko", "v1.28.3")
 VERSITYGW = Module("github.com/versity/versitygw", "v1.8.0")
 
-_PLACEHOLDER_ACCOUNT = "knative-operator-fake"
+_STARTED_EVENTING_WORKLOADS = (
+    "eventing-controller",
+    "eventing-webhook",
+    "pingsource-mt-adapter",
+    "storage-version-migration-eventing-",
+    *AUTOSCALED_UNUSED_WORKLOADS,
+)
+"""The node has no image for the other workloads, so an installation that starts one does not finish."""
 _KANIKO_VARIABLES = ("HOME=/root", "DOCKER_CONFIG=/kaniko/.docker/")
 _REGISTRY_FILES = {
     "etc/registry.yml": b"version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/registry}}\n",
@@ -41,28 +41,28 @@ _REGISTRY_FILES = {
 
 
 def write_release_files(installer: Installer, folder: Path, python_image: str) -> None:
-    """Write the release files that `eventingDelivery: amqp` needs, and import their images."""
-    cluster_operator, topology_operator = rabbitmq.read_operators(installer)
-    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "cert-manager"}}
-    files = {
-        CERT_MANAGER: [namespace, *cert_manager.define_kinds()],
-        KNATIVE_OPERATOR: _read_knative_operator(installer, python_image),
-        CLUSTER_OPERATOR: cluster_operator,
-        TOPOLOGY_OPERATOR: topology_operator,
+    """Write the operators' release files, and import their images."""
+    files = releases.read_release_files(installer)
+    references = {
+        f"ko://{OPERATOR.path}/cmd/operator": _provide_knative_operator(installer, python_image),
+        f"ko://{OPERATOR.path}/cmd/webhook": installer.provide_image(
+            OPERATOR, "cmd/webhook", "operator-webhook"
+        ),
+        **rabbitmq.provide_operator_image(installer, CLUSTER_OPERATOR),
+        **rabbitmq.provide_operator_image(installer, TOPOLOGY_OPERATOR),
     }
-    for key, objects in files.items():
-        (path,) = INSTALLABLE[key].paths
-        (folder / path).parent.mkdir(parents=True)
-        (folder / path).write_bytes(_dump(objects))
+    if "rabbitmq-broker.yaml" in files:
+        _import_eventing_rabbitmq(installer, files["rabbitmq-broker.yaml"], files["rabbitmq-source.yaml"])
+        _import_knative(installer, EVENTING, _STARTED_EVENTING_WORKLOADS)
+    releases.write_mirror(
+        folder, {name: manifests.shrink(objects, references) for name, objects in files.items()}
+    )
 
 
 def import_images(installer: Installer) -> None:
     """Import the images that the stack itself names: Serving, RabbitMQ, Kaniko and the stores."""
     layout = installer.layout
-    for image in set(load_releases()[PINNED_VERSION]["serving"].images.values()):
-        if match := re.search(r"/cmd/(controller|webhook|autoscaler|activator|queue)@", image):
-            program = programs.build(SERVING, f"cmd/{match[1]}", f"serving-{match[1]}")
-            images.import_program(layout, _name(installer, image), program)
+    _import_knative(installer, SERVING)
     rabbitmq.provide_server_image(layout, _name(installer, RABBITMQ_IMAGE))
     executor = images.create_archive({"kaniko/executor": _build(KANIKO, "executor").read_bytes()})
     images.import_layers(
@@ -72,6 +72,46 @@ def import_images(installer: Installer) -> None:
     layers = [_read_debian_tools(), images.create_archive({**_REGISTRY_FILES, **storage})]
     for image in stores.IMAGES.values():  # only the registry's pod uses the entry point
         images.import_layers(layout, _name(installer, image), layers, "/entrypoint")
+
+
+def _import_knative(installer: Installer, module: Module, workloads: tuple[str, ...] = ()) -> None:
+    """Build and import the images of Serving or Eventing: those of `workloads`, or else all."""
+    part = module.path.rpartition("/")[2]
+    released = load_releases()[PINNED_VERSION][part].images
+    for image in {released[key] for key in released if not workloads or key.partition("/")[0] in workloads}:
+        path, package = re.search(r"(knative\.dev/\w+)/(.+)@", image).groups()
+        name = package.rpartition("/")[2]
+        if path == module.path:
+            program = programs.build(module, package, f"{part}-{name}")
+        else:  # The migration Jobs' program is in a library.
+            program = programs.build(SERVING.find_dependency(path), package, name)
+        images.import_program(installer.layout, _name(installer, image), program)
+
+
+def _import_eventing_rabbitmq(installer: Installer, broker: list[Manifest], source: list[Manifest]) -> None:
+    operator, folder = INSTALLABLE[EVENTING_RABBITMQ], releases.EVENTING_RABBITMQ_FOLDER
+    labels = (manifest["metadata"].get("labels", {}) for manifest in broker)
+    found = {label.get("rabbitmq.eventing.knative.dev/release") for label in labels} - {None}
+    assert found == {operator.release.removeprefix("knative-")}, f"{folder} does not have {operator.release}"
+    for image in set(list_images(operator, [*broker, *source])):
+        package = re.search(r"eventing-rabbitmq/cmd/([\w/]+)", image)[1]
+        images.import_program(installer.layout, _name(installer, image), folder / package.replace("/", "-"))
+
+
+def _provide_knative_operator(installer: Installer, python_image: str) -> str:
+    """Import the operator's image. It has the released manifests of Serving and Eventing."""
+    (kourier,) = releases.read_knative("kourier")
+    released = releases.read_knative("serving") | releases.read_knative("eventing")
+    data = {path: manifests.shrink(objects) for path, objects in released.items()}
+    data[kourier] = gateway.define_objects(python_image)
+    files = {f"kodata/{path}": manifests.dump(objects) for path, objects in data.items()}
+    image = f"localhost/knative-operator:{OPERATOR.version}"
+    program = programs.build(OPERATOR, "cmd/operator", "operator-operator")
+    layer = images.create_archive({"program": program.read_bytes(), **files})
+    images.import_layers(
+        installer.layout, _name(installer, image), [layer], "/program", ["KO_DATA_PATH=/kodata"]
+    )
+    return image
 
 
 def _name(installer: Installer, image: str) -> str:
@@ -103,38 +143,3 @@ def _read_debian_tools() -> bytes:
         )
         partial.replace(archive)
     return archive.read_bytes()
-
-
-def _read_knative_operator(installer: Installer, python_image: str) -> list[Manifest]:
-    """Return the operator's objects. Its image has Serving's released manifests, with reduced requests."""
-    source, version = OPERATOR.download(), load_releases()[PINNED_VERSION]["serving"].version
-    released = source / "cmd" / "operator" / "kodata" / "knative-serving" / version
-    data = {
-        f"kodata/knative-serving/{version}/{name}": _dump([*manifests.adapt(manifests.parse(text), {})])
-        for name in ("1-serving-crds.yaml", "2-serving-core.yaml")
-        for text in [(released / name).read_text()]
-    }
-    data[f"kodata/ingress/{PINNED_VERSION}/kourier/kourier.yaml"] = _dump(
-        gateway.define_objects(python_image)
-    )
-    image = f"localhost/knative-operator:{OPERATOR.version}"
-    program = programs.build(OPERATOR, "cmd/operator", "operator-operator")
-    layer = images.create_archive({"program": program.read_bytes(), **data})
-    images.import_layers(
-        installer.layout, _name(installer, image), [layer], "/program", ["KO_DATA_PATH=/kodata"]
-    )
-    references = {
-        f"ko://{OPERATOR.path}/cmd/operator": image,
-        f"ko://{OPERATOR.path}/cmd/webhook": installer.provide_image(
-            OPERATOR, "cmd/webhook", "operator-webhook"
-        ),
-    }
-    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "knative-operator"}}
-    # This kustomization binds the aggregated roles to a placeholder. The release file binds the operator.
-    objects = installer.kustomize(source / "config" / "default")
-    real = [item for item in objects if item["metadata"]["name"] != _PLACEHOLDER_ACCOUNT]
-    return [namespace, *manifests.adapt(real, {**references, _PLACEHOLDER_ACCOUNT: "knative-operator"})]
-
-
-def _dump(objects: list[Manifest]) -> bytes:
-    return yaml.dump_all(objects, Dumper=getattr(yaml, "CSafeDumper", yaml.SafeDumper)).encode()
