@@ -270,9 +270,11 @@ def test_scans_by_digest_and_logs_sbom(world):
     data, log = run_with_scanner(world, BUILT)
     assert (data["status"], data["scan"]["status"], json.loads(log)) == ("success", "complete", SBOM)
     assert [finding["id"] for finding in data["scan"]["findings"]] == ["CVE-1"]
+    scan_image = f"image --skip-db-update registry.example/knative-lambdas@{DIGEST}"
     assert (world.folder / "calls").read_text().splitlines() == [
-        f"image --format json --output report.json registry.example/knative-lambdas@{DIGEST}",
-        f"image --format cyclonedx --output sbom.json registry.example/knative-lambdas@{DIGEST}",
+        "image --download-db-only",
+        f"{scan_image} --format json --output report.json",
+        f"{scan_image} --format cyclonedx --output sbom.json",
     ]
 
 
