@@ -45,6 +45,8 @@ ACCOUNT: Final = "knative-lambda"
 CREDENTIAL: Final = "credential"
 """The key of each store's Secret: the registry's htpasswd file, or the storage's secret access key."""
 NODE_PORT_ANNOTATION: Final = "build.notifi.network/node-port"
+REQUESTS_MILLICORES: Final = 100
+"""A busy node divides its CPU time by the pods' requests, and each build requests 600 millicores."""
 
 _PORTS: Final[Mapping[str, int]] = {REGISTRY: 5000, STORAGE: 7070}
 _DATA: Final = "/data"
@@ -65,6 +67,8 @@ class StoresArgs:
     storage_class: str = ""
     """StorageClass of the volumes. If empty, the cluster's default is used."""
     image_mirror: str = ""
+    requests_millicores: int = REQUESTS_MILLICORES
+    """CPU request of each store."""
 
     @property
     def namespace(self) -> str:
@@ -136,13 +140,13 @@ def network_policy(store: str, args: StoresArgs) -> Manifest:
 
 def deployment(store: str, args: StoresArgs, secret_version: Any) -> Manifest:
     """Return a store's Deployment. Its pod restarts when `secret_version` changes."""
-    labels = platform_labels(store)
+    labels, cpu = platform_labels(store), args.requests_millicores
     container = {
         "name": store,
         "image": mirrored(IMAGES[store], args.image_mirror),
         "ports": [{"containerPort": _PORTS[store], "protocol": "TCP"}],
         "readinessProbe": {"tcpSocket": {"port": _PORTS[store]}, "periodSeconds": 3},
-        "resources": resources(("10m", "64Mi"), ("1000m", "512Mi")),
+        "resources": resources((f"{cpu}m", "64Mi"), (f"{max(cpu, 1000)}m", "512Mi")),
         "securityContext": restricted(),
         **(_configure_registry() if store == REGISTRY else _configure_storage(args.buckets)),
     }
@@ -166,7 +170,14 @@ def deployment(store: str, args: StoresArgs, secret_version: Any) -> Manifest:
 
 
 def forwarder(args: StoresArgs) -> Manifest:
-    """Return the DaemonSet that makes the registry available on each node's loopback address."""
+    """Return the DaemonSet that makes the registry available on each node's loopback address.
+
+    Updates do not wait for it, because one node that is full or not ready would block them. They wait for the
+    pods that pull through it.
+    """
+    # Each Fargate pod is a node of its own, which runs no DaemonSets.
+    no_fargate = {"key": "eks.amazonaws.com/compute-type", "operator": "NotIn", "values": ["fargate"]}
+    nodes = {"nodeSelectorTerms": [{"matchExpressions": [no_fargate]}]}
     labels = platform_labels(FORWARDER)
     listener = f"TCP4-LISTEN:{args.node_port},bind=127.0.0.1,reuseaddr,fork"
     container = {
@@ -174,7 +185,7 @@ def forwarder(args: StoresArgs) -> Manifest:
         "image": mirrored(IMAGES[FORWARDER], args.image_mirror),
         "command": ["socat", listener, f"TCP:{registry_address(args.namespace)}"],
         "readinessProbe": {"tcpSocket": {"host": "127.0.0.1", "port": args.node_port}, "periodSeconds": 5},
-        "resources": resources(("5m", "16Mi"), ("1000m", "128Mi")),
+        "resources": resources(("25m", "16Mi"), ("1000m", "128Mi")),
         "securityContext": restricted(),
     }
     pod = {
@@ -182,13 +193,19 @@ def forwarder(args: StoresArgs) -> Manifest:
         "hostNetwork": True,
         "dnsPolicy": "ClusterFirstWithHostNet",
         "nodeSelector": {"kubernetes.io/os": "linux"},
+        "affinity": {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": nodes}},
         "tolerations": [{"operator": "Exists", "effect": "NoSchedule"}],
         "terminationGracePeriodSeconds": 5,
         "containers": [container],
     }
-    spec = {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}}
+    spec = {
+        "selector": {"matchLabels": labels},
+        # With the default of one pod, one unusable node would stop the rollout.
+        "updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": "50%"}},
+        "template": {"metadata": {"labels": labels}, "spec": pod},
+    }
     metadata = platform_meta(
-        FORWARDER, args.namespace, FORWARDER, {NODE_PORT_ANNOTATION: str(args.node_port)}
+        FORWARDER, args.namespace, FORWARDER, {**NO_WAIT, NODE_PORT_ANNOTATION: str(args.node_port)}
     )
     return manifest_of("apps/v1", "DaemonSet", metadata, spec=spec)
 

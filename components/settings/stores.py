@@ -37,6 +37,8 @@ class StoresSettings(Group):
 
     Default: the cluster's default StorageClass.
     """
+    stores_requests_millicores: int = setting(values.within(10, 4000), manifests.REQUESTS_MILLICORES)
+    """CPU request of each store, in millicores. Raise it if the stores respond slowly during builds."""
     stores_node_port: int = setting(values.within(1024, 65535), _NODE_PORT)
     """Port on each node's loopback address from which the node pulls the images of the in-cluster registry.
 

@@ -198,6 +198,7 @@ TABLE = {
     "storageVersionDays": (30, "4"),
     "stores": ("external", "external"),
     "storesNodePort": (5001, "5002"),
+    "storesRequestsMillicores": (100, "250"),
     "storesStorageClass": ("", "fast"),
     "storesVolumeGib": (10, "50"),
     "subscriberUri": ("", "http://127.0.0.1:1"),

@@ -65,6 +65,22 @@ def test_functions_cannot_connect_to_the_storage():
     assert peer["podSelector"]["matchExpressions"][0]["values"] == ["build", "service"]
 
 
+@pytest.mark.parametrize("store", [stores.REGISTRY, stores.STORAGE])
+@pytest.mark.parametrize(
+    ("keys", "cpu"), [({}, ["100m", "1000m"]), ({"storesRequestsMillicores": "1500"}, ["1500m", "1500m"])]
+)
+def test_cpu_request_of_stores_stays_within_the_limit(store, keys, cpu):
+    deployment = stores.deployment(store, component_args.stores(parse_without_aws(**keys)), "1")
+    (container,) = deployment["spec"]["template"]["spec"]["containers"]
+    assert [container["resources"][kind]["cpu"] for kind in ("requests", "limits")] == cpu
+
+
+def test_unusable_nodes_do_not_block_updates():
+    forwarder = stores.forwarder(component_args.stores(parse_without_aws()))
+    assert forwarder["metadata"]["annotations"]["pulumi.com/skipAwait"] == "true"
+    assert '"NotIn", "values": ["fargate"]' in json.dumps(forwarder["spec"]["template"]["spec"]["affinity"])
+
+
 def test_registry_password_hash_is_valid_and_stable():
     line = _render_htpasswd("password")
     assert bcrypt.checkpw(b"password", line.strip().partition(":")[2].encode())
