@@ -95,6 +95,7 @@ def stores(args: PlatformSettings) -> StoresArgs | None:
         node_port=options.stores_node_port if args.runs_registry else 0,
         volume_gib=options.stores_volume_gib,
         storage_class=options.stores_storage_class,
+        requests_millicores=options.stores_requests_millicores,
         image_mirror=args.installation.image_mirror,
     )
 
