@@ -9,6 +9,7 @@ module sets its interval. The tasks:
 - store the invocation records that pods have sent
 - detect drift
 - rescan deployed images
+- delete unused images
 - reject expired plans
 - delete expired stages
 - check that network policies are enforced
@@ -20,6 +21,7 @@ minutes after their deadline, stores missing revision code, and finds unsent eve
 stacks. Later sweeps read those that have changed.
 """
 
+import datetime
 from collections.abc import Callable
 
 from automation.app import Automation
@@ -33,6 +35,7 @@ from automation.background.environment_checks import (
     TopologyRetries,
 )
 from automation.background.health_monitor import FAILURE_CHECK_SECONDS, MAX_SCAN_INTERVAL_SECONDS
+from automation.background.image_cleanup import ImageCleanup
 from automation.background.image_scanner import SCAN_SECONDS, ImageScanner
 from automation.background.log_collector import LOCAL_LOG_SECONDS, LOG_SECONDS
 from automation.background.task_failures import SHARE_SECONDS
@@ -59,6 +62,7 @@ from automation.runs.receiver import HISTORY_SECONDS
 from automation.settings import AutomationSettings
 from automation.stack_cleanup import CLEANUP_SECONDS, EXPIRY_SECONDS, StackCleanup
 from automation.stages import manager as stage_manager
+from components.manifests import registry_garbage
 from monitor.events import Message
 
 
@@ -95,6 +99,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
     from automation.adapters.kubernetes.subscriptions import KubernetesSubscriptions
     from automation.adapters.kubernetes.task_cursor import KubernetesTaskCursor
     from automation.adapters.kubernetes.token_storage import KubernetesTokenStorage
+    from automation.adapters.kubernetes.workloads import KubernetesWorkloads
     from automation.adapters.observability import Loki, PrometheusCalls
     from automation.adapters.s3 import ConditionalWriteCheck, S3Objects, S3Store
     from automation.builds import preparation
@@ -133,6 +138,7 @@ def connect(settings: AutomationSettings, tracer: Tracer = NULL_TRACER) -> Depen
         else None,
         token_storage=KubernetesTokenStorage(settings),
         secret_storage=KubernetesSecretStorage(settings),
+        workloads=KubernetesWorkloads(settings),
         not_durable=ConditionalWriteCheck(settings).unsupported_reason,
     )
 
@@ -218,6 +224,22 @@ def create_image_scanner(
     )
 
 
+def create_image_cleanup(deps: Dependencies) -> ImageCleanup:
+    """Return the task that deletes unused images."""
+    assert deps.workloads is not None
+    return ImageCleanup(
+        grace_period=datetime.timedelta(minutes=deps.settings.registry_options.unused_image_minutes),
+        stacks=deps.stacks,
+        objects=deps.objects,
+        registry=deps.images,
+        own_images=deps.own_images,
+        built_images=deps.built_images,
+        plans=deps.plans,
+        workloads=deps.workloads,
+        clock=deps.clock,
+    )
+
+
 def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[PeriodicTask]:
     """Return the tasks that run without an event."""
     settings, clock = deps.settings, deps.clock
@@ -279,6 +301,9 @@ def _periodic_tasks(automation: Automation, deps: Dependencies) -> list[Periodic
                 SCANS, create_image_scanner(deps, automation.process_observation).run_once, SCAN_SECONDS
             )
         )
+    if minutes := settings.registry_options.unused_image_minutes:
+        seconds = registry_garbage.interval_seconds(minutes)
+        tasks.append(PeriodicTask("unused images", create_image_cleanup(deps).run_once, seconds))
     if isinstance(deps.calls, InvocationCounter):
         tasks.append(PeriodicTask("calls", deps.calls.run_once, SAMPLE_SECONDS))
     if deps.topology:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from automation.approval_gate_tracker import ApprovalGates
+from automation.background.image_cleanup import OwnImages, Workloads
 from automation.builds.archive import Archive, BuiltImages
 from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.preparation import Wrappers
@@ -120,6 +121,7 @@ class Dependencies:
     """Function logs that another system collects. None means that the control plane stores them."""
     token_storage: TokenStorage | None = None
     secret_storage: SecretStorage | None = None
+    workloads: Workloads | None = None
     system: System = REAL
     """Clocks, sleep, threads and locks."""
     not_durable: Callable[[], str] = lambda: ""
@@ -134,6 +136,7 @@ class Dependencies:
         self.build_queue = BuildQueueReader(self.builds, settings.build_limits, clock)
         self.build_slots = BuildSlots(self.builds, self.build_queue, clock, system)
         self.built_images = BuiltImages(objects)
+        self.own_images = OwnImages(objects, settings)
         self.function_list = FunctionList(self.stacks, clock, system)
         self.plans = PendingPlanIndex(objects, self.stacks, clock, system)
         self.gates = ApprovalGates(settings.gates, self.plans)
@@ -173,6 +176,7 @@ class Dependencies:
             self.revision_code,
             self.invocation_history,
             self.built_images,
+            self.own_images,
             self.gates,
         )
         """Observers that record something about each update."""
@@ -205,6 +209,7 @@ class Dependencies:
             self.calls,
             self.token_storage,
             self.secret_storage,
+            self.workloads,
         ]
         for client in filter(None, (*clients, self.dead_letters, *self._cursors)):
             client.close()

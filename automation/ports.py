@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import IO, Any, Final, NamedTuple, Protocol
 
-from automation.errors import StackBusy
+from automation.errors import DependencyUnavailable, StackBusy
 from automation.events.model import EventMeta
 from automation.functions import serialization
 from automation.functions.plan_model import Step
@@ -343,6 +343,14 @@ class Topology(Protocol):
         """Close all connections."""
 
 
+class TaggedImage(NamedTuple):
+    """The image that a tag names."""
+
+    digest: str
+    children: tuple[str, ...] = ()
+    """Digests of the images in an index."""
+
+
 class ImageRegistry:
     """The registry that images are pushed to. Methods take seconds and raise DependencyUnavailable.
 
@@ -372,6 +380,14 @@ class ImageRegistry:
         Raises NotReplaceable if a full build is needed.
         """
         raise NotReplaceable("no registry is configured")
+
+    def list_tags(self) -> Mapping[str, TaggedImage]:
+        """Return all tags in the repository of functions' images."""
+        raise DependencyUnavailable("this registry cannot list images")
+
+    def delete_image(self, digest: str) -> None:
+        """Delete an image and its tags from the repository of functions' images, if it exists."""
+        raise DependencyUnavailable("this registry cannot delete images")
 
     def close(self) -> None:
         """Release connections. The registry cannot be used afterwards."""

@@ -4,7 +4,7 @@ import json
 import logging
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import IO, Any, Final
 
@@ -25,9 +25,9 @@ from automation.adapters.registry_client import (
     read_docker_auth,
 )
 from automation.errors import DependencyUnavailable
-from automation.ports import ImageRegistry
+from automation.ports import ImageRegistry, TaggedImage
 from automation.settings import AutomationSettings
-from automation.source.image_layers import PushedImage
+from automation.source.image_layers import PushedImage, digest_of
 from components.manifests import aws_regions
 from components.manifests import ecr_lifecycle as manifests
 from components.manifests.aws_regions import Cloud
@@ -76,6 +76,17 @@ class OciRegistry(ImageRegistry):
 
     def push_code(self, image: str, reused: str, context: IO[bytes]) -> PushedImage:
         return code_layer.push(self._repository(ImageName.parse(image).repository), reused, image, context)
+
+    def list_tags(self) -> Mapping[str, TaggedImage]:
+        repository, images = self._repository(self._settings.repository), {}
+        for tag in repository.list_tags():
+            if manifest := repository.raw_manifest(tag):
+                children = tuple(child["digest"] for child in manifest.fields.get("manifests") or ())
+                images[tag] = TaggedImage(digest_of(manifest.body), children)
+        return images
+
+    def delete_image(self, digest: str) -> None:
+        self._repository(self._settings.repository).delete_manifest(digest)
 
     def close(self) -> None:
         self._http.clear()

@@ -32,6 +32,7 @@ PUSH_TIMEOUT: Final = urllib3.Timeout(connect=2, read=60)
 DOCKER_HUB: Final = "docker.io"
 DOCKER_HUB_API: Final = "registry-1.docker.io"
 _PARAMETER: Final = re.compile(r'(\w+)="([^"]*)"')
+_NEXT_PAGE: Final = re.compile(r'<([^>]*)>; *rel="?next')
 _MAX_ERROR_CHARACTERS: Final = 300
 _CHUNK_BYTES: Final = 1024 * 1024
 
@@ -111,6 +112,22 @@ class Repository:
         return PushedImage(
             digest=digest, image_bytes=sum(int(descriptor["size"]) for descriptor in descriptors) or None
         )
+
+    def list_tags(self) -> Iterator[str]:
+        """Yield all tags. A missing repository has none. Raises DependencyUnavailable."""
+        response = self._request("GET", "tags/list")
+        if response.status == 404:
+            return
+        while True:
+            yield from _parse_json(response, (200,)).get("tags") or ()
+            next_page = _NEXT_PAGE.search(response.headers.get("Link", ""))
+            if next_page is None:
+                return
+            response = self._request("GET", f"tags/list?{urlsplit(next_page[1]).query}")
+
+    def delete_manifest(self, digest: str) -> None:
+        """Delete a manifest and its tags, if it exists. Raises DependencyUnavailable."""
+        _check_status(self._request("DELETE", f"manifests/{digest}"), (202, 404))
 
     def config(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
         """Return the configuration of an image. Raises DependencyUnavailable."""

@@ -13,6 +13,7 @@ from automation.events import model
 from automation.events.model import Event, FunctionId
 from automation.functions.state import Build, BuildStatus, BuiltImage, FunctionState
 from automation.ports import ByteStream, ObjectStore
+from automation.source.image_layers import MAX_REUSE_AGE
 from kn_common.state_storage.system import REAL, System
 
 # Build statuses in lists and in the REST API.
@@ -319,14 +320,16 @@ class BuiltImages:
         """Return a tenant's latest image whose base layers have this hash."""
         try:
             body = self._objects.get(_key(third_party_id, below_code))
-            if body is None:
-                return None
-            record = json.loads(body)
-            began_at = datetime.datetime.fromisoformat(record["began_at"])
-            return BuiltImage(below_code=below_code, began_at=began_at, image=record["image"])
+            return None if body is None else _parse_built_image(body, below_code)
         except (PlatformError, ValueError, KeyError) as error:
             _LOG.warning("failed to look up earlier images", extra={"kl_error": str(error)})
             return None
+
+    def list_reusable(self, now: datetime.datetime) -> list[str]:
+        """Return the images of all tenants that builds may still reuse. Raises DependencyUnavailable."""
+        bodies = filter(None, map(self._objects.get, self._objects.keys(f"{_IMAGES_FOLDER}/")))
+        images = (_parse_built_image(body, "") for body in bodies)
+        return [built.image for built in images if now - built.began_at < MAX_REUSE_AGE]
 
     def before(self, old: FunctionState, new: FunctionState) -> None:
         """See UpdateObserver."""
@@ -341,6 +344,12 @@ class BuiltImages:
             self._objects.put(_key(new.function.third_party_id, built.below_code), body, "application/json")
         except PlatformError as error:
             _LOG.warning("failed to record an image for reuse", extra={"kl_error": str(error)})
+
+
+def _parse_built_image(body: bytes, below_code: str) -> BuiltImage:
+    record = json.loads(body)
+    began_at = datetime.datetime.fromisoformat(record["began_at"])
+    return BuiltImage(below_code=below_code, began_at=began_at, image=record["image"])
 
 
 def _key(third_party_id: str, base_layers_hash: str) -> str:

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from components.manifests import registry_garbage
 from components.manifests.containers import (
     NO_API_ACCESS,
     from_secret,
@@ -69,6 +70,10 @@ class StoresArgs:
     image_mirror: str = ""
     requests_millicores: int = REQUESTS_MILLICORES
     """CPU request of each store."""
+    unused_image_minutes: int = 0
+    """Grace period of unused images. If 0, the registry collects no garbage."""
+    cache_repository: str = ""
+    """Repository that holds nothing but cached layers, which expire. Optional."""
 
     @property
     def namespace(self) -> str:
@@ -148,7 +153,7 @@ def deployment(store: str, args: StoresArgs, secret_version: Any) -> Manifest:
         "readinessProbe": {"tcpSocket": {"port": _PORTS[store]}, "periodSeconds": 3},
         "resources": resources((f"{cpu}m", "64Mi"), (f"{max(cpu, 1000)}m", "512Mi")),
         "securityContext": restricted(),
-        **(_configure_registry() if store == REGISTRY else _configure_storage(args.buckets)),
+        **(_configure_registry(args) if store == REGISTRY else _configure_storage(args.buckets)),
     }
     pod = {
         **NO_API_ACCESS,
@@ -214,7 +219,7 @@ def _address(store: str, namespace: str) -> str:
     return f"{store}.{namespace}.svc.cluster.local:{_PORTS[store]}"
 
 
-def _configure_registry() -> Manifest:
+def _configure_registry(args: StoresArgs) -> Manifest:
     environment = {
         "REGISTRY_HTTP_ADDR": f":{_PORTS[REGISTRY]}",
         "REGISTRY_LOG_LEVEL": "warn",
@@ -225,7 +230,10 @@ def _configure_registry() -> Manifest:
         "OTEL_TRACES_EXPORTER": "none",
     }
     mounts = [{"name": "data", "mountPath": _DATA}, read_only(CREDENTIAL, "/auth")]
-    return {"env": variables(environment), "volumeMounts": mounts}
+    container = {"env": variables(environment), "volumeMounts": mounts}
+    if not args.unused_image_minutes:
+        return container
+    return registry_garbage.add_collection(container, args.unused_image_minutes, args.cache_repository)
 
 
 def _configure_storage(buckets: Sequence[str]) -> Manifest:

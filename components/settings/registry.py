@@ -90,6 +90,13 @@ class RegistrySettings(Group):
 
     Type: list of `host[:port]`.
     """
+    unused_image_minutes: int = setting(
+        values.within(0, 525_600), 0, variable="REGISTRY_UNUSED_IMAGE_MINUTES"
+    )
+    """In-cluster registry only. Minutes after which the image of a build is deleted if nothing uses it.
+
+    0 keeps all images and cached layers. New stacks have 1440. Other registries ignore the key.
+    """
     kms_key_arn: str = setting(values.kms_key_arn, "")
     """ECR only. KMS key that encrypts the repositories.
 
@@ -133,6 +140,12 @@ class RegistrySettings(Group):
 
     Default: the value of `registryPullConfig`.
     """
+
+    @property
+    def expiring_repository(self) -> str:
+        """The repository of cached layers, or an empty string if it also holds images."""
+        is_shared = self.cache_repository in (self.repository, self.service_repository)
+        return "" if is_shared else self.cache_repository
 
     def variables(self) -> dict[str, str]:
         """Return the control plane's environment variables. Those for new repositories are only for ECR."""

@@ -24,11 +24,22 @@ from tests import image_registry
 from tests.automation.environments import settings
 from tests.automation.source.projects import context
 from tests.automation.tables import cases, expect_error
+from tests.tinyserver import Response, TinyServer
 from tests.waiting import wait_for
 
 MANIFEST = json.dumps({"config": {"size": 100}, "layers": [{"size": 2000}, {"size": 30000}]}).encode()
 IMAGE, INDEX = PushedImage(digest=digest_of(MANIFEST), image_bytes=32100), b'{"manifests": []}'
 ANN, INSECURE = "YW5uOnBhc3M=", {"INSECURE_REGISTRY": "true"}
+
+
+def test_lists_tags_of_all_pages():
+    with TinyServer() as server, urllib3.PoolManager() as http:
+        link = {"Link": '</v2/f/tags/list?n=1&last=a>; rel="next"'}
+        server.answers += [Response(200, {"tags": ["a"]}, link), Response(200, {"tags": ["b"]})]
+        repository = Repository(http, f"127.0.0.1:{server.port}", "f", dict, insecure=True)
+
+        assert list(repository.list_tags()) == ["a", "b"]
+        assert server.requests[1].query == {"n": "1", "last": "a"}
 
 
 def oci(faults, **values):

@@ -1,0 +1,190 @@
+"""Deletes the images of builds from the in-cluster registry once nothing uses them.
+
+Only the platform's own builds are candidates. A tag's name does not prove who pushed it, so each build's tag
+and digest are recorded in the bucket. The digest also finds an image whose tag a later build has taken.
+
+An image is in use if its tag or digest appears anywhere in a function's record, a pending event or a
+workload. Searching their text covers every field, including those of later releases. The sources cannot be
+read at one instant, so an image must be unused in every pass for the whole grace period. A pass that cannot
+read one of them deletes nothing.
+
+Deletion removes only the manifest. `components.manifests.registry_garbage` frees the layers.
+"""
+
+import datetime
+import json
+import logging
+import re
+from collections.abc import Callable, Iterator, Mapping, Set
+from typing import Final, Protocol
+
+from automation.builds.archive import BuiltImages
+from automation.errors import DependencyUnavailable, PlatformError
+from automation.events.model import Event
+from automation.functions import serialization
+from automation.functions.state import FunctionState
+from automation.pending_plan_index import PendingPlanIndex
+from automation.periodic_tasks import ShouldStop
+from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
+from automation.settings import AutomationSettings
+from components import naming
+
+_OWN_FOLDER: Final = "builds/own-images/"
+"""Has an empty object for each tag and digest that a build has pushed."""
+_UNUSED_KEY: Final = "builds/unused-images.json"
+"""Maps each unused digest to the time of the first pass that found it unused."""
+_DIGEST_PREFIX: Final = "sha256:"
+_REFERENCE: Final = re.compile(r"sha256:[0-9a-f]{64}|[\w.-]+")
+"""Matches every word that could be a digest or a tag."""
+_LOG: Final = logging.getLogger(__name__)
+
+
+class Workloads(Protocol):
+    """The objects in the functions' namespace that can start containers."""
+
+    def list_all(self) -> Iterator[Json]:
+        """Yield all Knative Revisions, Jobs and pods. Raises DependencyUnavailable."""
+
+    def close(self) -> None:
+        """Close the connections."""
+
+
+class OwnImages:
+    """Records the tags and digests of the platform's builds. A thread-safe UpdateObserver."""
+
+    def __init__(self, objects: ObjectStore, settings: AutomationSettings) -> None:
+        self._objects = objects
+        self._settings = settings
+
+    def before(self, old: FunctionState, new: FunctionState) -> None:
+        """See UpdateObserver."""
+
+    def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
+        """See UpdateObserver. The next pass of the cleanup adds what this fails to record."""
+        if not self._settings.registry_options.unused_image_minutes:
+            return
+        try:
+            self.add(self.find_in(new) - self.find_in(old))
+        except PlatformError as error:
+            _LOG.warning("failed to record an image for cleanup", extra={"kl_error": error.message})
+
+    def find_in(self, state: FunctionState) -> set[str]:
+        """Return the tags and digests of the images that the platform has built for a function."""
+        settings, build, function = self._settings, state.build, state.function
+        images = [build.image, f"{settings.image_repository}@{build.digest}"] if build else []
+        for deployment in state.deployments:
+            if deployment.content_hash:  # a deployment has only the digest
+                parts = function.third_party_id, function.parser_id, deployment.content_hash
+                tagged = naming.image_uri(
+                    settings.registry, settings.repository, *parts, isolated=settings.tenants.isolation
+                )
+                images += [deployment.image, tagged]
+        own = re.compile(rf"{re.escape(settings.image_repository)}[:@]({_REFERENCE.pattern})")
+        return {match[1] for image in images if (match := own.fullmatch(image))}
+
+    def list_all(self) -> set[str]:
+        """Return the recorded tags and digests. Raises DependencyUnavailable."""
+        return {key.removeprefix(_OWN_FOLDER) for key in self._objects.keys(_OWN_FOLDER)}
+
+    def add(self, references: Set[str]) -> None:
+        """Record tags and digests. Raises DependencyUnavailable."""
+        for reference in sorted(references):
+            self._objects.put(_OWN_FOLDER + reference, b"", "text/plain")
+
+    def forget(self, reference: str) -> None:
+        """Remove the record of a tag or a digest. Raises DependencyUnavailable."""
+        self._objects.delete(_OWN_FOLDER + reference)
+
+
+class ImageCleanup:
+    """The periodic task. Replicas may run it at the same time."""
+
+    def __init__(
+        self,
+        *,
+        grace_period: datetime.timedelta,
+        stacks: DeploymentEngine,
+        objects: ObjectStore,
+        registry: ImageRegistry,
+        own_images: OwnImages,
+        built_images: BuiltImages,
+        plans: PendingPlanIndex,
+        workloads: Workloads,
+        clock: Callable[[], datetime.datetime],
+    ) -> None:
+        self._grace_period = grace_period
+        self._stacks = stacks
+        self._objects = objects
+        self._registry = registry
+        self._own_images = own_images
+        self._built_images = built_images
+        self._plans = plans
+        self._workloads = workloads
+        self._clock = clock
+
+    def run_once(self, should_stop: ShouldStop = lambda: False) -> int:
+        """Delete the images whose grace period is over. Return their number. Raises DependencyUnavailable."""
+        # The candidates are listed before their users, so an image that is pushed meanwhile is no candidate.
+        own, tags = self._own_images.list_all(), self._registry.list_tags()
+        digests = {tags[tag].digest for tag in own & tags.keys()} | set(filter(_is_digest, own))
+        used, references = set[str](), own | digests
+        for text, built in self._read_users():
+            if should_stop():
+                return 0
+            used |= references.intersection([*_REFERENCE.findall(text), *built])
+            self._own_images.add(built - own)
+        for tag, image in tags.items():
+            if tag in used or tag not in own:
+                used |= {image.digest, *image.children}
+
+        expired = self._start_grace_periods(digests - used)
+        for digest in expired:
+            self._registry.delete_image(digest)
+            _LOG.info("deleted unused image", extra={"kl_image": digest})
+            self._own_images.forget(digest)
+        remaining_tags = {tag for tag, image in tags.items() if image.digest not in expired}
+        for reference in sorted(own - used - remaining_tags - digests):
+            self._own_images.forget(reference)
+        return len(expired)
+
+    def _read_users(self) -> Iterator[tuple[str, Set[str]]]:
+        """Yield each text that can keep an image, with the images that it proves to be the platform's."""
+        for stack in self._stacks.list_stacks():
+            snapshot = self._stacks.outputs(stack.name)
+            try:
+                state = snapshot.state()
+            except serialization.UnreadableRecord as error:
+                raise DependencyUnavailable(
+                    f"no images are deleted while the record of stack {stack.name} is unreadable"
+                ) from error
+            if state is None:
+                continue
+            # The replies to earlier events name images that the function no longer needs.
+            record = {**json.loads(snapshot.outputs[serialization.RECORD]), "handled": None}
+            pending = self._plans.read_event(state.parked.plan_id) if state.parked else None
+            yield json.dumps(record) + (pending or b"").decode(), self._own_images.find_in(state)
+        yield " ".join(self._built_images.list_reusable(self._clock())), frozenset()
+        for workload in self._workloads.list_all():
+            yield json.dumps(workload), frozenset()
+
+    def _start_grace_periods(self, unused: Set[str]) -> list[str]:
+        """Record since when these digests are unused, and return those whose grace period is over."""
+        now, previous = self._clock(), _parse_times(self._objects.get(_UNUSED_KEY))
+        unused_since = {digest: previous.get(digest, now) for digest in sorted(unused)}
+        if unused_since != previous:
+            body = json.dumps({digest: since.isoformat() for digest, since in unused_since.items()})
+            self._objects.put(_UNUSED_KEY, body.encode(), "application/json")
+        return [digest for digest, since in unused_since.items() if now - since >= self._grace_period]
+
+
+def _is_digest(reference: str) -> bool:
+    return reference.startswith(_DIGEST_PREFIX)
+
+
+def _parse_times(body: bytes | None) -> Mapping[str, datetime.datetime]:
+    """Parse the times by digest. If they are invalid, all grace periods start again."""
+    try:
+        times = dict(json.loads(body or b"{}"))
+        return {digest: datetime.datetime.fromisoformat(text) for digest, text in times.items()}
+    except (ValueError, TypeError):
+        return {}
