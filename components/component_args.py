@@ -96,6 +96,8 @@ def stores(args: PlatformSettings) -> StoresArgs | None:
         volume_gib=options.stores_volume_gib,
         storage_class=options.stores_storage_class,
         requests_millicores=options.stores_requests_millicores,
+        unused_image_minutes=args.registry.unused_image_minutes,
+        cache_repository=args.registry.expiring_repository,
         image_mirror=args.installation.image_mirror,
     )
 

@@ -20,6 +20,7 @@ NEW_STACK_DEFAULTS: Final = (
     ("eventingSharedTriggers", "true", "saves 20 dispatcher pods"),
     ("knativeEventingMinimal", "true", "saves 7 pods that the platform does not use"),
     ("parserStartReply", "false", "saves deliveries for each invocation"),
+    ("registryUnusedImageMinutes", "1440", "the in-cluster registry deletes unused images after a day"),
     ("tenantIsolation", "true", "tenants do not have to trust each other"),
 )
 """The key, value and reason of each setting that new stacks get, and existing stacks must opt in to.

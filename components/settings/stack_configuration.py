@@ -190,6 +190,8 @@ class PlatformSettings(Group):
         result = super().variables()
         for name in GROUPS:
             result |= getattr(self, name).variables()
+        if not self.runs_registry:
+            result["REGISTRY_UNUSED_IMAGE_MINUTES"] = ""
         rate = str(self.drift.rate(self.engine))
         return {**result, "AWS_REGION": self.storage_region, "DRIFT_CHECKS_PER_MINUTE": rate}
 

@@ -143,5 +143,6 @@ def test_only_new_projects_turn_off_start_replies(tmp_path, stack):
         "knative-lambda:eventingSharedTriggers": "true",
         "knative-lambda:knativeEventingMinimal": "true",
         "knative-lambda:parserStartReply": "false",
+        "knative-lambda:registryUnusedImageMinutes": "1440",
         "knative-lambda:tenantIsolation": "true",
     }
