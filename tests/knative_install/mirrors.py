@@ -35,8 +35,9 @@ _STARTED_EVENTING_WORKLOADS = (
 """The node has no image for the other workloads, so an installation that starts one does not finish."""
 _KANIKO_VARIABLES = ("HOME=/root", "DOCKER_CONFIG=/kaniko/.docker/")
 _REGISTRY_FILES = {
-    "etc/registry.yml": b"version: 0.1\nstorage: {filesystem: {rootdirectory: /var/lib/registry}}\n",
-    "entrypoint": b"#!/bin/sh\nexec docker-registry serve /etc/registry.yml\n",
+    "etc/distribution/config.yml": b"version: 0.1\nstorage: {filesystem: {rootdirectory: /data}}\n",
+    "entrypoint": b"#!/bin/sh\nexec docker-registry serve /etc/distribution/config.yml\n",
+    "usr/local/bin/registry": b'#!/bin/sh\nexec docker-registry "$@"\n',
 }
 
 
