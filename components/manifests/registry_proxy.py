@@ -51,4 +51,4 @@ class ProxyRules:
     def from_json(cls, text: str) -> Self:
         """Return the rules that `to_json` wrote."""
         fields = json.loads(text)
-        return cls(**fields | {name: tuple(fields[name]) for name in ("private_bases", "insecure_hosts")})
+        return cls(**{name: tuple(item) if isinstance(item, list) else item for name, item in fields.items()})

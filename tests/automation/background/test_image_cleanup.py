@@ -5,7 +5,6 @@ import json
 from dataclasses import replace
 
 import pytest
-from components.settings.gates import GateSettings
 
 from automation.adapters.registries import OciRegistry
 from automation.assembly import assemble, create_image_cleanup
@@ -13,6 +12,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from automation.functions import serialization
 from automation.functions.revisions import HISTORY_LIMIT
+from components.settings.approval_rules import GateSettings
 from components.settings.registry import RegistrySettings
 from components.settings.scan import ScanSettings
 from tests.automation.conftest import World
