@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import functools
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING, Final
 
 import pulumi
@@ -18,6 +19,12 @@ Check = Callable[["Client", pulumi.ResourceHookArgs], str]
 """Returns the reason to reject a step, or "" to allow it."""
 
 _TIMEOUT_SECONDS: Final = 10.0
+_THREADS: Final = ThreadPoolExecutor(8, "cluster-check")
+"""The threads of the checks. The event loop's default executor would deadlock.
+
+Each registration occupies one of its threads until Pulumi's engine responds, and the engine calls the hooks
+before it responds.
+"""
 
 
 def is_inspection() -> bool:
@@ -49,7 +56,8 @@ def create_check_hook(name: str, check: Check, *, is_guard: bool = True) -> pulu
             return f"cannot check the cluster: {error}; fix this and try again" if is_required else ""
 
     async def run(args: pulumi.ResourceHookArgs) -> None:
-        if not is_offline and (problem := await asyncio.to_thread(find_problem, args)):
+        loop = asyncio.get_running_loop()
+        if not is_offline and (problem := await loop.run_in_executor(_THREADS, find_problem, args)):
             raise ValueError(problem)
 
     return pulumi.ResourceHook(name, run, pulumi.ResourceHookOptions(on_dry_run=True))
