@@ -22,6 +22,9 @@ def retained_options(name: str, parent: pulumi.Resource) -> pulumi.ResourceOptio
         else config.get(key)
         for key in _CLUSTER_KEYS
     }
+    if cluster["kubeconfig"] is None:
+        # The SDK would pass $KUBECONFIG, which Pulumi's plugin reads as one path even if it is a list.
+        cluster["kubeconfig"] = ""
     provider = Provider(
         f"{name}-retained",
         **cluster,

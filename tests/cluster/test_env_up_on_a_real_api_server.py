@@ -144,18 +144,23 @@ def test_pulumi_up_installs_the_same_environment(workstation, empty_cluster):
     env = {
         **environment_with_host({"PATH": os.environ["PATH"]}),
         **workstation.env,
+        "KUBECONFIG": os.pathsep.join((empty_cluster.kubeconfig, str(workstation.home / "second.yaml"))),
         "PULUMI_CONFIG_PASSPHRASE_FILE": str(workstation.project / ".passphrase"),
         "PULUMI_SKIP_UPDATE_CHECK": "true",
         "PULUMI_SKIP_CHECKPOINTS": "true",  # The CLI would write the whole state twice for each resource.
         "PULUMI_DISABLE_AUTOMATIC_PLUGIN_ACQUISITION": "true",
     }
-    command = ["pulumi", "up", "--stack=dev", "--yes", "--skip-preview", "--non-interactive"]
 
-    done = subprocess.run(
-        command, cwd=workstation.project, env=env, capture_output=True, text=True, check=False
-    )
+    def run_pulumi(*arguments):
+        command = ["pulumi", *arguments, "--stack=dev", "--non-interactive"]
+        done = subprocess.run(
+            command, cwd=workstation.project, env=env, capture_output=True, text=True, check=False
+        )
+        assert done.returncode == 0, done.stdout + done.stderr
 
-    assert done.returncode == 0, done.stdout + done.stderr
+    run_pulumi("preview", "--parallel=1")  # The hooks must run while all of the SDK's threads wait.
+    run_pulumi("up", "--yes", "--skip-preview")
+
     path = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder"
     assert empty_cluster.call(path)["spec"]["template"]["spec"]["containers"][0]["image"].endswith(
         IMAGE_DIGEST

@@ -14,9 +14,10 @@ import pytest
 from components import component_args, service_sources
 from components.manifests import iam, service_image, stores
 from components.manifests.image_mirror import mirrored
+from components.retained_objects import retained_options
 from components.settings import PlatformSettings, SettingsError
 from components.stores import _render_htpasswd, merge_docker_configs
-from tests.components.pulumi_mocks import ROOT, parse
+from tests.components.pulumi_mocks import ROOT, declare, parse
 
 
 def parse_without_aws(**keys):
@@ -38,6 +39,14 @@ def test_only_the_missing_stores_run_in_the_cluster(keys, expected):
 
     assert (args.node_port, len(args.buckets)) == expected
     assert settings.registry_address == keys.get("registryAddress", f"localhost:{args.node_port}")
+
+
+def test_provider_of_retained_objects_leaves_kubeconfig_variable_to_the_plugin(monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", os.pathsep.join(("first.yaml", "second.yaml")))
+
+    declared = declare(lambda: retained_options("stores", pulumi.ComponentResource("test:index:Parent", "p")))
+
+    assert declared.inputs("stores-retained")["kubeconfig"] == ""
 
 
 def test_production_rejects_in_cluster_stores():
