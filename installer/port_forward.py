@@ -18,6 +18,7 @@ from kubernetes import client, config, stream
 from urllib3.exceptions import HTTPError
 
 from kn_common.kubernetes_client.selectors import selector_text
+from kn_common.tls import create_client_context
 
 _CHUNK_BYTES: Final = 64 * 1024
 _TIMEOUT_SECONDS: Final = 30
@@ -40,7 +41,7 @@ def main() -> str:
     args = parser.parse_args()
     local_port, _, service_port = args.ports.partition(":")
     try:
-        api = client.CoreV1Api(config.new_client_from_config(context=args.context))  # type: ignore[no-untyped-call]
+        api = connect_api(args.context)
         target = _find_pod(api, args.namespace, args.service.partition("/")[2], int(service_port))
         if target is None:
             return "error: unable to forward port because pod is not running"
@@ -58,6 +59,16 @@ def main() -> str:
                 ).start()
     except _ERRORS as error:
         return f"error: {error.reason if isinstance(error, client.ApiException) else error}"
+
+
+def connect_api(context: str | None) -> Any:
+    """Return a client of the core API for a context of the kubeconfig."""
+    api_client = config.new_client_from_config(context=context)  # type: ignore[no-untyped-call]
+    if api_client.configuration.verify_ssl:
+        # The package has no setting for the TLS context of its connections.
+        tls = create_client_context(api_client.configuration.ssl_ca_cert)
+        api_client.rest_client.pool_manager.connection_pool_kw["ssl_context"] = tls
+    return client.CoreV1Api(api_client)
 
 
 def _find_pod(api: Any, namespace: str, name: str, service_port: int) -> tuple[str, int] | None:

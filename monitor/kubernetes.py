@@ -3,11 +3,11 @@
 import contextlib
 import http.client
 import json
-import ssl
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 
+from kn_common.tls import create_client_context
 from monitor.build_log import READ_BYTES, READ_LINES, search_window
 
 TIMEOUT_SECONDS = 10.0
@@ -113,5 +113,5 @@ def _connection(url: str, ca_file: str) -> http.client.HTTPConnection:
     host = parts.hostname or ""
     if parts.scheme == "http":
         return http.client.HTTPConnection(host, parts.port, timeout=TIMEOUT_SECONDS)
-    context = ssl.create_default_context(cafile=ca_file or None)
+    context = create_client_context(ca_file or None)
     return http.client.HTTPSConnection(host, parts.port, timeout=TIMEOUT_SECONDS, context=context)

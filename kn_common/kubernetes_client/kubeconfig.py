@@ -18,6 +18,7 @@ from typing import Any
 from urllib.parse import quote
 
 from kn_common.kubernetes_client.proxies import proxy_for
+from kn_common.tls import create_client_context
 
 Headers = tuple[tuple[str, str], ...]
 
@@ -226,7 +227,7 @@ def _connection(configuration: Any, namespace: str) -> Connection:
 
 def _tls(configuration: Any) -> ssl.SSLContext:
     if configuration.verify_ssl:
-        context = ssl.create_default_context(cafile=configuration.ssl_ca_cert)
+        context = create_client_context(configuration.ssl_ca_cert)
     else:
         # The default context would load all of the system's root certificates, which is slow.
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -241,7 +242,7 @@ def _in_cluster(folder: Path | None = None) -> Connection:
     folder = folder or SERVICE_ACCOUNT
     host, port = os.environ["KUBERNETES_SERVICE_HOST"], os.environ.get("KUBERNETES_SERVICE_PORT", "443")
     try:
-        tls = ssl.create_default_context(cafile=folder / "ca.crt")
+        tls = create_client_context(folder / "ca.crt")
         namespace = (folder / "namespace").read_text().strip()
     except OSError as error:
         raise ConfigError(
