@@ -30,6 +30,7 @@ from automation.dead_letters.model import (
     Visit,
     last_death,
 )
+from kn_common.tls import create_client_context
 
 # Connections to RabbitMQ over AMQP, for adapters.
 
@@ -180,7 +181,7 @@ def ssl_context(server: Server) -> ssl.SSLContext | None:
     """Return the TLS settings for a new connection, or None without TLS. Raises OSError."""
     if not server.url.startswith("amqps:"):
         return None
-    context = ssl.create_default_context(cafile=server.ca_file)
+    context = create_client_context(server.ca_file)
     if server.certificate_file:
         context.load_cert_chain(server.certificate_file, server.key_file)
     return context
