@@ -137,9 +137,10 @@ class BoundedExecutor:
         try:
             return await asyncio.shield(result)
         except (RuntimeError, asyncio.CancelledError) as error:
-            # The call never started, or threads that it needs have stopped. Otherwise the caller was
-            # cancelled.
-            if self._is_closed and result.done():
+            # The call never started, or threads that it needs have stopped. A cancelled caller must stay
+            # cancelled, even if its call is too.
+            is_cancelled = (caller := asyncio.current_task()) is not None and caller.cancelling()
+            if self._is_closed and not is_cancelled:
                 raise DependencyUnavailable(_SHUTDOWN_MESSAGE) from error
             raise
 
