@@ -3,6 +3,7 @@
 It is written in Pulumi's layout. Comments and unknown keys are preserved.
 """
 
+import copy
 import os
 from pathlib import Path
 from typing import Any
@@ -38,7 +39,7 @@ class StackFile:
             document.pop(key, None) if not value else document.update({key: value})
         if document != self._document:
             self._write(yaml_file.update_document(self._text, document) if document else "{}\n")
-            self._document = document
+            self._document = copy.deepcopy(document)  # Later changes of `config` must differ from it.
 
     def _write(self, text: str) -> None:
         self.path.parent.mkdir(parents=True, exist_ok=True)

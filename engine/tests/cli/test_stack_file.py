@@ -1,7 +1,10 @@
 """Stack files keep their layout and comments, and unsupported settings are rejected."""
 
+from pathlib import Path
+
 import pytest
 
+from engine.cli.stack_file import StackFile
 from engine.tests.cli.conftest import SALT, SampleProject
 
 
@@ -38,3 +41,12 @@ def test_rejects_unsupported_stack_file(dev: SampleProject, text: str, message: 
 
     assert result.code == 2
     assert message in result.err
+
+
+def test_saves_a_change_after_an_earlier_save(tmp_path: Path) -> None:
+    file = StackFile(tmp_path / "Pulumi.dev.yaml")
+    for key in ("p:first", "p:second"):
+        file.config[key] = "value"
+        file.save()
+
+    assert [*StackFile(file.path).config] == ["p:first", "p:second"]
