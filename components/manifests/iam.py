@@ -73,6 +73,8 @@ class Places:
     """Whether the control plane may push functions' images."""
     builds_service_image: bool = False
     """Whether the control plane's image is built in the cluster, with the control plane's role."""
+    isolates_builds: bool = False
+    """Whether only the registry proxy of a build has the build's role, and not the tenant's code."""
 
     @property
     def is_empty(self) -> bool:
@@ -145,6 +147,8 @@ def build_policy(places: Places) -> Manifest:
             statements.append(
                 _allow("FetchBaseImages", fetch, _arns(cloud, f"{repositories.upstream_prefix}/*"))
             )
+        if places.isolates_builds:  # Tenants are not known here. The proxy limits a build to its base images.
+            statements.append(_allow("PullBaseImages", _PULL, _arns(cloud, "*")))
         statements.append(_allow_ecr_login())
     return _policy(statements)
 

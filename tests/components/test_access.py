@@ -79,6 +79,7 @@ CACHING = {"repositories": replace(REPOSITORIES, upstream_prefix="base")}
         ("service", ENCRYPTED | CACHING, {("kms:Decrypt", KEY), ("kms:GenerateDataKey", KEY)}),
         ("build", ENCRYPTED, {("kms:Decrypt", KEY)}),
         ("build", CACHING, ecr(f"{PULL} BatchImportUpstreamImage CreateRepository", "base/*")),
+        ("build", {"isolates_builds": True}, ecr(PULL, "*")),
         ("gitops", ENCRYPTED | CACHING, set()),
     ],
 )
