@@ -79,6 +79,7 @@ def places(args: PlatformSettings) -> Places:
         repositories=repositories if registry.provider == ECR else None,
         service_pushes=args.builds.by_service,
         builds_service_image=args.service.builds_image,
+        isolates_builds=args.tenants.isolation,
     )
 
 
