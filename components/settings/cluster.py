@@ -44,6 +44,13 @@ class KnativeSettings(Group):
 
     Default: none; the gateway is not exposed.
     """
+    gateway_annotations: tuple[tuple[str, str], ...] = setting(values.annotations, ())
+    """Annotations of Kourier's Service, which configure its load balancer. They apply with `knativeIssuer`.
+
+    On EKS, `kn-lambda env up` sets them for a new stack.
+
+    Type: JSON object.
+    """
 
     def conflicts(self, settings: SharedSettings) -> list[str]:
         """Reject a domain that Knative would not serve, and an issuer that nothing would use."""

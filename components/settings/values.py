@@ -5,6 +5,7 @@ parser, because they select the default.
 """
 
 import ipaddress
+import json
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -17,6 +18,7 @@ from components.naming import MAX_LABEL, is_bucket, is_image
 _HOST: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?")
 _REGISTRY: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9.-]*[A-Za-z0-9])?(:\d{1,5})?(/[a-z0-9._/-]*[a-z0-9])?")
 _URL: Final = re.compile(r"https?://[^\s/?#{}]+[!-~]*", re.IGNORECASE)
+_ANNOTATION: Final = re.compile(rf"({_HOST.pattern}/)?[A-Za-z0-9]([A-Za-z0-9._-]{{0,61}}[A-Za-z0-9])?")
 _SHARE: Final = re.compile(r"[1-9][0-9]?")
 
 
@@ -141,6 +143,19 @@ def registries(value: str) -> tuple[str, ...]:
             f"{invalid_names} is not a registry; expected a comma-separated list of host[:port][/prefix]"
         )
     return items
+
+
+def annotations(value: str) -> tuple[tuple[str, str], ...]:
+    """Parse the annotations of a Kubernetes object from a JSON object."""
+    try:
+        entries = json.loads(value)
+    except ValueError:
+        entries = None
+    if not isinstance(entries, dict) or not all(
+        _ANNOTATION.fullmatch(name) and isinstance(text, str) for name, text in entries.items()
+    ):
+        raise ValueError('expected a JSON object of annotations, such as {"example.com/name": "a string"}')
+    return tuple(entries.items())
 
 
 def cidr(value: str) -> str:

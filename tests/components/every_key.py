@@ -106,6 +106,7 @@ TABLE = {
     "installer": ("", "env-up"),
     "knativeEventingMinimal": (False, "true"),
     "knativeEventingNamespace": ("knative-eventing", "events"),
+    "knativeGatewayAnnotations": ((), '{"example.com/scheme": "public"}'),
     "knativeIngress": ("kourier", "istio"),
     "knativeIssuer": ("", "letsencrypt"),
     "knativeVersion": ("", "1.22"),

@@ -3,8 +3,9 @@
 import pytest
 
 from components.manifests.knative import DEFAULT_CERTIFICATE
+from components.settings import SettingsError
 from tests.components.netpol import OURS, Address, Pod, allows
-from tests.components.pulumi_mocks import environment
+from tests.components.pulumi_mocks import environment, parse
 
 SOLVER = Pod(OURS, {"acme.cert-manager.io/http01-solver": "true", "acme.cert-manager.io/http-domain": "1"})
 GATEWAY = Pod("knative-serving", {"app": "3scale-kourier-gateway"})
@@ -107,3 +108,18 @@ def service_variable(name, keys):
     )
     variables = service["spec"]["template"]["spec"]["containers"][0]["env"]
     return next((one.get("value") for one in variables if one["name"] == name), None)
+
+
+def test_gateway_annotations_apply_only_to_an_exposed_gateway():
+    keys = {"knativeGatewayAnnotations": '{"example.com/attributes": "a=1,b=2"}'}
+    (exposed,), (internal,) = find("KnativeServing", **PUBLIC, **keys), find("KnativeServing", **keys)
+
+    annotations = {"example.com/attributes": "a=1,b=2"}
+    assert exposed["spec"]["services"] == [{"name": "kourier", "annotations": annotations}]
+    assert "services" not in internal["spec"]
+
+
+@pytest.mark.parametrize("value", ["a=b", "[]", '{"a": true}', '{"a b": "c"}'])
+def test_rejects_invalid_gateway_annotations(value):
+    with pytest.raises(SettingsError, match="expected a JSON object of annotations"):
+        parse(knativeGatewayAnnotations=value)

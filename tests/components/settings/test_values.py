@@ -30,6 +30,7 @@ PARSED_VALUES = {
         FluxResource(kind="OCIRepository", name="two", namespace="flux"),
     ),
     "gitopsSecurityResources": (FluxResource(kind="HelmRelease", name="three"),),
+    "knativeGatewayAnnotations": (("example.com/scheme", "public"),),
     "observabilityDashboardLabels": (("dashboards", "1"),),
     "observabilityLabels": (("release", "kps"), ("a.b/c", "d")),
     "observabilityOtlpEndpoint": "http://alloy.observability.svc:4317",
