@@ -1,7 +1,7 @@
-# Before the first `up`, uncomment the two lines below and enter your AWS account ID. To run without AWS, set
-# registryAddress and storageEndpoint instead. See docs/reference/stack-keys.md.
+# The configuration of the stack stg. See docs/reference/stack-keys.md.
 config:
   knative-lambda:environment: stg
+  # To keep images and buckets in AWS, set the next two keys. For other providers, see registryAddress and storageEndpoint.
   # knative-lambda:awsAccountId: "123456789012"
   # aws:allowedAccountIds: '["123456789012"]'
   aws:region: us-west-2
