@@ -1,4 +1,4 @@
-"""A lazily loaded view of a cluster, and checks of its version, permissions and volumes."""
+"""A lazily loaded view of a cluster, and checks of its version and permissions."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
@@ -14,7 +14,6 @@ Manifest = dict[str, Any]
 MIN_MINOR_VERSION: Final = 30
 """Minimum minor version of Kubernetes 1.x: the first with stable ValidatingAdmissionPolicies."""
 
-DEFAULT_CLASS: Final = "storageclass.kubernetes.io/is-default-class"
 _VERBS: Final = ("create", "patch", "delete")
 
 
@@ -50,6 +49,11 @@ class Cluster:
         """All Deployments of all namespaces."""
         return [*self.client.pages("/apis/apps/v1/deployments")]
 
+    @cached_property
+    def services(self) -> list[Manifest]:
+        """All Services of all namespaces."""
+        return [*self.client.pages("/api/v1/services")]
+
     def kind(self, api_version: str, kind: str) -> Kind | None:
         """Return a kind if the cluster serves it in this version."""
         return self._kinds.kind(api_version, kind)
@@ -74,37 +78,6 @@ def check_version(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[F
         yield Finding(
             "Kubernetes", State.MISSING, f"{name} is too old", f"upgrade it to 1.{MIN_MINOR_VERSION} or newer"
         )
-
-
-def check_storage_class(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
-    """Check whether RabbitMQ's volumes have a StorageClass."""
-    classes = {
-        storage_class["metadata"]["name"]: storage_class
-        for storage_class in cluster.client.pages("/apis/storage.k8s.io/v1/storageclasses")
-    }
-    default = sorted(
-        name
-        for name, storage_class in classes.items()
-        if storage_class["metadata"].get("annotations", {}).get(DEFAULT_CLASS) == "true"
-    )
-    for manifest in manifests:
-        if manifest["kind"] != "RabbitmqCluster":
-            continue
-        class_name = manifest["spec"].get("persistence", {}).get("storageClassName", "")
-        if class_name in classes or (not class_name and default):
-            yield Finding("storage class", State.OK, class_name or f"{default[0]} (default)")
-        else:
-            hint = (
-                f"; available: {', '.join(sorted(classes))}"
-                if classes
-                else "; the cluster has no StorageClasses"
-            )
-            yield Finding(
-                "storage class",
-                State.MISSING,
-                (f"StorageClass {class_name} not found" if class_name else "no default StorageClass") + hint,
-                "python -m engine config set rabbitmqStorageClass NAME",
-            )
 
 
 def check_permissions(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:

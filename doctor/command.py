@@ -6,6 +6,8 @@ import dataclasses
 import functools
 import json
 import os
+import re
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
@@ -17,6 +19,7 @@ from doctor import (
     cluster,
     environment,
     network,
+    nodes,
     object_storage,
     operators,
     other_environments,
@@ -25,6 +28,7 @@ from doctor import (
     public_addresses,
     secrets_at_rest,
     tenant_isolation,
+    volumes,
 )
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
@@ -40,6 +44,9 @@ _STYLES: Final[Mapping[State, str]] = {State.OK: "green", State.NOTE: "yellow", 
 _LABELS: Final = {"rights": "permissions", "room": "capacity", "Knative's operator": "Knative Operator"}
 """Table labels of the checks whose name in JSON output is different."""
 
+_ENGINE_COMMAND: Final = re.compile(rf"{MODULE} (.+?)(?= && |; |, then |$)", re.MULTILINE)
+"""Matches a command in a remedy, and captures its arguments."""
+
 _Check = Callable[[Cluster, Sequence[Manifest]], Iterator[Finding]]
 
 _CHECKS: Final[Mapping[str, _Check]] = {
@@ -48,9 +55,11 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     "operators": lambda target, manifests: operators.check_operators(
         target, operators.required_kinds(manifests), operators.find_owned(manifests)
     ),
-    "room": capacity.check_capacity,
+    capacity.SUBJECT: capacity.check_capacity,
     placement.SUBJECT: placement.check_placement,
-    "storage class": cluster.check_storage_class,
+    nodes.RUNTIME: nodes.check_runtime,
+    nodes.AUTOPILOT: nodes.check_autopilot,
+    volumes.SUBJECT: volumes.check_storage_class,
     "network policies": network.check_policies,
     "Cilium": network.check_cilium,
     "gateway": network.check_gateway,
@@ -72,13 +81,12 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         stack = Stack(_create_session(args, console))
         with contextlib.closing(Client(functools.partial(connect, stack.cluster()))) as client:
-            findings = [
-                dataclasses.replace(finding, remedy=finding.remedy.replace(MODULE, program))
-                for finding in run_checks(Cluster(client), stack.manifests, stack.list_new_objects)
-            ]
+            findings = [*run_checks(Cluster(client), stack.manifests, stack.list_new_objects)]
     # Top level of the program: every error becomes a message and an exit status.
     except (Exception, KeyboardInterrupt) as error:
         return int(report_error(error, console, verbose=False))
+    selection = {"cwd": args.cwd, "stack": args.stack, "config-file": args.config_file}
+    findings = adapt_commands(findings, selection)
     if args.json:
         console.echo(json.dumps([dataclasses.asdict(finding) for finding in findings], indent=2))
     else:
@@ -119,6 +127,17 @@ def run_checks(
             )
 
 
+def adapt_commands(findings: Sequence[Finding], flags: Mapping[str, str]) -> list[Finding]:
+    """Give the engine's commands in remedies the name that the user types, and the flags that are set."""
+    program = command_name(os.environ)
+    suffix = "".join(f" --{name} {shlex.quote(value)}" for name, value in flags.items() if value)
+
+    def adapt(command: re.Match[str]) -> str:
+        return f"{program} {command[1]}{suffix}"
+
+    return [dataclasses.replace(item, remedy=_ENGINE_COMMAND.sub(adapt, item.remedy)) for item in findings]
+
+
 def format_findings(findings: Sequence[Finding]) -> Iterator[Text]:
     """Yield the lines of the findings' table."""
     labels = [_LABELS.get(finding.name, finding.name) for finding in findings]
@@ -127,8 +146,8 @@ def format_findings(findings: Sequence[Finding]) -> Iterator[Text]:
         yield Text.assemble(
             (f"{finding.state:<9}", _STYLES[finding.state]), f"{label:<{width}}{finding.found}"
         )
-        if finding.remedy:
-            yield Text(f"{'':9}{finding.remedy}")
+        for line in finding.remedy.splitlines():
+            yield Text(f"{'':9}{line}")
     missing = sum(finding.state == State.MISSING for finding in findings)
     if missing:
         yield Text(f"\n{missing} missing: apply the suggested fixes in order, then check again")
@@ -145,7 +164,7 @@ def _build_parser(prog: str) -> argparse.ArgumentParser:
     parser.add_argument(
         "-s", "--stack", default="", help="the stack name (default: PULUMI_STACK, or else the selected stack)"
     )
-    parser.add_argument("-C", "--cwd", default=".", help="run as if started in this folder")
+    parser.add_argument("-C", "--cwd", default="", help="run as if started in this folder")
     parser.add_argument("--config-file", default="", help="use this file instead of Pulumi.<stack>.yaml")
     parser.add_argument("-j", "--json", action="store_true", help="print the findings as JSON")
     return parser

@@ -18,3 +18,9 @@ def format_patch_command(namespace: str, config: str, data: Manifest) -> str:
     """Return the command that sets keys in one of Knative's ConfigMaps."""
     patch = json.dumps({"data": data})
     return f"kubectl -n {namespace} patch configmap config-{config} --type merge -p '{patch}'"
+
+
+def read_ingress_class(config: Manifest) -> str:
+    """Return the ingress class in the result of `read_config`, or "" if it is not set."""
+    network = config.get("network", {})
+    return str(network.get("ingress-class", network.get("ingress.class", "")))

@@ -12,8 +12,12 @@ from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from kn_common.kubernetes_client.rest import NotFound
 
-_GATEWAYS: Final = r".*/(kourier-internal|knative-local-gateway)|contour-internal/envoy"
-"""The cluster-local gateway Services that Knative Serving supports, as `namespace/name`."""
+_GATEWAYS: Final = {
+    "kourier": r".*/kourier-internal",
+    "istio": r".*/knative-local-gateway",
+    "contour": r"contour-internal/envoy",
+}
+"""The cluster-local gateway Service of each ingress that Knative Serving supports, as `namespace/name`."""
 FUNCTIONS_POLICY: Final = "knative-lambda-functions"
 SERVICE_POLICY: Final = "knative-lambda-service"
 _CILIUM_CONFIG: Final = "/api/v1/namespaces/kube-system/configmaps/cilium-config"
@@ -53,14 +57,19 @@ def check_cilium(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Fi
         yield Finding("Cilium", State.NOTE, problem, remedy)
 
 
+def list_gateways(cluster: Cluster) -> list[tuple[str, Manifest]]:
+    """Return the value of `knativeIngress` and the Service of each cluster-local gateway."""
+    return [
+        (ingress, service)
+        for ingress, pattern in _GATEWAYS.items()
+        for service in cluster.services
+        if re.fullmatch(pattern, f"{_namespace(service)}/{service['metadata']['name']}")
+    ]
+
+
 def check_gateway(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     """Check whether the stack's NetworkPolicies allow the gateway to reach functions."""
-    services = cluster.client.pages("/api/v1/services")
-    gateways = [
-        service
-        for service in services
-        if re.fullmatch(_GATEWAYS, f"{_namespace(service)}/{service['metadata']['name']}")
-    ]
+    gateways = [service for _, service in list_gateways(cluster)]
     namespaces = sorted(set(map(_namespace, gateways)))
     policy = find_manifest(manifests, "NetworkPolicy", FUNCTIONS_POLICY)
     if not policy or not namespaces:  # A missing gateway is reported by the Knative Serving check.

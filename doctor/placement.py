@@ -8,7 +8,7 @@ from components.manifests.placement import ANYWHERE, KNATIVE_FLAGS, Placement
 from components.settings.tenant_tables import EVERY_TENANT
 from components.settings.tenants import TenantSettings
 from doctor import knative_config
-from doctor.capacity import has_node_autoscaler
+from doctor.capacity import has_node_autoscaler, list_untolerated_taints
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
 from doctor.network import FUNCTIONS_POLICY, allowed_peers, find_manifest, read_service_variable
@@ -82,7 +82,7 @@ def _check_nodes(
     tolerations = [*pod.get("tolerations", ()), *scheduling.get("tolerations", ())]
     labels = ",".join(f"{key}={value}" for key, value in dict.fromkeys(selector))
     nodes = [node for node in cluster.nodes if set(selector) <= node["metadata"].get("labels", {}).items()]
-    taints = [_list_untolerated_taints(node, tolerations) for node in nodes]
+    taints = [_list_lasting_taints(node, tolerations) for node in nodes]
     if not nodes and selector:
         found = f"no node has the labels {labels} ({users})"
         remedy = "label a node with `kubectl label node`, or correct nodeSelector in tenantPlacement"
@@ -99,17 +99,6 @@ def _check_nodes(
         yield Finding(SUBJECT, State.MISSING, found, remedy)
 
 
-def _list_untolerated_taints(node: Manifest, tolerations: Sequence[Manifest]) -> list[str]:
-    return [
-        f"{taint['key']}={taint.get('value', '')}:{taint['effect']}"
-        for taint in node["spec"].get("taints", ())
-        if taint["effect"] != "PreferNoSchedule"
-        and not taint["key"].startswith(_TEMPORARY_TAINTS)
-        and not any(_tolerates(toleration, taint) for toleration in tolerations)
-    ]
-
-
-def _tolerates(toleration: Manifest, taint: Manifest) -> bool:
-    return all(toleration.get(field) in (None, taint[field]) for field in ("key", "effect")) and (
-        toleration.get("operator") == "Exists" or toleration.get("value", "") == taint.get("value", "")
-    )
+def _list_lasting_taints(node: Manifest, tolerations: Sequence[Manifest]) -> list[str]:
+    taints = list_untolerated_taints(node, tolerations)
+    return [taint for taint in taints if not taint.startswith(_TEMPORARY_TAINTS)]

@@ -26,7 +26,8 @@ from components.operator_releases import CERT_MANAGER
 from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
-from doctor.knative_config import format_patch_command, read_config
+from doctor.knative_config import format_patch_command, read_config, read_ingress_class
+from doctor.load_balancer import check_annotations
 from doctor.network import (
     FUNCTIONS_POLICY,
     allowed_peers,
@@ -66,6 +67,8 @@ def check_public_addresses(cluster: Cluster, manifests: Sequence[Manifest]) -> I
         yield replace(finding, state=State.NOTE) if is_too_early else finding
     header = read_service_variable(manifests, "FUNCTION_CLIENT_ADDRESS_HEADER")
     yield from _check_caller_address(cluster, config, serving, header)
+    if managed_serving:
+        yield from check_annotations(cluster, managed_serving, _SUBJECT)
     yield from _check_gateway(cluster, domain, is_managed=managed_serving is not None)
     yield from _check_mappings(cluster, service["metadata"]["namespace"])
 
@@ -164,7 +167,7 @@ def _check_caller_address(
             f"{effect}: config-kourier needs {' and '.join(CALLER_ADDRESS_CONFIG)}",
             format_patch_command(namespace, "kourier", CALLER_ADDRESS_CONFIG),
         )
-    for service in cluster.client.pages("/api/v1/services"):
+    for service in cluster.services:
         metadata = service["metadata"]
         if metadata["name"] == "kourier" and service["spec"].get("externalTrafficPolicy") == "Cluster":
             problem = (
@@ -176,8 +179,7 @@ def _check_caller_address(
 
 
 def _uses_kourier(config: Manifest) -> bool:
-    network = config.get("network", {})
-    return bool(network.get("ingress-class", network.get("ingress.class")) == INGRESSES["kourier"])
+    return read_ingress_class(config) == INGRESSES["kourier"]
 
 
 def _lacks_default_certificate(cluster: Cluster, config: Manifest) -> bool:
@@ -200,7 +202,7 @@ def _check_gateway(cluster: Cluster, domain: str, *, is_managed: bool) -> Iterat
     """
     addresses = [
         ingress.get("hostname") or ingress["ip"]
-        for service in cluster.client.pages("/api/v1/services")
+        for service in cluster.services
         if re.fullmatch(
             _EXTERNAL_GATEWAYS, f"{service['metadata']['namespace']}/{service['metadata']['name']}"
         )

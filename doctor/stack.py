@@ -2,7 +2,8 @@
 
 import re
 import tempfile
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Final
 
@@ -25,11 +26,13 @@ class Stack:
     """The stack selected on the command line. It may not exist yet."""
 
     session: Session
+    overrides: Mapping[str, str] = field(default_factory=dict)
+    """Values that replace those of the stack's file, by full key."""
 
     @cached_property
     def _configuration(self) -> configuration.Configuration:
         session = self.session
-        declared, configured = session.project.config, session.file.config
+        declared, configured = session.project.config, {**session.file.config, **self.overrides}
         return configuration.resolve(
             session.stack.name, session.project.name, declared, configured, session.decrypt
         )

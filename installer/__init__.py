@@ -7,6 +7,7 @@ Everything that changes the cluster is in the Pulumi program, so `pulumi up` ins
   choices        chooses a new stack's configuration from what the cluster has
   service_image  finds out whether the control plane's image must be built again
   update         runs the doctor and the update, including each step of a Knative upgrade
+  preflight      runs the doctor before a first installation, and offers `amqp` to a small cluster
   progress       shows the update by part
   pod_watcher    reports why pods do not start
   readiness      checks that the control plane responds

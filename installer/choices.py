@@ -1,6 +1,7 @@
 """Chooses the configuration of a new stack from what the cluster has. Keys that the user set are kept."""
 
 import itertools
+import json
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -8,10 +9,12 @@ from typing import Final
 
 from components.manifests.metadata import platform_labels
 from components.manifests.stores import FORWARDER, NODE_PORT_ANNOTATION
+from components.settings.cluster import KnativeSettings, NeighbourSettings, RabbitmqSettings, TlsSettings
 from components.settings.installation import ENV_UP
 from components.settings.stores import CLUSTER, REGISTRY_KEYS, STORAGE_KEYS, StoresSettings
+from doctor import load_balancer, volumes
 from doctor.cluster import Cluster
-from doctor.survey import survey_cluster
+from doctor.survey import locate_components, survey_cluster
 from kn_common.kubernetes_client.selectors import selector_text
 from kn_lambda.environment_project import NEW_STACK_DEFAULTS
 
@@ -29,14 +32,17 @@ class Choice:
 
 
 def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Cluster) -> list[Choice]:
-    """Return the keys that `configured` lacks for a complete installation. Raises ApiError."""
+    """Return the keys of a complete installation, except those with another value. Raises ApiError."""
     environment = configured.get("environment") or (stack if stack in _KINDS else _KINDS[0])
+    stores = [*_choose_stores(environment, configured, cluster)]
     choices = [
         Choice("installer", ENV_UP, "marks the stack as created by this command"),
         Choice("environment", environment, "selects the default sizes and quotas"),
         *_choose_namespaces(stack, environment),
         *_choose_operators(configured, cluster),
-        *_choose_stores(environment, configured, cluster),
+        *_choose_locations(configured, cluster),
+        *stores,
+        *_choose_storage_class(cluster, has_stores=bool(stores or configured.get("stores") == CLUSTER)),
         *(
             []
             if configured.get("serviceImage")
@@ -46,7 +52,8 @@ def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Clu
         Choice("serviceConsole", "true", "enables the web console"),
         *(Choice(*default) for default in NEW_STACK_DEFAULTS),
     ]
-    return [choice for choice in choices if not configured.get(choice.key)]
+    # The file of a new project already has some of the values.
+    return [choice for choice in choices if configured.get(choice.key, "") in ("", choice.value)]
 
 
 def _choose_namespaces(stack: str, environment: str) -> Iterator[Choice]:
@@ -63,8 +70,35 @@ def _choose_operators(configured: Mapping[str, str], cluster: Cluster) -> Iterat
         yield Choice("operators", ",".join(survey.missing_operators), "the cluster does not have them")
     if survey.has_knative:
         yield Choice("knativeManaged", "false", "the cluster has Knative already")
+    elif annotations := load_balancer.choose_annotations(cluster):
+        yield Choice(load_balancer.KEY, json.dumps(annotations), "EKS needs them if you set knativeIssuer")
     if not survey.has_prometheus:
         yield Choice("observabilityEnabled", "false", "the cluster has no prometheus-operator")
+
+
+def _choose_locations(configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
+    """Yield the locations of existing components that differ from the defaults."""
+    defaults = {
+        "servingNamespace": NeighbourSettings.serving_namespace,
+        "knativeEventingNamespace": KnativeSettings.eventing_namespace,
+        "knativeIngress": KnativeSettings.ingress,
+        "rabbitmqOperatorNamespace": RabbitmqSettings.operator_namespace,
+        "tlsAuthorityNamespace": TlsSettings.authority_namespace,
+        "monitoringNamespace": NeighbourSettings.monitoring_namespace,
+    }
+    locations = [*locate_components(cluster)]
+    values = {**defaults, **{key: value for key, value, _ in locations}}
+    defaults["ingressNamespace"] = configured.get("servingNamespace") or values["servingNamespace"]
+    for key, value, component in locations:
+        if value != defaults[key]:
+            yield Choice(key, value, f"matches {component} in the cluster")
+
+
+def _choose_storage_class(cluster: Cluster, *, has_stores: bool) -> Iterator[Choice]:
+    classes = volumes.read_storage_classes(cluster)
+    if len(classes.usable) == 1 and classes.default not in classes.usable:
+        for key in (volumes.RABBITMQ_KEY, *([volumes.STORES_KEY] if has_stores else [])):
+            yield Choice(key, classes.usable[0], "the only usable StorageClass is not the default")
 
 
 def _choose_stores(environment: str, configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:

@@ -1,4 +1,4 @@
-"""Checks the cluster before a first installation, and runs the stack's update."""
+"""Runs the stack's update, with the checks before it."""
 
 import argparse
 import contextlib
@@ -7,9 +7,6 @@ from collections.abc import Iterator, Mapping
 
 from components.knative_versions import list_upgrade_steps
 from doctor.cluster import Cluster
-from doctor.command import format_findings, run_checks
-from doctor.finding import State
-from doctor.stack import Stack
 from engine.cli.deploy_commands import Deployment
 from engine.cli.display.rows import Board
 from engine.cli.display.views import View
@@ -17,6 +14,7 @@ from engine.cli.exit_codes import CliError, Declined, Exit
 from engine.cli.session import Session
 from installer.delivery_change import check_delivery_change
 from installer.pod_watcher import PodWatcher
+from installer.preflight import check_cluster
 from installer.progress import PartsView
 
 
@@ -26,7 +24,7 @@ def update_stack(session: Session, args: argparse.Namespace, cluster: Cluster) -
     session.stacks.cancel_abandoned(session.stack, older_than_seconds=math.inf)
     resources = session.stacks.export(session.stack)["deployment"].get("resources") or []
     if not any(resource["type"].startswith("kubernetes:") for resource in resources):
-        _check_cluster(session, cluster)
+        check_cluster(session, args, cluster)
     keys = (f"{session.project.name}:{key}" for key in ("eventingDelivery", "eventingSwitch"))
     check_delivery_change(resources, *(str(session.file.config.get(key, "")) for key in keys))
     steps = [] if f"{session.project.name}:knativeVersion" in session.file.config else _list_steps(resources)
@@ -40,18 +38,6 @@ def update_stack(session: Session, args: argparse.Namespace, cluster: Cluster) -
                 return code
             args = argparse.Namespace(**{**vars(args), "yes": True})
     return _run(session, args, cluster, {})
-
-
-def _check_cluster(session: Session, cluster: Cluster) -> None:
-    """Stop for what the stack cannot create, such as permissions, capacity or a StorageClass."""
-    stack = Stack(session)
-    checks = run_checks(cluster, stack.manifests, stack.list_new_objects)
-    findings = [item for item in checks if item.state == State.MISSING]
-    if findings:
-        session.terminal.echo()
-        for line in format_findings(findings):
-            session.terminal.echo(line)
-        raise CliError("the cluster does not meet the stack's requirements; nothing was changed in it")
 
 
 def _list_steps(resources: list[dict[str, object]]) -> list[str]:

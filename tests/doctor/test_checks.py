@@ -11,11 +11,12 @@ import pytest
 from components.manifests.knative import DOMAIN_MAPPING_CONFIG, KnativeArgs, serving
 from components.manifests.network_policies import NetworkArgs, network_policies
 from doctor import capacity, operators, public_addresses
-from doctor.cluster import DEFAULT_CLASS, Cluster, check_permissions, check_storage_class, check_version
+from doctor.cluster import Cluster, check_permissions, check_version
 from doctor.command import _LABELS
 from doctor.environment import check_objects
 from doctor.network import check_cilium, check_gateway, check_policies
 from doctor.secrets_at_rest import check_encryption
+from doctor.volumes import DEFAULT_CLASS, check_storage_class
 from kn_common.kubernetes_client.rest import NotFound
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import Like
@@ -68,8 +69,9 @@ def pod_spec_requesting(cpu, memory):
     return {"containers": [{"resources": {"requests": {"cpu": cpu, "memory": memory}}}]}
 
 
-def node(name="a", cpu="2", **spec):
-    return make_object(f"/{name}", spec=spec, status={"allocatable": {"cpu": cpu, "memory": "8Gi"}})
+def node(name="a", cpu="2", pods=110, **spec):
+    allocatable = {"cpu": cpu, "memory": "8Gi", "pods": str(pods)}
+    return make_object(f"/{name}", spec=spec, status={"allocatable": allocatable})
 
 
 def pod(namespace, phase="Running", **more):
@@ -112,6 +114,9 @@ def api_server(argument):
 USER = cluster(QUEUE, may=lambda verb, namespace="", **_: verb + namespace not in ("*", "deleteown"))
 ADMINISTRATOR = cluster(QUEUE, may=lambda verb, **_: verb == "*")
 FAST, DEFAULT = [make_object("/fast")], [make_object("/fast", annotations={DEFAULT_CLASS: "true"})]
+GP2 = [make_object("/gp2") | {"provisioner": "kubernetes.io/aws-ebs"}]
+CLAIM = make_object("stores/registry", ("v1", "PersistentVolumeClaim"))
+TAINT = {"key": "pool", "value": "builds", "effect": "NoSchedule"}
 BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
 
 
@@ -145,6 +150,36 @@ BOTH, REFRESH = [EVENTS, SERVICE], "python -m engine up --refresh"
         cluster(),
         volumes(""),
         "missing: no default StorageClass; the cluster has no StorageClasses → …",
+    ),
+    (
+        check_storage_class,
+        cluster(storageclasses=FAST),
+        [*volumes(""), CLAIM],
+        "missing: … → …set rabbitmqStorageClass fast && …set storesStorageClass fast",
+    ),
+    (
+        check_storage_class,
+        cluster(storageclasses=FAST),
+        [*volumes("fast"), CLAIM],
+        "ok: fast\nmissing: … → python -m engine config set storesStorageClass fast",
+    ),
+    (
+        check_storage_class,
+        cluster(persistentvolumeclaims=[CLAIM | {"status": {"phase": "Bound"}}]),
+        [CLAIM],
+        "",
+    ),
+    (
+        check_storage_class,
+        cluster(storageclasses=GP2),
+        volumes(""),
+        "missing: … → install the EKS add-on aws-ebs-csi-driver, then: …set rabbitmqStorageClass gp2",
+    ),
+    (
+        check_storage_class,
+        cluster(storageclasses=GP2, csidrivers=[make_object("/ebs.csi.eks.amazonaws.com")]),
+        volumes("gp2"),
+        "missing: StorageClass gp2 needs the CSI driver… → create a StorageClass with the provisioner…",
     ),
     (check_objects, cluster(RABBITMQ), BOTH, "ok: …not deployed yet…"),
     (check_objects, installed(rabbitmq("True")), BOTH, "ok: all 2 objects exist and are ready"),
@@ -203,6 +238,12 @@ def test_check_reports_finding_and_remedy(check, there, manifests, finding):
         "missing",
         "; 1 pods do not fit on any node",
     ),
+    (cluster(nodes=[node(pods=4)], pods=[pod("x")]), 2, "0", "ok", "and 3 pod slots"),
+    (cluster(nodes=[node(pods=4)], pods=[pod("x")]), 3, "0", "missing", "no capacity left for a build"),
+    (cluster(nodes=[node(pods=2), node("b", pods=2)]), 5, "0", "missing", "; 1 pods do not fit on any node"),
+    (cluster(nodes=[node(taints=[TAINT])]), 1, "0", "missing", "(nodes: 0; 1 more with taints)"),
+    (cluster(nodes=[node(taints=[TAINT | {"effect": "PreferNoSchedule"}])]), 1, "0", "ok", "(nodes: 1)"),
+    (cluster(nodes=[node()]), 0, "4", "ok", "0 pods request"),
     (cluster(("karpenter.sh/v1", "NodePool")), 5, "500m", "ok", "adds nodes on demand"),
     (cluster(nodes=[node(unschedulable=True)], pods=[pod("x")]), 1, "1", "missing", "(nodes: 0)"),
     (cluster(nodes=[node()], pods=[pod("x"), FINISHED_POD]), 1, "0", "ok", "1.5 cores and 7.0"),
@@ -214,6 +255,30 @@ def test_capacity_check_fits_pods_and_build(there, pods, cpu, state, found):
     )
     (finding,) = capacity.check_capacity(there, [workload])
     assert (finding.state, found in finding.found) == (state, True), finding
+
+
+def test_free_capacity_accounts_for_sidecars_init_containers_and_daemon_sets():
+    def container(cpu, **fields):
+        return {"resources": {"requests": {"cpu": cpu}}, **fields}
+
+    busy, spec = pod("x"), {"template": {"spec": {"containers": [container("50m")]}}}
+    busy["spec"] |= {"initContainers": [container("200m", restartPolicy="Always"), container("1")]}
+    busy["spec"] |= {"overhead": {"cpu": "250m"}}
+    daemon_set = make_object("own/forwarder", ("apps/v1", "DaemonSet"), spec)
+
+    (free,) = capacity.free_capacity(cluster(nodes=[node()], pods=[busy]), [daemon_set]).values()
+
+    assert (free.cores, free.pods) == (pytest.approx(0.5), 108)
+
+
+@cases(("{}", "missing"), ('{"*": {"tolerations": [{"key": "pool", "operator": "Exists"}]}}', "ok"))
+def test_build_can_use_a_node_whose_taint_it_tolerates(placement, state):
+    spec = {"containers": [{"env": [{"name": "TENANT_PLACEMENT", "value": placement}]}]}
+    live = cluster(nodes=[node(pods=1), node("b", taints=[TAINT])])
+
+    (finding,) = capacity.check_capacity(live, [SERVICE | {"spec": {"template": {"spec": spec}}}])
+
+    assert finding.state == state
 
 
 def stack(domain="fn.example.com", ingress="knative-serving", header="X-Envoy-External-Address"):
@@ -296,6 +361,17 @@ def test_reports_missing_domain_prerequisites(changes, manifests, wanted):
         f"{finding.state}: {finding.found}"
         for finding in public_addresses.check_public_addresses(live, manifests)
     ] == wanted
+
+
+@cases(("-eks-1", (), 1), ("-eks-1", (("example.com/scheme", "internal"),), 0), ("", (), 0))
+def test_public_gateway_on_eks_needs_annotations(build, annotations, notes):
+    managed = serving(KnativeArgs(replicas=1, issuer="letsencrypt", gateway_annotations=annotations))
+
+    findings = public_addresses.check_public_addresses(
+        cluster(build=build, **PUBLIC), [*DOMAIN_STACK, managed]
+    )
+
+    assert sum("config set knativeGatewayAnnotations '{" in finding.remedy for finding in findings) == notes
 
 
 def topology(tag, **more):

@@ -12,6 +12,8 @@ from types import SimpleNamespace
 import pytest
 
 from doctor import lost_functions, object_storage
+from doctor.command import adapt_commands
+from doctor.finding import Finding, State
 from doctor.stack import Stack
 from engine.cli import terminal
 from engine.cli.session import GlobalFlags, Session
@@ -51,6 +53,17 @@ def test_explains_missing_stack_or_cluster(doctor):
     assert "set kubernetes:kubeconfig" in finding["found"]
 
 
+def test_remedies_get_the_command_name_and_the_selected_stack(monkeypatch):
+    monkeypatch.setenv("ENGINE_COMMAND", "kn-lambda env")
+    remedy = """python -m engine config set a '{"b": 1, "c": 2}' && python -m engine up; wait"""
+
+    (adapted,) = adapt_commands([Finding("", State.NOTE, "", remedy)], {"cwd": "", "stack": "dev"})
+
+    assert adapted.remedy == (
+        """kn-lambda env config set a '{"b": 1, "c": 2}' --stack dev && kn-lambda env up --stack dev; wait"""
+    )
+
+
 def test_help_shows_invoked_command_name(doctor):
     assert doctor("--help", ENGINE_COMMAND="kn-lambda env")[1].out.startswith("usage: kn-lambda env doctor")
 
@@ -67,7 +80,7 @@ def test_reports_what_real_cluster_lacks(doctor, real_kubeconfig, crds, tmp_path
     findings = {finding["name"]: finding for finding in json.loads(output.out)}
     remedies = [finding["remedy"] for finding in findings.values() if finding["state"] == "missing"]
     assert (findings["Kubernetes"]["state"], findings["rights"]["state"]) == ("ok", "ok")
-    assert "57 pods request" in findings["room"]["found"]
+    assert "58 pods request" in findings["room"]["found"]
     assert (status, all(remedies)) == (bool(remedies), True)
 
 
