@@ -110,14 +110,17 @@ def _knative_pods(manifest: Manifest, available: Set[tuple[str, str]]) -> Iterat
     spec, namespace, releases = manifest["spec"], manifest["metadata"]["namespace"], load_releases()
     release = releases.get(f"1.{parse_minor(spec.get('version', PINNED_VERSION))}", releases[PINNED_VERSION])
     ingresses = [name for name, ingress in spec.get("ingress", {}).items() if ingress["enabled"]]
-    overrides = {item["name"]: item["replicas"] for item in spec.get("workloads", ()) if "replicas" in item}
+    overrides = {item["name"]: item for item in spec.get("workloads", ())}
     for part in (manifest["kind"].removeprefix("Knative").lower(), *ingresses):
         for workload, requests in release[part].pods.items():
             kind, _, name = workload.partition("/")
             # The operator's `high-availability` does not apply to StatefulSets.
             replicas = spec["high-availability"]["replicas"] if kind == "Deployment" else 1
+            override = overrides.get(name, {})
+            container: Manifest = next(iter(override.get("resources", ())), {})  # A workload has only one.
+            pod = _parse_resources({**requests, **container.get("requests", {})})
             if (namespace, name) not in available:
-                yield from [_parse_resources(requests)] * int(overrides.get(name, replicas))
+                yield from [pod] * int(override.get("replicas", replicas))
 
 
 def _build_requests(manifests: Sequence[Manifest]) -> Resources:

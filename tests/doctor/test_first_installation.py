@@ -15,7 +15,13 @@ from tests.kn_lambda.cli_helpers import Like
 SERVING = serving(KnativeArgs(replicas=1))
 CONTROLLER = running("knative-serving/controller", "controller:1")
 SCALED_DOWN = eventing(KnativeArgs(replicas=2))
-SCALED_DOWN["spec"]["workloads"] = [{"name": name, "replicas": 0} for name in ("job-sink", "request-reply")]
+SCALED_DOWN["spec"]["workloads"] = [
+    *({"name": name, "replicas": 0} for name in ("job-sink", "request-reply")),
+    {
+        "name": "eventing-webhook",
+        "resources": [{"container": "eventing-webhook", "requests": {"cpu": "50m"}}],
+    },
+]
 OWNED = adapt(
     INSTALLABLE["knative-operator"], list_release_objects()["operator.yaml"], owner="p/s", mirror=""
 )
@@ -37,7 +43,7 @@ def test_survey_lists_missing_operators():
     ([], [SERVING, *OWNED], 8, 1.04),
     ([CONTROLLER, running("knative-operator/knative-operator", "x")], [SERVING, *OWNED], 6, 0.93),
     ([], [eventing(KnativeArgs(replicas=2)), *OWNED], 18, 1.26),
-    ([], [SCALED_DOWN, *OWNED], 15, 1.01),
+    ([], [SCALED_DOWN, *OWNED], 15, 0.91),
 )
 def test_counts_pods_that_do_not_run_yet(deployments, manifests, pods, cores):
     requests = capacity.pending_requests(cluster(deployments=deployments), manifests)
