@@ -53,7 +53,11 @@ class Operators(BaseComponent):
         # All files are verified before the first object is declared.
         self._objects = {
             key: operator_objects.adapt(
-                operator, files.load_objects(operator), owner=self._owner, mirror=mirror
+                operator,
+                files.load_objects(operator),
+                owner=self._owner,
+                mirror=mirror,
+                millicores=args.operators.operators_requests_millicores,
             )
             for key, operator in INSTALLABLE.items()
             if key in args.operators.list_owned(args)

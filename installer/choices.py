@@ -39,7 +39,7 @@ def choose_configuration(stack: str, configured: Mapping[str, str], cluster: Clu
         Choice("installer", ENV_UP, "marks the stack as created by this command"),
         Choice("environment", environment, "selects the default sizes and quotas"),
         *_choose_namespaces(stack, environment),
-        *_choose_operators(configured, cluster),
+        *_choose_operators(environment, configured, cluster),
         *_choose_locations(configured, cluster),
         *stores,
         *_choose_storage_class(cluster, has_stores=bool(stores or configured.get("stores") == CLUSTER)),
@@ -64,10 +64,12 @@ def _choose_namespaces(stack: str, environment: str) -> Iterator[Choice]:
         yield Choice("rabbitmqNamespace", f"rabbitmq-{suffix}", reason)
 
 
-def _choose_operators(configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
+def _choose_operators(environment: str, configured: Mapping[str, str], cluster: Cluster) -> Iterator[Choice]:
     survey = survey_cluster(cluster, over_amqp=configured.get("eventingDelivery", "").lower() == "amqp")
     if survey.missing_operators:
         yield Choice("operators", ",".join(survey.missing_operators), "the cluster does not have them")
+    if environment == "dev" and (survey.missing_operators or not survey.has_knative):
+        yield Choice("operatorsRequestsMillicores", "50", "lets the installation fit a node with four CPUs")
     if survey.has_knative:
         yield Choice("knativeManaged", "false", "the cluster has Knative already")
     elif annotations := load_balancer.choose_annotations(cluster):

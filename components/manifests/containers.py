@@ -111,6 +111,12 @@ def restricted_pod(user: int = 1000) -> Manifest:
     }
 
 
+def parse_millicores(quantity: str | float) -> float:
+    """Parse a quantity of CPU, such as `100m` or `1`."""
+    text = str(quantity)
+    return float(text.removesuffix("m")) * (1 if text.endswith("m") else 1000)
+
+
 def compute_resources(compute: Compute) -> Manifest:
     """Return a container's resources."""
     return resources(

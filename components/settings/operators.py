@@ -41,6 +41,15 @@ class OperatorSettings(Group):
     Type: folder or URL.
     Default: `https://github.com`.
     """
+    operators_requests_millicores: int | None = setting(values.within(10, 1000), None)
+    """Highest CPU request of each controller and webhook of Knative and of the stack's operators.
+
+    Their releases request up to 300 millicores each, but they are idle in a small environment. The key does
+    not affect Knative's activator and gateway, which carry requests. `kn-lambda env up` sets it to 50 for a
+    new `dev` environment.
+
+    Default: the requests of the releases.
+    """
     knative_version: str = setting(
         values.matching(r"1\.(0|[1-9]\d*)", f"a quoted minor version such as '{PINNED_VERSION}'"), ""
     )

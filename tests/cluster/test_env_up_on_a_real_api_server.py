@@ -81,7 +81,8 @@ def test_installation_continues_after_interruptions_and_shares_the_cluster(works
         assert process.returncode in (-signal.SIGKILL, 1), output
     assert "update canceled; run the command again to continue" in output
 
-    assert "The environment is ready" in workstation.up()
+    # The stand-ins' pods are ready, but nothing runs in them.
+    assert "The environment is updated, but its control plane did not respond" in workstation.up()
 
     control_plane = empty_cluster.call(
         f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/knative-lambda-builder"

@@ -112,6 +112,7 @@ TABLE = {
     "knativeVersion": ("", "1.22"),
     "operators": ((), ""),
     "operatorsMirror": ("", "https://mirror.test/releases"),
+    "operatorsRequestsMillicores": (None, "50"),
     "parserStartReply": (True, "false"),
     "knativeManaged": (True, "true"),
     "knativeUntaggedRegistries": ((), "registry.test:5000"),

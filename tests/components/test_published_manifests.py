@@ -23,7 +23,7 @@ def installers(tmp_path_factory):
     """The objects that the Knative Operator and each resource of the stack declare, by installer."""
     folder = tmp_path_factory.mktemp("project")
     files = list_release_objects() | releases.read_release_files(Installer(Layout(folder)))
-    keys = {key: value for key, value, _ in NEW_STACK_DEFAULTS}
+    keys = {key: value for key, value, _ in NEW_STACK_DEFAULTS} | {"operatorsRequestsMillicores": "50"}
     mirror = releases.write_mirror(folder / "mirror", files)
     with pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)  # for the lock file
@@ -77,11 +77,18 @@ class TestInstallers:
             first, second = map(list_fields, versions.values())
             assert first & second <= identity, name
 
-    def test_workloads_that_are_scaled_to_zero_exist(self, installers):
-        (eventing,) = installers["platform-backing-knative-eventing"]
-        released = {manifest["metadata"]["name"] for manifest in installers["eventing"]}
-
-        assert {workload["name"] for workload in eventing["spec"]["workloads"]} <= released
+    def test_overrides_name_released_containers(self, installers):
+        released = {
+            manifest["metadata"]["name"]: manifest["spec"]["template"]["spec"]["containers"][0]["name"]
+            for part in ("serving", "eventing", "kourier")
+            for manifest in installers[part]
+            if manifest["kind"] in ("Deployment", "StatefulSet")
+        }
+        for part in ("serving", "eventing"):
+            (knative,) = installers[f"platform-backing-knative-{part}"]
+            for workload in knative["spec"]["workloads"]:
+                container = released[workload["name"]]
+                assert all(item["container"] == container for item in workload.get("resources", ()))
 
 
 def test_releases_that_share_a_service_account_have_one_minor_version():

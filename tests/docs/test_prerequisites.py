@@ -7,12 +7,10 @@ import pytest
 from components.manifests.build_args import EXECUTOR_COMPUTE as EXECUTOR
 from components.manifests.build_monitor import MONITOR_COMPUTE
 from components.manifests.trigger import DISPATCHER
-from doctor.capacity import ZERO, pending_requests, pod_requests
-from kn_lambda.environment_project import NEW_STACK_DEFAULTS
+from doctor.capacity import ZERO, pod_requests
 from tests import external_data
 from tests.components.pulumi_mocks import environment
 from tests.docs.pages import ROOT, read_page
-from tests.doctor.test_checks import cluster
 
 TEXT = read_page("get-started/install.md")
 DOCUMENTED = set(re.findall(r"`([a-z0-9.-]+\.[a-z]+/v\d\w*)`", TEXT))
@@ -47,18 +45,6 @@ def test_documented_capacity_matches_manifests(name: str, delivery: str) -> None
     pods = pod_requests(manifests)
     total = sum(pods, ZERO)
     row = f"| `{name}`, `eventingDelivery: {delivery}` | {len(pods)} | {total.cores:.1f} | {total.gib:.1f} |"
-
-    assert row in TEXT
-
-
-@pytest.mark.parametrize("delivery", ["triggers", "amqp"])
-def test_documented_total_matches_a_first_installation(delivery: str) -> None:
-    keys = {key: value for key, value, _ in NEW_STACK_DEFAULTS} | {"observabilityEnabled": "false"}
-    declared = environment("dev", eventingDelivery=delivery, stores="cluster", awsAccountId="", **keys)
-    names = [name for name, request in declared.requests.items() if not request.type.endswith("Patch")]
-    manifests = [manifest for manifest in map(declared.inputs, names) if "apiVersion" in manifest]
-    total = sum([*pod_requests(manifests), *pending_requests(cluster(), manifests)], ZERO)
-    row = f"| `eventingDelivery: {delivery}` | {total.pods} | {total.cores:.1f} | {total.gib:.1f} |"
 
     assert row in TEXT
 

@@ -34,6 +34,7 @@ MIRROR = f"{REGISTRY}/{RUN_PREFIX}"
 DURABLE_SDK = f"aws-durable-execution-sdk-python=={version('aws-durable-execution-sdk-python')}\n"
 _SMALL_MACHINE = {
     "scanImage": "none",
+    "operatorsRequestsMillicores": "20",
     "buildRequestsMillicores": "100",
     "buildRequestsMib": "256",
     "serviceRequestsMillicores": "100",
