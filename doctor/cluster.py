@@ -7,6 +7,7 @@ from typing import Any, Final
 from doctor.finding import Finding, State
 from engine.kubernetes.objects import cluster
 from engine.kubernetes.objects.kinds import Kind
+from kn_common.kubernetes_client.kubeconfig import Source
 from kn_common.kubernetes_client.rest import Client
 
 Manifest = dict[str, Any]
@@ -20,8 +21,10 @@ _VERBS: Final = ("create", "patch", "delete")
 class Cluster:
     """An API server client that uses the user's permissions. Methods raise ApiError."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, source: Source | None = None) -> None:
         self.client = client
+        self.source = source or Source()
+        """The client's configuration, for port forwarding."""
         self._kinds = cluster.Cluster(client)
 
     @cached_property

@@ -67,7 +67,6 @@ _CHECKS: Final[Mapping[str, _Check]] = {
     "storage": object_storage.check_conditional_writes,
     "Secrets at rest": secrets_at_rest.check_encryption,
     "environment": environment.check_objects,
-    # Last, because they put the storage's credentials into this process's environment.
     tenant_isolation.SUBJECT: tenant_isolation.check,
     "public functions": outdated_wrappers.check,
 }
@@ -81,7 +80,8 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         stack = Stack(_create_session(args, console))
         with contextlib.closing(Client(functools.partial(connect, stack.cluster()))) as client:
-            findings = [*run_checks(Cluster(client), stack.manifests, stack.list_new_objects)]
+            target = Cluster(client, stack.cluster())
+            findings = [*run_checks(target, stack.manifests, stack.list_new_objects)]
     # Top level of the program: every error becomes a message and an exit status.
     except (Exception, KeyboardInterrupt) as error:
         return int(report_error(error, console, verbose=False))
