@@ -1,10 +1,12 @@
 """Reports which functions can be restored after the loss of a cluster.
 
-`python -m doctor.lost_functions` needs neither the cluster nor the control plane. It prints a JSON list with
-the restore plan of each function, in the same format as the control plane API. It reads stacks and code from
-the state bucket, and images from the registry.
+`python -m doctor.lost_functions` needs no control plane, and a cluster only for in-cluster storage. It prints
+a JSON list with the restore plan of each function, in the same format as the control plane API. It reads
+stacks and code from the state bucket, and images from the registry.
 """
 
+import contextlib
+import functools
 import json
 import os
 import sys
@@ -25,13 +27,18 @@ from automation.function_stacks.function_list import FunctionList
 from automation.functions.plan_model import Step
 from automation.rollout_watcher import FunctionTriggers
 from automation.settings import AutomationSettings
+from components.manifests.service import NAME
 from doctor import object_storage
-from doctor.cluster import Manifest
+from doctor.cluster import Cluster, Manifest
+from doctor.cluster_storage import forward_storage
+from doctor.network import find_manifest
 from doctor.stack import Stack
 from engine import EngineError
 from engine.cli import terminal
 from engine.cli.main import report_error
 from engine.cli.session import GlobalFlags, Session
+from kn_common.kubernetes_client.kubeconfig import connect
+from kn_common.kubernetes_client.rest import Client
 from service.rest.functions import restoration_json
 from service.settings import read
 
@@ -43,7 +50,12 @@ def main() -> int:
     console = terminal.connect(os.environ, color="auto", non_interactive=True)
     try:
         stack = Stack(Session(Path.cwd(), GlobalFlags(stack="", config_file=""), os.environ, console, {}))
-        restore_plans = list(plan_restores(load_settings(stack.manifests())))
+        source = stack.cluster()
+        with (
+            contextlib.closing(Client(functools.partial(connect, source))) as client,
+            open_settings(Cluster(client, source), stack.manifests()) as settings,
+        ):
+            restore_plans = list(plan_restores(settings))
     except PlatformError as error:
         cause = f": {error.__cause__}" if error.__cause__ else ""
         return int(report_error(EngineError(f"{error.message}{cause}"), console, verbose=False))
@@ -54,11 +66,25 @@ def main() -> int:
     return 0
 
 
-def load_settings(manifests: Sequence[Manifest]) -> AutomationSettings:
-    """Return the control plane's settings, and export its storage credentials to this process."""
-    variables = object_storage.service_environment(manifests)
-    os.environ |= {name: value for name, value in variables.items() if name.startswith("AWS_")}
-    return read(variables).automation
+@contextlib.contextmanager
+def open_settings(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[AutomationSettings]:
+    """Yield the control plane's settings, with access to its storage. Raises DependencyUnavailable.
+
+    The state backend reads its credentials from this process's environment. They are removed afterwards,
+    because a kubeconfig's credential plugin needs the user's own.
+    """
+    deployment = find_manifest(manifests, "Deployment", NAME) or {}
+    namespace = deployment.get("metadata", {}).get("namespace", "")
+    with forward_storage(cluster, object_storage.service_environment(manifests), namespace) as variables:
+        original = dict(os.environ)
+        if "AWS_ACCESS_KEY_ID" in variables:
+            os.environ.pop("AWS_SESSION_TOKEN", None)
+        os.environ |= {name: value for name, value in variables.items() if name.startswith("AWS_")}
+        try:
+            yield read(variables).automation
+        finally:
+            os.environ.clear()
+            os.environ |= original
 
 
 def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
@@ -75,7 +101,8 @@ def plan_restores(settings: AutomationSettings) -> Iterator[dict[str, Any]]:
         repository=settings.image_repository,
         look=lambda function: None,
         triggers=FunctionTriggers(None),
-        has_image=registry.has_image,
+        # `localhost` means each node, as for the in-cluster registry, and not this machine.
+        has_image=(lambda image: None) if settings.registry.startswith("localhost:") else registry.has_image,
         jobs=frozenset,
     )
 

@@ -12,7 +12,7 @@ from automation.settings import AutomationSettings
 from components.manifests.service import NAME as SERVICE
 from doctor.cluster import Cluster, Manifest
 from doctor.finding import Finding, State
-from doctor.lost_functions import load_settings
+from doctor.lost_functions import open_settings
 from doctor.network import find_manifest
 from doctor.public_addresses import list_domain_mappings
 from kn_common.kubernetes_client.rest import NotFound
@@ -40,7 +40,8 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
     try:
         # A preview does not know the names of buckets that the stack creates, but the live Deployment does.
         service = cluster.client.get(f"/apis/apps/v1/namespaces/{namespace}/deployments/{SERVICE}")
-        outdated = find_outdated(load_settings([*secrets, service]), stacks)
+        with open_settings(cluster, [*secrets, service]) as settings:
+            outdated = find_outdated(settings, stacks)
     except (NotFound, PlatformError, SettingsError, ValueError) as error:
         message = f"cannot check runtime wrappers without access to the state bucket: {error}"
         yield Finding(_SUBJECT, State.NOTE, message, "kn-lambda doctor")

@@ -18,7 +18,7 @@ from doctor.cluster import Cluster, Manifest
 from doctor.environment import LiveObjects
 from doctor.finding import Finding, State
 from doctor.isolation_of_functions import find_affected_functions
-from doctor.lost_functions import load_settings
+from doctor.lost_functions import open_settings
 from doctor.network import SERVICE_POLICY, find_manifest, read_enforcement
 from doctor.object_storage import service_environment
 from service.variables import SettingsError
@@ -60,7 +60,7 @@ def check(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[Finding]:
         *_check_gateway(live_objects, manifests),
         *_check_secrets(cluster, namespace),
         *_check_jobs(cluster, namespace),
-        *_check_records([*secrets, declared | live]),
+        *_check_records(cluster, [*secrets, declared | live]),
     ]
     yield from consequences
     if not consequences:
@@ -151,12 +151,12 @@ def _check_jobs(cluster: Cluster, namespace: str) -> Iterator[Finding]:
         )
 
 
-def _check_records(live_manifests: Sequence[Manifest]) -> Iterator[Finding]:
+def _check_records(cluster: Cluster, live_manifests: Sequence[Manifest]) -> Iterator[Finding]:
     try:
-        settings = load_settings(live_manifests)
-        isolated = replace(settings, tenants=replace(settings.tenants, isolation=True))
-        for found, remedy in find_affected_functions(isolated):
-            yield _note(found, remedy)
+        with open_settings(cluster, live_manifests) as settings:
+            isolated = replace(settings, tenants=replace(settings.tenants, isolation=True))
+            findings = [_note(found, remedy) for found, remedy in find_affected_functions(isolated)]
+        yield from findings
     except (PlatformError, SettingsError, ValueError) as error:
         yield _note(
             f"cannot check the code, source locations and images of functions without the state bucket: "

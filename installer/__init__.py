@@ -13,5 +13,9 @@ Everything that changes the cluster is in the Pulumi program, so `pulumi up` ins
   readiness      checks that the control plane responds
   cli_context    configures `kn-lambda` for the environment
   bundle         writes the files and the image list for a site without internet access
+  backup         runs `env backup`, and restores the stack and its storage for `env restore`
+  backup_file    writes and reads the file of a backup
+  buckets        copies objects between the storage and a backup
+  control_plane  stops the control plane during a restore
   port_forward   replaces `kubectl port-forward` where kubectl is not installed
 """

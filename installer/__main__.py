@@ -1,7 +1,14 @@
-"""Runs `kn-lambda env up` or `kn-lambda env bundle`."""
+"""Runs a subcommand of `kn-lambda env`, or a step of `kn-lambda env restore`."""
 
 import sys
 
-from installer import bundle, command
+from installer import backup, bundle, command
 
-sys.exit({"up": command.main, "bundle": bundle.main}[sys.argv[1]](sys.argv[2:]))
+_COMMANDS = {
+    "up": command.main,
+    "bundle": bundle.main,
+    "backup": backup.back_up,
+    "restore": backup.restore,
+    "context": backup.print_context,
+}
+sys.exit(_COMMANDS[sys.argv[1]](sys.argv[2:]))

@@ -70,7 +70,7 @@ COMMANDS = {
     "run": ("run the local platform until Ctrl-C", "env:run"),
     "demo": ("start the local platform, deploy every example, print the timings, and stop", "env:demo"),
     "env": (
-        "manage cluster environments: up, new, doctor, test, restore, destroy, config and more",
+        "manage cluster environments: up, new, doctor, test, backup, restore, destroy, config and more",
         "env:env",
     ),
     "env test": (
@@ -78,7 +78,7 @@ COMMANDS = {
         "env_test:run_smoke_test",
     ),
     "env restore": (
-        "restore all functions after the loss of a cluster, a namespace or images",
+        "restore all functions after the loss of a cluster, a namespace, images or the in-cluster storage",
         "env_restore:restore",
     ),
 }

@@ -428,6 +428,13 @@ FLAGS: dict[str, tuple[Flag, ...]] = {
         _dry_run("upload the code and plan its deployment, without deploying it"),
     ),
     "env restore": (
+        _flag(
+            "--from",
+            "first restore the in-cluster storage from a file of `env backup`",
+            "FILE",
+            None,
+            dest="backup",
+        ),
         _dry_run("show which functions can be restored, and how, without changing anything"),
         _YES,
         *_CLUSTER,
@@ -480,6 +487,7 @@ EXAMPLES = {
         "token create ci --tenant acme --rights deploy",
         "token create previews --tenant acme --stage 'pr-*' --rights deploy",
     ),
+    "env restore": ("env restore --dry-run", "env restore --from backup.zip"),
     "context set": ("context set dev --server https://lambda.example.com --token-stdin < token",),
     "completion": (
         "completion bash > ~/.local/share/bash-completion/completions/kn-lambda",

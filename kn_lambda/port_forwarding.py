@@ -1,5 +1,6 @@
-"""Forwards a local port to the control plane in a cluster, for the duration of a command."""
+"""Forwards a local port to a Service in a cluster, for the duration of a command."""
 
+import os
 import queue
 import re
 import shutil
@@ -11,22 +12,32 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from importlib.util import find_spec
-from typing import Final
+from typing import Final, NamedTuple
 
 from kn_common.interruptible_waits import wait_for_event, wait_for_item
 from kn_lambda import platform_code
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.errors import CommandError, Exit, UnreachableError
 
-_SERVICE: Final = "service/knative-lambda-builder"
 _MAX_BACKOFF_SECONDS: Final = 15.0
 _STARTING: Final = "pod is not running"
-"""kubectl's error while the control plane's only pod is being replaced."""
+"""kubectl's error while the Service's only pod is being replaced."""
 _STARTUP_TIMEOUT_SECONDS: Final = 60
 _BRIEF_SECONDS: Final = 10
 """A repeated failure is not reported again if the tunnel lasted less than this."""
 _KLOG_PREFIX: Final = re.compile(r"[EIW]\d{4} ")
 """Prefix of kubectl's internal log lines."""
+
+
+class Target(NamedTuple):
+    """A port of a Service, and what messages call it."""
+
+    description: str
+    service: str
+    port: int
+
+
+_CONTROL_PLANE: Final = Target("the control plane", "knative-lambda-builder", 80)
 
 
 def _find_program() -> list[str]:
@@ -47,10 +58,18 @@ def _find_program() -> list[str]:
 class Tunnel:
     """Runs `kubectl port-forward`, and restarts it when the target pod is terminated."""
 
-    def __init__(self, kube: Mapping[str, str], notify: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        kube: Mapping[str, str],
+        notify: Callable[[str], None],
+        target: Target = _CONTROL_PLANE,
+        kubeconfig: str = "",
+    ) -> None:
         """Start the tunnel and wait until it accepts connections. Raises CommandError on failure."""
+        self._target = target
+        self._environment = {**os.environ, **({"KUBECONFIG": kubeconfig} if kubeconfig else {})}
         flags = [f"--{name}={kube[name]}" for name in ("context", "namespace") if kube.get(name)]
-        self._command = [*_find_program(), *flags, "port-forward", _SERVICE]
+        self._command = [*_find_program(), *flags, "port-forward", f"service/{target.service}"]
         self._notify = notify
         self._lock = threading.Lock()
         self._closed = threading.Event()
@@ -90,7 +109,9 @@ class Tunnel:
                 return
             if not (address or new_address) and _STARTING in message and time.monotonic() < deadline:
                 if not last_message:
-                    self._notify(f"the control plane is starting; retrying for {_STARTUP_TIMEOUT_SECONDS} s")
+                    self._notify(
+                        f"{self._target.description} is starting; retrying for {_STARTUP_TIMEOUT_SECONDS} s"
+                    )
                 last_message, delay = message, 0.5
                 continue
             if not (address or new_address):
@@ -110,7 +131,8 @@ class Tunnel:
             if self._closed.is_set():
                 return "", ""
             self._process = subprocess.Popen(
-                with_parent_death_signal([*self._command, f"{port}:80"], signal.SIGTERM),
+                with_parent_death_signal([*self._command, f"{port}:{self._target.port}"], signal.SIGTERM),
+                env=self._environment,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.STDOUT,
                 text=True,

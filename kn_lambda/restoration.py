@@ -94,6 +94,25 @@ def renew_all(service: Service) -> Iterator[str]:
         )
 
 
+def reapply_running(service: Service, plans: Iterable[Plan]) -> list[Plan]:
+    """Apply the records of running functions, and return all plans. Raises CommandError.
+
+    After a backup is restored, such a function may run a newer revision than its record has.
+    """
+
+    def reapply(plan: Plan) -> Plan:
+        if plan["action"] != "none":
+            return plan
+        path = _path(name_of(plan))
+        response = service.request("POST", path, query={"renew": "true"}, accept=(409, 500))
+        if response.status >= 400:
+            return {**plan, "action": "impossible", "why": error_from_response(response, path).message}
+        return service.get(path)
+
+    with ThreadPoolExecutor(_MAX_WORKERS) as pool:
+        return sorted(pool.map(reapply, plans), key=restore_order)
+
+
 def run_plans(service: Service, plans: Iterable[Plan]) -> Iterator[Plan]:
     """Restore functions, and yield the final plan of each.
 

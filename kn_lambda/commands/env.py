@@ -38,6 +38,7 @@ _OWN_SUBCOMMANDS: Final = {
     "new": "create an environment's project folder",
     "doctor": "check that a cluster meets a stack's requirements",
     "test": "test an environment with a temporary function",
+    "backup": "write the objects of the in-cluster storage to a file",
     "restore": "restore all functions after a loss",
 }
 _PYTHON: Final = (sys.executable, "-P", "-m")
@@ -63,8 +64,10 @@ def env(argv: list[str]) -> int:
             Exit.USAGE_ERROR,
             "env new",
         )
-    command = argv if argv[:1] == ["doctor"] else ["engine", *argv]
-    return _exec_module(command, **_engine_variables(argv))
+    programs = {"doctor": [], "backup": ["installer"]}
+    return _exec_module(
+        [*programs.get(argv[0] if argv else "", ["engine"]), *argv], **_engine_variables(argv)
+    )
 
 
 def _engine_variables(argv: Sequence[str] = ()) -> dict[str, str]:
@@ -92,6 +95,24 @@ def has_program() -> bool:
 def run_engine(*words: str) -> int:
     """Run an engine command and return its exit status."""
     return _run("engine", *words).returncode
+
+
+def restore_environment(*flags: str) -> int:
+    """Restore the stack's resources, and with `--from` its storage. Return the exit status."""
+    _require_platform_extra("pulumi")
+    command, is_interrupted = [*_PYTHON, "installer", "restore", *flags], False
+    with subprocess.Popen(command, env=_environment(**_engine_variables())) as process:
+        while process.returncode is None:
+            try:
+                process.wait()
+            except KeyboardInterrupt:  # The program gets it too, and needs time to stop.
+                is_interrupted = True
+    return Exit.INTERRUPTED if is_interrupted else process.returncode
+
+
+def find_stack_context() -> str:
+    """Return the name of the context that connects to the selected stack, or "" if there is none."""
+    return _run("installer", "context", stdout=subprocess.PIPE).stdout.decode().strip()
 
 
 def load_offline_restore_plans() -> list[dict[str, Any]] | None:

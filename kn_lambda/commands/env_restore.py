@@ -1,5 +1,6 @@
-"""`env restore`: restores all functions after the loss of a cluster, a namespace or images."""
+"""`env restore`: restores all functions after the loss of a cluster, a namespace, images or storage."""
 
+import os
 import time
 from argparse import Namespace
 from collections import Counter
@@ -35,6 +36,8 @@ def restore(args: Namespace, output: Output) -> int:
     If the control plane or the Broker is down and this is the environment's project folder, the environment
     is restored first.
     """
+    if args.backup is not None:
+        return _restore_backup(args, output)
     try:
         return _restore_functions(args, output)
     except UnreachableError as error:
@@ -55,12 +58,28 @@ def restore(args: Namespace, output: Output) -> int:
         output.info(f"{error.message}\nthe environment must be restored first:")
     if args.plan:
         return env.run_engine("preview", "--refresh") or _print_offline_plan(output)
-    status = env.run_engine("up", "--refresh", *(["--yes"] if args.yes else []))
-    if status:
-        output.info(
-            "functions cannot be restored until the control plane is running; see: kn-lambda env doctor"
+    return env.restore_environment(*_forwarded_flags(args)) or _restore_when_ready(args, output)
+
+
+def _restore_backup(args: Namespace, output: Output) -> int:
+    """Restore the storage and the environment, and then the functions."""
+    if not env.has_program():
+        raise CommandError(
+            f"no Pulumi.yaml found in {os.getcwd()} or its parents; --from needs the environment's stack",
+            Exit.USAGE_ERROR,
+            "run this command in the environment's project folder",
         )
-    return status or _restore_when_ready(args, output)
+    status = env.restore_environment(f"--from={args.backup}", *_forwarded_flags(args))
+    if status or args.plan:
+        return status
+    if not (args.context or args.server or os.environ.keys() & {"KN_LAMBDA_CONTEXT", "KN_LAMBDA_SERVER"}):
+        args.context = env.find_stack_context() or None  # The current one may be of another environment.
+    return _restore_when_ready(args, output)
+
+
+def _forwarded_flags(args: Namespace) -> list[str]:
+    flags = {"--yes": args.yes, "--no-input": args.no_input, "--dry-run": args.plan}
+    return [flag for flag, is_set in flags.items() if is_set]
 
 
 def _is_local(args: Namespace) -> bool:
@@ -107,6 +126,8 @@ def _restore_functions(args: Namespace, output: Output) -> int:
                 raise UnreachableError(problem)
             output.info(f"{problem}\n  see: kn-lambda env doctor, in the environment's project folder")
         plans = restoration.load_plans(service, output.info)
+        if args.backup:
+            plans = restoration.reapply_running(service, plans)
         _add_missing_secrets(args, service, plans, output)
         if args.plan:
             output.result(plans, _format_summary(plans), [name_of(plan) for plan in plans])

@@ -102,10 +102,10 @@ def test_reads_settings_for_aws_buckets(tmp_path, monkeypatch):
     console = terminal.connect(os.environ, color="never", non_interactive=True)
     stack = Stack(Session(ROOT, GlobalFlags(stack="dev", config_file=str(file)), os.environ, console, {}))
 
-    settings = lost_functions.load_settings(stack.manifests())
-
-    assert settings.backend_url.startswith("s3://")
-    assert "dev" in settings.context_bucket
+    with lost_functions.open_settings(None, stack.manifests()) as settings:
+        assert settings.backend_url.startswith("s3://")
+        assert "dev" in settings.context_bucket
+    assert "AWS_REGION" not in os.environ
 
 
 def storage_findings(endpoint):

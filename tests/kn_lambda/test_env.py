@@ -47,7 +47,9 @@ def test_env_new_creates_working_project(home):
 
 def test_help_lists_all_subcommands_and_ignores_modules_in_current_folder(here):
     write_files(here, {"engine.py": "print('theirs')"})
-    assert run_env("--help") == Like("usage: kn-lambda env … up …commands:… new … doctor … test … restore …")
+    assert run_env("--help") == Like(
+        "usage: kn-lambda env … up …commands:… new … doctor … test … backup … restore …"
+    )
 
 
 def test_env_doctor_execs_doctor_module(cli, monkeypatch):
@@ -91,6 +93,9 @@ class Environment:
         self.is_away &= words[0] != "up"
         return 0
 
+    def restore(self, *flags):
+        return self.engine("up", "--refresh", *flags)
+
     def handle(self, request):
         if self.is_away:
             return None
@@ -109,7 +114,7 @@ class Environment:
             self.asked.append(name)
             if self.refusals.get(name):
                 return json_response(self.refusals[name].pop(0), error=f"{name} has no room")
-            self.needs[name].pop(0)
+            del self.needs[name][:1]
             return json_response()
         return json_response(**self.plan(name))
 
@@ -119,6 +124,7 @@ def lost(server, monkeypatch):
     environment = Environment()
     server.handler = environment.handle
     monkeypatch.setattr(env, "run_engine", environment.engine)
+    monkeypatch.setattr(env, "restore_environment", environment.restore)
     return environment
 
 
@@ -192,6 +198,17 @@ def test_restores_environment_before_functions(
         asked,
     )
     assert not (ran and lost.broker), "functions come back once events are taken"
+
+
+@cases(
+    ("", "--yes", Exit.USAGE_ERROR, [], []),
+    ("Pulumi.yaml", "--dry-run", 0, ["up --refresh --from=b.zip --dry-run"], []),
+    ("Pulumi.yaml", "--yes", 0, ["up --refresh --from=b.zip --yes"], ["running", "lost"]),
+)
+def test_restore_from_backup_also_reapplies_running_functions(file, flag, status, ran, asked, lost, cli):
+    lost.needs = {"running": [], "lost": ["build"]}
+    write_files(".", file)
+    assert (cli(f"env restore --from b.zip {flag}").status, lost.ran, lost.asked) == (status, ran, asked)
 
 
 def test_local_platform_never_triggers_stack_update(lost, cli, home, nobody, monkeypatch):

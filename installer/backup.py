@@ -1,0 +1,278 @@
+"""`env backup`, and the steps of `env restore` that need the stack."""
+
+import argparse
+import contextlib
+import datetime
+import functools
+import os
+import shlex
+import subprocess
+import sys
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from typing import Final
+from urllib.parse import urlsplit
+
+from automation.errors import DependencyUnavailable
+from components.manifests.service import NAME
+from components.settings.installation import ENV_UP
+from components.version import VERSION
+from doctor import cluster_storage
+from doctor.cluster import Cluster
+from doctor.network import find_manifest
+from doctor.object_storage import service_environment
+from doctor.stack import Stack
+from engine.cli import arguments, providers, terminal
+from engine.cli.exit_codes import CliError, Exit, usage_error
+from engine.cli.main import report_error
+from engine.cli.session import GlobalFlags, Session
+from installer.backup_file import Backup, Entry, Origin, read_backup, write_backup
+from installer.buckets import Buckets
+from installer.control_plane import ControlPlane
+from kn_common.kubernetes_client import kubeconfig
+from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
+from kn_lambda.child_processes import exit_on_signals
+from kn_lambda.output import sanitize
+from kn_lambda.settings import config_file, read_config
+
+_MIB: Final = 1024 * 1024
+
+
+class _Environment:
+    """The environment of a stack with in-cluster storage."""
+
+    def __init__(self, stack: Stack, cluster: Cluster) -> None:
+        manifests = stack.manifests()
+        deployment = find_manifest(manifests, "Deployment", NAME)
+        namespace = deployment["metadata"]["namespace"] if deployment else ""
+        self._cluster, self._variables = cluster, service_environment(manifests)
+        self._notify = stack.session.terminal.warn
+        if not cluster_storage.is_in_cluster(self._variables, namespace):
+            raise usage_error(
+                f"the stack {stack.session.stack.name} does not run its storage in the cluster (`stores: "
+                "cluster`); back up and restore its buckets with the tools of their provider"
+            )
+        state_bucket = urlsplit(self._variables["PULUMI_BACKEND_URL"]).netloc
+        self.control_plane = ControlPlane(cluster.client, namespace)
+        self.origin = Origin(
+            environment=self._variables["ENVIRONMENT"],
+            namespace=namespace,
+            buckets=[state_bucket, self._variables["S3_SOURCE_BUCKET"], self._variables["S3_TMP_BUCKET"]],
+            cluster=cluster.client.connection.url,
+            release=VERSION,
+            created_at=datetime.datetime.now(datetime.UTC).isoformat(timespec="seconds"),
+        )
+
+    @contextlib.contextmanager
+    def open_buckets(self) -> Iterator[Buckets]:
+        """Connect to the storage. Raises DependencyUnavailable."""
+        with (
+            cluster_storage.forward_storage(self._cluster, self._variables, self.origin.namespace) as local,
+            contextlib.closing(Buckets(local, self.origin.buckets, self._notify)) as buckets,
+        ):
+            yield buckets
+
+
+def back_up(argv: Sequence[str]) -> int:
+    """Run `env backup`, and return its exit code."""
+    parser = _create_parser(
+        "backup", "Write the objects of the in-cluster storage to a file, for `env restore --from FILE`."
+    )
+    parser.add_argument("file", metavar="FILE", type=Path, help="the ZIP file to write")
+    parser.add_argument("-f", "--force", action="store_true", help="replace the file if it exists")
+    return _run(_back_up, parser, argv)
+
+
+def restore(argv: Sequence[str]) -> int:
+    """Restore the environment and, from a backup, its storage. Return the exit code."""
+    parser = _create_parser("restore")
+    parser.add_argument("--from", dest="file", type=Path)
+    parser.add_argument("--yes", action="store_true")
+    parser.add_argument("--no-input", action="store_true")
+    parser.add_argument("--dry-run", action="store_true")
+    return _run(_restore, parser, argv)
+
+
+def print_context(argv: Sequence[str]) -> int:
+    """Print the name of the stack's `kn-lambda` context, if it has one. Return the exit code."""
+    return _run(_print_context, _create_parser("context"), argv)
+
+
+def _create_parser(name: str, description: str = "") -> argparse.ArgumentParser:
+    parser = arguments.Parser(prog=f"kn-lambda env {name}", description=description)
+    parser.add_argument(
+        "-s", "--stack", default="", help="the stack name (default: PULUMI_STACK, or else the selected stack)"
+    )
+    parser.add_argument("-C", "--cwd", default=".", help="the environment's project folder")
+    parser.set_defaults(parser=parser)
+    return parser
+
+
+def _run(
+    step: Callable[[Session, argparse.Namespace], None], parser: argparse.ArgumentParser, argv: Sequence[str]
+) -> int:
+    console = terminal.connect(os.environ, color="auto", non_interactive="--no-input" in argv)
+    try:
+        args = parser.parse_args(argv)
+        folder, flags = Path(args.cwd).expanduser().absolute(), GlobalFlags(stack=args.stack)
+        step(Session(folder, flags, os.environ, console, providers.factories()), args)
+    # The top level: every error becomes a message for the user and an exit code.
+    except (Exception, KeyboardInterrupt) as error:
+        if isinstance(error, KeyboardInterrupt):
+            error = CliError("interrupted", Exit.CANCELLED)
+        return int(report_error(error, console, verbose=False))
+    return Exit.SUCCESS
+
+
+@contextlib.contextmanager
+def _connect(session: Session) -> Iterator[_Environment]:
+    stack = Stack(session)
+    source = stack.cluster()
+    with contextlib.closing(Client(functools.partial(kubeconfig.connect, source))) as client:
+        try:
+            yield _Environment(stack, Cluster(client, source))
+        except (kubeconfig.ConfigError, Unreachable, ApiError) as error:
+            raise CliError(
+                f"cannot use the cluster: {error}; check the kubeconfig and its context"
+            ) from error
+        except DependencyUnavailable as error:
+            raise CliError(f"{error.message}; see: kn-lambda env doctor") from error
+
+
+def _back_up(session: Session, args: argparse.Namespace) -> None:
+    if args.file.exists() and not args.file.is_file():
+        raise usage_error(f"{args.file} is not a regular file; name a file, such as backup.zip")
+    if args.file.exists() and not args.force:
+        raise usage_error(f"{args.file} exists; choose another name, or replace it with --force")
+    exit_on_signals()  # so that a terminated run removes its partial file
+    with _connect(session) as environment:
+        if environment.control_plane.is_stopped:
+            session.terminal.warn("warning: a restore is unfinished, so the storage is incomplete")
+        with environment.open_buckets() as buckets, write_backup(args.file, environment.origin) as writer:
+            buckets.save(writer)
+    session.terminal.echo(
+        f"Wrote {_describe(writer.entries)} of {environment.origin.namespace} to {args.file}\n"
+        "  not included: Secrets, API tokens, images that you pushed, queued events and the project folder\n"
+        f"  to restore it: kn-lambda env restore --from {shlex.quote(str(args.file))}"
+    )
+
+
+def _restore(session: Session, args: argparse.Namespace) -> None:
+    """Restore the objects as soon as the storage exists, so that a control plane starts with all of them."""
+    if not args.file:
+        _refresh_stack(session, args)
+        return
+    with read_backup(args.file) as backup, _connect(session) as environment:
+        origin = backup.origin
+        _check_origin(origin, environment.origin)
+        session.terminal.warn(
+            sanitize(f"{args.file} has {_describe(backup.entries)} of {origin.namespace} in {origin.cluster}")
+            + sanitize(f", from {origin.created_at}")
+        )
+        try:
+            _restore_objects(session, args, backup, environment)
+        except cluster_storage.StorageMissing as error:
+            session.terminal.warn(f"{error.message}\nthe environment must be restored first")
+            if not args.dry_run:
+                environment.control_plane.start()
+                _refresh_stack(session, args)
+                _restore_objects(session, args, backup, environment)
+            return
+    if not args.dry_run:
+        _refresh_stack(session, args)
+
+
+def _check_origin(saved: Origin, current: Origin) -> None:
+    """Reject a backup of another environment. Its records name that environment's namespace and buckets."""
+    for name in ("environment", "namespace", "buckets"):
+        if getattr(saved, name) != getattr(current, name):
+            raise usage_error(
+                f"the backup is of another environment: it has the {name} {getattr(saved, name)!r}, and this "
+                f"stack has {getattr(current, name)!r}; select its stack with `kn-lambda env stack select`"
+            )
+
+
+def _restore_objects(
+    session: Session, args: argparse.Namespace, backup: Backup, environment: _Environment
+) -> None:
+    console, control_plane = session.terminal, environment.control_plane
+    with environment.open_buckets() as buckets:
+        missing, changed = _compare(backup, buckets)
+        console.warn(
+            f"  {len(missing):>7}  missing from the storage, to be added\n"
+            f"  {len(changed):>7}  changed since the backup, to be replaced"
+        )
+        if args.dry_run:
+            return
+        if missing or changed:
+            _confirm(console, args)
+            try:
+                console.warn("stopping the control plane …")
+                control_plane.stop()
+                missing, changed = _compare(backup, buckets)  # It may have written until now.
+                buckets.restore(backup, missing + changed)
+            except BaseException:
+                console.warn(
+                    "the restore is unfinished, and the control plane stays stopped\n"
+                    f"  to continue: kn-lambda env restore --from {shlex.quote(str(args.file))}"
+                )
+                raise
+            console.warn(f"restored {_describe(missing + changed)}")
+    control_plane.start()
+
+
+def _compare(backup: Backup, buckets: Buckets) -> tuple[list[Entry], list[Entry]]:
+    """Return the backup's objects that the storage lacks, and those that it has with other content."""
+    etags = buckets.list_etags()
+    return (
+        [entry for entry in backup.entries if (entry.bucket, entry.key) not in etags],
+        [entry for entry in backup.entries if etags.get((entry.bucket, entry.key), entry.md5) != entry.md5],
+    )
+
+
+def _confirm(console: terminal.Terminal, args: argparse.Namespace) -> None:
+    if args.yes:
+        return
+    console.warn(
+        "The control plane is stopped during the restore. The functions in the backup lose all later "
+        "changes.\nTo keep a copy of those, first run `kn-lambda env backup` with another file."
+    )
+    if not console.interactive:
+        raise usage_error("cannot ask for confirmation without a terminal; use --yes")
+    if console.ask("Restore the backup? [y/N] ").lower() not in ("y", "yes"):
+        raise usage_error("the storage was not changed")
+
+
+def _refresh_stack(session: Session, args: argparse.Namespace) -> None:
+    """Run `up --refresh`. For its own stacks, `env up` also rebuilds a lost image of the control plane."""
+    is_installed = session.file.config.get(f"{session.project.name}:installer") == ENV_UP
+    command = [
+        *(sys.executable, "-P", "-m"),
+        *(("installer", "up", "--skip-test") if is_installed else ("engine", "up")),
+        *("--refresh", f"--cwd={session.folder}", f"--stack={session.stack_name}"),
+        *(["--yes"] if args.yes else []),
+        *(["--non-interactive"] if args.no_input else []),
+    ]
+    with subprocess.Popen(command) as process:
+        while process.returncode is None:
+            with contextlib.suppress(KeyboardInterrupt):  # The update gets it too, and saves its state.
+                process.wait()
+    if process.returncode:
+        code = Exit(process.returncode) if process.returncode in list(Exit) else Exit.FAILURE
+        raise CliError(
+            "functions cannot be restored until the control plane is running; see: kn-lambda env doctor", code
+        )
+
+
+def _print_context(session: Session, args: argparse.Namespace) -> None:
+    kube = {
+        "context": Stack(session).cluster().context,
+        "namespace": session.engine.outputs(session.stack).values.get("namespace"),
+    }
+    contexts = read_config(config_file(os.environ)).get("contexts", {})
+    session.terminal.echo(next((name for name in contexts if contexts[name].get("kube") == kube), ""))
+
+
+def _describe(entries: Sequence[Entry]) -> str:
+    size = sum(entry.size for entry in entries) / _MIB
+    return f"{len(entries)} object{'' if len(entries) == 1 else 's'} ({size:.1f} MiB)"
