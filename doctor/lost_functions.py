@@ -75,7 +75,10 @@ def open_settings(cluster: Cluster, manifests: Sequence[Manifest]) -> Iterator[A
     """
     deployment = find_manifest(manifests, "Deployment", NAME) or {}
     namespace = deployment.get("metadata", {}).get("namespace", "")
-    with forward_storage(cluster, object_storage.service_environment(manifests), namespace) as variables:
+    # A preview does not know the values that depend on a generated password.
+    declared = object_storage.service_environment(manifests)
+    known = {name: value for name, value in declared.items() if isinstance(value, str)}
+    with forward_storage(cluster, known, namespace) as variables:
         original = dict(os.environ)
         if "AWS_ACCESS_KEY_ID" in variables:
             os.environ.pop("AWS_SESSION_TOKEN", None)
