@@ -22,6 +22,8 @@ Plan = dict[str, Any]
 
 ACTION_ORDER: Final = ("heal", "wait", "build", "impossible", "none")
 """Restore actions, in execution order."""
+DROPPING_EVENTS: Final = "the Broker is dropping events"
+"""Start of the problem that missing or unready Triggers cause."""
 
 _ACTIVE_ACTIONS: Final = ("heal", "build")
 _MAX_WORKERS: Final = 8
@@ -72,7 +74,7 @@ def broker_problem(service: Service) -> str:
     if reason := broker.get("why"):
         return f"the Broker is not accepting events: {reason}"
     triggers = broker.get("unready_triggers")
-    return f"the Broker is dropping events: {summarize_names(triggers)}" if triggers else ""
+    return f"{DROPPING_EVENTS}: {summarize_names(triggers)}" if triggers else ""
 
 
 def renew_all(service: Service) -> Iterator[str]:

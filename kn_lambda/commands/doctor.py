@@ -18,7 +18,7 @@ from kn_lambda.hints import make_copyable
 from kn_lambda.output import Output, sanitize_lines
 from kn_lambda.proxies import Endpoint
 from kn_lambda.responses import version_mismatch
-from kn_lambda.restoration import all_functions, broker_problem
+from kn_lambda.restoration import DROPPING_EVENTS, all_functions, broker_problem
 from kn_lambda.settings import config_file, permissions_warning
 
 CheckResult = tuple[str, bool | None, str, str]
@@ -138,8 +138,12 @@ def _check_token(service: Service) -> Iterator[CheckResult]:
     yield "token", True, f"{identity['name'] or 'unnamed token'}: permissions: {permissions}", ""
     if "read" in identity["rights"]:
         problem = broker_problem(service)
-        restore_hint = f"{_ENV_DOCTOR_HINT}, then kn-lambda env restore"
-        yield "events", not problem, problem or "the Broker accepts events", restore_hint
+        remedy = (
+            f"{_ENV_DOCTOR_HINT}, then kn-lambda env restore"
+            if problem.startswith(DROPPING_EVENTS)
+            else f"if RabbitMQ is restarting, retry in a minute; otherwise, {_ENV_DOCTOR_HINT}"
+        )
+        yield "events", not problem, problem or "the Broker accepts events", remedy
         yield from _check_unknown_functions(service, identity.get("namespace", ""))
         yield from _check_functions(service)
     if missing := sorted({"read", "deploy"} - set(identity["rights"])):

@@ -11,6 +11,7 @@ from typing import Final
 import urllib3
 from urllib3.exceptions import HTTPError
 
+from automation.adapters.http.failures import describe_connection_error
 from automation.dead_letters.model import is_retryable_status
 from automation.errors import DependencyUnavailable
 from automation.outbox.outbox import EventRejected
@@ -33,7 +34,9 @@ class HttpDeadLetterSink:
         try:
             response = self._http.request("POST", self._url, body=body, headers=headers)
         except HTTPError as error:
-            raise DependencyUnavailable(f"the dead-letter sink did not respond: {error}") from error
+            raise DependencyUnavailable(
+                f"the dead-letter sink did not respond: {describe_connection_error(error)}"
+            ) from error
         if is_retryable_status(response.status):
             raise DependencyUnavailable(
                 f"the dead-letter sink did not accept the event: status {response.status}"
@@ -77,7 +80,9 @@ class DeadLetterClient:
                 method, self._url + target, body=body or None, headers=headers, redirect=False
             )
         except HTTPError as error:
-            raise DependencyUnavailable(f"the dead-letter service did not respond: {error}") from error
+            raise DependencyUnavailable(
+                f"the dead-letter service did not respond: {describe_connection_error(error)}"
+            ) from error
         return DeadLetterResponse(status=response.status, headers=response.headers, body=response.data)
 
     def close(self) -> None:

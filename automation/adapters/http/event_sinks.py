@@ -1,10 +1,13 @@
 """Posts events to the Broker and reports to the scheduler, over keep-alive connections."""
 
+import threading
+import time
 from typing import Final
 
 import urllib3
 from urllib3.exceptions import HTTPError
 
+from automation.adapters.http.failures import describe_connection_error, describe_response
 from automation.calls import messages
 from automation.calls.invoker import MAX_CONCURRENT_PUBLISHES
 from automation.errors import DependencyUnavailable
@@ -22,7 +25,8 @@ _REJECTION_STATUSES: Final = frozenset({400, 410, 413, 415, 422})
 Other errors may be transient or caused by the sink's configuration.
 """
 
-_DETAIL_CHARACTERS: Final = 256
+_SLOW_FAILURE_SECONDS: Final = 2.0
+"""A request that takes longer to fail shows an outage. A full queue rejects events at once."""
 
 
 class HttpSink:
@@ -42,10 +46,12 @@ class HttpSink:
                 "POST", self._target, message.body, headers, redirect=False, timeout=self._seconds
             )
         except (HTTPError, OSError) as error:
-            raise DependencyUnavailable(f"the event sink did not respond: {error}") from error
+            raise DependencyUnavailable(
+                f"the event sink did not respond: {describe_connection_error(error)}"
+            ) from error
         if response.status < 300:
             return
-        detail = f"{response.status} {response.data[:_DETAIL_CHARACTERS].decode('utf-8', 'replace')}"
+        detail = describe_response(response.status, response.data)
         if response.status in _REJECTION_STATUSES:
             raise EventRejected(detail)
         raise DependencyUnavailable(f"the event sink did not accept the event: {detail}")
@@ -54,9 +60,44 @@ class HttpSink:
         self._connections.close()
 
 
+class FailFastSink(HttpSink):
+    """A sink for senders that wait for the result. Thread-safe.
+
+    During an outage, one request at a time tries the sink, and the others fail immediately. Otherwise each
+    would wait for its own timeout, after waiting for a thread behind the timeouts of others.
+    """
+
+    def __init__(self, url: str, seconds: float, connections: int) -> None:
+        super().__init__(url, seconds, connections)
+        self._outage = ""
+        """The error of the latest request, if it was slow to fail."""
+        self._probe = threading.Lock()
+
+    def send(self, message: Message) -> None:
+        if not (outage := self._outage):
+            self._send_and_observe(message)
+        elif self._probe.acquire(blocking=False):
+            try:
+                self._send_and_observe(message)
+            finally:
+                self._probe.release()
+        else:
+            raise DependencyUnavailable(outage)
+
+    def _send_and_observe(self, message: Message) -> None:
+        started_at, outage = time.monotonic(), ""
+        try:
+            super().send(message)
+        except DependencyUnavailable as error:
+            outage = error.message if time.monotonic() - started_at >= _SLOW_FAILURE_SECONDS else ""
+            raise
+        finally:
+            self._outage = outage
+
+
 def create_trigger_sink(settings: AutomationSettings) -> HttpSink:
     """Return a Broker sink for events that invoke functions."""
-    return HttpSink(
+    return FailFastSink(
         settings.delivery.broker_uri, BROKER_TIMEOUT_SECONDS, connections=MAX_CONCURRENT_PUBLISHES
     )
 

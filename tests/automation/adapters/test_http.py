@@ -1,6 +1,8 @@
 """Requests to the Broker, the scheduler, dead letters, functions' gateways and identity providers."""
 
 import contextlib
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -9,7 +11,7 @@ from urllib3 import HTTPHeaderDict
 
 from automation.adapters.http import event_sinks, function_client
 from automation.adapters.http.dead_letters import DeadLetterClient, HttpDeadLetterSink
-from automation.adapters.http.event_sinks import HttpSink
+from automation.adapters.http.event_sinks import FailFastSink, HttpSink
 from automation.adapters.http.function_client import HttpFunctions
 from automation.adapters.http.identity_provider import fetch_jwks
 from automation.adapters.http.proxy import proxied_pool
@@ -78,17 +80,46 @@ def gateway(url):
 
 
 @cases(
-    (partial(HttpSink, seconds=5), lambda sink: sink.send(MESSAGE), "did not respond"),
+    (partial(HttpSink, seconds=5), lambda sink: sink.send(MESSAGE), "did not respond: Connection refused"),
     (
         partial(DeadLetterClient, connections=1),
         lambda it: it.forward("GET", "/", {}, b""),
-        "dead-letter service did not respond",
+        "dead-letter service did not respond: Connection refused",
     ),
     (gateway, lambda functions: functions.call(NAME, MESSAGE, 5), "could not be reached"),
 )
 def test_unavailable_server_is_retryable(adapter, ask, problem, nobody, closed):
     with expect_error(problem, DependencyUnavailable):
         ask(closed(adapter(nobody)))
+
+
+def test_sink_error_has_the_message_without_its_json(server, closed):
+    server.answers = [Response(503, {"error": "RabbitMQ is away", "error_type": "system_error"})]
+    with pytest.raises(DependencyUnavailable, match=r"did not accept the event: 503 RabbitMQ is away$"):
+        closed(HttpSink(server.url, 5)).send(MESSAGE)
+
+
+def test_only_one_sender_waits_during_an_outage(server, closed, monkeypatch):
+    monkeypatch.setattr(event_sinks, "_SLOW_FAILURE_SECONDS", 0)
+    sink, arrived, recovered = closed(FailFastSink(server.url, 30, 2)), threading.Event(), threading.Event()
+
+    def respond_after_recovery(request):
+        arrived.set()
+        recovered.wait(30)
+        return Response(202)
+
+    server.answers, server.handler = [Response(503, {"error": "away"})], respond_after_recovery
+    with expect_error("away", DependencyUnavailable):
+        sink.send(MESSAGE)
+    with ThreadPoolExecutor(1) as pool:
+        probe = pool.submit(sink.send, MESSAGE)
+        assert arrived.wait(30)
+        with expect_error("away", DependencyUnavailable):
+            sink.send(MESSAGE)
+        recovered.set()
+        probe.result()
+    sink.send(MESSAGE)
+    assert len(server.requests) == 3
 
 
 @cases(422, 502)
