@@ -362,6 +362,9 @@ class ImageRegistry:
         """Return whether this tag is immutable and in use. False if tags are mutable or that is unknown."""
         return False
 
+    def check(self) -> None:
+        """Raise DependencyUnavailable if the registry is known to be down."""
+
     def ensure_repositories(self) -> None:
         """Make sure that functions' images and cached layers can be pushed."""
 

@@ -16,6 +16,7 @@ from botocore.credentials import EnvProvider
 from botocore.exceptions import BotoCoreError, ClientError
 
 from automation.adapters import code_layer, registry_client
+from automation.adapters.http.failures import describe_connection_error
 from automation.adapters.http.proxy import proxied_pool
 from automation.adapters.registry_client import (
     TIMEOUT,
@@ -55,7 +56,20 @@ class OciRegistry(ImageRegistry):
         address = settings.registry_options.push_address or settings.registry
         self._host = address
         scheme = "http" if settings.registry_options.insecure else "https"
-        self._http = proxied_pool(f"{scheme}://{address}/v2", timeout=TIMEOUT, retries=RETRY)
+        self._url = f"{scheme}://{address}/v2"
+        self._http = proxied_pool(self._url, timeout=TIMEOUT, retries=RETRY)
+
+    def check(self) -> None:
+        """See ImageRegistry. The request has no credentials, so a 401 also shows that the registry is up."""
+        if self._settings.environment == "local":
+            return
+        try:
+            status = self._http.request("GET", f"{self._url}/", redirect=False).status
+        except urllib3.exceptions.HTTPError as error:
+            reason = describe_connection_error(error)
+            raise DependencyUnavailable(f"{self._host} did not respond: {reason}") from error
+        if status >= 500:
+            raise DependencyUnavailable(f"{self._host} returned status {status}")
 
     def find(self, image: str) -> PushedImage | None:
         """See ImageRegistry. Returns None without read permission, and for images of other registries.

@@ -9,6 +9,7 @@ import json
 import tarfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 import urllib3
@@ -62,6 +63,14 @@ def test_resolves_tag_or_digest(name, status, said, found, faults):
     )
     assert oci(faults).find(f"r.test/functions{name}") == found
     assert oci(faults).has_image(f"r.test/functions{name}") is (found and bool(found.digest))
+
+
+def test_check_fails_only_if_the_registry_is_down(faults):
+    faults.fail("GET", "/v2/", faults.respond_with(401, b""))
+    oci(faults).check()
+    closed_port = SimpleNamespace(address="127.0.0.1:1")
+    with pytest.raises(DependencyUnavailable, match="did not respond: Connection refused"):
+        oci(closed_port).check()
 
 
 def test_queries_only_own_remote_registry(faults):
