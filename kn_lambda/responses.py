@@ -43,7 +43,7 @@ _EXIT_STATUSES: Final = {
     422: Exit.UNKNOWN,
 }
 RETRY_TIMEOUT_SECONDS: Final = 60.0
-"""Total time for which a request is retried."""
+"""Time for which a request is retried after its first failure."""
 RETRY_NOTICE_SECONDS: Final = 5.0
 """The user is notified of retries after this time."""
 MAX_UPLOAD_ATTEMPTS: Final = 3
@@ -207,24 +207,26 @@ def is_temporary(response: Response) -> bool:
 
 
 class Backoff:
-    """Exponential backoff between the attempts of one request, for at most a minute in total."""
+    """Exponential backoff between the attempts of one request, for a minute after the first failure."""
 
     def __init__(self, notify: Callable[[str], None]) -> None:
         """`notify` receives the message for the user."""
         self._notify = notify
-        self._started_at = time.monotonic()
+        self._started_at = self._failed_at = time.monotonic()
         self._has_notified = False
         self.failures = 0
         """Number of failed attempts."""
 
     def pause(self, reason: str, seconds: float | None = None) -> bool:
         """Sleep before a retry, for `seconds` if given. Return False if the time limit is reached."""
+        if not self.failures:  # An attempt that timed out has used a minute by itself.
+            self._failed_at = time.monotonic()
         self.failures += 1
         delay = min(_MAX_BACKOFF_SECONDS, 0.1 * 2**self.failures) if seconds is None else seconds
-        elapsed = time.monotonic() + delay - self._started_at
-        if elapsed > RETRY_TIMEOUT_SECONDS:
+        retry_at = time.monotonic() + delay
+        if retry_at - self._failed_at > RETRY_TIMEOUT_SECONDS:
             return False
-        if not self._has_notified and elapsed > RETRY_NOTICE_SECONDS:
+        if not self._has_notified and retry_at - self._started_at > RETRY_NOTICE_SECONDS:
             self._has_notified = True
             self._notify(f"{reason}; retrying for {RETRY_TIMEOUT_SECONDS:.0f} s")
         time.sleep(delay)

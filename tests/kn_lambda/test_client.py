@@ -184,6 +184,18 @@ def test_tolerates_one_minute_outage(ends, last, away, clock):
     assert messages == [f"{before.url} is not responding; retrying for 60 s"]
 
 
+def test_retries_after_an_attempt_that_took_a_minute(server, service, clock):
+    def time_out_once(request):
+        if len(server.seen) > 1:
+            return DONE
+        clock.now += responses.RETRY_TIMEOUT_SECONDS
+        return None
+
+    server.handler = time_out_once
+    assert service.request("GET", "/whoami").status == 200
+    assert service.said == [f"{server.url} is not responding; retrying for 60 s"]
+
+
 @pytest.fixture
 def proxy(server, monkeypatch):
     """The server, named as the proxy for HTTP."""
