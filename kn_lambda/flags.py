@@ -118,6 +118,7 @@ _JOB = (
 )
 _SPEC = (
     _flag("--name", "the function name (default: the name in function.yaml, or the folder name)"),
+    _tenant("the function's tenant (default: the tenant in function.yaml, or of the context)"),
     _flag(
         "--env",
         "set an environment variable; other variables are unchanged",
@@ -531,6 +532,8 @@ class Parser(argparse.ArgumentParser):
         )
         matches = mistyped and get_close_matches(mistyped[0], self._option_string_actions, 1)
         suggestion = f"; did you mean {matches[0]}?" if matches else ""
+        if mistyped and mistyped[0].partition("=")[0] in ("--tenant", "--third-party"):
+            suggestion = "; name a function as TENANT/NAME, or set KN_LAMBDA_THIRD_PARTY"
         raise CommandError(
             f"{message}{suggestion}", Exit.USAGE_ERROR, f"{self.prog.partition(' ')[2]} --help"
         )

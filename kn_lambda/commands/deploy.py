@@ -126,7 +126,7 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
         short_name = function_names.name_from_folder(folder)
         if short_name not in (folder.resolve().name, folder.resolve().stem):
             output.info(f"using the function name {short_name}; to choose another, use --name NAME")
-    name = service.qualify_name(short_name)
+    name = service.qualify_name(_apply_tenant_flag(args, short_name))
     spec = (
         dict(read_manifest(_function_folder(args), _stage_of(name)).get("spec") or {}) if has_folder else {}
     )
@@ -141,6 +141,19 @@ def build_event_data(args: Namespace, service: Service, output: Output) -> tuple
     spec = apply_flags(spec, args, function_secret) | ({"try": True} if args.tries else {})
     metadata["namespace"], metadata["name"] = name.split("/")
     return name, {"metadata": metadata, "spec": spec, "layers": layers, **_time_to_live(args, name)}
+
+
+def _apply_tenant_flag(args: Namespace, name: str) -> str:
+    """Return the name with the tenant of `--tenant`, which overrides function.yaml. Raises CommandError."""
+    if not args.third_party:
+        return name
+    tenant, _, function = name.rpartition("/")
+    if args.name and tenant not in ("", args.third_party):
+        raise CommandError(
+            f"--name {name} has the tenant {tenant}, but --tenant is {args.third_party}; remove one of them",
+            Exit.USAGE_ERROR,
+        )
+    return f"{args.third_party}/{function}"
 
 
 def _time_to_live(args: Namespace, name: str) -> dict[str, int]:

@@ -3,9 +3,13 @@
 import json
 import sys
 
+from kn_lambda.client import connect_service
+from kn_lambda.commands.deploy import build_event_data
 from kn_lambda.errors import Exit
+from kn_lambda.flags import build_parser
 from kn_lambda.function_names import qualify_name
 from kn_lambda.hints import make_copyable
+from kn_lambda.output import Output
 from kn_lambda.settings import resolve_settings
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, json_response, page, raises_command_error, write_files
@@ -33,6 +37,27 @@ def test_flag_overrides_variable_which_overrides_context(cli, home, monkeypatch)
     assert select("production", KN_LAMBDA_STAGE="qa") == "shop/hello"
     cli("context set cluster --stage production")
     assert select() == "shop/hello"
+
+
+@cases(
+    ("deploy hello --tenant acme", "acme/hello"),
+    ("plan hello --tenant acme --stage qa", "acme..qa/hello"),
+    ("deploy hello --tenant acme --name acme/other", "acme/other"),
+)
+def test_tenant_flag_overrides_function_yaml(line, name, here, cli):
+    write_files(here, {"hello/function.yaml": "metadata: {name: hello, namespace: shop}"})
+    command, *words = line.split()
+    args = build_parser(command).parse_args(words)
+    with connect_service(args) as service:
+        assert build_event_data(args, service, Output())[0] == name
+
+
+@cases(
+    ("deploy --name shop/hello --tenant acme", "has the tenant shop, but --tenant is acme"),
+    ("invoke hello --tenant acme", "name a function as TENANT/NAME"),
+)
+def test_explains_misplaced_tenant_flag(line, message, cli):
+    assert cli(line) == (Exit.USAGE_ERROR, "", containing(message))
 
 
 def test_full_name_keeps_its_stage_unless_the_flag_contradicts_it(home):
