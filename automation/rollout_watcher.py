@@ -1,8 +1,8 @@
 """Determines whether a new revision is ready, from Knative, its pods, its Trigger and its health.
 
-A revision is ready when events and requests reach it: the function's Trigger is ready, and `/health` responds
-through the gateway without invoking the handler. A revision that fails only these two checks is not rolled
-back, because an earlier revision would be just as unreachable.
+A revision is ready when events and requests reach it: the function's Trigger and PingSources are ready, and
+`/health` responds through the gateway without invoking the handler. A revision that fails only these checks
+is not rolled back, because an earlier revision would be just as unreachable.
 """
 
 import datetime
@@ -20,6 +20,7 @@ from automation.events.model import FunctionId
 from automation.functions.inputs import BlockedRoute, RolloutObserved
 from automation.functions.pod_status import (
     DeliveryProblem,
+    condition,
     pod_failure,
     trigger_problem,
     unschedulable_reason,
@@ -170,6 +171,9 @@ class ServiceObserver(Protocol):
     def trigger(self, name: str) -> Json | None:
         """Return a Trigger, or None if it does not exist."""
 
+    def list_ping_sources(self, function: FunctionId) -> Sequence[Json]:
+        """Return the PingSources of a function's schedules. There are none without Knative Eventing."""
+
     def close(self) -> None:
         """Close all connections."""
 
@@ -269,10 +273,13 @@ class RolloutObserver:
 
     def _unreachable_reason(self, service: Json, name: str) -> str:
         is_subscriber = ON in (service["metadata"].get("annotations") or {})
-        if problem := self._triggers.check_delivery(
-            FunctionId.from_labels(service), takes_others=is_subscriber
-        ):
+        function = FunctionId.from_labels(service)
+        if problem := self._triggers.check_delivery(function, takes_others=is_subscriber):
             return f"it receives no events: {problem.why}"
+        if reason := next(
+            filter(None, map(_schedule_problem, self.services.list_ping_sources(function))), ""
+        ):
+            return f"its schedule does not run yet: {reason}"
         # A third-party image without the wrapper could do anything at this path.
         if (path := _health_path(service)) and (reason := self._check_reachability(name, path)):
             return f"it receives no requests: {reason}; run kn-lambda env doctor to check the gateway"
@@ -392,6 +399,16 @@ def _rollout_key(service: Json) -> tuple[str, str]:
     """Return the Service's name and the deployment's number, which identify a rollout."""
     metadata = service["metadata"]
     return str(metadata["name"]), str((metadata.get("annotations") or {}).get(NUMBER))
+
+
+def _schedule_problem(source: Json) -> str:
+    """Return why a PingSource is not ready, or "". Its adapter skips the times before it is."""
+    metadata, ready = source["metadata"], condition(source, "Ready")
+    is_current = (source.get("status") or {}).get("observedGeneration") == metadata.get("generation")
+    if is_current and ready.get("status") == "True":
+        return ""
+    reason = ready.get("message") or "its controller has not reconciled it"
+    return f"the PingSource {metadata['name']} is not ready: {reason}"
 
 
 def _health_path(service: Json) -> str:

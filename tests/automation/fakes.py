@@ -201,6 +201,9 @@ class Services(Fake):
     def trigger(self, name):
         return {"status": {"conditions": [{"type": "Ready", "status": "True"}]}}
 
+    def list_ping_sources(self, function):
+        return []
+
     def list_domain_mappings(self, functions):
         return []
 

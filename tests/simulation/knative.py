@@ -144,6 +144,9 @@ class ApiClient(fakes.Services):
     def service(self, function):
         return self._read("GET service", lambda: next(iter(self._knative.all("Service")), None))
 
+    def list_ping_sources(self, function):
+        return []
+
     def allow_scale_to_zero(self, function, revisions):
         pass
 

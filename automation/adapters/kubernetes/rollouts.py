@@ -6,6 +6,7 @@ from typing import Any
 from automation.adapters.kubernetes.client import PAGE_SIZE, NamespaceClient, translate_errors
 from automation.compat.replicas import Replica
 from automation.events.model import HAS_FUNCTION_LABELS, FunctionId
+from automation.settings import AutomationSettings
 from components.manifests import public_address
 from components.manifests.function import MIN_SCALE, NUMBER, PENDING, ROLLOUT
 from components.manifests.metadata import platform_labels
@@ -15,6 +16,10 @@ from kn_common.kubernetes_client.selectors import selector_text
 
 class KubernetesRollouts(NamespaceClient):
     """See ServiceObserver and AddressReader."""
+
+    def __init__(self, settings: AutomationSettings) -> None:
+        super().__init__(settings)
+        self._has_eventing = settings.triggers
 
     def list_pending_rollouts(self) -> list[dict[str, Any]]:
         return self._list(self._services, f"{ROLLOUT}={PENDING},{HAS_FUNCTION_LABELS}")
@@ -43,6 +48,10 @@ class KubernetesRollouts(NamespaceClient):
 
     def trigger(self, name: str) -> dict[str, Any] | None:
         return self._find(self._path("/apis/eventing.knative.dev/v1", f"triggers/{name}"))
+
+    def list_ping_sources(self, function: FunctionId) -> list[dict[str, Any]]:
+        path = self._path("/apis/sources.knative.dev/v1", "pingsources")
+        return self._list(path, function.selector) if self._has_eventing else []
 
     def list_domain_mappings(self, functions: Collection[FunctionId]) -> list[dict[str, Any]]:
         path = self._path(f"/apis/{public_address.API_VERSION}", "domainmappings")

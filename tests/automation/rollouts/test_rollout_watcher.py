@@ -41,7 +41,7 @@ class Knative(Services):
         self.unready = {}
         """Conditions of Triggers by name; None: there is no such Trigger."""
         self.obstacle = lambda name, path: ""
-        self.is_fixed = False
+        self.is_fixed, self.ping_sources = False, []
         triggers = FunctionTriggers(self.trigger)
         world.parts.rollouts = RolloutObserver(self, triggers, lambda *arguments: self.obstacle(*arguments))
         world.automation.observations._rollouts = world.parts.rollouts
@@ -110,6 +110,9 @@ class Knative(Services):
         condition, now = self.unready.get(name, {"status": "True"}), datetime.datetime.now(datetime.UTC)
         ready = {"type": "Ready", "lastTransitionTime": now.isoformat()}
         return condition and {"status": {"conditions": [ready | condition]}}
+
+    def list_ping_sources(self, function):
+        return self.ping_sources
 
     def with_status(self, service):
         image = "" if self.is_fixed else service["spec"]["template"]["spec"]["containers"][0]["image"]
@@ -206,6 +209,24 @@ def test_readiness_requires_triggers(unready, on, seconds, told, knative):
     summary, (phase, why) = rollout_summary(knative.world), told.split(" … ")
     assert (summary.startswith(phase), why in summary) == (True, True), summary
     knative.unready = {}
+    knative.round()
+    assert knative.world.recorded.rollout is None
+
+
+@cases(
+    (None, "its controller has not reconciled it"),
+    ({"observedGeneration": 1, "conditions": [{"type": "Ready", "status": "True"}]}, "has not reconciled"),
+    ({"observedGeneration": 2, "conditions": [{"type": "Ready", "message": "no adapter"}]}, "no adapter"),
+)
+def test_readiness_requires_ping_sources(status, why, knative):
+    source = {"metadata": {"name": "nightly", "generation": 2}, **({"status": status} if status else {})}
+    knative.ping_sources = [source]
+    knative.deploy("a")
+    knative.round(after=60)
+    summary = rollout_summary(knative.world)
+    assert ("the PingSource nightly is not ready" in summary, why in summary) == (True, True), summary
+
+    source["status"] = {"observedGeneration": 2, "conditions": [{"type": "Ready", "status": "True"}]}
     knative.round()
     assert knative.world.recorded.rollout is None
 
