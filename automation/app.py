@@ -455,6 +455,14 @@ class Automation:
             return str(error)
         return ""
 
+    async def probe_registry(self) -> str:
+        """Return why the image registry is unavailable, or an empty string."""
+        try:
+            await self._readers.run(self.deps.images.check)
+        except DependencyUnavailable as error:
+            return str(error)
+        return ""
+
     async def build_queue(self) -> BuildQueue:
         """Return all queued and running builds, cached for a few seconds. Raises DependencyUnavailable."""
         return await self._readers.run(self.deps.build_queue.read)

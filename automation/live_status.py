@@ -22,6 +22,7 @@ from automation.functions.address_status import AddressProblem
 from automation.functions.description import describe
 from automation.functions.failure_groups import was_rejected
 from automation.functions.program import replay_test_job_name
+from automation.functions.remedies import is_trigger_missing
 from automation.functions.rollouts import TYPICAL_START_TIME
 from automation.functions.state import BuildStatus, FunctionState, Phase
 from automation.functions.status import Observed, Status, add_address_problem, status_of
@@ -254,6 +255,9 @@ class LiveStatus:
             if check_triggers
             else "",
         )
+        if is_trigger_missing(observed.undelivered):  # The rest of the function may be gone, too.
+            is_missing = self._readers.run(lambda: self._rollouts.services.service(function) is None)
+            observed = replace(observed, is_missing=await _or_default(is_missing, False))
         return status_of(description, observed)
 
     def _delivery_problem(self, description: Json) -> str:

@@ -11,6 +11,7 @@ from automation.functions.remedies import trigger_remedies
 _DEPENDENCY_NAMES: Final = {
     "storage": "The code storage",
     "state": "The state backend",
+    "registry": "The image registry",
     "rabbitmq": "The RabbitMQ server",
     "dead letters": "The dead-letter service",
 }

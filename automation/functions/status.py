@@ -56,6 +56,8 @@ class Observed:
     """Durable runs that wait for a callback, each with its callback step."""
     undelivered: str = ""
     """Why events are not delivered to the function."""
+    is_missing: bool = False
+    """Whether its Knative Service is known not to exist."""
 
 
 @dataclass(frozen=True)
@@ -145,6 +147,8 @@ def deployment_outcome(
     The deployment is identified by its revision, its build or its replay test. The default is the newest one.
     """
     status, name, latest = status_of(description), function_name(description), description["build"] or {}
+    if description["phase"] == "deleted":
+        return _deletion_condition(description)
     test = matching_replay_test(description, build, trial)
     if (test or trial) and not (revision := test.get("revision")):
         test_condition = status.first(Reason.TRYING, Reason.TRIED) if test else None
@@ -225,6 +229,17 @@ def _deleted_conditions(description: Json) -> Iterator[Condition]:
         )
 
 
+def _deletion_condition(description: Json) -> Condition:
+    """Return the outcome of a deployment whose function is gone, for example because its stage expired."""
+    reasons = (event["reason"] for event in description["events"] if event["type"].endswith("service.delete"))
+    return Condition(
+        reason=Reason.OVERTAKEN,
+        title="The function was deleted before it became ready",
+        cause=next(reasons, None) or "",
+        remedies=(Remedy(label="View details", command=f"events {function_name(description)}"),),
+    )
+
+
 def _superseded_condition(by: str | None, cause: str, command: str) -> Condition:
     change = f"a change by {by}" if by else "another change"
     return Condition(
@@ -249,7 +264,14 @@ def _failure_conditions(description: Json, observed: Observed) -> Iterator[Condi
             failed,
             remedies=(*set_secrets, *rollback) if set_secrets else (*rollback, *failed.remedies),
         )
-    if observed.undelivered:
+    if observed.is_missing:
+        yield Condition(
+            reason=Reason.UNDELIVERED,
+            title="The function is not running",
+            cause="its Knative Service does not exist",
+            remedies=(Remedy(label="Restore the function", command="env restore"),),
+        )
+    elif observed.undelivered:
         check = Remedy(label="Check the environment", command="doctor", page="platform")
         title = "The function is running but receives no events"
         remedies = trigger_remedies(observed.undelivered, check)

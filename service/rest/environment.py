@@ -58,7 +58,7 @@ class EnvironmentStatus:
     async def _check(self) -> None:
         try:
             states, broker, triggers, backlog, rabbitmq, (dead_letters, poison) = await asyncio.gather(
-                _with_timeout(self._health.recent_states(), {}),
+                self._check_stores(),
                 _with_timeout(self._automation.probe_broker(), _TIMEOUT_MESSAGE),
                 _with_timeout(self._automation.observations.find_unready_triggers(), []),
                 _with_timeout(self._automation.observations.backlog(), {}),
@@ -81,6 +81,14 @@ class EnvironmentStatus:
         finally:
             self._checked_at, self._running_check = time.monotonic(), None
 
+    async def _check_stores(self) -> dict[str, str]:
+        """Return the states of the storage and the registry. Only builds and new pods need the registry."""
+        states, registry = await asyncio.gather(
+            _with_timeout(self._health.recent_states(), {}),
+            _with_timeout(self._automation.probe_registry(), _TIMEOUT_MESSAGE),
+        )
+        return {**states, "registry": registry or "ok"}
+
     async def _check_rabbitmq(self) -> dict[str, str]:
         """Return the state of RabbitMQ, as the dead-letter service reports it."""
         if not self._dead_letters.is_enabled:
@@ -88,7 +96,7 @@ class EnvironmentStatus:
         try:
             return dict(json.loads(await self._dead_letters.probe("/ready"))["dependencies"])
         except (PlatformError, ValueError, KeyError) as error:
-            return self._dead_letter_service_down(str(error.__cause__ or error))
+            return self._dead_letter_service_down(str(error))
 
     def _dead_letter_service_down(self, reason: str) -> dict[str, str]:
         return {} if time.monotonic() - self._started_at < STARTUP_GRACE_SECONDS else {"dead letters": reason}

@@ -104,11 +104,24 @@ async def test_rejects_invocations_after_amqp_switch_until_reconciled(switched):
 
 
 async def test_doctor_suggests_restore_that_creates_trigger(switched, terminal):
+    switched.services.service = lambda function: switched.cluster.the("Service")
     _, *printed = await (await terminal(switched))("doctor")
     assert f"the Trigger {switched.function.name} does not exist\n      kn-lambda env restore" in printed[0]
 
     restored = await switched.automation.restore(switched.function, switched.meta("restore"))
     assert (restored.action, has_trigger(switched)) == (Action.HEAL, True)
+
+
+async def test_ls_does_not_call_a_function_without_a_service_running(switched, terminal):
+    printed = " ".join("".join((await (await terminal(switched))("ls"))[1:]).split())
+    assert "the function is not running: its Knative Service does not exist" in printed
+    assert "kn-lambda env restore" in printed
+
+
+async def test_doctor_reports_registry_outage(make, terminal, monkeypatch):
+    world = make()
+    monkeypatch.setattr(world.parts.images, "check", fakes.raise_unavailable)
+    assert "the image registry is unavailable" in (await (await terminal(world))("doctor"))[1]
 
 
 def test_detects_deleted_trigger_within_seconds():
