@@ -35,6 +35,9 @@ class SecretStorage(Protocol):
     def delete(self, name: str) -> None:
         """Delete a Secret, if it exists."""
 
+    def delete_certificate(self, name: str) -> None:
+        """Delete a Secret if it has a certificate that Knative has requested."""
+
     def close(self) -> None:
         """Release connections."""
 

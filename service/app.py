@@ -94,6 +94,9 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         ),
     )
     tokens = Tokens(settings.api_tokens_file, lambda: automation.stored_tokens)
+    automation.stages.purge_dead_letters = functools.partial(
+        service.letters.purge_stage, Sessions(tokens, time.time)
+    )
     read_rate = ReadRate(settings.read_rate, time.monotonic)
     event_authenticator = EventAuthenticator(
         tokens, Signatures(settings.signatures, time.time), allows_anonymous=settings.allows_anonymous_events

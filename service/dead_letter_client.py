@@ -3,8 +3,10 @@
 import datetime
 import json
 import logging
+import re
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import product
 from typing import Any, Final
 from urllib.parse import unquote, urlencode, urlsplit
@@ -13,21 +15,27 @@ from starlette.requests import Request
 from starlette.responses import Response
 
 from automation.adapters.http.dead_letters import DeadLetterClient, DeadLetterResponse
+from automation.adapters.http.failures import describe_response
 from automation.app import Automation
 from automation.calls.start_events import start_event_id
 from automation.dead_letters.model import SUBSCRIBER_DOWN, DeadLetterQueue
 from automation.dead_letters.redaction import redact_dead_letter
-from automation.errors import DependencyUnavailable, PlatformError
+from automation.dead_letters.views import MAX_COUNT
+from automation.errors import DependencyUnavailable, PlatformError, StackBusy
+from automation.events.model import FunctionId
 from automation.events.trace_context import CORRELATION_HEADER
 from automation.runs.record import CALL, Run
 from automation.threads import BoundedExecutor
+from components.event_paths import FUNCTION_DELIVERY_PATH
+from components.settings.token_rules import OPERATE
 from service.data_access import DataAccess
 from service.errors import AccessDenied, NotFound, StateConflict
 from service.logs import fields
 from service.request_body import read_body
 from service.responses import JSONResponse
 from service.routing import Endpoint
-from service.sessions import PERMISSIONS_HEADER
+from service.sessions import PERMISSIONS_HEADER, SCHEME, Sessions
+from service.tokens import Holder
 
 PATHS: Final = {
     "/api/dlq": "GET",
@@ -48,6 +56,10 @@ _FORWARDED_HEADERS: Final = ("content-type", "retry-after", "www-authenticate", 
 
 _LETTERS: Final = "/api/dlq/letters"
 _PURGE: Final = "/api/dlq/purge"
+_RELAY_URL: Final = re.compile(
+    "https?://[^/]+" + FUNCTION_DELIVERY_PATH.format(third_party_id=r"([\w.-]+)", parser_id=r"([\w.-]+)"),
+    re.ASCII,
+)
 logger = logging.getLogger(__name__)
 
 
@@ -94,10 +106,36 @@ class DeadLetterGateway:
             await self._dismiss_runs(run_ids, request.state.holder.name)
         if method != "GET" or response.status != 200:
             return response
+        document = json.loads(response.body)
+        for letter in (document, *document.get("letters", ())):
+            self._name_receiver(letter)
         visible = await DataAccess.for_request(self._automation, request).dead_letters(
-            self._add_exit_reason(response.body)
+            self._add_exit_reason(document)
         )
         return replace(response, body=bytes(JSONResponse(visible).body))
+
+    async def purge_stage(self, sessions: Sessions, tenant_id: str) -> None:
+        """Delete the dead letters of a stage, with a session that reaches no others. Raises PlatformError.
+
+        Without a dead-letter service, or a token that may purge, nothing is deleted.
+        """
+        session = sessions.for_forwarding(OPERATE, Holder(rights=frozenset({OPERATE}), tenant=tenant_id))
+        if not (self._client and session):
+            return
+        headers = {"authorization": SCHEME + session, "content-type": "application/json"}
+        for queue in DeadLetterQueue:
+            body = json.dumps({"place": queue, "confirm": True, "count": MAX_COUNT}).encode()
+            purge = partial(self._client.forward, "POST", _PURGE, headers, body)
+            while True:
+                response = await self._readers.run(purge)
+                if response.status != 200:
+                    error = StackBusy if response.status == 409 else DependencyUnavailable
+                    raise error(
+                        f"cannot purge dead letters: {describe_response(response.status, response.body)}"
+                    )
+                if not (report := json.loads(response.body))["purged"]:
+                    break
+                await self._dismiss_runs(report["run_ids"], "")
 
     async def probe(self, path: str) -> bytes:
         """Return the body of an unauthenticated path of the dead-letter service. Raises PlatformError."""
@@ -121,12 +159,18 @@ class DeadLetterGateway:
             )
         return self._client
 
-    def _add_exit_reason(self, body: bytes) -> dict[str, Any]:
-        """Parse a dead letter, and add the reason if its function exited during the last delivery.
+    def _name_receiver(self, letter: dict[str, Any]) -> None:
+        """Replace the address through which the control plane relays a delivery with the function's own."""
+        if relayed := _RELAY_URL.fullmatch(letter.get("error_destination") or ""):
+            letter["error_destination"] = self._automation.deps.settings.url_of(
+                FunctionId(*relayed.groups()).name
+            )
+
+    def _add_exit_reason(self, letter: dict[str, Any]) -> dict[str, Any]:
+        """Return a dead letter, with the reason if its function exited during the last delivery.
 
         The recorded error then comes from a proxy, which saw only a broken connection.
         """
-        letter: dict[str, Any] = json.loads(body)
         receiver, timestamp = letter.get("error_destination"), letter.get("kept_at")
         if letter.get("cause") != SUBSCRIBER_DOWN or not (receiver and timestamp):
             return letter

@@ -13,6 +13,7 @@ from starlette.responses import Response
 
 from automation.consumer.function_responses import check_response
 from automation.consumer.http_client import HttpClient
+from automation.dead_letters.model import status_with_cause
 from automation.events.http_binding import PREFIX, TRACE
 from automation.events.trace_context import CORRELATION_HEADER
 from components.event_paths import FUNCTION_DELIVERY_PATH
@@ -74,4 +75,5 @@ class DeliveryEndpoint:
                 await self._rejected.store(request, body, response.status, url, response.body)
         request.scope["relayed"] = True
         relayed_headers = {**response.headers, **self._service.health.connection_headers}
-        return Response(response.body, response.status or _NO_RESPONSE_STATUS, relayed_headers)
+        status = status_with_cause(response.status or _NO_RESPONSE_STATUS, response.body)
+        return Response(response.body, status, relayed_headers)

@@ -110,12 +110,25 @@ def cause_of(attributes: Mapping[str, str]) -> str:
     return _CAUSE_BY_STATUS.get(status, SYSTEM if status >= 500 else REFUSED)
 
 
+def status_with_cause(status: int, response: bytes) -> int:
+    """Return a status from which `cause_of` derives the cause that a function's response names.
+
+    eventing-rabbitmq's dispatcher stores only the status of a failed delivery. Functions use 500 for several
+    causes.
+    """
+    return 503 if status == 500 and _find_cause(response[:_MAX_ERROR_DATA_BYTES]) == DEPENDENCY else status
+
+
 def _cause_in_response(encoded: str) -> str:
     """Return the cause that a response names, or "". Knative stores only the start of a response."""
     try:
-        match = _ERROR.search(base64.b64decode(encoded))
+        return _find_cause(base64.b64decode(encoded))
     except ValueError:
         return ""
+
+
+def _find_cause(response: bytes) -> str:
+    match = _ERROR.search(response)
     return _CAUSE_BY_ERROR_CODE.get((match[1] or match[2]).decode(), "") if match else ""
 
 

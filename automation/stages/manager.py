@@ -6,14 +6,17 @@ progress nor a rollback can turn it into a permanent stage.
 """
 
 import asyncio
+import contextlib
 import datetime
 import logging
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
+from functools import partial
 from typing import Final
+from urllib.parse import urlsplit
 
 from automation.dependencies import Dependencies
-from automation.errors import InvalidEvent, StackBusy
+from automation.errors import InvalidEvent, PlatformError, StackBusy
 from automation.events.configuration import Configuration
 from automation.events.model import (
     BuildRequest,
@@ -57,6 +60,8 @@ class StageManager:
         self._deps = deps
         self._handle = handle
         self._delete_secrets = delete_secrets
+        self.purge_dead_letters: Callable[[str], Awaitable[None]] | None = None
+        """Deletes the dead letters of a tenant ID. The HTTP service sets it."""
         self._expiries = Expiries(deps.objects, deps.system)
         self._threads = BoundedExecutor(what="requests about stages are in progress", system=deps.system)
         self._settled: set[Expiry] = set()
@@ -137,16 +142,32 @@ class StageManager:
         if stage.functions:
             await self._clear(tenant_id, stage, None, "has expired")
             _LOG.info("deleted an expired stage", extra={"kl_stage": tenant_id})
-        elif expiry.at + RETENTION <= now:
+            return True
+        if expiry.at + _SETTLING_TIME <= now and expiry not in self._settled:
+            with contextlib.suppress(StackBusy):  # Another replica or a user is reading the dead letters.
+                await self._delete_leftovers(tenant_id, stage)
+                self._settled.add(expiry)
+        if expiry.at + RETENTION <= now:
             # Secrets of an empty stage wait until now, because users set them before they deploy it again.
             await self._delete_secrets(tenant_id, stage.deleted)
             await self._threads.run(lambda: self._expiries.remove(expiry))
-        elif expiry.at + _SETTLING_TIME <= now:
-            self._settled.add(expiry)
-        return bool(stage.functions)
+        return False
+
+    async def _delete_leftovers(self, tenant_id: str, stage: Stage) -> None:
+        """Delete what outlasts a stage's functions: the Secrets of their certificates, and late dead letters.
+
+        cert-manager keeps a Secret when its Certificate is deleted, and would issue it again before that.
+        """
+        settings, secrets = self._deps.settings, self._deps.secret_storage
+        for function in stage.deleted:
+            url = urlsplit(settings.public_url_of(function.name))
+            if secrets and url.scheme == "https":  # Knative names the Secret after the host.
+                await self._threads.run(partial(secrets.delete_certificate, url.netloc), function.owner)
+        if self.purge_dead_letters:
+            await self.purge_dead_letters(tenant_id)
 
     async def _clear(self, tenant_id: str, stage: Stage, sender: Sender | None, why: str) -> list[FunctionId]:
-        """Delete a stage's functions, and then its Secrets unless a function remains."""
+        """Delete a stage's functions. If none remains, delete its Secrets and a preview's dead letters."""
         slots = asyncio.Semaphore(_PARALLEL_DELETIONS)
 
         async def delete(function: FunctionId, changed_at: str) -> None:
@@ -176,6 +197,9 @@ class StageManager:
         remaining = list((await self._read_stage(tenant_id)).functions)
         if not remaining:
             await self._delete_secrets(tenant_id, [*stage.functions, *stage.deleted])
+            if stage.expires_at and self.purge_dead_letters:
+                with contextlib.suppress(PlatformError):  # `_delete_leftovers` tries again.
+                    await self.purge_dead_letters(tenant_id)
         return remaining
 
     async def _read_stage(self, tenant_id: str) -> Stage:

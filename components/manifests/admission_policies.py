@@ -168,12 +168,17 @@ def label_policy(name: str, namespace: str) -> Manifest:
 def secret_policy(name: str, namespace: str) -> Manifest:
     """Return the policy that restricts the control plane to the Secrets of functions.
 
-    A patch returns the whole Secret, so even a patch that changes nothing is checked.
+    A patch returns the whole Secret, so even a patch that changes nothing is checked. It may also delete the
+    certificates that Knative has requested, which cert-manager issues again while an address needs them.
     """
+    deletes_certificate = (
+        'request.operation == "DELETE" && oldObject.type == "kubernetes.io/tls" && '
+        '"networking.internal.knative.dev/certificate-uid" in oldObject.metadata.?labels.orValue({})'
+    )
     changed = '(request.operation == "DELETE" ? oldObject : object)'
     target = Target(
         resources=({**_resources("", "secrets"), "operations": ["CREATE", "UPDATE", "DELETE"]},),
-        condition=_is_control_plane(namespace),
+        condition=f"{_is_control_plane(namespace)} && !({deletes_certificate})",
         subject="Secret",
         has_spec=False,
     )

@@ -160,6 +160,9 @@ class MemorySecretStorage(Fake):
         for key in self.list_keys(name):
             del self.values[name, key]
 
+    def delete_certificate(self, name: str) -> None:
+        self.values.pop((name, "tls.crt"), None)
+
 
 class MemoryScanCursor(Fake):
     """See ScanCursor: for several replicas in one process."""

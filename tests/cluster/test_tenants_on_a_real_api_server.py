@@ -74,4 +74,10 @@ def test_control_plane_deletes_only_its_own_empty_secrets(server, guarded, tmp_p
         storage.write("function-tp-p", "KEY", b"value", dry_run=False)
         for name in ("function-tp-p", "function-tp-operators"):
             storage.write(name, "KEY", None, dry_run=False)
+        issued = {"networking.internal.knative.dev/certificate-uid": "1"}
+        for name, labels in (("issued.test", issued), ("uploaded.test", {})):
+            certificate = {"type": "kubernetes.io/tls", "stringData": {"tls.crt": "", "tls.key": ""}}
+            server.call(secrets, {"metadata": {"name": name, "labels": labels}, **certificate})
+            storage.delete_certificate(name)
+    assert [server.exists(f"{secrets}/{name}.test") for name in ("issued", "uploaded")] == [False, True]
     assert [server.exists(f"{secrets}/function-tp-{name}") for name in ("p", "operators")] == [False, True]

@@ -6,6 +6,7 @@ import pytest
 
 from automation.assembly import create_stack_cleanup
 from automation.calls.messages import FunctionResponse
+from automation.dead_letters.model import cause_of
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from components.event_paths import EVENT_PATHS
@@ -13,7 +14,7 @@ from components.settings.tenants import TenantSettings
 from tests.automation.tables import cases
 from tests.service.clients import Client, error_text
 from tests.service.messages import NEWER, STRUCTURED, binary, sign, structured
-from tests.service.rest_harness import TOKEN_LINES, bearer
+from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.service.test_invocation_records import ADDRESS, OTHER_ADDRESS, AddressedPods
 from tests.tinyserver import Response, TinyServer
 
@@ -147,6 +148,23 @@ async def test_failures_of_functions_are_not_the_control_planes(dispatcher, othe
 
     assert (busy.status_code, busy.headers["retry-after"]) == (503, "1")
     assert not [line for line in await dispatcher.scrape() if "/delivery/" in line]
+
+
+@cases(("TRANSIENT_ERROR", "dependency_error"), ("SYSTEM_ERROR", "system_error"))
+async def test_status_alone_gives_the_cause_of_a_failure(code, cause, dispatcher, other_program):
+    other_program.answers.append(Response(500, {"error": {"code": code}}))
+    response = await dispatcher.post_event(binary(**ORDER), DELIVER)
+    assert cause_of({"knativeerrorcode": str(response.status_code)}) == cause
+
+
+async def test_dead_letter_of_a_relayed_delivery_names_the_function(make, program):
+    world = make(dead_letters_url=program.url)
+    program.store_dead_letter("a", knativeerrordest=f"http://knative-lambda-builder.ns:8082{DELIVER}")
+
+    (listed,) = (await client_of(world).json("/api/dlq/letters"))["letters"]
+    shown = await client_of(world).json(f"/api/dlq/letters/{listed['id']}")
+
+    assert listed["error_destination"] == shown["error_destination"] == world.settings.url_of(FUNCTION.name)
 
 
 async def test_unreachable_function_is_retried(make):

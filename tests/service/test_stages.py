@@ -11,8 +11,10 @@ from automation.errors import DependencyUnavailable
 from automation.events.field_readers import OBJECT_KEY, SCOPE, TENANT_ID
 from automation.events.model import FunctionId
 from automation.functions.program import function_args
+from automation.functions.status import deployment_outcome
 from automation.stages.manager import RETENTION
 from components import naming, stages
+from components.settings.functions import FunctionSettings
 from components.settings.tenants import TenantSettings
 from tests.automation.tables import cases
 from tests.service.clients import error_text
@@ -207,6 +209,54 @@ async def test_expired_stage_is_deleted_with_its_secrets(world):
     assert world.automation.state(FunctionId("acme..pr-1", "mail")).is_gone
     assert not [name for name in map(str, world.secret_storage.values) if "acmepr1." in name]
     assert [name for name in map(str, world.secret_storage.values) if "acmepr12." in name]
+
+
+async def test_deployment_reports_that_its_stage_has_expired(world):
+    await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
+    await sweep(world, hours=1)
+
+    outcome = deployment_outcome(await client_for(world).json("/functions/acme..pr-1/app"), 1)
+
+    assert outcome.line.endswith("was deleted before it became ready: stage pr-1 has expired")
+
+
+async def test_only_a_temporary_stage_takes_its_dead_letters_along(make_world, program):
+    world = make_world(dead_letters_url=program.url)
+
+    def store(tenant_id, **attributes):
+        event_id = f"{tenant_id}-{len(attributes)}"
+        program.store_dead_letter(event_id, source="ci", subject=f"{tenant_id}/app", **attributes)
+
+    await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
+    await deploy_all(world, "acme..staging/app")
+    for tenant_id in ("acme", "acme..pr-1", "acme..pr-12", "acme..staging"):
+        store(tenant_id)
+    store("acme..pr-1", replaycount="99")
+    kept = ["acme-0", "acme..pr-12-0", "acme..staging-0"]
+
+    await world.automation.stages.delete("acme..staging", None)
+    await sweep(world, hours=1)
+    assert sorted(path.stem for path in program.folder.glob("*.json")) == kept
+
+    store("acme..pr-1")  # Its last retry was still in progress.
+    await sweep(world, minutes=15)
+    assert sorted(path.stem for path in program.folder.glob("*.json")) == kept
+
+
+async def test_certificates_of_an_expired_stage_are_deleted_after_its_addresses(make_world):
+    world = make_world(settings={"functions": FunctionSettings(domain="fn.test")})
+    await deploy_all(world, "acme..pr-1/app", ttl=HOUR)
+    await deploy_all(world, "acme/app")
+    preview, production = (
+        (naming.public_host(FunctionId(tenant_id, "app").name, "fn.test"), "tls.crt")
+        for tenant_id in ("acme..pr-1", "acme")
+    )
+    world.secret_storage.values |= {preview: b"", production: b""}
+
+    await sweep(world, hours=1)
+    assert [*world.secret_storage.values] == [preview, production]
+    await sweep(world, minutes=15)
+    assert [*world.secret_storage.values] == [production]
 
 
 async def test_each_deployment_with_a_time_to_live_restarts_it_but_a_dry_run_does_not(world):

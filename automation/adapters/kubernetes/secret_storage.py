@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from automation.adapters.kubernetes.client import NamespaceClient, translate_errors
 from automation.errors import InvalidEvent
-from kn_common.kubernetes_client.rest import AlreadyExists, Conflict, Invalid, NotFound
+from kn_common.kubernetes_client.rest import AlreadyExists, Conflict, Forbidden, Invalid, NotFound
 
 _DRY_RUN: Final = {"dryRun": "All"}
 _LABELS: Final = {"app.kubernetes.io/managed-by": "kn-lambda"}
@@ -38,6 +38,11 @@ class KubernetesSecretStorage(NamespaceClient):
 
     def delete(self, name: str) -> None:
         with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound):
+            self._client.delete(self._path("/api/v1", f"secrets/{name}"), {})
+
+    def delete_certificate(self, name: str) -> None:
+        # The admission policy forbids it if the Secret is not one of Knative's certificates.
+        with translate_errors(self._ERROR_PREFIX), contextlib.suppress(NotFound, Forbidden):
             self._client.delete(self._path("/api/v1", f"secrets/{name}"), {})
 
     def _patch_or_create(self, name: str, key: str, encoded: str | None, options: dict[str, str]) -> None:
