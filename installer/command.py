@@ -259,11 +259,10 @@ class _Installation:
 
     @contextlib.contextmanager
     def _connect(self, session: Session) -> Iterator[Cluster]:
-        with contextlib.closing(
-            Client(functools.partial(kubeconfig.connect, Stack(session).cluster()))
-        ) as client:
+        source = Stack(session).cluster()
+        with contextlib.closing(Client(functools.partial(kubeconfig.connect, source))) as client:
             try:
-                yield Cluster(client)
+                yield Cluster(client, source)
             except (kubeconfig.ConfigError, Unreachable, ApiError) as error:
                 raise CliError(
                     f"cannot use the cluster: {error}; check the kubeconfig and its context"
