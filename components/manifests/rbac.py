@@ -48,7 +48,7 @@ def service_rules(engine: str, *, public_functions: bool = False) -> list[Manife
         _rule("serving.knative.dev", ["revisions"], ["list", "patch"]),
         _rule("serving.knative.dev", ["domainmappings"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("eventing.knative.dev", ["triggers"], verbs),
-        _rule("sources.knative.dev", ["pingsources"], verbs),
+        _rule("sources.knative.dev", ["pingsources"], list(dict.fromkeys([*verbs, "list"]))),
         _rule("rabbitmq.com", [*KINDS], ["list", "patch"]),
         *(issuance if public_functions else ()),
     ]

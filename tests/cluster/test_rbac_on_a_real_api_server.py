@@ -15,8 +15,13 @@ APPLIED = [
     ("eventing.knative.dev", "triggers"),
     ("sources.knative.dev", "pingsources"),
 ]
-LISTED = [("batch", "jobs"), ("serving.knative.dev", "services"), ("serving.knative.dev", "domainmappings")]
-"""The control plane lists unreported builds, pending rollouts and public addresses by label."""
+LISTED = [
+    ("batch", "jobs"),
+    ("serving.knative.dev", "services"),
+    ("serving.knative.dev", "domainmappings"),
+    ("sources.knative.dev", "pingsources"),
+]
+"""The control plane lists unreported builds, pending rollouts, schedules and public addresses by label."""
 MAY = [
     *((SERVICE, verb, *what) for what in APPLIED for verb in ("get", "create", "patch", "delete", "watch")),
     *((SERVICE, "list", *what) for what in LISTED),

@@ -183,7 +183,7 @@ def test_rbac_roles_grant_least_privilege(name):
             - {{apiGroups: [serving.knative.dev], resources: [revisions], verbs: [list, patch]}}
             - {{apiGroups: [serving.knative.dev], resources: [domainmappings], verbs: [{apply}, list]}}
             - {{apiGroups: [eventing.knative.dev], resources: [triggers], verbs: [{apply}]}}
-            - {{apiGroups: [sources.knative.dev], resources: [pingsources], verbs: [{apply}]}}
+            - {{apiGroups: [sources.knative.dev], resources: [pingsources], verbs: [{apply}, list]}}
             - apiGroups: [rabbitmq.com]
               resources: [exchanges, queues, policies, users, bindings, permissions]
               verbs: [list, patch]
