@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, cast
@@ -102,6 +102,8 @@ class Automation:
         self.deps = deps
         self.process_build_result: Callable[[Message], None] | None = None
         """Processes a result without the Broker, from a worker thread. The HTTP service sets it."""
+        self.purge_dead_letters: Callable[[str], Awaitable[None]] | None = None
+        """Deletes the dead letters of a tenant ID. The HTTP service sets it."""
         self.periodic_tasks = PeriodicTasks(system=system)
         self.task_failures = SharedTaskFailures(self.periodic_tasks, deps.objects, clock, system)
         self._events = EventQueues(
@@ -157,7 +159,7 @@ class Automation:
             else None
         )
 
-        self.stages = StageManager(deps, self.handle, self._delete_secrets)
+        self.stages = StageManager(deps, self.handle, self._delete_secrets, self._delete_dead_letters)
         self.subscribers = Subscribers(
             settings.functions.shared_sources, isolates_tenants=settings.tenants.isolation
         )
@@ -644,6 +646,10 @@ class Automation:
     async def _delete_secrets(self, tenant_id: str, functions: Collection[FunctionId]) -> None:
         if self._secrets:
             await self._secrets.delete_all(tenant_id, functions)
+
+    async def _delete_dead_letters(self, tenant_id: str) -> None:
+        if self.purge_dead_letters:
+            await self.purge_dead_letters(tenant_id)
 
     def _require_token_quota(self, tenant: str, existing: int) -> None:
         self.deps.quotas.require(tenant, Quota.TOKENS, 1, existing)

@@ -94,7 +94,7 @@ def create_app(automation: Automation, settings: AppSettings, tracer: Tracer = N
         ),
     )
     tokens = Tokens(settings.api_tokens_file, lambda: automation.stored_tokens)
-    automation.stages.purge_dead_letters = functools.partial(
+    automation.purge_dead_letters = functools.partial(
         service.letters.purge_stage, Sessions(tokens, time.time)
     )
     read_rate = ReadRate(settings.read_rate, time.monotonic)

@@ -56,12 +56,12 @@ class StageManager:
         deps: Dependencies,
         handle: Callable[[ServiceDelete], Awaitable[Reply]],
         delete_secrets: Callable[[str, Collection[FunctionId]], Awaitable[object]],
+        delete_dead_letters: Callable[[str], Awaitable[object]],
     ) -> None:
         self._deps = deps
         self._handle = handle
         self._delete_secrets = delete_secrets
-        self.purge_dead_letters: Callable[[str], Awaitable[None]] | None = None
-        """Deletes the dead letters of a tenant ID. The HTTP service sets it."""
+        self._delete_dead_letters = delete_dead_letters
         self._expiries = Expiries(deps.objects, deps.system)
         self._threads = BoundedExecutor(what="requests about stages are in progress", system=deps.system)
         self._settled: set[Expiry] = set()
@@ -163,8 +163,7 @@ class StageManager:
             url = urlsplit(settings.public_url_of(function.name))
             if secrets and url.scheme == "https":  # Knative names the Secret after the host.
                 await self._threads.run(partial(secrets.delete_certificate, url.netloc), function.owner)
-        if self.purge_dead_letters:
-            await self.purge_dead_letters(tenant_id)
+        await self._delete_dead_letters(tenant_id)
 
     async def _clear(self, tenant_id: str, stage: Stage, sender: Sender | None, why: str) -> list[FunctionId]:
         """Delete a stage's functions. If none remains, delete its Secrets and a preview's dead letters."""
@@ -197,9 +196,9 @@ class StageManager:
         remaining = list((await self._read_stage(tenant_id)).functions)
         if not remaining:
             await self._delete_secrets(tenant_id, [*stage.functions, *stage.deleted])
-            if stage.expires_at and self.purge_dead_letters:
+            if stage.expires_at:
                 with contextlib.suppress(PlatformError):  # `_delete_leftovers` tries again.
-                    await self.purge_dead_letters(tenant_id)
+                    await self._delete_dead_letters(tenant_id)
         return remaining
 
     async def _read_stage(self, tenant_id: str) -> Stage:
