@@ -51,4 +51,5 @@ class ProxyRules:
     def from_json(cls, text: str) -> Self:
         """Return the rules that `to_json` wrote."""
         fields = json.loads(text)
-        return cls(**{name: tuple(item) if isinstance(item, list) else item for name, item in fields.items()})
+        lists = {name: tuple(fields.get(name, ())) for name in ("private_bases", "insecure_hosts")}
+        return cls(**fields | lists)
