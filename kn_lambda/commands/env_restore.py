@@ -65,9 +65,9 @@ def _restore_backup(args: Namespace, output: Output) -> int:
     """Restore the storage and the environment, and then the functions."""
     if not env.has_program():
         raise CommandError(
-            f"no Pulumi.yaml found in {os.getcwd()} or its parents; --from needs the environment's stack",
+            f"no Pulumi.yaml found in {os.getcwd()} or its parents; --from needs the environment's stack, "
+            "so run this command in its project folder",
             Exit.USAGE_ERROR,
-            "run this command in the environment's project folder",
         )
     status = env.restore_environment(f"--from={args.backup}", *_forwarded_flags(args))
     if status or args.plan:
