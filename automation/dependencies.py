@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import Final, Protocol
 
 from automation.approval_gate_tracker import ApprovalGates
-from automation.background.image_cleanup import OwnImages, Workloads
-from automation.builds.archive import Archive, BuiltImages
+from automation.background.image_cleanup import Workloads
+from automation.builds.archive import Archive, BuiltImages, OwnImages
 from automation.builds.history import BuildRecorder, UpdateObserver
 from automation.builds.preparation import Wrappers
 from automation.builds.queue import BuildQueueReader, BuildSlots

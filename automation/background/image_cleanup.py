@@ -14,28 +14,19 @@ Deletion removes only the manifest. `components.manifests.registry_garbage` free
 import datetime
 import json
 import logging
-import re
 from collections.abc import Callable, Iterator, Mapping, Set
 from typing import Final, Protocol
 
-from automation.builds.archive import BuiltImages
-from automation.errors import DependencyUnavailable, PlatformError
-from automation.events.model import Event
+from automation.builds.archive import TAG_OR_DIGEST, BuiltImages, OwnImages
+from automation.errors import DependencyUnavailable
 from automation.functions import serialization
-from automation.functions.state import FunctionState
 from automation.pending_plan_index import PendingPlanIndex
 from automation.periodic_tasks import ShouldStop
 from automation.ports import DeploymentEngine, ImageRegistry, Json, ObjectStore
-from automation.settings import AutomationSettings
-from components import naming
 
-_OWN_FOLDER: Final = "builds/own-images/"
-"""Has an empty object for each tag and digest that a build has pushed."""
 _UNUSED_KEY: Final = "builds/unused-images.json"
 """Maps each unused digest to the time of the first pass that found it unused."""
 _DIGEST_PREFIX: Final = "sha256:"
-_REFERENCE: Final = re.compile(r"sha256:[0-9a-f]{64}|[\w.-]+")
-"""Matches every word that could be a digest or a tag."""
 _LOG: Final = logging.getLogger(__name__)
 
 
@@ -47,53 +38,6 @@ class Workloads(Protocol):
 
     def close(self) -> None:
         """Close the connections."""
-
-
-class OwnImages:
-    """Records the tags and digests of the platform's builds. A thread-safe UpdateObserver."""
-
-    def __init__(self, objects: ObjectStore, settings: AutomationSettings) -> None:
-        self._objects = objects
-        self._settings = settings
-
-    def before(self, old: FunctionState, new: FunctionState) -> None:
-        """See UpdateObserver."""
-
-    def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
-        """See UpdateObserver. The next pass of the cleanup adds what this fails to record."""
-        if not self._settings.registry_options.unused_image_minutes:
-            return
-        try:
-            self.add(self.find_in(new) - self.find_in(old))
-        except PlatformError as error:
-            _LOG.warning("failed to record an image for cleanup", extra={"kl_error": error.message})
-
-    def find_in(self, state: FunctionState) -> set[str]:
-        """Return the tags and digests of the images that the platform has built for a function."""
-        settings, build, function = self._settings, state.build, state.function
-        images = [build.image, f"{settings.image_repository}@{build.digest}"] if build else []
-        for deployment in state.deployments:
-            if deployment.content_hash:  # a deployment has only the digest
-                parts = function.third_party_id, function.parser_id, deployment.content_hash
-                tagged = naming.image_uri(
-                    settings.registry, settings.repository, *parts, isolated=settings.tenants.isolation
-                )
-                images += [deployment.image, tagged]
-        own = re.compile(rf"{re.escape(settings.image_repository)}[:@]({_REFERENCE.pattern})")
-        return {match[1] for image in images if (match := own.fullmatch(image))}
-
-    def list_all(self) -> set[str]:
-        """Return the recorded tags and digests. Raises DependencyUnavailable."""
-        return {key.removeprefix(_OWN_FOLDER) for key in self._objects.keys(_OWN_FOLDER)}
-
-    def add(self, references: Set[str]) -> None:
-        """Record tags and digests. Raises DependencyUnavailable."""
-        for reference in sorted(references):
-            self._objects.put(_OWN_FOLDER + reference, b"", "text/plain")
-
-    def forget(self, reference: str) -> None:
-        """Remove the record of a tag or a digest. Raises DependencyUnavailable."""
-        self._objects.delete(_OWN_FOLDER + reference)
 
 
 class ImageCleanup:
@@ -131,7 +75,7 @@ class ImageCleanup:
         for text, built in self._read_users():
             if should_stop():
                 return 0
-            used |= references.intersection([*_REFERENCE.findall(text), *built])
+            used |= references.intersection([*TAG_OR_DIGEST.findall(text), *built])
             self._own_images.add(built - own)
         for tag, image in tags.items():
             if tag in used or tag not in own:

@@ -1,9 +1,10 @@
-"""The archive of builds: entries, logs, and the images that later builds may reuse."""
+"""The archive of builds: entries, logs, and the images that builds have pushed or may reuse."""
 
 import datetime
 import json
 import logging
-from collections.abc import Iterable, Iterator
+import re
+from collections.abc import Iterable, Iterator, Set
 from dataclasses import dataclass, fields, replace
 from itertools import groupby, islice
 from typing import Any, Final, NamedTuple
@@ -13,7 +14,9 @@ from automation.events import model
 from automation.events.model import Event, FunctionId
 from automation.functions.state import Build, BuildStatus, BuiltImage, FunctionState
 from automation.ports import ByteStream, ObjectStore
+from automation.settings import AutomationSettings
 from automation.source.image_layers import MAX_REUSE_AGE
+from components import naming
 from kn_common.state_storage.system import REAL, System
 
 # Build statuses in lists and in the REST API.
@@ -354,3 +357,56 @@ def _parse_built_image(body: bytes, below_code: str) -> BuiltImage:
 
 def _key(third_party_id: str, base_layers_hash: str) -> str:
     return f"{_IMAGES_FOLDER}/{third_party_id}/{base_layers_hash}.json"
+
+
+_OWN_FOLDER: Final = "builds/own-images/"
+"""Has an empty object for each tag and digest that a build has pushed."""
+TAG_OR_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}|[\w.-]+")
+"""Matches every word that could be a digest or a tag."""
+
+
+class OwnImages:
+    """Records the tags and digests of the platform's builds. A thread-safe UpdateObserver."""
+
+    def __init__(self, objects: ObjectStore, settings: AutomationSettings) -> None:
+        self._objects = objects
+        self._settings = settings
+
+    def before(self, old: FunctionState, new: FunctionState) -> None:
+        """See UpdateObserver."""
+
+    def after(self, old: FunctionState, new: FunctionState, event: Event | None) -> None:
+        """See UpdateObserver. The next pass of the cleanup adds what this fails to record."""
+        if not self._settings.registry_options.unused_image_minutes:
+            return
+        try:
+            self.add(self.find_in(new) - self.find_in(old))
+        except PlatformError as error:
+            _LOG.warning("failed to record an image for cleanup", extra={"kl_error": error.message})
+
+    def find_in(self, state: FunctionState) -> set[str]:
+        """Return the tags and digests of the images that the platform has built for a function."""
+        settings, build, function = self._settings, state.build, state.function
+        images = [build.image, f"{settings.image_repository}@{build.digest}"] if build else []
+        for deployment in state.deployments:
+            if deployment.content_hash:  # a deployment has only the digest
+                parts = function.third_party_id, function.parser_id, deployment.content_hash
+                tagged = naming.image_uri(
+                    settings.registry, settings.repository, *parts, isolated=settings.tenants.isolation
+                )
+                images += [deployment.image, tagged]
+        own = re.compile(rf"{re.escape(settings.image_repository)}[:@]({TAG_OR_DIGEST.pattern})")
+        return {match[1] for image in images if (match := own.fullmatch(image))}
+
+    def list_all(self) -> set[str]:
+        """Return the recorded tags and digests. Raises DependencyUnavailable."""
+        return {key.removeprefix(_OWN_FOLDER) for key in self._objects.keys(_OWN_FOLDER)}
+
+    def add(self, references: Set[str]) -> None:
+        """Record tags and digests. Raises DependencyUnavailable."""
+        for reference in sorted(references):
+            self._objects.put(_OWN_FOLDER + reference, b"", "text/plain")
+
+    def forget(self, reference: str) -> None:
+        """Remove the record of a tag or a digest. Raises DependencyUnavailable."""
+        self._objects.delete(_OWN_FOLDER + reference)

@@ -56,7 +56,7 @@ TABLE = {
     "engine": ("embedded", "automation-api"),
     "environment": ("stg", "local"),
     "eventingDelivery": ("triggers", "triggers"),
-    "eventingSharedTriggers": (False, "true"),
+    "eventingSharedTriggers": (False, "false"),
     "eventingSwitch": (False, "false"),
     "functionArchitecture": ("", "arm64"),
     "functionCalls": (True, "false"),

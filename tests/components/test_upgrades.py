@@ -174,7 +174,6 @@ def test_rabbitmq_keys_change_guarded_fields(key, name, field):
 def test_other_keys_replace_no_queue(keys, existing):
     left_out = {"namespace", "environment", "secretsStore", *ELSEWHERE, *LOSE_EVENTS}
     left_out.add("parserStartReply")  # its queue has only copies of events
-    left_out.add("eventingSharedTriggers")  # its purpose is to replace Triggers
     others = {key: text for key, text in EVERY_KEY.items() if key not in left_out}
     # These keys need other settings: a secret or an allowed registry.
     allowed = "registry.test,registry.test:5000,registry.example,ghcr.io"
