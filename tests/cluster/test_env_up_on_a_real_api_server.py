@@ -13,6 +13,9 @@ from kn_common.kubernetes_client.kubeconfig import Source, active_context
 from tests.cluster.server import eventually
 from tests.cluster.stand_ins import IMAGE_DIGEST
 from tests.components.pulumi_mocks import ROOT
+from tests.infrastructure.layout import Layout
+from tests.knative import releases
+from tests.knative.installer import Installer
 from tests.on_the_path import needs
 from tests.pulumi_host import environment_with_host
 
@@ -59,6 +62,17 @@ def workstation(empty_cluster, operators_mirror, tmp_path):
     return Workstation(tmp_path / "home", empty_cluster, operators_mirror)
 
 
+@pytest.fixture
+def published_files(operators_mirror, tmp_path):
+    """Replaces the small release files with the makers' own, except cert-manager's, which has no pods."""
+    files = releases.read_release_files(Installer(Layout(tmp_path)))
+    del files["cert-manager.yaml"]
+    for manifest in (manifest for objects in files.values() for manifest in objects):
+        for webhook in manifest.get("webhooks", ()):
+            webhook.pop("rules", None)  # Nothing runs in the stand-ins' pods, so no webhook may be called.
+    releases.write_mirror(operators_mirror, files)
+
+
 def list_names(server, path):
     return sorted(item["metadata"]["name"] for item in server.call(path)["items"])
 
@@ -67,6 +81,9 @@ def read_secret(server, name):
     return server.call(f"/api/v1/namespaces/{NAMESPACE}-stores/secrets/{name}")["data"]
 
 
+@needs("go", "kubectl")
+@pytest.mark.downloads
+@pytest.mark.usefixtures("published_files")
 def test_installation_continues_after_interruptions_and_shares_the_cluster(workstation, empty_cluster):
     for signal_number, namespace in ((signal.SIGKILL, "cert-manager"), (signal.SIGINT, NAMESPACE)):
         with workstation.start("up", "--yes", "--skip-test", *workstation.first_flags) as process:
