@@ -77,6 +77,14 @@ def list_received(workstation, installation):
     return list_types
 
 
+@pytest.fixture(scope="module")
+def workflow(workstation, installation):
+    """The name of a durable function. Its dependency needs a build by Kaniko."""
+    spec = {"on": ["order.placed"], "durable": {}}
+    workstation.deploy("order", spec, {"handler.py": WORKFLOW, "requirements.txt": DURABLE_SDK})
+    return "order"
+
+
 @pytest.fixture
 def marker():
     return secrets.token_hex(4)
@@ -137,8 +145,8 @@ def test_each_event_type_is_bound_to_the_queue_of_a_trigger(installation, empty_
     assert types == set(DeliverySettings(parser_start_reply=False).event_types)
 
 
-def test_base_images_arrive_through_the_registry_proxy(workstation, list_received):
-    log = workstation.run("logs", "probe", "--build")
+def test_base_images_arrive_through_the_registry_proxy(workstation, workflow):
+    log = workstation.run("build", "logs", workflow)
 
     assert "Retrieving image" in log
     assert "WARN" not in log
@@ -163,19 +171,16 @@ def test_schedule(list_received):
 def test_dead_letter_is_replayed(workstation, list_received, marker):
     workstation.run("send", "probe.sent", json.dumps({"do": "reject-once", "marker": marker}))
 
-    (letter,) = eventually(lambda: workstation.query("dlq", "ls", "probe", "--output=json"), SECONDS)
+    (letter,) = eventually(lambda: workstation.query("dlq", "ls", "--output=json"), SECONDS)
     assert marker in workstation.run("dlq", "show", letter["id"])
     workstation.run("dlq", "replay", letter["id"])
     eventually(lambda: len(list_received(marker)) == 2, SECONDS)
 
 
-def test_durable_run(workstation, installation):
-    spec = {"on": ["order.placed"], "durable": {}}
-    workstation.deploy("order", spec, {"handler.py": WORKFLOW, "requirements.txt": DURABLE_SDK})
-
+def test_durable_run(workstation, workflow):
     def find_runs(state):
         return [
-            run for run in workstation.query("runs", "ls", "order", "--output=json") if run["state"] == state
+            run for run in workstation.query("runs", "ls", workflow, "--output=json") if run["state"] == state
         ]
 
     workstation.run("send", "order.placed", "{}")
