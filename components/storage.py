@@ -24,6 +24,8 @@ The context bucket, whose objects are deleted after `storageContextDays` (7) unl
   so a listing starts with the newest build. A listing reads at most 20,000 keys, about 10,000 builds.
 - `builds/plans/{expiry}/{tenant}/{parser}/{plan}`, `builds/parked-events/{plan}`: plans that are pending
   approval, and their events.
+- `builds/own-images/{tag or digest}`, `builds/unused-images.json`: the images that builds have pushed, and
+  since when each is unused.
 - `runs/entries/{run}/…`, `runs/functions/…`, `runs/latest/…`: failed invocations and two indexes.
 - `runs/signed/{message}/{try}`: responses to signed invocations, for duplicates.
 - `runs/failing-tasks`: background tasks that keep failing, by replica.
