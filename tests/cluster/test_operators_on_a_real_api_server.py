@@ -129,8 +129,8 @@ def test_installs_and_removes_environment(project, empty_cluster):
 
     project.configure("second", namespace="second")
     assert [remedy.partition("config set ")[2] for remedy in list_remedies(project.diagnose("second"))] == [
-        "knativeManaged false",
-        "rabbitmqNamespace NAME",
+        f"{assignment} --cwd {project.folder} --stack second"
+        for assignment in ("knativeManaged false", "rabbitmqNamespace NAME")
     ]
 
     # The stand-ins remove finalizers only while their operator runs, so a wrong order would not finish.
