@@ -233,7 +233,8 @@ def main():
         parser.add_argument(f"--{name}")
     for name in ("image-download-retry", "push-retry"):
         parser.add_argument(f"--{name}", type=int, default=0)
-    parser.add_argument("--use-new-run", action="store_true")
+    for name in ("use-new-run", "insecure", "insecure-pull"):  # release 0.2.0 passes the last two
+        parser.add_argument(f"--{name}", action="store_true")
     for name in ("registry-map", "insecure-registry"):
         parser.add_argument(f"--{name}", action="append", default=[])
     options = parser.parse_args()

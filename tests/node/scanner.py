@@ -42,7 +42,7 @@ def main():
     parser.add_argument("command", choices=["image"])
     parser.add_argument("--format", choices=["json", "cyclonedx"], required=True)
     parser.add_argument("--output", required=True)
-    parser.add_argument("--skip-db-update", action="store_true", required=True)
+    parser.add_argument("--skip-db-update", action="store_true")  # release 0.2.0 does not pass it
     parser.add_argument("image")
     options = parser.parse_args()
     if "@sha256:" not in options.image or os.environ.get("TRIVY_INSECURE") != "true":
