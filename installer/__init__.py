@@ -4,6 +4,7 @@ Everything that changes the cluster is in the Pulumi program, so `pulumi up` ins
 
   command        selects the stack, and runs the steps in order
   project        creates the project folder, the state backend and the passphrase
+  connection     connects to a stack's cluster
   choices        chooses a new stack's configuration from what the cluster has
   service_image  finds out whether the control plane's image must be built again
   update         runs the doctor and the update, including each step of a Knative upgrade

@@ -3,7 +3,6 @@
 import argparse
 import contextlib
 import datetime
-import functools
 import os
 import shlex
 import subprocess
@@ -28,9 +27,8 @@ from engine.cli.main import report_error
 from engine.cli.session import GlobalFlags, Session
 from installer.backup_file import Backup, Entry, Origin, read_backup, write_backup
 from installer.buckets import Buckets
+from installer.connection import connect_cluster
 from installer.control_plane import ControlPlane
-from kn_common.kubernetes_client import kubeconfig
-from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 from kn_lambda.child_processes import exit_on_signals
 from kn_lambda.output import sanitize
 from kn_lambda.settings import config_file, read_config
@@ -127,14 +125,9 @@ def _run(
 @contextlib.contextmanager
 def _connect(session: Session) -> Iterator[_Environment]:
     stack = Stack(session)
-    source = stack.cluster()
-    with contextlib.closing(Client(functools.partial(kubeconfig.connect, source))) as client:
+    with connect_cluster(stack) as cluster:
         try:
-            yield _Environment(stack, Cluster(client, source))
-        except (kubeconfig.ConfigError, Unreachable, ApiError) as error:
-            raise CliError(
-                f"cannot use the cluster: {error}; check the kubeconfig and its context"
-            ) from error
+            yield _Environment(stack, cluster)
         except DependencyUnavailable as error:
             raise CliError(f"{error.message}; see: kn-lambda env doctor") from error
 

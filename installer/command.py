@@ -5,13 +5,12 @@ A stack that this command has not created gets the engine's `up`, unchanged.
 
 import argparse
 import contextlib
-import functools
 import os
 import secrets
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
@@ -30,12 +29,12 @@ from engine.errors import EngineError
 from installer import project
 from installer.choices import choose_configuration
 from installer.cli_context import save_context
+from installer.connection import connect_cluster
 from installer.pod_watcher import shorten
 from installer.readiness import request_readiness, wait_for_control_plane
 from installer.service_image import ImageBuild
 from installer.update import update_stack
 from kn_common.kubernetes_client import kubeconfig
-from kn_common.kubernetes_client.rest import ApiError, Client, Unreachable
 from kn_lambda.environment_project import find_passphrase_variable
 from kn_lambda.errors import CommandError
 
@@ -113,7 +112,7 @@ class _Installation:
             selection = ["--cwd", str(self._folder), "--stack", session.stack_name]
             return self._run_engine([*engine_argv, *selection], "--json, --target or --exclude is given")
         self._configure(session)
-        with self._connect(session) as cluster:
+        with connect_cluster(Stack(session)) as cluster:
             if not session.exists(session.stack):
                 session.init()
             if not session.selection.get():
@@ -201,7 +200,7 @@ class _Installation:
             for key, value in config.items()
             if key.startswith(_PREFIX)
         }
-        with self._connect(session) as cluster:
+        with connect_cluster(Stack(session)) as cluster:
             choices = choose_configuration(session.stack.name, configured, cluster)
         config |= {f"{_PREFIX}{choice.key}": choice.value for choice in choices}
         if _TOKENS not in config:
@@ -256,17 +255,6 @@ class _Installation:
                 )
             config[f"{_PREFIX}operatorsMirror"] = str(bundle)
             session.file.save()
-
-    @contextlib.contextmanager
-    def _connect(self, session: Session) -> Iterator[Cluster]:
-        source = Stack(session).cluster()
-        with contextlib.closing(Client(functools.partial(kubeconfig.connect, source))) as client:
-            try:
-                yield Cluster(client, source)
-            except (kubeconfig.ConfigError, Unreachable, ApiError) as error:
-                raise CliError(
-                    f"cannot use the cluster: {error}; check the kubeconfig and its context"
-                ) from error
 
     def _finish(self, session: Session, namespace: str) -> int:
         """Configure the CLI, test the environment, and print the next commands."""
