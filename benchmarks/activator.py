@@ -20,8 +20,8 @@ from benchmarks.cluster import Cluster, cluster
 from benchmarks.measure import Measured, cpu_seconds, options, publish
 from benchmarks.serving import write_context
 from components.manifests import function
-from tests.cluster.server import eventually
 from tests.node.images import Builder
+from tests.waiting import eventually
 
 VARIANTS: Final = {"with": ("Proxy", None), "without": ("Serve", 0)}
 """Knative's routing mode and the target burst capacity, with and without the activator."""

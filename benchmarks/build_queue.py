@@ -24,9 +24,9 @@ from benchmarks.measure import options, publish
 from benchmarks.node import Node, node
 from components import naming
 from components.manifests import kaniko
-from tests.cluster.server import eventually
 from tests.node.conftest import REGISTRY
 from tests.node.environment import Environment
+from tests.waiting import eventually
 
 PROJECTS: Final[tuple[Mapping[str, str], ...]] = (
     {"parser.py": "def handler(event):\n    return {}\n"},

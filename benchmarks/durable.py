@@ -19,10 +19,11 @@ from automation.durable.journal import JOURNALS, Journal, Timer
 from automation.durable.journal_entries import BEGUN, CALLED, Entry
 from automation.durable.run_state import Execution
 from benchmarks.measure import Measured, options, percentiles, publish
-from tests.automation.durable.handlers import begin_data, until
+from tests.automation.durable.handlers import begin_data
 from tests.automation.durable.injected_faults import injected_faults
 from tests.automation.durable.processes import anomalies, processes
 from tests.automation.storage import CONTEXTS, s3_settings
+from tests.waiting import eventually
 
 TARGETS: Final = {
     "faults": "all ended, none doubled or lost",
@@ -75,8 +76,8 @@ def measure_contention(count: int) -> Measured:
     runs = [f"r{number}" for number in range(count)]
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
         _store_orphaned_runs(Path(folder), runs)
-        until(lambda: len(running.logged("step")) >= count, 600)
-        until(lambda: all(running.describe(run)["Status"] == "SUCCEEDED" for run in runs[::100]), 60)
+        eventually(lambda: len(running.logged("step")) >= count, 600)
+        eventually(lambda: all(running.describe(run)["Status"] == "SUCCEEDED" for run in runs[::100]))
         entries = [_entries(Path(folder), run) for run in runs]
     calls = Counter(sum(entry.kind == CALLED for entry in journal) for journal in entries)
     return {"at_once": {f"{calls} calls": number for calls, number in calls.items()}}
@@ -92,7 +93,7 @@ def measure_timer_accuracy(waiting: int, due: int) -> Measured:
         moment = time.time() + 2 * SOON_SECONDS
         for run in runs:
             running.begin(run, steps=1, until=moment)
-        until(lambda: len(running.logged("step")) >= due, 120)
+        eventually(lambda: len(running.logged("step")) >= due, 120)
         late = [_lateness(Path(folder), run) for run in runs]
         journal = Journal(S3Objects(s3_settings(running.storage)))
         began = time.perf_counter()
@@ -108,13 +109,13 @@ def measure_outage_recovery(seconds: float) -> Measured:
     with tempfile.TemporaryDirectory() as folder, processes(Path(folder), REPLICAS) as running:
         for run in runs:
             running.begin(run, steps=3)
-        until(lambda: len(running.logged("step")) == 2 * RUNS)
+        eventually(lambda: len(running.logged("step")) == 2 * RUNS)
         for number in range(REPLICAS):
             running.kill(f"replica-{number}")
         time.sleep(seconds)
         began = time.time()
         running.start("replica-0")
-        until(lambda: len(running.logged("step")) == 3 * RUNS, 120)
+        eventually(lambda: len(running.logged("step")) == 3 * RUNS, 120)
         return {"away_s": round(time.time() - began, 1)}
 
 
@@ -125,7 +126,7 @@ def measure_steps(count: int) -> Measured:
         running.begin("r1", steps=count, waits=False)
         results, before, cpu = Measured(), time.time(), sum(process.cpu_times()[:2])
         for part in (count // 10, count):
-            until(lambda part=part: len(running.logged("step")) >= part, 600)
+            eventually(lambda part=part: len(running.logged("step")) >= part, 600)
             now, used = time.time(), sum(process.cpu_times()[:2])
             number = part - sum(result["steps"] for result in results.values())
             timing = {

@@ -31,8 +31,8 @@ from benchmarks.runtimes import BARE
 from components.manifests import function
 from components.manifests.containers import resources
 from components.manifests.metadata import Manifest
-from tests.cluster.server import eventually
 from tests.node.images import Builder
+from tests.waiting import eventually
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 PLAIN: Final = "plain"

@@ -18,7 +18,7 @@ from components.manifests import stores
 from components.stores import _render_docker_config, _render_htpasswd
 from tests.components.manifest_assertions import variables
 from tests.image_registry import LAYER, MANIFEST, digest_of
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 CACHE = "team/cache"
 # Like the configuration of the official image, this one caches which layers exist.
@@ -84,10 +84,10 @@ class Distribution:
         """Wait until the script has looked for garbage, which it does between two pauses."""
         pauses = self.folder / "pauses"
         pauses.write_text("")
-        wait_for(lambda: len(pauses.read_text()) >= 2)
+        eventually(lambda: len(pauses.read_text()) >= 2)
 
     def wait_for_collection(self) -> None:
-        wait_for(lambda: "garbage collection" in self.log and self.is_listening())
+        eventually(lambda: "garbage collection" in self.log and self.is_listening())
 
 
 @contextlib.contextmanager
@@ -121,7 +121,7 @@ def run_registry(folder: Path) -> Iterator[Distribution]:
     ):
         try:
             registry = Distribution(address, folder, process)
-            wait_for(registry.is_listening)
+            eventually(registry.is_listening)
             yield registry
         finally:
             with contextlib.suppress(ProcessLookupError):

@@ -24,8 +24,9 @@ from kn_common.free_ports import free_port
 from local.client import TRIGGERS, Client
 from local.processes import ROOT, SERVICE, Session
 from local.settings import service_environment
-from tests.rabbitmq.conftest import ARGS, Operator, Rabbit, eventually
+from tests.rabbitmq.conftest import ARGS, Operator, Rabbit
 from tests.rabbitmq.knative import PROGRAMS, Broker
+from tests.waiting import eventually
 
 _START_SECONDS: Final = 60
 _NEW_STACK: Final = DeliverySettings(parser_start_reply=False)

@@ -12,11 +12,12 @@ import boto3
 
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from tests import certificate_authority
-from tests.cluster.server import Manifest, Server, eventually, path_of
+from tests.cluster.server import Manifest, Server, path_of
 from tests.node import servers
 from tests.node.connecting import is_reachable
 from tests.node.storage import DEFAULT_BUCKETS, KEY
 from tests.rabbitmq.conftest import ARGS, PASSWORD, Operator, Rabbit
+from tests.waiting import eventually
 
 STORAGE, RABBITMQ, PROMETHEUS, KUBE_STATE_METRICS = "minio", ARGS.cluster, "prometheus", "kube-state-metrics"
 PORTS = {

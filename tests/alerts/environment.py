@@ -19,11 +19,12 @@ from components.manifests.observability.prometheus_rules import RULES
 from tests.alerts import prometheus, runbook
 from tests.alerts.broker import Broker
 from tests.alerts.dependencies import KUBE_STATE_METRICS, PROMETHEUS, RABBITMQ, STORAGE, DependencyPods
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
 from tests.node.conftest import HOST, Make
 from tests.node.environment import DEPLOYER, is_ready
 from tests.node.fake_serving import serving
 from tests.node.storage import DEFAULT_BUCKETS
+from tests.waiting import eventually
 
 TENANT = "acme"
 HEALTHY_CODE = "def handler(event):\n    return 1\n"

@@ -21,7 +21,7 @@ from components.manifests.observability.dashboards.panels import LOKI
 from components.manifests.observability.promql import DEAD_LETTERS_JOB, DISPATCHER_PODS, SERVICE_JOB
 from tests.alerts import dependencies
 from tests.alerts.environment import HEALTHY_CODE, SERVICE_MIB, Environment
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
 from tests.components.examples import SCOPE
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.promql import selectors
@@ -31,6 +31,7 @@ from tests.node.conftest import Make
 from tests.node.images import Images
 from tests.node.test_failing_builds import SLOW, installing
 from tests.registries import Registries
+from tests.waiting import eventually
 
 SPEED = float(os.environ.get("WATCH_SPEED", 0))
 ROUNDS_SECONDS = 150

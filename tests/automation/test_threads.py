@@ -22,7 +22,7 @@ from kn_common.state_storage.locks import process_identity
 from tests.automation.conftest import Clock
 from tests.automation.memory_stores import MemoryScanCursor
 from tests.automation.tables import cases, expect_error
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 MIDDLING, LONG = large_payloads.SHORT_BYTES + 1, large_payloads.LONG_BYTES + 1
 
@@ -133,7 +133,7 @@ def test_workers_exit_when_parent_is_killed():
     command = [sys.executable, "-c", f"{program}; os.kill(os.getpid(), 9)"]
     done = subprocess.run(command, capture_output=True, check=False)
     assert done.returncode == -signal.SIGKILL
-    wait_for(lambda: process_identity(int(done.stdout)) is None)
+    eventually(lambda: process_identity(int(done.stdout)) is None)
 
 
 async def test_periodic_tasks_survive_errors_and_run_independently(caplog):

@@ -17,7 +17,8 @@ from engine.kubernetes import KubernetesProviders
 from tests.cluster.pods import REGISTRIES, build_objects, changed, function_objects, relabelled
 from tests.cluster.private_cluster import run_private_cluster
 from tests.cluster.release_mirror import write_mirror
-from tests.cluster.server import Server, eventually, rejection_message
+from tests.cluster.server import Server, rejection_message
+from tests.waiting import eventually
 
 
 @pytest.fixture(scope="session")

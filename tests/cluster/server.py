@@ -2,10 +2,8 @@
 
 import json
 import ssl
-import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +12,7 @@ import yaml
 
 from engine import Engine, FileBackend, StackRef
 from kn_common.kubernetes_client.kubeconfig import Source, connect
+from tests.waiting import eventually
 
 Manifest = dict[str, Any]
 
@@ -139,16 +138,6 @@ def rejection_message(server: Server, manifest: Manifest, token: str = "") -> st
     except RequestRejected as error:
         return str(error)
     return ""
-
-
-def eventually(probe: Callable[[], Any], seconds: float = 60) -> Any:
-    """Poll until the result is truthy. Long waits poll less often, to leave the CPU to what they wait for."""
-    started_at = time.monotonic()
-    while not (result := probe()):
-        elapsed = time.monotonic() - started_at
-        assert elapsed < seconds, f"the condition was not met within {seconds} s"
-        time.sleep(min(max(0.2, elapsed / 20), 1))
-    return result
 
 
 def path_of(manifest: Manifest) -> str:

@@ -27,7 +27,8 @@ from tests.cluster.pods import (
     schedule_objects,
     with_linkerd,
 )
-from tests.cluster.server import Manifest, RequestRejected, Server, eventually, rejection_message
+from tests.cluster.server import Manifest, RequestRejected, Server, rejection_message
+from tests.waiting import eventually
 
 
 def of_first(change: Callable[[Manifest], object]) -> Callable[[Manifest], object]:

@@ -15,8 +15,8 @@ import pytest
 from components.manifests import stores
 from kn_lambda.environment_project import write_project
 from tests import minio
-from tests.cluster.server import eventually
 from tests.components.pulumi_mocks import ROOT
+from tests.waiting import eventually
 
 pytestmark = pytest.mark.cluster
 

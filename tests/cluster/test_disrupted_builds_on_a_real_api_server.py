@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 
 from tests.cluster.pods import build_objects
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
+from tests.waiting import eventually
 
 DRAINED = {"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}
 
@@ -24,7 +25,7 @@ class Build:
 
     def end_pod(self, *conditions: dict[str, str]) -> None:
         """Fail the pending pod as if by a signal."""
-        (name,) = eventually(lambda: [*self._waiting()], seconds=60)
+        (name,) = eventually(lambda: [*self._waiting()])
         ended = {"exitCode": 143, "reason": "Error"}
         status = {
             "name": "kaniko",

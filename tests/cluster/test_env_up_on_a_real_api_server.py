@@ -10,7 +10,6 @@ import pytest
 import yaml
 
 from kn_common.kubernetes_client.kubeconfig import Source, active_context
-from tests.cluster.server import eventually
 from tests.cluster.stand_ins import IMAGE_DIGEST
 from tests.components.pulumi_mocks import ROOT
 from tests.infrastructure.layout import Layout
@@ -18,6 +17,7 @@ from tests.knative import releases
 from tests.knative.installer import Installer
 from tests.on_the_path import needs
 from tests.pulumi_host import environment_with_host
+from tests.waiting import eventually
 
 pytestmark = pytest.mark.cluster
 

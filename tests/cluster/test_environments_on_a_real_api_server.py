@@ -14,7 +14,8 @@ from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.pods import REGISTRIES, build_objects, function_objects
 from tests.cluster.secrets_operator import fake_secrets_operator
-from tests.cluster.server import Server, declared_objects, eventually, rejection_message
+from tests.cluster.server import Server, declared_objects, rejection_message
+from tests.waiting import eventually
 
 POLICIES = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 BINDINGS = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings"

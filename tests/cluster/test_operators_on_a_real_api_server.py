@@ -15,7 +15,8 @@ from doctor.command import main as doctor_main
 from engine.cli import main as engine_main
 from tests.cluster.faulty_proxy import run_faulty_proxy
 from tests.cluster.release_mirror import list_release_objects, make_object, write_mirror
-from tests.cluster.server import collection_of, eventually, path_of
+from tests.cluster.server import collection_of, path_of
+from tests.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 CRDS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"

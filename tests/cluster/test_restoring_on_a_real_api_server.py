@@ -21,7 +21,8 @@ from engine.kubernetes import KubernetesProviders
 from engine.options import Options
 from tests.automation.memory_stores import MemoryStore
 from tests.cluster.automations import create_automation
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
+from tests.waiting import eventually
 
 FUNCTION = FunctionId("tp1", "restored")
 NAME = naming.function_name("tp1", "restored")

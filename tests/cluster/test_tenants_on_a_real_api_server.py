@@ -18,7 +18,7 @@ from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import ApiError, Client
 from tests.automation import factories
 from tests.automation.environments import settings
-from tests.cluster.server import eventually
+from tests.waiting import eventually
 
 PLACEMENT = {
     "runtimeClassName": "gvisor",

@@ -8,7 +8,8 @@ import pytest
 from automation.functions.pod_status import has_unreachable_pod, job_end
 from components.manifests import job_run
 from components.manifests.function import FunctionArgs
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
+from tests.waiting import eventually
 
 
 @pytest.fixture

@@ -21,15 +21,8 @@ from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef, UpdateFailed
 from engine.kubernetes import KubernetesProviders
 from tests.cluster.secrets_operator import fake_secrets_operator
-from tests.cluster.server import (
-    Manifest,
-    RequestRejected,
-    Server,
-    collection_of,
-    eventually,
-    path_of,
-    plural_of,
-)
+from tests.cluster.server import Manifest, RequestRejected, Server, collection_of, path_of, plural_of
+from tests.waiting import eventually
 
 MADE = Path(__file__).parents[1] / "components" / "golden" / "made"
 

@@ -27,6 +27,7 @@ from local.processes import Session
 from local.settings import tracing_environment
 from tests.kn_lambda.cli_helpers import containing, isolate_home, run_command_line
 from tests.service.otlp import Collector
+from tests.waiting import eventually_async
 
 _numbers = itertools.count(1)
 
@@ -138,7 +139,7 @@ class Terminal:
             run = json.loads(result.out) if result.status == Exit.DONE else {}
             return run if run.get("state") == state else None
 
-        return await eventually(fetch_matching_run, pause=0.2)
+        return await eventually_async(fetch_matching_run)
 
 
 @pytest.fixture
@@ -147,14 +148,6 @@ def kn(session, tmp_path, monkeypatch, capsys):
     isolate_home(monkeypatch, tmp_path, tmp_path)
     with local_platforms.advertise(session.data.parent, state_folder(os.environ)):
         yield Terminal(capsys)
-
-
-async def eventually(condition, pause=0.05):
-    """Poll until the condition holds; its value is returned."""
-    async with asyncio.timeout(60):
-        while not (value := await condition()):
-            await asyncio.sleep(pause)
-        return value
 
 
 async def objects(client, path, parser_id):

@@ -9,8 +9,9 @@ import pytest
 from kn_lambda.errors import Exit
 from local.client import SERVICES
 from local.deploy import TENANT, DeployFailed
-from tests.e2e.conftest import eventually, objects
+from tests.e2e.conftest import objects
 from tests.e2e.test_main_path import HELLO, post
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -77,7 +78,7 @@ async def test_failed_build_log_outlives_pod(parser, client, reader, kn):
     with pytest.raises(DeployFailed, match=r"(?s)dependency_install.*Invalid requirement"):
         await parser.write(HELLO, NO_PACKAGE).deployment().deploy()
     await kn.wait_for_output(f"the last build failed: …{NO_PACKAGE}", f"get {parser.id}")
-    await eventually(gone)
+    await eventually_async(gone)
 
     _, listing = await reader.json(f"/builds?third_party_id={TENANT}&parser_id={parser.id}&status=failed")
     (build_id,) = (build["build_id"] for build in listing["builds"])

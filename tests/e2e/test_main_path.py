@@ -18,7 +18,8 @@ from local.client import JOBS, SERVICES, selector
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 from local.emulator.addresses import CONTEXT_BUCKET, NAMESPACE, SOURCE_BUCKET
 from local.progress import Phase
-from tests.e2e.conftest import eventually, new_function, objects
+from tests.e2e.conftest import new_function, objects
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -124,11 +125,11 @@ async def test_recovers_from_kill_between_and_during_updates(tmp_path, client, r
     )
     assert started.data["status"] == "started"
     await start(within)
-    await eventually(begun, pause=0.001)
+    await eventually_async(begun)
 
     await session.restart_service(kill=True)
 
-    assert await eventually(ready)
+    assert await eventually_async(ready)
 
 
 async def test_missing_code_returns_not_found(http, session):

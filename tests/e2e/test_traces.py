@@ -10,8 +10,9 @@ import pytest
 
 from local.client import JOBS, SERVICES
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
-from tests.e2e.conftest import eventually, objects
+from tests.e2e.conftest import objects
 from tests.service.otlp import values
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -54,7 +55,7 @@ async def invoke_when_ready(client, http, session, parser, traceparent):
         ]
 
     headers = {
-        "Host": (await eventually(urls))[0].split("://")[1].rstrip("/"),
+        "Host": (await eventually_async(urls))[0].split("://")[1].rstrip("/"),
         "Ce-Specversion": "1.0",
         "Ce-Id": secrets.token_hex(8),
         "Ce-Type": LEGACY_TYPE_PREFIX + "parser.start",

@@ -12,7 +12,7 @@ import pytest
 
 from tests.infrastructure.commands import SetupError
 from tests.infrastructure.processes import Process, Supervisor
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "pidfd_open"), reason="the test cluster needs Linux")
 
@@ -75,7 +75,7 @@ def test_a_zombie_is_not_running(bystander):
 
 def test_kills_a_process_that_ignores_sigterm(supervisor, tmp_path):
     supervisor.start("server", "sh", "-c", "trap '' TERM; echo ready; exec sleep 300")
-    wait_for(lambda: "ready" in (tmp_path / "server.log").read_text())
+    eventually(lambda: "ready" in (tmp_path / "server.log").read_text())
     pid = supervisor.find("server").pid
 
     supervisor.stop("server", grace_seconds=0.05)

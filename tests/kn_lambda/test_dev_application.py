@@ -21,7 +21,7 @@ from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import containing, handlers, write_files
 from tests.kn_lambda.test_dev import AS_A_SHELL
 from tests.on_the_path import needs
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
 SHOP = {
@@ -83,7 +83,7 @@ class Dev:
     def expect(self, pattern, times=1):
         """Wait for output, and return the last match."""
         with contextlib.suppress(AssertionError):
-            wait_for(lambda: len(re.findall(pattern, self.text)) >= times or not self._reader.is_alive())
+            eventually(lambda: len(re.findall(pattern, self.text)) >= times or not self._reader.is_alive())
         assert len(re.findall(pattern, self.text)) >= times, self.text
         return re.findall(pattern, self.text)[-1]
 
@@ -206,7 +206,7 @@ def connect(port):
 def test_debugpy_stops_at_a_line_of_the_project(start):
     dev = start({"parser.py": "def handler(event):\n    return 42\n"}, "--debug", "--event={}")
     port, connections = int(dev.expect(r"debugpy client to attach to 127.0.0.1:(\d+)")), []
-    wait_for(lambda: connections.append(connect(port)) or connections[-1])
+    eventually(lambda: connections.append(connect(port)) or connections[-1])
     with connections[-1] as connection:
         send_request(connection, "initialize", adapterID="test")
         send_request(connection, "attach", justMyCode=True)

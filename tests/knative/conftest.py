@@ -16,7 +16,7 @@ from components.settings import PlatformSettings
 from engine import Engine, FileBackend, StackRef
 from engine.kubernetes import KubernetesProviders
 from tests import minio
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
 from tests.infrastructure import cluster, debian
 from tests.infrastructure.commands import require_program, require_root
 from tests.infrastructure.layout import HOST_IP, REGISTRY, Layout
@@ -31,6 +31,7 @@ from tests.node.images import TOOLS, Builder, Images
 from tests.node.relay import Relay
 from tests.node.storage import DEFAULT_BUCKETS
 from tests.registries import Registries
+from tests.waiting import eventually
 
 
 @pytest.fixture(scope="session")

@@ -4,8 +4,8 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.error import HTTPError
 
-from tests.cluster.server import eventually
 from tests.node.environment import DEPLOYER, IDS, Environment
+from tests.waiting import eventually
 
 DOMAIN = "fn.example.com"
 TENANT = "tp"

@@ -7,12 +7,12 @@ from functools import partial
 from pathlib import Path
 
 from components.manifests.image_mirror import mirrored
-from tests.cluster.server import eventually
 from tests.infrastructure import images, kubernetes_binaries
 from tests.infrastructure.commands import SetupError, run
 from tests.infrastructure.layout import Layout
 from tests.knative import manifests, programs
 from tests.knative.manifests import Manifest
+from tests.waiting import eventually
 
 
 class Installer:

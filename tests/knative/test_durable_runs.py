@@ -3,9 +3,9 @@
 from importlib.metadata import version
 
 from kn_lambda.errors import Exit
-from tests.cluster.server import eventually
 from tests.knative.functions import SECONDS
 from tests.node.public_packages import mirror_dependencies
+from tests.waiting import eventually
 
 SDK = "aws-durable-execution-sdk-python"
 WORKFLOW = """import json

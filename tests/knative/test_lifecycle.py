@@ -4,9 +4,9 @@ import json
 from functools import partial
 
 from kn_lambda.errors import Exit
-from tests.cluster.server import eventually
 from tests.knative import gateway
 from tests.knative.functions import SECONDS, Function
+from tests.waiting import eventually
 
 SERVING = "/apis/serving.knative.dev/v1"
 

@@ -3,10 +3,10 @@
 import base64
 import secrets
 
-from tests.cluster.server import eventually
 from tests.knative import gateway
 from tests.knative.functions import DOMAIN, SECONDS, TENANT
 from tests.node.servers import applied
+from tests.waiting import eventually
 
 HOST = f"{TENANT}-shop.{DOMAIN}"
 MAPPING = f"/apis/serving.knative.dev/v1beta1/namespaces/{{}}/domainmappings/{HOST}"

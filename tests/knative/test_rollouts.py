@@ -2,8 +2,8 @@
 
 from collections import Counter
 
-from tests.cluster.server import eventually
 from tests.knative.functions import SECONDS, TENANT, Function
+from tests.waiting import eventually
 
 OLD, NEW = (f"def handler(event):\n    return {word!r}\n" for word in ("old", "new"))
 

@@ -13,9 +13,9 @@ import pytest
 
 from components.knative_versions import PINNED_VERSION, load_releases
 from components.settings.delivery import DeliverySettings
-from tests.cluster.server import eventually
 from tests.knative.releases import EVENTING_RABBITMQ_FOLDER
 from tests.knative_install.conftest import DURABLE_SDK
+from tests.waiting import eventually
 
 pytestmark = [
     pytest.mark.knative,

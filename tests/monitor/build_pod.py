@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from tests.tinyserver import Response, TinyServer
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 DIGEST = "sha256:" + "ab" * 32
 POD_PATH = "/api/v1/namespaces/knative-lambda-local/pods/kaniko-build-acme-p1-x"
@@ -61,7 +61,7 @@ class ApiServer(TinyServer):
         return Response(body=self.pod) if request.path == POD_PATH else Response(404)
 
     def wait_for_reads(self, count):
-        wait_for(lambda: len(self.requests) >= count)
+        eventually(lambda: len(self.requests) >= count)
 
 
 class Broker(TinyServer):
@@ -80,7 +80,7 @@ class Broker(TinyServer):
         return self.failures.pop(0) if self.failures else Response(202)
 
     def wait_for_tries(self, count):
-        wait_for(lambda: len(self.tries) >= count)
+        eventually(lambda: len(self.tries) >= count)
 
 
 class Monitor(subprocess.Popen):

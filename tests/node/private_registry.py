@@ -17,8 +17,8 @@ import urllib3
 from automation.adapters.registry_client import ImageName, Repository, create_repository_client
 from components import naming
 from kn_common.free_ports import free_port
-from tests.cluster.server import eventually
 from tests.infrastructure.layout import Layout
+from tests.waiting import eventually
 
 FUNCTIONS = "functions"
 LAYER_CACHE = naming.cache_repository("dev")

@@ -8,8 +8,9 @@ from typing import Any
 
 import yaml
 
-from tests.cluster.server import Manifest, Server, eventually, path_of
+from tests.cluster.server import Manifest, Server, path_of
 from tests.node.environment import is_ready
+from tests.waiting import eventually
 
 PROGRAMS = ("coredns", "postgresql", "redis-server", "mailpit")
 """Packages of conda-forge."""

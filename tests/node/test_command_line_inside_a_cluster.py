@@ -5,8 +5,8 @@ from functools import partial
 from pathlib import Path
 
 from kn_lambda.errors import Exit
-from tests.cluster.server import eventually
 from tests.node.environment import Environment
+from tests.waiting import eventually
 
 
 def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) -> None:
@@ -22,7 +22,7 @@ def test_deploy_describe_and_delete(environment: Environment, tmp_path: Path) ->
     assert (status, json.loads(started)["status"]) == (Exit.DONE, "started")
     status, log = kn("build", "logs", "typed")
     assert (status, "parser" in log or "COPY" in log) == (Exit.DONE, True)
-    eventually(lambda: json.loads(kn("get", "typed", "-o", "json")[1])["revision"] == 1, seconds=60)
+    eventually(lambda: json.loads(kn("get", "typed", "-o", "json")[1])["revision"] == 1)
     assert "tp/typed" in kn("ls", "-o", "name")[1].split()
 
     assert kn("delete", "typed", "--yes")[0] == Exit.DONE

@@ -13,10 +13,11 @@ from components.manifests import function_connections
 from components.manifests.function_connections import Connection
 from components.manifests.metadata import function_labels
 from components.manifests.network_policies import network_policies
-from tests.cluster.server import RequestRejected, Server, eventually
+from tests.cluster.server import RequestRejected, Server
 from tests.components.manifests import test_network_policies as table
 from tests.components.netpol import OURS, Address, Pod, network_args
 from tests.node.images import Images
+from tests.waiting import eventually
 
 PODS = {
     **table.PODS,

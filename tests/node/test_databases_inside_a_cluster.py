@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
 from tests.docs.pages import blocks, read_page
 from tests.node import public_packages, servers
 from tests.node.conftest import Make
@@ -22,6 +22,7 @@ from tests.node.fake_serving import serving
 from tests.node.images import Images
 from tests.node.storage import KEY, Storage
 from tests.registries import Registries
+from tests.waiting import eventually
 
 PYTHON = """
 import smtplib

@@ -16,11 +16,11 @@ from typing import Any
 import pytest
 
 from tests.automation.failing_proxy import Proxy, proxy
-from tests.cluster.server import eventually
 from tests.node.conftest import FUNCTIONS, HOST, REGISTRY, Make
 from tests.node.environment import Environment
 from tests.node.executor import Registry
 from tests.node.storage import Storage
+from tests.waiting import eventually
 
 DEADLINE_SECONDS = 100
 CODE = {"parser.py": "def handler(event):\n    return 1\n"}
@@ -150,7 +150,7 @@ def running_pod(environment: Environment, name: str) -> dict[str, Any]:
                 return pod
         return None
 
-    return eventually(find_running, seconds=60)
+    return eventually(find_running)
 
 
 def garbled_context() -> bytes:
@@ -260,4 +260,4 @@ def test_log_streams_until_build_is_cancelled(
     assert all(number > int(seen["id"]) for number in numbers)
     assert rest[-1]["event"] == "end"
     assert json.loads(rest[-1]["data"])["reason"] == "cancelled"
-    eventually(lambda: not environment.pods("build", "cancelled"), seconds=60)
+    eventually(lambda: not environment.pods("build", "cancelled"))

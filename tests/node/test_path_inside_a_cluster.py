@@ -10,10 +10,10 @@ import urllib.request
 
 import pytest
 
-from tests.cluster.server import eventually
 from tests.node.conftest import FUNCTIONS, REGISTRY
 from tests.node.environment import Environment
 from tests.registries import MODULE, go_sum
+from tests.waiting import eventually
 
 WITH_A_PACKAGE = {
     "python": {
@@ -98,7 +98,7 @@ def test_job_survives_rollout_kill_and_drain(environment: Environment) -> None:
     data = {"third_party_id": "acme", "parser_id": "worker", "payload": {"wait": RUN_SECONDS}}
     with environment.node_with({"nvidia.com/gpu": "1"}) as node:
         run = environment.post(environment.relay.target, "job.start", "worker", data)["run_id"]
-        eventually(lambda: "began" in environment.text(f"/runs/{run}/logs"), seconds=60)
+        eventually(lambda: "began" in environment.text(f"/runs/{run}/logs"))
         deploy(2)
         environment.kill_service()
         environment.drain(node, environment.pods("function", "worker"))

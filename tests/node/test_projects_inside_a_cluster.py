@@ -2,9 +2,9 @@
 
 import shutil
 
-from tests.cluster.server import eventually
 from tests.node.environment import Environment
 from tests.projects import PROJECTS
+from tests.waiting import eventually
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 

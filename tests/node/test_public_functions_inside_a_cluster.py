@@ -11,9 +11,10 @@ import pytest
 
 from components.manifests.containers import resources, restricted
 from components.manifests.knative import GATEWAY_LABELS
-from tests.cluster.server import RequestRejected, Server, eventually
+from tests.cluster.server import RequestRejected, Server
 from tests.node.conftest import Make
 from tests.node.images import Images
+from tests.waiting import eventually
 
 SERVING = "/apis/serving.knative.dev/v1/namespaces/{}/services"
 MAPPINGS = "/apis/serving.knative.dev/v1beta1/namespaces/{}/domainmappings"

@@ -12,9 +12,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.server import eventually
 from tests.node.conftest import REAL_EXECUTOR, REGISTRY, Make
 from tests.node.environment import Environment
+from tests.waiting import eventually
 
 REUSE_MESSAGE = "with the new code; no build is needed"
 
@@ -54,7 +54,7 @@ def test_go_change_compiles_without_full_build(pushing: Environment) -> None:
     name, environment = "compiled", pushing
     first = deploy_and_wait(environment, name, 1, language="go", force=True)
     job = f"/apis/batch/v1/namespaces/{{}}/jobs/{first['job_name']}"
-    eventually(lambda: environment.get(job)["status"].get("succeeded"), seconds=60)  # its compiler is cached
+    eventually(lambda: environment.get(job)["status"].get("succeeded"))  # its compiler is cached
 
     changed = deploy_and_wait(environment, name, 2, language="go")
     built = deploy_and_wait(environment, name, 2, language="go", force=True)

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.cluster.server import eventually
 from tests.node.conftest import FUNCTIONS, REGISTRY, Make
 from tests.node.environment import TOKEN, Environment
 from tests.node.fake_serving import serving
 from tests.node.images import Images
+from tests.waiting import eventually
 
 CODE = "def handler(event):\n    return 1\n"
 VULNERABLE = f"{CODE}# vulnerable\n"
@@ -74,7 +74,7 @@ def test_scanner_ends_with_failed_build(scanning: Environment) -> None:
     reported = eventually(lambda: scanning.reported("build.failed", "broken"), seconds=120)
 
     assert "scan" not in reported.data
-    eventually(lambda: not scanning.pods("build", "broken"), seconds=60)
+    eventually(lambda: not scanning.pods("build", "broken"))
 
 
 @pytest.fixture

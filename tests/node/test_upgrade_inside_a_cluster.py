@@ -15,7 +15,7 @@ import pytest
 
 from engine import Engine, FileBackend
 from engine.kubernetes import KubernetesProviders
-from tests.cluster.server import Server, eventually
+from tests.cluster.server import Server
 from tests.node import apply_stack
 from tests.node.conftest import HOST, REGISTRY, create_tls_secret, is_reachable, settings
 from tests.node.environment import TOKEN, Environment, is_ready
@@ -24,6 +24,7 @@ from tests.node.images import ROOT, Builder, Images
 from tests.node.relay import ready_triggers, running
 from tests.node.storage import KEY, Storage
 from tests.registries import Registries
+from tests.waiting import eventually
 
 RELEASE_COMMIT = "120b5d4d"
 SECRETS = {

@@ -17,7 +17,8 @@ from kn_lambda.settings import state_folder
 from tests import salts
 from tests.kn_lambda.cli_helpers import ROOT, isolate_home, run_command_line, write_files
 from tests.pulumi_host import environment_with_host
-from tests.pulumi_resource.stacks import ENGINE, Stack, wait_until
+from tests.pulumi_resource.stacks import ENGINE, Stack
+from tests.waiting import eventually
 
 MAKE_RUN = """
 import json, sys
@@ -48,7 +49,7 @@ def platform(tmp_path_factory):
         variables |= {"HOME": str(home), "TMPDIR": str(home)}
         process = subprocess.Popen(command, cwd=ROOT, env=variables, stdout=output, stderr=output)
     try:
-        wait_until(lambda: "--help" in log.read_text() or process.poll() is not None, log.read_text)
+        eventually(log.read_text, 200, until=lambda text: "--help" in text or process.poll() is not None)
         assert process.poll() is None, log.read_text()
         yield home / "work"
     finally:

@@ -8,7 +8,6 @@ import signal
 import subprocess
 import sys
 import textwrap
-import time
 
 from engine.cli.main import main as run_engine
 from tests.kn_lambda.cli_helpers import ROOT, write_files
@@ -16,14 +15,6 @@ from tests.kn_lambda.cli_helpers import ROOT, write_files
 ENGINE, PULUMI = "engine", "pulumi"
 HEADER = "import pulumi\nfrom kn_lambda.pulumi import Function, Provider\n"
 NON_INTERACTIVE = dict.fromkeys(("up", "refresh", "destroy"), ("--yes", "--skip-preview"))
-
-
-def wait_until(condition, describe=str):
-    deadline = time.monotonic() + 200
-    while not (result := condition()):
-        assert time.monotonic() < deadline, describe()
-        time.sleep(0.1)
-    return result
 
 
 class Stack:

@@ -12,7 +12,8 @@ from kn_lambda.client import connect_service
 from kn_lambda.function_secrets import ClusterSecret, SecretOwner
 from tests.kn_lambda.cli_helpers import write_files
 from tests.on_the_path import needs
-from tests.pulumi_resource.stacks import ENGINE, PULUMI, files_containing, wait_until
+from tests.pulumi_resource.stacks import ENGINE, PULUMI, files_containing
+from tests.waiting import eventually
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("tenant")]
 both_command_lines = pytest.mark.parametrize(
@@ -293,7 +294,7 @@ def test_interrupt_records_function(stack, kn, tenant):
     stack.write(SHOP.format(""))
 
     with stack.start("up") as process:
-        wait_until(lambda: process.poll() is not None or names(kn, tenant))
+        eventually(lambda: process.poll() is not None or names(kn, tenant), seconds=200)
         process.send_signal(signal.SIGINT)
         output = process.communicate(timeout=120)[0]
 

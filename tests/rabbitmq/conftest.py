@@ -36,6 +36,7 @@ from tests import certificate_authority
 from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 from tests.rabbitmq.subscribers import Subscriber
 from tests.servers import serve_in_thread
+from tests.waiting import eventually
 
 # Debian's program in /usr/sbin would start the system's server, as another user.
 FOLDERS = [*(one for one in os.get_exec_path() if not one.endswith("/sbin")), "/usr/lib/rabbitmq/bin"]
@@ -52,15 +53,6 @@ ARGS = TopologyArgs(
     dead_letter_queue=naming.dead_letter_queue("dev"),
     broker_name=naming.broker_name("dev"),
 )
-
-
-def eventually(probe, seconds=30):
-    """Poll until the result is true, and return it."""
-    deadline = time.monotonic() + seconds
-    while not (result := probe()):
-        assert time.monotonic() < deadline, "it never came true"
-        time.sleep(0.03)
-    return result
 
 
 @dataclass

@@ -6,9 +6,10 @@ from functools import partial
 import pytest
 
 from components.manifests.rabbitmq_topology import CONSUMER_USER
-from tests.rabbitmq.conftest import ARGS, TYPE, Operator, eventually
+from tests.rabbitmq.conftest import ARGS, TYPE, Operator
 from tests.rabbitmq.proxy import Proxy
 from tests.rabbitmq.sinks import Forked, spawn
+from tests.waiting import eventually
 
 START = "network.notifi.lambda.parser.start"
 
@@ -271,12 +272,12 @@ def test_detects_and_recovers_from_partition(consume, publish, subscriber, look,
 
     proxy.hold()
     publish("e-1")
-    eventually(lambda: consumer.client.get("/ready").status_code == 503, seconds=60)
+    eventually(lambda: consumer.client.get("/ready").status_code == 503)
     assert consumer.client.get("/health").status_code == 200
     proxy.release()
 
-    eventually(lambda: {name for name, *_ in subscriber.seen} == {"e-0", "e-1"}, seconds=60)
-    eventually(lambda: look[0]() == 0, seconds=60)
+    eventually(lambda: {name for name, *_ in subscriber.seen} == {"e-0", "e-1"})
+    eventually(lambda: look[0]() == 0)
 
 
 def test_rabbitmq_restart_loses_no_event(consume, publish, subscriber, look, rabbit):
@@ -291,7 +292,7 @@ def test_rabbitmq_restart_loses_no_event(consume, publish, subscriber, look, rab
     for name in after:
         publish(name)
 
-    eventually(lambda: {*before, *after} <= {name for name, code, *_ in subscriber.seen if code == 200}, 60)
+    eventually(lambda: {*before, *after} <= {name for name, code, *_ in subscriber.seen if code == 200})
     eventually(lambda: look[0]() == 0)
     assert consumer.process.wait(0) is None
     assert look[1]() == []

@@ -11,7 +11,8 @@ import pytest
 
 from automation.calls.routing_decisions import MEDIA_TYPE, NO_SUBSCRIBERS_HEADER
 from components.manifests.function import START_EVENT
-from tests.rabbitmq.conftest import ARGS, TYPE, eventually
+from tests.rabbitmq.conftest import ARGS, TYPE
+from tests.waiting import eventually
 
 RESPONSE = "io.knative.lambda.response.success"
 DEFERRED = 'knative_lambda_delivery_deferrals_total{receiver="function"}'
@@ -338,7 +339,7 @@ def test_kills_and_a_restart_under_load_lose_no_accepted_event(replica, subscrib
 
     def wait_for_more_events():
         goal = len(accepted) + 100
-        eventually(lambda: len(accepted) > goal, 60)
+        eventually(lambda: len(accepted) > goal)
 
     with ThreadPoolExecutor() as senders:
         sending = [senders.submit(send, function) for function in "abc"]
@@ -354,7 +355,7 @@ def test_kills_and_a_restart_under_load_lose_no_accepted_event(replica, subscrib
     assert [sender.result() for sender in sending] == [None] * 3
 
     eventually(lambda: accepted <= set(subscriber.delivered()), 120)
-    eventually(lambda: look[0]() == 0, 60)
+    eventually(lambda: look[0]() == 0)
     assert look[1]() == []
 
 

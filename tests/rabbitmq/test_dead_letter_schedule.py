@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.rabbitmq.conftest import eventually
 from tests.rabbitmq.sinks import ids, list_dead_letters
+from tests.waiting import eventually
 
 
 def test_schedule_replays_only_transient_failures(start, taker):

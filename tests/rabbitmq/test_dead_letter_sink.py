@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from components.manifests import rabbitmq_topology
-from tests.rabbitmq.conftest import ARGS, PASSWORD, eventually
+from tests.rabbitmq.conftest import ARGS, PASSWORD
 from tests.rabbitmq.sinks import LETTER, Forked, spawn
+from tests.waiting import eventually
 
 QUEUE = ARGS.dead_letter_queue
 

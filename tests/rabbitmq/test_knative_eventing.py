@@ -19,9 +19,10 @@ from local.client import SERVICES, TRIGGERS, Client, selector
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
 from local.processes import Session
 from tests.node import relay
-from tests.rabbitmq.conftest import ARGS, eventually
+from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.runtimes.toolchains import toolchains
+from tests.waiting import eventually
 
 ABSENT = f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq"
 pytestmark = pytest.mark.skipif(not os.environ.get(PROGRAMS), reason=ABSENT)

@@ -7,7 +7,8 @@ import pytest
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 
 from components.manifests import rabbitmq_topology
-from tests.rabbitmq.conftest import ARGS, PASSWORD, eventually
+from tests.rabbitmq.conftest import ARGS, PASSWORD
+from tests.waiting import eventually
 
 EVENT = b'{"specversion":"1.0"}'
 LIMITED_TO_TWO = {"pattern": ".*", "apply-to": "queues", "priority": 99, "definition": None}

@@ -17,7 +17,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Self
 
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 PATIENCE_SECONDS = 60.0
 EVENT = {
@@ -202,7 +202,7 @@ class FunctionProcess:
 
     def final_samples(self, path: str = "/metrics") -> dict[str, float]:
         """Return the samples once no invocation is in flight. A web response can precede the end of one."""
-        wait_for(lambda: self.samples(path)["in_flight"] == 0)
+        eventually(lambda: self.samples(path)["in_flight"] == 0)
         return self.samples(path)
 
     def raw(self, data: bytes, *, ends: bool = True) -> bytes:

@@ -9,7 +9,7 @@ import pytest
 from tests.runtimes.conftest import only, side_by_side
 from tests.runtimes.process import PATIENCE_SECONDS
 from tests.runtimes.test_events import after, invoke
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 STUCK_MESSAGE = "a handler timed out and cannot be stopped; exiting so that the instance is replaced"
 NEVER = {"do": "late", "seconds": 3600}
@@ -32,7 +32,7 @@ def release(function):
 
 
 def wait_for_calls(function, number):
-    wait_for(lambda: function.samples()["in_flight"] == number)
+    eventually(lambda: function.samples()["in_flight"] == number)
 
 
 @side_by_side()
@@ -51,7 +51,7 @@ def test_pause_of_the_process_does_not_make_a_handler_stuck(run):
     function = run("later", TIMEOUT_SECONDS="1")
     for number in (1, 2, 3):
         call = function.send_later({"seconds": 3600})
-        wait_for(lambda call=call: call.done() or function.samples()["in_flight"])
+        eventually(lambda call=call: call.done() or function.samples()["in_flight"])
         function.suspend()
         time.sleep(2)  # the timeout, and twice the grace period
         function.process.send_signal(signal.SIGCONT)
@@ -122,7 +122,7 @@ def test_sigterm_drains_invocations_and_closes_idle(language, run):
         assert language == "nodejs" or refuses_connections(function)
         while used.recv(1000):
             pass
-    wait_for(lambda: refuses_connections(function))
+    eventually(lambda: refuses_connections(function))
     assert not any(call.done() for call in calls)
     release(function)
     assert [call.result().result for call in calls] == [*range(100)]

@@ -7,7 +7,7 @@ import psutil
 import pytest
 
 from tests.runtimes.conftest import only, pypi
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 OWN = {"HANDLER": "web:Procfile"}
 FORWARDED = {"host": "f.svc", "x-forwarded-for": "127.0.0.1, 192.0.2.7", "x-forwarded-proto": "https"}
@@ -150,7 +150,7 @@ def test_server_ends_with_killed_wrapper(run, language):
     function = run(project(COMMANDS[language]), **OWN)
     server = psutil.Process(function.request("GET", "/pid").data)
     function.process.kill()
-    wait_for(lambda: has_ended(server))
+    eventually(lambda: has_ended(server))
 
 
 @only(*COMMANDS)

@@ -11,7 +11,7 @@ import pytest
 from components.manifests.function import OWN_PATHS
 from tests.runtimes.conftest import side_by_side
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 OWN = "lambda-acme-p1.knative-lambda-local"
 INSIDE = {"x-forwarded-for": "10.0.0.1", "host": f"{OWN}.svc.cluster.local"}
@@ -176,5 +176,5 @@ def test_unverified_bodies_share_memory_limit(run):
     def accepts_large_body():
         return function.request("PUT", "/", body, OUTSIDE | signed(body=body)).status == 200
 
-    wait_for(accepts_large_body)
+    eventually(accepts_large_body)
     assert all(accepts_large_body() for _ in range(5))

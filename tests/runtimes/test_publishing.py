@@ -13,7 +13,7 @@ from tests.runtimes.conftest import by_language, pypi
 from tests.runtimes.process import JSON, PERMANENT, TRACEPARENT, TRANSIENT
 from tests.runtimes.record_server import record_server
 from tests.runtimes.test_own_servers import SERVERS
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 PAID = {"type": "order.paid", "data": {"order": "né"}}
 CAUSE = {"ce_hops": "3", "ce_correlationid": "c-1", "traceparent": TRACEPARENT, "tracestate": "a=1"}
@@ -147,7 +147,7 @@ def test_replay_test_publishes_nothing(run, server, tmp_path):
 def test_emit_is_not_recorded_as_outgoing_request(run):
     with record_server() as server:
         run("emits", KNATIVE_LAMBDA_CALLS='{"requests": true}', **server.variables).send(PAID)
-        wait_for(lambda: server.records("samples"))
+        eventually(lambda: server.records("samples"))
     (sample,) = server.records("samples")
     assert (len(server.events), sample.get("requests") or []) == (1, [])
 

@@ -12,7 +12,7 @@ from components.manifests.function import OWN_SERVER, START_EVENT, WEB
 from runtimes.python.wrapper.records import FAILURE_WAIT_SECONDS
 from tests.runtimes.process import PERMANENT, TRACE, TRACEPARENT
 from tests.runtimes.record_server import record_server
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 NOTHING, FAIL = {"do": "nothing"}, {"do": "runtime"}
 NEVER = {"do": "late", "seconds": 3600}
@@ -41,7 +41,7 @@ def failures_at_response(server, started_at, count):
     A response waits for its record only for a limited time, which a busy machine can exceed.
     """
     if time.monotonic() - started_at >= FAILURE_WAIT_SECONDS:
-        wait_for(lambda: len(server.records("failed")) >= count)
+        eventually(lambda: len(server.records("failed")) >= count)
     return server.records("failed")
 
 
@@ -49,7 +49,7 @@ def test_invocations_share_a_batch_and_a_connection(start, server):
     server.interval = 3600
     function = start(HOSTNAME="0.0.0.0")
     function.send(NOTHING, ce_id="first", x_correlation_id="c-1")
-    wait_for(lambda: server.batches)
+    eventually(lambda: server.batches)
     for number in range(150):
         function.send(NOTHING, ce_id=f"e{number}")
 
@@ -157,9 +157,9 @@ def test_batch_is_resent_until_it_is_accepted(start, server, status):
     function = start()
     assert function.send(FAIL, ce_id="one").failure == PERMANENT
     assert function.send(NOTHING, ce_id="two").status == 200
-    wait_for(lambda: server.requests)
+    eventually(lambda: server.requests)
     server.status = 204
-    wait_for(lambda: server.total("invocations") == 2)
+    eventually(lambda: server.total("invocations") == 2)
 
     assert server.requests[0].id == server.batches[0].id
     assert (event_ids(server.records("failed")), event_ids(server.records("succeeded"))) == (["one"], ["two"])
@@ -172,7 +172,7 @@ def test_unresponsive_control_plane_delays_only_one_failure(start, server):
     failures = [function.send(FAIL, ce_id=f"e{number}").failure for number in range(30)]
     seconds = time.monotonic() - started_at
     server.responds.set()
-    wait_for(lambda: len(set(event_ids(server.records("failed")))) == 30)
+    eventually(lambda: len(set(event_ids(server.records("failed")))) == 30)
 
     assert (failures, seconds < 20) == ([PERMANENT] * 30, True)
 
@@ -195,7 +195,7 @@ def test_rejected_batch_is_counted_as_dropped(start, server):
     server.status = 400
     function = start(KNATIVE_LAMBDA_CALLS="false")
     function.send(FAIL)
-    wait_for(lambda: server.statuses)
+    eventually(lambda: server.statuses)
     server.status = 204
     function.send(NOTHING)
     function.stop()

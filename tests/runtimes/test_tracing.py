@@ -15,7 +15,7 @@ from tests.runtimes.parity_cases import request
 from tests.runtimes.process import EVENT, JSON, PATIENCE_SECONDS, SPAN, TRACE, TRACEPARENT, UNSAMPLED
 from tests.servers import serve_in_thread
 from tests.service.otlp import Collector, values
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 LATER = TRACEPARENT.replace("8448eb", "8648eb")
 """The last half of its trace's id is 52.5 % of 2**64, and that of the others 51.7 %."""
@@ -175,7 +175,7 @@ def test_hanging_collector_drops_spans_without_blocking(run):
         endpoint = f"http://127.0.0.1:{server.server_port}"
         function = run("plain", OTEL_EXPORTER_OTLP_ENDPOINT=endpoint)
         calls(function, BATCH)
-        wait_for(lambda: server.batches)
+        eventually(lambda: server.batches)
         assert calls(function, 2300) == 2300
         server.answering.set()
         assert function.stop() == 0

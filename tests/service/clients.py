@@ -84,13 +84,6 @@ def error_text(response, status):
     return "\n".join([f"{body['error_type']}: {body['error']}", *body["details"]])
 
 
-async def eventually(condition):
-    """Return as soon as the condition holds."""
-    async with asyncio.timeout(20):
-        while not condition():
-            await asyncio.sleep(0.002)
-
-
 class Clock:
     """A clock that returns the time that the test sets."""
 

@@ -10,7 +10,8 @@ from components.settings.approval_rules import GateSettings
 from service.app import create_app
 from tests.automation.conftest import CODE, World
 from tests.automation.memory_stores import MemorySecretStorage, MemoryTokenStorage
-from tests.service.clients import Client, eventually, settings_of_app
+from tests.service.clients import Client, settings_of_app
+from tests.waiting import eventually_async
 
 TOKEN, OTHER = "0123456789abcdef", "fedcba9876543210"
 TOKEN_LINES = {
@@ -92,7 +93,7 @@ class Server(uvicorn.Server):
         self.servers[0].close()
         for connection in list(self.server_state.connections):
             connection.transport.abort()
-        await eventually(lambda: not self.server_state.connections)
+        await eventually_async(lambda: not self.server_state.connections)
 
     @property
     def address(self):

@@ -13,7 +13,7 @@ from uvicorn.server import ServerState
 
 from service import connections
 from tests.automation.tables import cases
-from tests.service.clients import eventually
+from tests.waiting import eventually_async
 
 GET = b"GET / HTTP/1.1\r\nhost: s\r\n"
 CHUNKED = b"POST / HTTP/1.1\r\nhost: s\r\ntransfer-encoding: chunked\r\n\r\n1\r\n \r\n0\r\n"
@@ -64,7 +64,7 @@ async def server():
         resource.close()
     for resource in list(server.open):
         resource.transport.abort()
-    await eventually(lambda: not server.open)
+    await eventually_async(lambda: not server.open)
     await asyncio.sleep(0)
 
 
@@ -98,11 +98,11 @@ async def test_limits_request_head(parts, status, text, server, monkeypatch):
 
 async def test_endless_trailers_close_connection(server):
     _, writer = await server.client(CHUNKED + b"x: ")
-    await eventually(lambda: server.state.tasks)
+    await eventually_async(lambda: server.state.tasks)
 
     writer.write(b"y" * 70_000)
 
-    await eventually(lambda: not server.open)
+    await eventually_async(lambda: not server.open)
 
 
 @cases(first_request=b"", second_request=GET + b"\r\n")
@@ -124,20 +124,20 @@ async def test_closes_idle_and_non_reading_clients(server):
     server.config.timeout_keep_alive = 0.3
     for sent in (b"", GET + b"connection: close\r\nmore: 20000000\r\n\r\n", GET + b"more: 20000000\r\n\r\n"):
         await server.client(sent)
-        await eventually(lambda: server.open)
+        await eventually_async(lambda: server.open)
 
-    await eventually(lambda: not server.open)
+    await eventually_async(lambda: not server.open)
 
 
 async def test_reset_connection_is_released(server):
     _, writer = await server.client()
-    await eventually(lambda: server.open)
+    await eventually_async(lambda: server.open)
     (connection,) = server.open
 
     writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
     writer.transport.abort()
 
-    await eventually(lambda: not server.open)
+    await eventually_async(lambda: not server.open)
     assert connection.timeout_keep_alive_task is None
 
 
@@ -145,7 +145,7 @@ async def test_connection_limit_evicts_longest_idle(server, monkeypatch):
     monkeypatch.setattr(connections, "MAX_CONNECTIONS", 3)
     elsewhere, _ = await server.client(port=await server.listen())
     busy, _ = await server.client(b"GET /wait HTTP/1.1\r\nhost: s\r\n\r\n")
-    await eventually(lambda: server.waiting)
+    await eventually_async(lambda: server.waiting)
 
     idle = [(await server.client())[0] for _ in range(8)]
 

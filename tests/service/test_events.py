@@ -12,7 +12,7 @@ from automation import errors
 from automation.events.model import BuildStart, Reply
 from service.rate_limits import Rate
 from tests.automation.tables import cases
-from tests.service.clients import error_text, eventually
+from tests.service.clients import error_text
 from tests.service.messages import (
     BATCH,
     CALL,
@@ -31,6 +31,7 @@ from tests.service.messages import (
     with_duplicate_header,
     with_headers,
 )
+from tests.waiting import eventually_async
 
 ENCODED = "eyJ0aGlyZF9wYXJ0eV9pZCI6ImFjbWUiLCJwYXJzZXJfaWQiOiJncmVldGVyIn0="
 BOM = "\ufeff".encode()  # as Notepad and PowerShell save a file, and curl sends it
@@ -293,7 +294,7 @@ async def test_timeout_returns_503_and_work_continues(error, serve, automation, 
     assert client.metric("knative_lambda_event_timeouts_total", event_type=START) == 1
     assert client.metric("knative_lambda_events_total", event_type=START, outcome="failed") == 1
     automation.gate.set()
-    await eventually(
+    await eventually_async(
         lambda: logged(
             "background processing of an event failed"
             if error

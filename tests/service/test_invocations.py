@@ -19,11 +19,12 @@ from components.manifests.function_connections import labels
 from components.manifests.metadata import function_labels
 from kn_common.state_storage.system import REAL
 from tests.automation.tables import cases
-from tests.service.clients import Client, error_text, eventually
+from tests.service.clients import Client, error_text
 from tests.service.durable_helpers import deploy_refunds, wait_for_state
 from tests.service.messages import CALL, NEWER, TRACE, binary, raw, structured
 from tests.service.rest_harness import TOKEN_LINES, bearer, client_of
 from tests.tinyserver import Response
+from tests.waiting import eventually_async
 
 CUSTOM_EVENTS_PATH, RESPONSE_TYPE = "/foreign-events", f"{NEWER}response.success"
 RETURNED_EVENT = {"specversion": "1.0", "type": "invoice.made", "data": {"total": 12}}
@@ -149,7 +150,7 @@ async def test_slow_broker_does_not_delay_response(world, monkeypatch):
 
     assert world.starts.sent == []
     responded.set()
-    await eventually(lambda: started(world) == ["mail"])
+    await eventually_async(lambda: started(world) == ["mail"])
 
 
 async def test_functions_invoke_only_within_tenant(make):

@@ -22,10 +22,9 @@ from service.server import _KEEP_ALIVE_SECONDS, Certificate, CertificateUnusable
 from service.variables import Variables
 from tests.automation.tables import cases
 from tests.certificate_authority import issue
-from tests.service.clients import eventually
 from tests.service.messages import CALL, binary
 from tests.service.server_process import REQUIRED_VARIABLES, Process
-from tests.waiting import wait_for
+from tests.waiting import eventually, eventually_async
 
 HEADERS = binary(CALL)["headers"]
 
@@ -79,7 +78,7 @@ def test_draining_process_accepts_events_until_second_signal(start):
 
         process.signal(signal.SIGTERM)
 
-        wait_for(lambda: request(address, "GET", "/ready")[0] == 503)
+        eventually(lambda: request(address, "GET", "/ready")[0] == 503)
         assert request(address, "GET", "/readyz")[2]["status"] == "draining"
         assert request(address, "GET", "/healthz")[0] == 200
         status, headers, _ = request(address)
@@ -128,7 +127,7 @@ async def test_shutdown_waits_for_work_within_grace_period(grace, ends, serve, a
     assert automation.finished == ends
     assert [1 <= seconds <= max(1, grace) for seconds in automation.closed_with] == [True]
     automation.gate.set()
-    await eventually(lambda: automation.finished)
+    await eventually_async(lambda: automation.finished)
 
 
 @pytest.fixture

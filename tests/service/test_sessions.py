@@ -21,11 +21,12 @@ from service.sessions import COOKIE, Sessions
 from service.sign_in_links import create_link
 from service.tokens import Holder, Tokens
 from tests.automation.tables import cases
-from tests.service.clients import Client, Clock, eventually
+from tests.service.clients import Client, Clock
 from tests.service.console_helpers import PAGES, assert_shows, browser_of, sign_in
 from tests.service.issuer import EC, OTHER, RSA
 from tests.service.messages import DELETE
 from tests.service.rest_harness import TOKEN, bearer
+from tests.waiting import eventually_async
 
 
 async def test_pages_without_session_show_sign_in_form(stranger):
@@ -248,7 +249,7 @@ async def test_slow_provider_does_not_delay_other_requests(browser, issuer, monk
     monkeypatch.setattr(identity_provider, "IDENTITY_TIMEOUT_SECONDS", 60)
     issuer.gate.clear()
     waiting = asyncio.gather(*(browser.get("/console", headers=issuer.bearer()) for _ in range(5)))
-    await eventually(lambda: issuer.asked)
+    await eventually_async(lambda: issuer.asked)
 
     assert (await browser.status("/health"), waiting.done()) == (200, False)
     identity.asyncio.timeout.assert_called_once_with(identity.FETCH_TIMEOUT_SECONDS)

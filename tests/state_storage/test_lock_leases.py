@@ -13,7 +13,7 @@ from kn_common.state_storage.folder import FileBackend
 from kn_common.state_storage.stack_files import Storage
 from kn_common.state_storage.stack_names import StackRef
 from kn_common.state_storage.system import REAL
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 STACK = StackRef("proj", "dev")
 
@@ -79,7 +79,7 @@ def test_a_lock_that_is_held_for_long_is_touched_until_it_is_given_back(tmp_path
     backend = TouchCountingBackend(tmp_path)
 
     with locks.acquire_lock(backend, STACK):
-        wait_for(lambda: backend.touches >= 3)
+        eventually(lambda: backend.touches >= 3)
     touched = backend.touches
 
     assert backend.list(STACK.locks_folder) == []
@@ -143,7 +143,7 @@ def test_a_person_who_breaks_a_lock_stops_nobody_who_is_at_work(
     with storage.locked(STACK):
         storage.cancel(STACK)
         touches_before = backend.touches
-        wait_for(lambda: backend.touches > touches_before + 1)
+        eventually(lambda: backend.touches > touches_before + 1)
         simulate_suspension(monkeypatch, 100)
         storage.save(STACK, b"{}")
 

@@ -11,7 +11,7 @@ from kn_common.state_storage.errors import BackendError, Replaced
 from kn_common.state_storage.s3 import S3Backend
 from tests import s3server
 from tests.servers import serve_in_thread
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 KEY = "stack.json"
 
@@ -142,7 +142,7 @@ def test_writes_state_with_any_conditional_write_support(
 def open_probed_backend(storage: Storage) -> S3Backend:
     """Return a backend that has finished probing the storage."""
     backend = s3server.open_s3_backend(s3server.url(f"http://127.0.0.1:{storage.server_port}", "states"))
-    wait_for(lambda: backend.is_ordered() is not None)
+    eventually(lambda: backend.is_ordered() is not None)
     return backend
 
 

@@ -25,7 +25,7 @@ from tests.automation.factories import FUNCTION
 from tests.automation.tables import cases, expect_error
 from tests.on_the_path import needs
 from tests.tinyserver import Response
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 POD = "lambda-tp1-parser1-00002-deployment-6c9f-x"
 LONG = FunctionId("9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d", "1b9d6bcd-bbfd-4b2d-9b5d-ab8dfbbd4bed")
@@ -180,13 +180,13 @@ def test_real_prometheus_reports_invocations_and_backlog(prometheus, closed):
             return ours.invocation_counts("fn-00002") == InvocationCounts(total=20, failed=3)
 
     ours, other, wrong = (closed(PrometheusCalls(prometheus, name)) for name in ("ns", "other", 'ns"'))
-    wait_for(has_scraped)
+    eventually(has_scraped)
     assert (
         ours.invocation_counts("fn-00001")
         == other.invocation_counts("fn-00002")
         == InvocationCounts(total=0, failed=0)
     )
-    wait_for(ours.backlog)  # of another target, which is scraped at another moment
+    eventually(ours.backlog)  # of another target, which is scraped at another moment
     assert ours.backlog() == {"lambda-a-slow": 1400}
     with expect_error("parse error", DependencyUnavailable):
         wrong.invocation_counts("fn-00002")

@@ -13,7 +13,7 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from kn_common.kubernetes_client.rest import Client, Gone, Unreachable
 from tests.automation.adapters.test_kubernetes import cluster, labels_for  # noqa: F401
-from tests.cluster.server import eventually
+from tests.waiting import eventually
 
 ADDRESS = "10.244.0.7"
 FUNCTION = {"name": "function", "image": "registry.test/x", "env": [{"name": "DURABLE", "value": "true"}]}

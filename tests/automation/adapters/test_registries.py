@@ -26,7 +26,7 @@ from tests.automation.environments import settings
 from tests.automation.source.projects import context
 from tests.automation.tables import cases, expect_error
 from tests.tinyserver import Response, TinyServer
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 MANIFEST = json.dumps({"config": {"size": 100}, "layers": [{"size": 2000}, {"size": 30000}]}).encode()
 IMAGE, INDEX = PushedImage(digest=digest_of(MANIFEST), image_bytes=32100), b'{"manifests": []}'
@@ -175,7 +175,7 @@ def test_compiler_cache_contents_and_expiry(registry, tmp_path):
         file.write_text("content")
     with ThreadPoolExecutor() as threads:
         keeping = threads.submit(run_cache_writer, "first", ended := threading.Event())
-        wait_for(archive_folder.is_dir)
+        eventually(archive_folder.is_dir)
         for name in COMPILER_FOLDERS:  # as the last command of a build does
             with tarfile.open(archive_folder / name, "w") as archive:
                 archive.add(tmp_path / name, arcname=".")

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from automation.adapters.automation_api import worker
 from engine.cancellation import Cancellation
 from engine.errors import EngineError
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 REQUEST = worker.WorkerRequest(operation="up", stack="proj/dev", work_dir=".", environment={})
 
@@ -38,7 +38,7 @@ def test_requests_wait_for_a_free_worker(monkeypatch):
     with ThreadPoolExecutor(count) as threads:
         requests = [threads.submit(send) for _ in range(count)]
         try:
-            wait_for(lambda: len(started) >= worker.MAX_WORKERS and all(one.running() for one in requests))
+            eventually(lambda: len(started) >= worker.MAX_WORKERS and all(one.running() for one in requests))
         finally:
             finish.set()
     pool.close()

@@ -19,7 +19,7 @@ from automation.calls.subscribers import (
 from automation.errors import DependencyUnavailable
 from automation.events.model import FunctionId
 from tests.automation.tables import cases, expect_error
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 A, B, C, OTHERS = (FunctionId(*name.split("/")) for name in ("acme/a", "acme/b", "acme/c", "other/a"))
 PAID, LONG = {"type": "order.paid"}, "x" * 100
@@ -126,10 +126,10 @@ def test_watcher_syncs_before_routing(monkeypatch):
             watcher.require_loaded()
         watcher.start()
         changes.put((B, Subscription(json.dumps([PAID]))))
-        wait_for(lambda: index.matching(event()) == [A, B])
+        eventually(lambda: index.matching(event()) == [A, B])
         watcher.require_loaded()
         changes.put(None)  # a new watch begins with a new list
-        wait_for(lambda: index.matching(event()) == [])
+        eventually(lambda: index.matching(event()) == [])
 
 
 def test_plan_lists_related_subscribers():

@@ -8,7 +8,7 @@ import pytest_asyncio
 from automation.consumer import http_client
 from automation.consumer.http_client import HttpClient
 from tests.automation.tables import cases
-from tests.service.clients import eventually
+from tests.waiting import eventually_async
 
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 CLOSE = b"close"
@@ -115,7 +115,7 @@ async def test_large_responses_of_one_tenant_are_read_in_turns():
             return asyncio.create_task(client.request("POST", url + path, {}, b"", 20, tenant))
 
         slow = [post("/slow", "acme") for _ in range(http_client.MAX_LARGE_RESPONSES)]
-        await eventually(lambda: client._find_slots("acme").locked())
+        await eventually_async(lambda: client._find_slots("acme").locked())
         waiting = post("/", "acme")
         for _ in range(3):
             assert len((await post("/", "globex")).body) == size

@@ -2,7 +2,6 @@
 
 import datetime
 import json
-import time
 import types
 
 from aws_durable_execution_sdk_python import durable_execution, state
@@ -86,15 +85,6 @@ def waiting_callbacks(run):
     return [
         operation for operation in run.operations.values() if operation.type == CALLBACK and operation.is_open
     ]
-
-
-def until(condition, seconds=60):
-    """Wait until something is true, and return it."""
-    end = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < end, "it did not become true"
-        time.sleep(0.01)
-    return result
 
 
 def _call_like_boto3(do, *arguments):

@@ -14,9 +14,10 @@ from automation.errors import DependencyUnavailable
 from automation.events.model import EventMeta, Invocation, JsonText
 from automation.outbox.outbox import EventRejected
 from automation.runs.store import Query
-from tests.automation.durable.handlers import Client, until, waiting_callbacks
+from tests.automation.durable.handlers import Client, waiting_callbacks
 from tests.automation.durable.sample_function import SHIP, SampleFunction
 from tests.automation.tables import cases
+from tests.waiting import eventually
 
 UNAVAILABLE = DependencyUnavailable("the storage is away")
 
@@ -44,11 +45,11 @@ def begin(shop, payload=None, id="e1"):
 
 def pending_callback_id(shop, run):
     """Return the id of the callback that a run waits for."""
-    return until(lambda: waiting_callbacks(shop.executions.find(run.id)))[0].callback_id
+    return eventually(lambda: waiting_callbacks(shop.executions.find(run.id)))[0].callback_id
 
 
 def wait_for_end(shop, run):
-    return until(lambda: (execution := shop.executions.find(run.id)).is_told and execution)
+    return eventually(lambda: (execution := shop.executions.find(run.id)).is_told and execution)
 
 
 @cases(('{"größe": 1}', {"größe": 1}), ("[]", []), serialized_in_its_own_way=("<done/>", "<done/>"))

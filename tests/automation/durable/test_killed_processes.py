@@ -5,9 +5,9 @@ import time
 
 import pytest
 
-from tests.automation.durable.handlers import until
 from tests.automation.durable.injected_faults import FAULTS, injected_faults
 from tests.automation.durable.processes import anomalies, processes
+from tests.waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -19,16 +19,16 @@ def test_runs_survive_killed_function_and_replicas(tmp_path):
     with processes(tmp_path, 2, silent=6) as running:  # a busy machine can stall a replica for three seconds
         for run in RUNS:
             running.begin(run, steps=6, seconds=0.2)
-        until(lambda: len(running.logged("step")) > 6)
+        eventually(lambda: len(running.logged("step")) > 6)
         running.kill("replica-0")
         running.start("replica-2")
         running.kill("function")
         running.start_function()
-        until(lambda: len(running.logged("step")) > 12)
+        eventually(lambda: len(running.logged("step")) > 12)
         running.kill("replica-1", signal.SIGTERM)
         running.kill("replica-2")  # now no replica is running
         running.start("replica-3")
-        until(lambda: not running.unfinished(RUNS), 200)
+        eventually(lambda: not running.unfinished(RUNS), 200)
         assert anomalies(running, RUNS) == {}
 
 
@@ -38,11 +38,11 @@ def test_running_step_outlives_its_replica(tmp_path):
     with processes(tmp_path, 3, silent=6) as running:
         for run, replica in runs.items():
             running.begin(run, at=replica, steps=1, seconds=17, waits=False)
-        until(lambda: len(running.logged("step")) == len(runs))
+        eventually(lambda: len(running.logged("step")) == len(runs))
         time.sleep(3)  # the function reports a long invocation after two seconds
         running.kill("replica-2")
         running.kill("replica-0", signal.SIGTERM)
-        until(lambda: not running.unfinished(list(runs)))
+        eventually(lambda: not running.unfinished(list(runs)))
         assert [running.describe(run)["Status"] for run in runs] == ["SUCCEEDED"] * len(runs)
         assert len(running.logged("step")) == len(runs)
 
@@ -60,5 +60,5 @@ def test_runs_survive_each_fault_on_minio(tmp_path, minio_server):
             runs += batch
             for run in batch:
                 running.begin(run, steps=3, seconds=0.2, people=2)
-            until(lambda batch=batch: not running.unfinished(batch), 200)
+            eventually(lambda batch=batch: not running.unfinished(batch), 200)
         assert anomalies(running, runs) == {}

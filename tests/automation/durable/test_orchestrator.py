@@ -28,8 +28,9 @@ from automation.errors import DependencyUnavailable
 from kn_common.state_storage.system import REAL
 from tests.automation.durable.buckets import Bucket
 from tests.automation.durable.entries import step
-from tests.automation.durable.handlers import Client, Platform, begin_data, until, waiting_callbacks
+from tests.automation.durable.handlers import Client, Platform, begin_data, waiting_callbacks
 from tests.automation.tables import cases
+from tests.waiting import eventually
 
 SECOND, MAX_RESULT = Duration.from_seconds(1), "x" * (6 * 2**20 - 2)
 
@@ -109,7 +110,7 @@ def run_on(executions, run="r1", **about):
 def start_invocation(executions, platform):
     """Starts a run, and returns its invocation's token once that is in flight."""
     executions.start("r1", begin_data())
-    until(lambda: platform.calls)
+    eventually(lambda: platform.calls)
     return executions.find("r1").token
 
 
@@ -170,7 +171,7 @@ def test_callback_times_out_after_last_heartbeat(replica, monkeypatch):
     config = CallbackConfig(heartbeat_timeout=Duration(6000))  # 600 seconds, because of `short_seconds`
     executions = replica(Platform(f=lambda event, context: context.create_callback(config=config).result()))
     executions.start("r1", begin_data())
-    (callback,) = until(lambda: executions.read("r1", waiting_callbacks))
+    (callback,) = eventually(lambda: executions.read("r1", waiting_callbacks))
     with pytest.raises(RequestRejected, match="Invalid callback id"):
         executions.complete_callback(
             capability_keys.callback_id("r2", callback.id, "s"), "heartbeat", None, None
@@ -192,7 +193,7 @@ def test_duplicate_events_start_one_run(replica, bucket):
     with pytest.raises(RequestRejected) as caught:
         second.start("r1", begin_data(payload=2))
     assert (second.wait("r1", 60).result, caught.value.status, platform.calls) == ("2", 409, ["r1"] * 2)
-    until(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
+    eventually(lambda: [key.endswith("r1.") for key in bucket.keys(DUE)] == [True])
     first.close()
     second.close()
     assert not list(bucket.keys("durable/replicas/"))
@@ -238,7 +239,7 @@ def test_response_is_buffered_during_storage_outage(replica, held, goes_on, capl
     executions.report("r1", start_invocation(executions, held))
     executions.bucket.is_away = True
     goes_on.set()
-    until(lambda: "failed to process a durable run; will retry" in caplog.text)
+    eventually(lambda: "failed to process a durable run; will retry" in caplog.text)
     executions.bucket.is_away = False
     assert (executions.wait("r1", 20).result, len(held.calls)) == ("true", 1)
 
@@ -295,10 +296,10 @@ def test_one_tenant_cannot_use_all_slots(replica, bucket, goes_on, monkeypatch):
     add_orphaned_run(bucket, "q", 0, by="", function="quick")
     # Recording an invocation takes a moment, during which others must be recorded too.
     replica(platform, 0.05, Bucket(bucket, lambda *request: '"called"' in str(request) and time.sleep(0.1)))
-    until(lambda: "q" in platform.ended_runs and len(platform.calls) >= 3)
+    eventually(lambda: "q" in platform.ended_runs and len(platform.calls) >= 3)
     assert len(platform.calls) == 3
     goes_on.set()
-    until(lambda: len(platform.ended_runs) == 13)
+    eventually(lambda: len(platform.ended_runs) == 13)
     assert len(platform.calls) == 13
 
 
@@ -324,7 +325,7 @@ def test_throttled_runs_resume_when_function_recovers(replica, monkeypatch):
     for number in range(60):
         executions.start(f"r{number}", begin_data())
     # With backoff alone (1, 2, 4 … seconds), this would take 15 seconds.
-    until(lambda: len(platform.ended_runs) == 60, seconds=8)
+    eventually(lambda: len(platform.ended_runs) == 60, seconds=8)
 
 
 def test_stale_replica_serves_new_operations(replica, held):
@@ -338,7 +339,7 @@ def test_stale_replica_serves_new_operations(replica, held):
 
 def test_finished_run_is_deleted_after_retention(replica, bucket):
     (executions := replica(Platform(f=lambda event, context: 1))).start("r1", begin_data(retention_days=0))
-    until(lambda: not [key for key in list(bucket.objects) if "r1" in key])
+    eventually(lambda: not [key for key in list(bucket.objects) if "r1" in key])
     with pytest.raises(RequestRejected, match="does not exist"):
         executions.find("r1")
 
@@ -361,6 +362,6 @@ def test_wakeups_fire_in_time_order():
     for seconds in (3600, 0.1, 0.05, -5):
         wakeups.add(now + seconds, lambda seconds=seconds: done.append(seconds))
     system.time.return_value = now + 1
-    until(lambda: len(done) == 3)
+    eventually(lambda: len(done) == 3)
     assert (done, len(wakeups)) == ([-5, 0.05, 0.1], 1)
     wakeups.close()

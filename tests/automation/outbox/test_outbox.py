@@ -15,7 +15,7 @@ from tests.automation.conftest import CODE
 from tests.automation.factories import approving, dry, with_meta
 from tests.automation.outbox_harness import EmittingWorld
 from tests.automation.tables import cases
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 FIRST = ["build.started", "function.created", "build.completed", "service.created"]
 LAST = ["build.started", "build.cancelled", "function.deleted", "service.deleted"]
@@ -34,7 +34,7 @@ def settle(world):
     """Let the events arrive that a dead process left behind: time passes, and the sweep finds them."""
     world.clock.forward(minutes=10)
     world.cleanup.run_once()
-    wait_for(lambda: not world.recorded.outbox)
+    eventually(lambda: not world.recorded.outbox)
 
 
 @pytest.fixture
@@ -79,7 +79,7 @@ def test_broker_outage_blocks_only_when_outbox_is_full(world, monkeypatch):
         world.do(world.delete())
     assert (world.recorded.deleted_at, "Job" in world.cluster.kinds()) == (None, True)
     world.broker.failing = 0.0
-    wait_for(lambda: world.broker.types == LIFECYCLE_TYPES[:4])
+    eventually(lambda: world.broker.types == LIFECYCLE_TYPES[:4])
 
 
 def test_tombstone_stays_until_events_are_sent(world):
@@ -90,7 +90,7 @@ def test_tombstone_stays_until_events_are_sent(world):
     assert world.cleanup.run_once() == 0
     world.broker.failing = 0.0
     world.clock.forward(minutes=10)
-    wait_for(lambda: world.cleanup.run_once() == 1)
+    eventually(lambda: world.cleanup.run_once() == 1)
     assert world.broker.types[-1] == LIFECYCLE_TYPES[-1]
 
 
@@ -120,7 +120,7 @@ def test_failed_deliveries_do_not_block_others(world):
     world.broker.refused.add(f"io.knative.lambda.{LIFECYCLE_TYPES[0]}")
     world.scheduler.failing = 1.0
     world.complete(world.start(context_id="ctx-1"))
-    wait_for(lambda: world.broker.types == LIFECYCLE_TYPES[1:4])
+    eventually(lambda: world.broker.types == LIFECYCLE_TYPES[1:4])
     assert world.outbox.stats().counts["lifecycle", "refused"] == 1
     world.scheduler.failing = 0.0
     world.scheduler.wait_for(lambda got: got and got[0]["contextId"] == "ctx-1")

@@ -11,7 +11,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 
 import pytest
 import yaml
@@ -21,6 +20,7 @@ from service.console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
 from tests.kn_lambda.cli_helpers import isolate_home, run_command_line
 from tests.runtimes.toolchains import GO_SETTINGS
+from tests.waiting import eventually
 
 pytestmark = pytest.mark.long
 
@@ -56,13 +56,17 @@ class Terminal:
         before = len(self.output.read_text())
         self.shell.stdin.write(f'{{ {command}\n}} </dev/null\necho "[status $?]"\n')
         self.shell.stdin.flush()
-        end = until(lambda: re.fullmatch(r"(.*)\[status (\d+)\]\n", self.output.read_text()[before:], re.S))
+        end = eventually(
+            lambda: re.fullmatch(r"(.*)\[status (\d+)\]\n", self.output.read_text()[before:], re.S),
+            seconds=500,
+            describe=self.output.read_text,
+        )
         assert int(end[2]) == status, f"{command}\n{end[1]}"
         return end[1]
 
     def wait_for_output(self, text, command):
         """Repeat a command until its output contains the text."""
-        until(lambda: text in self.run_command(command), self.output.read_text, seconds=60, pause=1)
+        eventually(lambda: text in self.run_command(command), describe=self.output.read_text)
 
 
 def variables(home):
@@ -78,14 +82,6 @@ def variables(home):
     return {**inherited, "HOME": str(home), "PATH": ":".join(path), "GOCACHE": GO_SETTINGS["GOCACHE"]}
 
 
-def until(condition, describe=str, seconds=500, pause=0.05):
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, describe()
-        time.sleep(pause)
-    return result
-
-
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
     """A home with a running platform, whose startup message is in `run.txt`."""
@@ -94,7 +90,7 @@ def home(tmp_path_factory):
         command = [sys.executable, "-c", MAKE_RUN, "--work", home / ".local", "run"]
         platform = subprocess.Popen(command, cwd=ROOT, env=variables(home), stdout=log, stderr=log)
     try:
-        until(lambda: "--help" in (home / "run.txt").read_text(), (home / "run.txt").read_text)
+        eventually((home / "run.txt").read_text, seconds=500, until=lambda text: "--help" in text)
         yield home
     finally:
         platform.send_signal(signal.SIGINT)
@@ -134,7 +130,7 @@ def running_dev(home, folder):
             command, cwd=folder, env=variables(home), stdin=subprocess.DEVNULL, stdout=output, stderr=output
         )
     try:
-        until(lambda: log.read_text().count("available at") == 4, log.read_text, seconds=200)
+        eventually(lambda: log.read_text().count("available at") == 4, describe=log.read_text, seconds=200)
         yield re.search(r"webhook +\| available at (\S+)", log.read_text())[1], log.read_text
     finally:
         process.send_signal(signal.SIGINT)
@@ -162,7 +158,7 @@ def test_tutorial_output_matches_commands(home, terminal):
     follow_page(terminal, [*parts[:index], ("sh", start_dev.removesuffix("kn-lambda dev ."))])
     with running_dev(home, home / "payments") as (url, read_output):
         terminal.run_command(send.replace("http://127.0.0.1:8083", url))
-        until(lambda: dev_output in read_output(), read_output, seconds=60)
+        eventually(lambda: dev_output in read_output(), describe=read_output)
     follow_page(terminal, deployments)
 
     terminal.run_command("kn-lambda plan ledger --expect-no-changes")
@@ -194,7 +190,10 @@ def test_application_goes_through_dev_preview_staging_and_production(home, termi
     (folder / ".env").write_text("WEBHOOK_KEY=dev-key\n")
     with running_dev(home, folder) as (url, read_output):
         assert "accepted" in run(f"./send-payment.sh {url} dev-key order-dev")
-        until(lambda: "booked order-dev" in read_output() and "for order-dev" in read_output(), read_output)
+        eventually(
+            lambda: "booked order-dev" in read_output() and "for order-dev" in read_output(),
+            describe=read_output,
+        )
 
     create_tokens, store_secrets = map(commands, blocks(read_page("guides/previews.md"), "sh"))
     recipients = {"pr-12": "dev", "staging": "qa", "production": "ada"}
@@ -238,7 +237,7 @@ def test_application_goes_through_dev_preview_staging_and_production(home, termi
     }
 
     run_workflow_step(terminal, "Delete the preview", preview)
-    until(lambda: query("ls --tenant acme --stage pr-12") == [], seconds=60, pause=1)
+    eventually(lambda: query("ls --tenant acme --stage pr-12") == [])
     assert "WEBHOOK_KEY" not in run("kn-lambda secret ls --shared --stage pr-12")
     terminal.wait_for_output("404", f"curl -s -o /dev/null -w '%{{http_code}}' {urls['pr-12']}/payments")
     assert len(query("ls --tenant acme --stage staging")) == 4

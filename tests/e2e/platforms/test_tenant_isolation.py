@@ -14,8 +14,9 @@ from local.client import Client
 from local.deploy import Deployment, Example
 from local.event_recorder import EventRecorder
 from local.processes import Session
-from tests.e2e.conftest import Terminal, eventually
+from tests.e2e.conftest import Terminal
 from tests.kn_lambda.cli_helpers import isolate_home
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.long
 
@@ -74,7 +75,7 @@ async def test_functions_keep_running_and_reach_only_their_tenant(tmp_path, monk
     config = stack._read_stack_config() | {"knative-lambda:tenantIsolation": "true"}
     monkeypatch.setattr(stack, "_read_stack_config", lambda: config)
     async with platform(tmp_path) as session, Client(session.addresses, session.token) as client:
-        await eventually(uses_publishing_endpoint, pause=0.2)
+        await eventually_async(uses_publishing_endpoint)
 
         deletion = {"type": "io.knative.lambda.command.service.delete", "subject": "globex/listener"}
         assert await send(id="1", **deletion) == {"status": 403}

@@ -11,7 +11,7 @@ from local.emulator.apiserver import etcd, pod_logs
 from local.emulator.apiserver.tokens import Tokens
 from tests.emulator.apiserver.client import JOBS, RBAC, SIDE, WEB, Api, binding, configmap, job, make_object
 from tests.emulator.apiserver.server_thread import local_server
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 NOTHING = {"fieldSelector": "metadata.name=none", "timeoutSeconds": 1}
 TABLE = {"Accept": "application/json;as=Table;v=v1;g=meta.k8s.io,application/json"}
@@ -72,7 +72,7 @@ def test_watch_ends_on_410_or_disconnect(pool, monkeypatch):
             assert [(event["type"], event["object.code"]) for event in events] == [("ERROR", 410)]
         with api.watch("configmaps", resourceVersion="") as events:
             assert (changes(events, 1), len(running.server.verbs.watches)) == (["ADDED a"], 1)
-        wait_for(lambda: not running.server.verbs.watches)
+        eventually(lambda: not running.server.verbs.watches)
         events = (watching := api.watch("configmaps")).__enter__()
     assert {event["type"] for event in events} == {"ADDED"}
     watching.__exit__(None, None, None)

@@ -15,7 +15,7 @@ from local.emulator.objectstore import ObjectStore
 from tests.emulator.builder.conftest import BASE, DESTINATION, Builder
 from tests.emulator.node.harness import alive
 from tests.emulator.objectstore.conftest import serving
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 
 def archive(**member):
@@ -122,9 +122,9 @@ def test_command_ends_with_builder(builder, tmp_path, number, command, status):
     (pid := tmp_path / "pid").touch()
     images = builder.images.list()
     with spawn(builder, builder.context(f"RUN {command.format(pid)}"), DESTINATION) as process:
-        wait_for(pid.read_text)
+        eventually(pid.read_text)
         process.send_signal(number)
-    wait_for(lambda: not alive(int(pid.read_text())))
+    eventually(lambda: not alive(int(pid.read_text())))
     is_clean = "context canceled" in (tmp_path / "log").read_text() and not os.listdir(builder.cache / "work")
     assert (process.returncode, is_clean, builder.images.list()) == (status, status > 0, images)
 

@@ -12,7 +12,7 @@ from local.emulator.apiserver.kinds import BROKER, KSERVICE, NAMESPACE, TRIGGER
 from local.emulator.apiserver.store import Store
 from local.emulator.eventing import Eventing
 from local.emulator.http_server import HttpServer
-from tests.emulator.node.harness import until
+from tests.waiting import eventually_async
 
 NS = "knative-lambda-local"
 FUNCTION = {"ref": {"apiVersion": "serving.knative.dev/v1", "kind": "Service", "name": "fn"}}
@@ -36,7 +36,7 @@ class Subscriber:
 
     async def wait_for_requests(self, count=1):
         """Wait for `count` requests. Return their headers without `ce-`, plus `path` and `body`."""
-        await until(lambda: len(self.received) >= count)
+        await eventually_async(lambda: len(self.received) >= count)
         assert len(self.received) == count
         return self.received
 
@@ -110,7 +110,7 @@ class EventingHarness:
             lines += [f"{c['type']}: {c['status']} {c.get('reason')} {c.get('message')}" for c in conditions]
             return any(line.startswith(expected) for line in lines) and status
 
-        return await until(matching_status)
+        return await eventually_async(matching_status)
 
     async def post(self, *, broker="default", body=b'{"n": 7}', **attributes):
         return (await self.send(f"/{NS}/{broker}", binary(**attributes), body))[0]
@@ -123,7 +123,7 @@ class EventingHarness:
 
     async def wait_for_dead_letters(self, count=1):
         """Wait until `count` dead letters are stored, and return their events."""
-        await until(lambda: len(list(self.data.glob("dead-letters/[!.]*"))) == count)
+        await eventually_async(lambda: len(list(self.data.glob("dead-letters/[!.]*"))) == count)
         return [entry["event"] for entry in json.loads((await self.send("/dead-letters", method="GET"))[1])]
 
     async def close(self):

@@ -11,7 +11,8 @@ from automation.events.filters import InvalidFilter
 from local.emulator.apiserver.kinds import BROKER
 from local.emulator.eventing.messages import InvalidEventError, Message, decode
 from local.emulator.eventing.statuses import compile_filter
-from tests.emulator.eventing.conftest import NS, binary, until
+from tests.emulator.eventing.conftest import NS, binary
+from tests.waiting import eventually_async
 
 EVENT = {"specversion": "1.0", "id": "1", "source": "s", "type": "t"}
 STRUCTURED = {"Content-Type": "application/cloudevents+json; charset=utf-8"}
@@ -97,7 +98,7 @@ async def test_rejects_oversized_body_and_deleted_broker(world):
     assert [await world.post(body=body) for body in bodies] == [202, 413, 413]
     assert len((await listener.wait_for_requests())[0]["body"]) == 1 << 18
     world.store.delete(BROKER, NS, "default")
-    await until(lambda: not world.journal.exists())
+    await eventually_async(lambda: not world.journal.exists())
     assert await world.post() == 404
 
 

@@ -12,7 +12,8 @@ from local.emulator import json_lines
 from local.emulator.apiserver.kinds import BROKER, PINGSOURCE, SERVICE, TRIGGER
 from local.emulator.eventing.broker import TriggerQueue
 from local.emulator.eventing.undelivered_events import Journal
-from tests.emulator.eventing.conftest import FUNCTION, NS, until
+from tests.emulator.eventing.conftest import FUNCTION, NS
+from tests.waiting import eventually_async
 
 CORE_SERVICE = {"ref": {"apiVersion": "v1", "kind": "Service", "name": "fn"}}
 DEFAULT_BROKER = {"ref": {"apiVersion": "eventing.knative.dev/v1", "kind": "Broker", "name": "default"}}
@@ -78,7 +79,7 @@ async def test_trigger_change_and_deletion_take_effect(world):
     await world.post(id="1", type="old")
     await world.post(id="2", type="new")
     assert (await changed.ids(), await gone.ids()) == (["2"], ["e1"])
-    await until(lambda: not list(Journal(world.journal).pending()))
+    await eventually_async(lambda: not list(Journal(world.journal).pending()))
 
 
 async def test_restart_redelivers_only_pending_events(world):
@@ -87,7 +88,7 @@ async def test_restart_redelivers_only_pending_events(world):
     slow.open.clear()
     await world.post(id="1", body=b"\0binary")
     await world.post(id="2", body=None)
-    await until(
+    await eventually_async(
         lambda: slow.received and all(entry[1] != "done" for entry in Journal(world.journal).pending())
     )
     await world.restart()
@@ -161,7 +162,7 @@ class Clock:
         return self.time
 
     async def sleep_until(self, moment):
-        await until(lambda: self.time >= moment)
+        await eventually_async(lambda: self.time >= moment)
 
 
 @pytest.fixture

@@ -1,6 +1,5 @@
 """A running node and Job controller on an in-process store, with helpers for tests."""
 
-import asyncio
 import itertools
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -11,17 +10,9 @@ from local.emulator.apiserver.tokens import Tokens
 from local.emulator.images import ImageConfig, ImageStore
 from local.emulator.node import JobController, Node, NodeOptions
 from local.emulator.objects import controller_of
+from tests.waiting import eventually_async
 
 NS = "lambda"
-
-
-async def until(condition, describe=str):
-    """Wait until the condition is true, and return its value."""
-    for _ in range(4000):
-        if value := condition():
-            return value
-        await asyncio.sleep(0.005)
-    raise AssertionError(f"it did not come about in 20 s: {describe()}")
 
 
 def alive(pid):
@@ -69,14 +60,14 @@ class LiveObject:
         return value
 
     async def wait_for_field(self, path, value=True):
-        await until(lambda: self[path] == value, self.get)
+        await eventually_async(lambda: self[path] == value, describe=self.get)
 
     def patch(self, **changes):
         self.store.patch(self.kind, NS, self.name, changes)
 
     async def delete(self, **options):
         self.store.delete(self.kind, NS, self.name, **options)
-        await until(lambda: not self.get())
+        await eventually_async(lambda: not self.get())
 
     def events(self):
         return {

@@ -13,7 +13,8 @@ from local.emulator.images import ImageConfig
 from local.emulator.node import closed_connections, confinement
 from local.emulator.node.paths import PathMap
 from local.emulator.node.pod_addresses import real_port
-from tests.emulator.node.harness import NS, python, running_node, shell, until
+from tests.emulator.node.harness import NS, python, running_node, shell
+from tests.waiting import eventually_async
 
 PRINT_CONTEXT = (
     "import os, sys\nprint(os.getcwd(), *sys.argv[1:], os.environ['DATA'], os.path.isfile(sys.argv[1]))"
@@ -75,7 +76,7 @@ async def test_env_comes_only_from_pod_spec(world):
 async def test_pod_waits_for_volume_and_image(world):
     container = shell("cat /late/k", mounts={"late": "/late"}, image="absent:1")
     pod = world.run(container, volumes={"late": {"configMap": {"name": "late"}}})
-    await until(lambda: "FailedMount" in pod.events())
+    await eventually_async(lambda: "FailedMount" in pod.events())
     assert pod["main.state.waiting.reason"] == "ContainerCreating"
     world.make(CONFIGMAP, "late", data={"k": "here"})
     for reason in ("ErrImagePull", "ImagePullBackOff"):
@@ -206,7 +207,7 @@ async def test_ports_are_remapped_on_conflict(tmp_path, own, probe, taken):
         async with running_node(tmp_path, own_addresses=own) as world:
             container = python(LISTEN.format(probe), variables={"PORT": str(port)}, **more)
             pods = [world.run(container), world.run(container)]
-            await until(lambda: all(pod["main.ready"] for pod in pods))
+            await eventually_async(lambda: all(pod["main.ready"] for pod in pods))
             assert port not in {real_port(pod.get(), port) for pod in pods}
             assert (pods[0]["podIP"] == pods[1]["podIP"] == "127.0.0.1") is not own
 

@@ -6,7 +6,8 @@ import pytest
 
 from local.emulator.apiserver.kinds import JOB
 from local.emulator.node.job_rules import DeletedPods, plan
-from tests.emulator.node.harness import NS, alive, until
+from tests.emulator.node.harness import NS, alive
+from tests.waiting import eventually_async
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 LOST_NODE = {"action": "Count", "onPodConditions": [{"type": "DisruptionTarget"}]}
@@ -24,7 +25,7 @@ async def test_job_completes_and_expires_after_ttl(world):
     assert metadata["labels"]["batch.kubernetes.io/job-name"] == job.name
     assert metadata["labels"]["batch.kubernetes.io/controller-uid"] == uid
     job.patch(spec={"ttlSecondsAfterFinished": 0})
-    await until(lambda: not job.get() and not job.pods())
+    await eventually_async(lambda: not job.get() and not job.pods())
 
 
 @pytest.mark.parametrize("earlier", [0, 2])
@@ -37,11 +38,11 @@ async def test_backoff_limit_counts_earlier_failures(world, earlier):
 
 async def test_deadline_fails_job_after_grace_period(world, tmp_path):
     job = world.job(f"trap 'touch {tmp_path}/bye; exit' TERM; sleep 600 & echo; wait", backoffLimit=0)
-    await (await until(job.pods))[0].first_line()
+    await (await eventually_async(job.pods))[0].first_line()
     job.patch(spec={"activeDeadlineSeconds": 1})
     await job.wait_for_field("conditions.Failed.reason", "DeadlineExceeded")
     assert (tmp_path / "bye").exists()
-    await until(lambda: not job.pods())
+    await eventually_async(lambda: not job.pods())
 
 
 async def test_suspended_job_has_no_pods(world, tmp_path):
@@ -51,7 +52,7 @@ async def test_suspended_job_has_no_pods(world, tmp_path):
     job.patch(spec={"suspend": False})
     await job.wait_for_field("ready", 1)
     job.patch(spec={"suspend": True})
-    await until(lambda: not job.pods())
+    await eventually_async(lambda: not job.pods())
     (tmp_path / "go").touch()
     job.patch(spec={"suspend": False})
     await job.wait_for_field("conditions.Complete.status", "True")
@@ -62,16 +63,18 @@ async def test_replaces_lost_pod_and_queues_excess_jobs(world):
     first = world.job("exec sleep 600", parallelism=2)
     await first.wait_for_field("ready", 2)
     await (lost := first.pods()[0]).delete()
-    await until(lambda: [pod["main.ready"] for pod in first.pods() if pod.name != lost.name] == [True, True])
+    await eventually_async(
+        lambda: [pod["main.ready"] for pod in first.pods() if pod.name != lost.name] == [True, True]
+    )
     second, pids = world.job("true"), [pod.pid for pod in first.pods()]
-    (waiting,) = await until(second.pods)
+    (waiting,) = await eventually_async(second.pods)
     await waiting.wait_for_field("conditions.PodScheduled.reason", "Unschedulable")
     assert waiting["phase"] == "Pending"
     await waiting.delete()
 
     await first.delete()
     await second.wait_for_field("conditions.Complete.status", "True")
-    await until(lambda: not first.pods() and not any(map(alive, pids)))
+    await eventually_async(lambda: not first.pods() and not any(map(alive, pids)))
 
 
 def pod(phase, code=1, disrupted=False, **metadata):

@@ -12,8 +12,9 @@ from local.emulator import log_files
 from local.emulator.apiserver.kinds import CONFIGMAP, EVENT, POD
 from local.emulator.node import kubernetes_events, probes
 from local.emulator.node.pod import PodWorker
-from tests.emulator.node.harness import NS, alive, python, running_node, shell, until
+from tests.emulator.node.harness import NS, alive, python, running_node, shell
 from tests.tinyserver import Response, TinyServer
+from tests.waiting import eventually_async
 
 FALLBACK = {"terminationMessagePolicy": "FallbackToLogsOnError"}
 SMALL = {"resources": {"limits": {"memory": "24Mi"}}}
@@ -34,7 +35,7 @@ importlib.import_module(sys.argv[2]).run(main())
 
 
 async def wait_until_exited(pids):
-    await until(lambda: not any(map(alive, pids.split())))
+    await eventually_async(lambda: not any(map(alive, pids.split())))
 
 
 async def test_termination_has_code_reason_and_message(world):
@@ -74,7 +75,7 @@ async def test_follows_log_until_pod_and_children_exit(world):
 
 async def test_crash_loop_backs_off_with_fresh_tmp(world):
     pod = world.run(shell("ls $TMPDIR; touch $TMPDIR/seen; echo boom; exit 2"), restartPolicy="Always")
-    await until(lambda: pod["main.state.waiting"] and pod["main.restartCount"] >= 2)
+    await eventually_async(lambda: pod["main.state.waiting"] and pod["main.restartCount"] >= 2)
     assert (pod["main.lastState.terminated.exitCode"], "BackOff" in pod.events()) == (2, True)
     assert await pod.log(previous=True) == "boom\n"
     await pod.wait_for_field("main.state.waiting.reason", "CrashLoopBackOff")
@@ -103,7 +104,7 @@ async def test_sidecar_starts_first_and_ends_last(world, tmp_path):
     startup = {"exec": {"command": ["sh", "-c", wait]}, "timeoutSeconds": 60}
     side = shell("exec sleep 600", "side", restartPolicy="Always", startupProbe=startup)
     pod = world.run(shell(f"ls {tmp_path}/up"), initContainers=[side])
-    await until(lambda: pod["initContainerStatuses.side.state.running"])
+    await eventually_async(lambda: pod["initContainerStatuses.side.state.running"])
     assert pod["main.state.waiting.reason"] == "PodInitializing"
     assert pod["initContainerStatuses.side.started"] is False
     (tmp_path / "up").touch()
@@ -130,7 +131,7 @@ async def test_probes_control_readiness_startup_and_liveness(tmp_path, monkeypat
             )
             is_up = {"exec": {"command": ["test", "-e", f"{tmp_path}/up"]}, "failureThreshold": 600}
             slow = run_with_probes(startupProbe=is_up, livenessProbe={"exec": {"command": ["false"]}})
-            await until(lambda: len(server.requests) > 1 and slow["phase"] == "Running")
+            await eventually_async(lambda: len(server.requests) > 1 and slow["phase"] == "Running")
             assert (web["main.ready"], slow["main.started"], slow["main.ready"]) == (False, False, False)
 
             server.handler = lambda _: Response(200)

@@ -12,7 +12,8 @@ import pytest
 from local.emulator.apiserver.kinds import KSERVICE, REVISION
 from local.emulator.apiserver.store import Write
 from local.emulator.serving import Serving, ServingOptions
-from tests.emulator.node.harness import NS, LiveObject, running_node, until
+from tests.emulator.node.harness import NS, LiveObject, running_node
+from tests.waiting import eventually_async
 
 
 class Function(LiveObject):
@@ -56,7 +57,7 @@ class Function(LiveObject):
         """Send requests; return their tasks when the gateway has them all."""
         before = self.serving.gateway.requests
         tasks = [asyncio.create_task(self.send(path)) for _ in range(count)]
-        await until(lambda: self.serving.gateway.requests == before + count)
+        await eventually_async(lambda: self.serving.gateway.requests == before + count)
         return tasks
 
     async def versions(self, count=10, **more):

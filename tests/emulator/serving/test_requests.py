@@ -15,7 +15,8 @@ from local.emulator.serving.load_balancing import Backend, Throttler, Unavailabl
 from local.emulator.serving.routing import Split, parse_host
 from local.emulator.serving.statuses import Target
 from tests.components.examples import FUNCTION
-from tests.emulator.node.harness import alive, until
+from tests.emulator.node.harness import alive
+from tests.waiting import eventually_async
 
 
 async def test_host_headers_match_knative(fn):
@@ -107,7 +108,7 @@ async def test_slow_request_gets_504(fn):
 async def test_scales_to_zero_and_queues_cold_starts(fn):
     revision = await fn.deploy(scale={})
     pid = (await fn.send())["pid"]
-    await until(lambda: not revision.pods())
+    await eventually_async(lambda: not revision.pods())
     assert (alive(pid), revision["conditions.Active.status"]) == (False, "False")
     assert revision["conditions.Ready.status"] == fn["conditions.Ready.status"] == "True"
 
@@ -123,10 +124,10 @@ async def test_scales_up_to_max_and_back_down(fn):
     revision = await fn.deploy(scale={"max-scale": "3"}, containerConcurrency=2)
     with fn.closed("held"):
         load = await fn.start_requests(12)
-        await until(lambda: fn.held() == [2, 2, 2])
-        assert (await until(lambda: revision["desiredReplicas"]), len(revision.pods())) == (3, 3)
+        await eventually_async(lambda: fn.held() == [2, 2, 2])
+        assert (await eventually_async(lambda: revision["desiredReplicas"]), len(revision.pods())) == (3, 3)
     assert {response["code"] for response in await asyncio.gather(*load)} == {200}
-    await until(lambda: not revision.pods())
+    await eventually_async(lambda: not revision.pods())
 
 
 async def test_client_disconnect_frees_slot(fn):
@@ -142,10 +143,10 @@ async def test_min_scale_keeps_and_replaces_pods(fn):
     gone, stays = revision.pods()
     await gone.delete()
     assert (await fn.send())["code"] == 200
-    await until(lambda: [pod["main.ready"] for pod in revision.pods()] == [True, True])
+    await eventually_async(lambda: [pod["main.ready"] for pod in revision.pods()] == [True, True])
     assert stays["main.ready"]
     revision.patch(metadata={"annotations": {"autoscaling.knative.dev/min-scale": "0"}})
-    await until(lambda: not revision.pods())
+    await eventually_async(lambda: not revision.pods())
 
 
 async def start_waiters(throttler, count):

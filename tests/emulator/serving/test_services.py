@@ -9,13 +9,14 @@ from local.emulator.apiserver.kinds import CONFIGURATION, KSERVICE, POD, REVISIO
 from local.emulator.apiserver.store import Write
 from local.emulator.serving.manifests import pod_of
 from tests.components.examples import FUNCTION
-from tests.emulator.node.harness import NS, LiveObject, until
+from tests.emulator.node.harness import NS, LiveObject
+from tests.waiting import eventually_async
 
 
 async def test_new_service_has_knative_status(fn):
     with fn.closed("start"):
         fn.apply()
-        await until(lambda: fn.store.list(POD, fields="status.phase=Running"))
+        await eventually_async(lambda: fn.store.list(POD, fields="status.phase=Running"))
         assert fn["conditions.Ready.status"] == fn["conditions.RoutesReady.status"] == "Unknown"
     revision, image = await fn.deploy(), f"function@{fn.image.digest}"
 
@@ -42,9 +43,9 @@ async def test_rollout_drains_without_losing_requests(fn):
         second = await fn.deploy("two")
         await fn.deploy("three")
         await clients
-        await until(lambda: not second.pods())
+        await eventually_async(lambda: not second.pods())
     assert (await long)["version"] == "one"
-    await until(lambda: not old.pods())
+    await eventually_async(lambda: not old.pods())
 
 
 async def test_failed_revision_never_gets_traffic(fn):
@@ -54,7 +55,7 @@ async def test_failed_revision_never_gets_traffic(fn):
     assert (response["code"], "cannot import the parser" in response["message"]) == (503, True)
     assert fn["conditions.RoutesReady.reason"] == "RevisionMissing"
     await fn.deploy("two")
-    await until(lambda: not LiveObject(fn.world, REVISION, "fn-00001").pods())
+    await eventually_async(lambda: not LiveObject(fn.world, REVISION, "fn-00001").pods())
 
     fn.apply("broken")
     await fn.wait_for_field("conditions.Ready.reason", "RevisionFailed")
@@ -89,7 +90,9 @@ async def test_deleted_service_cascades_and_can_be_recreated(fn):
         assert await fn.versions(1, host=f"blue-fn.{NS}") == {version: 1}
         (pod,), changes = revision.pods(), fn.store.watch(POD)
         await asyncio.gather(fn.delete(propagation=propagation), fn.send())
-        await until(lambda: not any(fn.store.list(kind) for kind in (CONFIGURATION, REVISION, ROUTE, POD)))
+        await eventually_async(
+            lambda: not any(fn.store.list(kind) for kind in (CONFIGURATION, REVISION, ROUTE, POD))
+        )
         changes.close()
         assert {change.object["metadata"]["name"] async for change in changes} == {pod.name}
         assert [(await fn.send(host=f"{name}.{NS}"))["code"] for name in ("fn", "blue-fn")] == [404, 404]
@@ -126,7 +129,7 @@ async def test_canary_gets_traffic_only_when_ready(fn):
         fn.store.apply(KSERVICE, NS, "fn", service, Write("test"))
 
     async def wait_for_rollout(number, attribute):
-        await until(
+        await eventually_async(
             lambda: (
                 (one := service_observation(fn.get())) and one.number == number and getattr(one, attribute)
             )
@@ -150,7 +153,7 @@ async def test_canary_gets_traffic_only_when_ready(fn):
     assert await fn.versions() == {"one": 8, "two": 2}
     assert await fn.versions(1, host=f"canary-fn.{NS}") == {"two": 1}
     apply(4, "two", percent=100, pending=False)
-    await until(lambda: len(fn["traffic"]) == 1)
+    await eventually_async(lambda: len(fn["traffic"]) == 1)
     assert await fn.versions() == {"two": 10}
 
 

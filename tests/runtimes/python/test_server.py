@@ -17,7 +17,7 @@ from runtimes.python.wrapper.http11 import BadRequest, RequestReader, Response, 
 from runtimes.python.wrapper.server import Limits, Server
 from tests.runtimes.parity_cases import chunked
 from tests.runtimes.process import PATIENCE_SECONDS
-from tests.waiting import wait_for
+from tests.waiting import eventually
 
 HEAD, GET = b"POST / HTTP/1.1\r\nHost: f\r\n", b"GET / HTTP/1.1\r\nHost: f\r\n\r\n"
 CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
@@ -138,7 +138,7 @@ def test_closes_idle_slow_and_invalid_connections(sent, begins, told):
 def test_trickling_does_not_extend_timeout():
     with serving(head_seconds=0.3) as send:
         peer = send(b"G")
-        wait_for(lambda: bool(select.select([peer], [], [], 0)[0] or peer.sendall(b"G")))
+        eventually(lambda: bool(select.select([peer], [], [], 0)[0] or peer.sendall(b"G")))
         assert peer.recv(1000).startswith(b"HTTP/1.1 408")
 
 

@@ -14,10 +14,10 @@ import pytest
 from automation.adapters import observability as adapter
 from automation.calls import statistics
 from components.settings.functions import FunctionSettings
-from tests.service.clients import eventually
 from tests.service.console_helpers import HOSTILE, assert_shows, page_text
 from tests.service.rest_harness import client_of
 from tests.tinyserver import Response
+from tests.waiting import eventually_async
 
 PAGE = "/console/functions/tp1/p1"
 
@@ -98,7 +98,7 @@ async def test_hour_graph_does_not_block_page(client, prometheus, monkeypatch):
         assert_shows(page := await client.get(PAGE), expected)
         await client.get("/console")  # its query must not evict the other
 
-        await eventually(lambda queries=queries: len(hourly_queries(prometheus)) == queries)
+        await eventually_async(lambda queries=queries: len(hourly_queries(prometheus)) == queries)
     assert 'function="lambda-tp1-p1"' in hourly_queries(prometheus)[0]["query"]
     assert not re.search(r"<style| style=| on[a-z]+=", page.text)
 

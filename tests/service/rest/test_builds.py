@@ -12,9 +12,10 @@ from automation.ports import LiveLog
 from service.rate_limits import Rate
 from tests.automation.conftest import DIGEST
 from tests.automation.memory_stores import MemoryStream
-from tests.service.clients import error_text, eventually, sent_events
+from tests.service.clients import error_text, sent_events
 from tests.service.messages import NEWER
 from tests.service.rest_harness import TOKEN, client_of
+from tests.waiting import eventually_async
 
 LOG = b"INFO[0000] one\nINFO[0001] two\nERROR three\n"
 
@@ -157,7 +158,7 @@ async def start_following(world, client, path):
     """Return the task of a reader, once it follows a log."""
     world.logs.open = Mock(wraps=world.logs.open)
     reading = asyncio.create_task(client.get(f"{path}/logs"))
-    await eventually(lambda: world.logs.open.called)
+    await eventually_async(lambda: world.logs.open.called)
     return reading
 
 

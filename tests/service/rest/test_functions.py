@@ -16,9 +16,10 @@ from service.rest import functions
 from tests.automation.calls.terminated_pods import terminated_pod
 from tests.automation.fakes import START_EPOCH
 from tests.automation.tables import cases
-from tests.service.clients import eventually, listed_names, pages_of, sent_events
+from tests.service.clients import listed_names, pages_of, sent_events
 from tests.service.messages import DATA
 from tests.service.rest_harness import OTHER_CODE, OTHER_DIGEST
+from tests.waiting import eventually_async
 
 LONG = "0307ea43639b4616b044d190310a26bd"  # its stack names are truncated
 NAMES = ["acme/a", "acme-two/c", "Acme/d", f"{LONG}/{'y' * 60}", "acme/b"]
@@ -96,7 +97,7 @@ async def test_long_poll_ends_on_change_or_drain(client, world, monkeypatch):
     same, read = await client.get(PATH), world.stacks_read()
 
     waiting = asyncio.create_task(client.json(PATH, wait=30))
-    await eventually(lambda: len(read) > 1)
+    await eventually_async(lambda: len(read) > 1)
     await asyncio.to_thread(world.ready)
 
     assert (same.status_code, same.content, same.headers["etag"]) == (304, b"", tag)
@@ -186,9 +187,9 @@ async def test_log_is_followed_until_drain(client, world, pods, monkeypatch):
     monkeypatch.setattr("automation.logs.queries.PAUSE_SECONDS", 0.01)
     monkeypatch.setattr("service.rest.logs.READ_TIMEOUT_SECONDS", 0.05)
     reading = asyncio.create_task(client.get(LOGS, params={"follow": "true"}))
-    await eventually(lambda: pods.reads["pod-b"])
+    await eventually_async(lambda: pods.reads["pod-b"])
     pods.write("pod-c", 3, "three")
-    await eventually(lambda: pods.reads["pod-c"] > 1)
+    await eventually_async(lambda: pods.reads["pod-c"] > 1)
 
     world.app.state.health.drain()
 
