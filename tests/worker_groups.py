@@ -5,9 +5,14 @@ import os
 import pytest
 from hypothesis import is_hypothesis_test
 
+from tests.real_time import has_real_deadline
+
 PROPERTY_TESTS = "properties"
 """Hypothesis also draws constants from the modules that are loaded. Property tests therefore run first, in
 one worker. Their examples then do not depend on which other tests that worker happened to get."""
+
+REAL_TIME_TESTS = "real_time"
+"""These tests stop all other workers, so they run last, when those have nothing left to do."""
 
 UNSPLIT_FOLDERS = (
     "tests/e2e/",
@@ -25,8 +30,10 @@ _FIRST = (PROPERTY_TESTS, *(folder.split("/")[1] for folder in UNSPLIT_FOLDERS))
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_xdist_auto_num_workers() -> int | None:
-    """Use two workers per core, because most tests wait for other processes half of their time."""
-    return None if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ else 2 * (os.cpu_count() or 1)
+    """Use one worker for each CPU that this process may use. More would only starve each other."""
+    if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ:
+        return None
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -36,10 +43,13 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item, group in groups.items():
         item.add_marker(pytest.mark.xdist_group(group))
     items.sort(key=lambda item: _FIRST.index(groups[item]) if groups.get(item) in _FIRST else len(_FIRST))
+    items.sort(key=has_real_deadline)
 
 
 def _group_of(item: pytest.Item) -> str:
     """Return the name of a test's group. By default, each file is a group."""
+    if has_real_deadline(item):
+        return REAL_TIME_TESTS
     if is_hypothesis_test(getattr(item, "obj", None)):
         return PROPERTY_TESTS
     file = item.nodeid.partition("::")[0]
