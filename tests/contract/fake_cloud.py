@@ -5,12 +5,12 @@ to read which calls were made.
 """
 
 import json
-import time
 import uuid
 from pathlib import Path
 from typing import Any
 
-TIMEOUT_SECONDS = 30.0
+from tests.waiting import eventually
+
 """How long a call or a test waits for the other side."""
 
 
@@ -133,8 +133,5 @@ class FakeCloud:
 
 
 def _wait_for_file(path: Path, message: str) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECONDS
-    while not path.exists() and path.parent.exists():  # the folder is removed when its test ends
-        if time.monotonic() > deadline:
-            raise TimeoutError(message)
-        time.sleep(0.01)
+    # The folder is removed when its test ends.
+    eventually(lambda: path.exists() or not path.parent.exists(), describe=lambda: message)

@@ -4,10 +4,10 @@ import json
 import re
 import shutil
 import textwrap
-import time
 import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -156,17 +156,13 @@ def test_functions_reach_only_declared_connections(
         """Invoke until the response is as wanted, for up to a minute. Policies apply with a delay."""
         event = {"connection": connection, "seconds": seconds}
         event["at"] = f"{servers.NAMES[connection][0]}.{data}.svc"
-        until = time.monotonic() + 60
-        while True:
-            output = environment.kn(tmp_path, "invoke", name, json.dumps(event))[1]
-            if wanted in output or time.monotonic() > until:
-                return output
+        invoke = partial(environment.kn, tmp_path, "invoke", name, json.dumps(event))
+        return eventually(lambda: invoke()[1], until=lambda output: wanted in output)
 
-    def unexplained_failures(name: str) -> list[str]:
-        """Invoke a function without its connections, and return the outputs that lack the reason."""
-        wanted = [reason(environment, data, connection) for connection, _ in TABLE[name]]
-        outputs = [call(name, *row, why) for row, why in zip(TABLE[name], wanted, strict=True)]
-        return [text for text, why in zip(outputs, wanted, strict=True) if why not in text]
+    def expect_explained_failures(name: str) -> None:
+        """Invoke a function without its connections. Each failure must name the reason."""
+        for connection, seconds in TABLE[name]:
+            call(name, connection, seconds, reason(environment, data, connection))
 
     def invoke_with_connections(name: str) -> list[str]:
         """Give a function its connections, and call it."""
@@ -176,7 +172,7 @@ def test_functions_reach_only_declared_connections(
 
     with ThreadPoolExecutor() as threads:
         list(threads.map(build, possible))
-        assert list(threads.map(unexplained_failures, possible)) == [[] for _ in possible]
+        list(threads.map(expect_explained_failures, possible))
         assert list(threads.map(invoke_with_connections, possible)) == [
             [ANSWER] * len(dict(TABLE[name])) for name in possible
         ]

@@ -1,7 +1,6 @@
 """Tests for scrape and tracing configuration, including queries against a real Prometheus."""
 
 import asyncio
-import time
 
 import httpx
 import pytest
@@ -21,6 +20,7 @@ from tests.components.manifests.observability.conftest import Recorder, applicat
 from tests.components.manifests.observability.dashboard_queries import dashboard_queries
 from tests.components.manifests.observability.promql import selectors, substitute_variables
 from tests.components.pulumi_mocks import ROOT, environment, environment_with
+from tests.waiting import eventually_async
 
 
 def test_observability_resources_have_configured_labels():
@@ -143,8 +143,7 @@ async def service():
     options = {"port": 0, "lifespan": "off", "log_config": None, "timeout_keep_alive": 600}
     server = uvicorn.Server(uvicorn.Config(application(automation), **options))
     serving = asyncio.create_task(server.serve())
-    while not server.started:
-        await asyncio.sleep(0.01)
+    await eventually_async(lambda: server.started)
     port = server.servers[0].sockets[0].getsockname()[1]
     async with httpx.AsyncClient(base_url=f"http://127.0.0.1:{port}") as client:
         yield client, automation
@@ -169,15 +168,15 @@ async def test_panels_show_what_is_scraped(prometheus, service, function, servic
     scraped = {*service_series, *function_series, CALLS, "up"}
     asked = [substitute_variables(query) for _, source, query in dashboard_queries() if source != LOKI]
     silent = [query for query in asked if {each.metric for each in selectors(query)} <= scraped]
-    rule_errors, deadline = ["no rule was evaluated"], time.monotonic() + 300
-    while (silent or rule_errors) and time.monotonic() < deadline:
+
+    async def list_problems():
         await send_everything(*service)
         for number in (1, 0):
             await asyncio.to_thread(function.send, {"by": number})
-        await asyncio.sleep(1)
-        silent = [query for query in silent if not await asyncio.to_thread(prometheus.find, query)]
-        rule_errors = await asyncio.to_thread(prometheus.rule_errors)
-    assert (silent, rule_errors) == ([], [])
+        silent[:] = [query for query in silent if not await asyncio.to_thread(prometheus.find, query)]
+        return [*silent, *await asyncio.to_thread(prometheus.rule_errors)]
+
+    await eventually_async(list_problems, 300, until=lambda problems: not problems)
     that(prometheus.find("knative_lambda_function_in_flight")).has("""
         "* function": [lambda-a-b]
         "* name": [a/b]
