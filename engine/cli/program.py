@@ -76,4 +76,5 @@ class ProjectProgram:
 
     def _is_project_module(self, module: ModuleType) -> bool:
         file = getattr(module, "__file__", None)
-        return isinstance(file, str) and self.owns(file)
+        # A process has thousands of modules. Comparing strings first rules out most, without parsing paths.
+        return isinstance(file, str) and file.startswith(str(self._folder)) and self.owns(file)
