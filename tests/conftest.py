@@ -33,6 +33,9 @@ settings.load_profile("quick")
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
+# Go programs, such as the compiler and Pulumi's CLI, start a fifth faster if they collect garbage less often.
+os.environ.setdefault("GOGC", "400")
+
 _DEFAULT_GC_THRESHOLD = gc.get_threshold()
 gc.set_threshold(100_000)  # else collecting the tests spends a tenth of its time on looking for cycles
 
@@ -103,6 +106,14 @@ def no_waiting_for_the_disk() -> Iterator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(os, "fsync", lambda descriptor: None)
         yield
+
+
+@pytest.fixture
+def fast_keys(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Derive keys from passphrases in one round. The engine's tests of secrets cover the real derivation."""
+    from tests import salts
+
+    salts.use_fast_keys(monkeypatch)
 
 
 @pytest.fixture(scope="session")

@@ -34,5 +34,7 @@ def test_function_yaml_example_is_valid(path, tmp_path):
 
     parse_command("service.update", data)
 
-    jsonschema.validate(data, schemas.document("io.knative.lambda.command.service.update", "v1.0"))
+    # `jsonschema.validate` would check the schema itself each time, which takes half a second.
+    schema = schemas.document("io.knative.lambda.command.service.update", "v1.0")
+    jsonschema.Draft202012Validator(schema).validate(data)
     assert f"{path.rpartition('.')[2]}:" in example

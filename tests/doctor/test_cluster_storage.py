@@ -15,7 +15,7 @@ from doctor.stack import Stack
 from engine.cli import terminal
 from engine.cli.session import GlobalFlags, Session
 from kn_common.kubernetes_client.kubeconfig import Source
-from tests import minio
+from tests import minio, salts
 from tests.automation.conftest import CODE, World
 from tests.doctor.test_checks import cluster
 from tests.doctor.test_command import ROOT
@@ -25,16 +25,24 @@ CONFIG = {"environment": "dev", "stores": "cluster", "serviceImageBuild": "true"
 KUBECONFIG = "apiVersion: v1\nkind: Config\n"
 
 
-@pytest.fixture
-def manifests(tmp_path, monkeypatch):
+@pytest.fixture(autouse=True)
+def variables(tmp_path, monkeypatch):
+    """An environment without credentials, whose PATH starts with the test's folder."""
+    monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path), "PATH": f"{tmp_path}:{os.environ['PATH']}"})
+
+
+@pytest.fixture(scope="module")
+def manifests(tmp_path_factory):
     """The objects of a stack with in-cluster stores. A preview does not know their passwords."""
-    variables = {"HOME": str(tmp_path), "PULUMI_BACKEND_URL": f"file://{tmp_path}"}
-    monkeypatch.setattr(os, "environ", {**variables, "PATH": f"{tmp_path}:{os.environ['PATH']}"})
-    file = tmp_path / "Pulumi.dev.yaml"
+    home = tmp_path_factory.mktemp("home")
+    file = home / "Pulumi.dev.yaml"
     file.write_text("config:\n" + "".join(f' knative-lambda:{key}: "{CONFIG[key]}"\n' for key in CONFIG))
-    console = terminal.connect(os.environ, color="never", non_interactive=True)
     flags = GlobalFlags(stack="dev", config_file=str(file))
-    return Stack(Session(ROOT, flags, os.environ, console, {})).manifests()
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(os, "environ", {"HOME": str(home), "PULUMI_BACKEND_URL": f"file://{home}"})
+        salts.use_fast_keys(patch)
+        console = terminal.connect(os.environ, color="never", non_interactive=True)
+        return Stack(Session(ROOT, flags, os.environ, console, {})).manifests()
 
 
 async def test_plans_a_restore_through_the_stacks_kubeconfig(manifests, tmp_path, monkeypatch):

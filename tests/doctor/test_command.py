@@ -25,6 +25,8 @@ from tests.cluster.server import USES_DEV_NAMESPACES
 from tests.emulator.objectstore.conftest import serving
 from tests.tinyserver import Response, TinyServer
 
+pytestmark = pytest.mark.usefixtures("fast_keys")
+
 ROOT = Path(__file__).parents[2]
 
 

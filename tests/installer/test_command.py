@@ -12,6 +12,8 @@ from installer import bundle, command
 from kn_lambda.environment_project import write_project
 from tests.cluster.release_mirror import write_mirror
 
+pytestmark = pytest.mark.usefixtures("fast_keys")
+
 
 @pytest.fixture(autouse=True)
 def home(tmp_path, monkeypatch):

@@ -18,6 +18,8 @@ from kn_lambda.environment_project import write_project
 from tests.cluster.release_mirror import write_mirror
 from tests.doctor.test_checks import cluster, node
 
+pytestmark = pytest.mark.usefixtures("fast_keys")
+
 SLOTS_FOR_AMQP_ONLY = 24
 
 
