@@ -10,6 +10,7 @@ import io
 import json
 import tarfile
 from collections.abc import Callable, Iterator, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -19,6 +20,7 @@ from tests.automation.failing_proxy import Proxy, proxy
 from tests.node.conftest import FUNCTIONS, HOST, REGISTRY, Make
 from tests.node.environment import Environment
 from tests.node.executor import Registry
+from tests.node.relay import Delivered
 from tests.node.storage import Storage
 from tests.waiting import eventually
 
@@ -102,8 +104,6 @@ FAILURES = {
     "killed": Failure("error", "the Job failed", SLOW, then=kill),
     "endless": Failure("deadline", f"within {DEADLINE_SECONDS} s", SLOW),
 }
-SLOW_FAILURES = ("killed", "endless", "crowded", "absent", "refused", "dropped")
-"""Failures that mostly wait, so they start first."""
 
 
 def start_failing_build(environment: Environment, name: str) -> dict[str, Any]:
@@ -205,17 +205,23 @@ def environment(make: Make, registry: tuple[Proxy, str], store: str) -> Iterator
 
 
 @pytest.fixture(scope="module")
-def begun(environment: Environment) -> dict[str, dict[str, Any]]:
-    """The build.start responses of the slow failures."""
-    return {name: start_failing_build(environment, name) for name in SLOW_FAILURES}
+def failed_builds(environment: Environment) -> dict[str, Future[tuple[dict[str, Any], Delivered]]]:
+    """Each failure's build.start response and report. The builds run together, because most only wait."""
+
+    def fail(name: str) -> tuple[dict[str, Any], Delivered]:
+        started = start_failing_build(environment, name)
+        return started, eventually(lambda: environment.reported("build.failed", name), DEADLINE_SECONDS + 60)
+
+    with ThreadPoolExecutor(len(FAILURES)) as threads:
+        return {name: threads.submit(fail, name) for name in FAILURES}
 
 
+@pytest.mark.real_time  # the pods must start within the grace period, and fail before the deadline
 @pytest.mark.parametrize("name", FAILURES)
 def test_failed_build_reports_its_reason(
-    environment: Environment, begun: dict[str, dict[str, Any]], name: str
+    environment: Environment, failed_builds: dict[str, Future[tuple[dict[str, Any], Delivered]]], name: str
 ) -> None:
-    failure, started = FAILURES[name], begun.get(name) or start_failing_build(environment, name)
-    reported = eventually(lambda: environment.reported("build.failed", name), seconds=DEADLINE_SECONDS + 60)
+    failure, (started, reported) = FAILURES[name], failed_builds[name].result()
 
     assert (reported.status, reported.data["reason"]) == (200, failure.reason), reported.data
     assert failure.said in reported.data["message"]

@@ -1,6 +1,7 @@
 """Ordinary projects are built and called in pods; tests/emulator/builder has the same on one machine."""
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 from tests.node.environment import Environment
 from tests.projects import PROJECTS
@@ -19,11 +20,13 @@ def test_projects_build_and_respond(environment: Environment) -> None:
         environment.put_files(name, project.files)
         started[name] = environment.send("build.start", name)["service_name"]
 
-    responses = {}
-    for name, project in names.items():
-        eventually(lambda name=name: environment.reported("build.complete", name), seconds=180)
+    def invoke_when_built(name: str) -> object:
+        eventually(lambda: environment.reported("build.complete", name), seconds=300)
         function = environment.get(f"{SERVING}/{started[name]}")["spec"]["template"]
         with environment.running(started[name], function) as url:
-            responses[name] = environment.post(url, "parser.start", name, project.data)["result"]["body"]
+            return environment.post(url, "parser.start", name, names[name].data)["result"]["body"]
+
+    with ThreadPoolExecutor(3) as threads:
+        responses = dict(zip(names, threads.map(invoke_when_built, names), strict=True))
 
     assert responses == {name: project.answer for name, project in names.items()}
