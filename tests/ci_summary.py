@@ -64,7 +64,7 @@ def summarize(results: Results, allowed_skips: Collection[str]) -> tuple[list[st
 def main(arguments: Sequence[str]) -> int:
     """Print the summary and return the exit status."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("reports", nargs="+", type=Path, help="the JUnit report of each test target")
+    parser.add_argument("reports", nargs="*", type=Path, help="the JUnit report of each test target")
     parser.add_argument("--allow-skip", action="append", default=[], metavar="REASON")
     parser.add_argument("--failed-step", action="append", default=[], metavar="STEP")
     options = parser.parse_args(arguments)

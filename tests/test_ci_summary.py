@@ -62,6 +62,15 @@ def test_unlisted_skip_fails_the_run(run_ci):
     assert [line for line in output.splitlines() if "no tool" in line] == ["3 skipped: no tool"]
 
 
+def test_unknown_target_is_rejected_before_any_step():
+    done = subprocess.run([ROOT / ".ci/run", "lint", "test-nodes"], capture_output=True, text=True)
+
+    assert done.returncode == 2
+    assert done.stdout == ""
+    assert "unknown target 'test-nodes'" in done.stderr
+    assert " test-node " in done.stderr
+
+
 PASSED = '<testcase classname="a" name="one"/>'
 SKIPPED = '<testcase classname="a" name="two"><skipped message="no tool"/></testcase>'
 TEARDOWN_FAILED = '<testcase classname="a" name="one"><error/></testcase>'
