@@ -75,6 +75,7 @@ if __name__ == "__main__":
         results |= asyncio.run(scale(args.scale))
     if "kills" in parts:
         results |= asyncio.run(with_platform((), kills(args.soak_seconds)))
-        bucket_results = asyncio.run(with_platform((), kills(args.soak_seconds), *states_in_bucket()))
+        with states_in_bucket() as (settings, ports):
+            bucket_results = asyncio.run(with_platform((), kills(args.soak_seconds), settings, ports))
         results |= {f"{name}_with_bucket": value for name, value in bucket_results.items()}
     publish("events", results, TARGETS)

@@ -18,7 +18,7 @@ import tempfile
 import time
 import uuid
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -32,9 +32,9 @@ from benchmarks.measure import Measured, cpu_seconds, options, publish, rss_mib,
 from components.manifests import rabbitmq_topology
 from components.manifests.function import START_EVENT, start_source
 from components.settings.delivery import DeliverySettings
-from kn_common.free_ports import free_port
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
+from kn_common.ports import reserve_port
 from tests import minio
 from tests.cluster.private_cluster import run_control_plane
 from tests.rabbitmq import conftest as rabbitmq
@@ -64,9 +64,9 @@ class Fleet:
     kubeconfig: str
     client: Client
     storage_url: str
-    service_port: int = field(default_factory=lambda: free_port(0))
-    consumer_port: int = field(default_factory=lambda: free_port(0))
-    functions_port: int = field(default_factory=lambda: free_port(0))
+    service_port: int
+    consumer_port: int
+    functions_port: int
 
     def service_variables(self) -> dict[str, str]:
         """Return the control plane's environment."""
@@ -97,7 +97,7 @@ class Fleet:
         login.write_text("guest")
         return {
             "PORT": str(self.consumer_port),
-            "RABBITMQ_URL": f"amqp://127.0.0.1:{rabbit.amqp_port}/{_VHOST}",
+            "RABBITMQ_URL": f"amqp://{rabbit.host}:{rabbit.amqp_port}/{_VHOST}",
             "RABBITMQ_USERNAME_FILE": str(login),
             "RABBITMQ_PASSWORD_FILE": str(login),
             "DLQ_EXCHANGE": rabbitmq_topology.DEAD_LETTERS,
@@ -267,7 +267,15 @@ def run_servers() -> Iterator[Fleet]:
         install_definitions(client)
         client.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
         storage_url = stack.enter_context(minio.running(folder / "minio", _BUCKET))
-        yield Fleet(folder=folder, kubeconfig=kubeconfig, client=client, storage_url=storage_url)
+        yield Fleet(
+            folder=folder,
+            kubeconfig=kubeconfig,
+            client=client,
+            storage_url=storage_url,
+            service_port=stack.enter_context(reserve_port()),
+            consumer_port=stack.enter_context(reserve_port()),
+            functions_port=stack.enter_context(reserve_port()),
+        )
 
 
 def main() -> None:

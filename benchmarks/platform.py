@@ -23,7 +23,7 @@ from benchmarks.fake_knative import (
 from benchmarks.main import Bench, with_platform
 from benchmarks.measure import Measured, options, publish, timed
 from benchmarks.scale import STATES, states_in_bucket
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from local.api_tokens import tokens_file
 from local.emulator.addresses import CONTEXT_BUCKET, REGISTRY, Addresses
 
@@ -89,10 +89,8 @@ def _run_restore(addresses: Addresses) -> None:
 
 if __name__ == "__main__":
     functions = options(__doc__, functions=(1000, "functions that are restored")).functions
-    with cluster() as target:
-        settings, ports = states_in_bucket()
+    with cluster() as target, states_in_bucket() as (settings, ports), reserve_port() as port:
         settings |= {"KUBECONFIG": target.kubeconfig, "NAMESPACE": target.namespace}
-        port = free_port(0)
         settings["FUNCTION_URL"] = f"http://127.0.0.1:{port}/{{name}}"
         results = asyncio.run(with_platform((), partial(restore, target, functions, port), settings, ports))
     publish("platform", results, {})

@@ -9,10 +9,10 @@ import asyncio
 import json
 import os
 import re
-import socket
 import time
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import Final
@@ -27,6 +27,7 @@ from automation.periodic_tasks import PeriodicTask
 from benchmarks.main import UNLIMITED, Bench, with_platform
 from benchmarks.measure import Measured, cpu_seconds, rss_mib, wait_until_idle
 from components import naming
+from kn_common.ports import reserve_port
 from local.deploy import TENANT
 from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, SECRET_KEY, Addresses
 from local.emulator.ports import Ports
@@ -83,24 +84,23 @@ def _kind(server: str, method: str, target: str) -> str:
 
 async def scale(sizes: Sequence[int]) -> Measured:
     """Measure environments of each size, one after the other on one platform."""
-    settings, ports = states_in_bucket()
-    settings |= {"DRIFT_CHECKS_PER_MINUTE": "30"}
-    return await with_platform(("--log-requests",), partial(_measure, sizes, settings), settings, ports)
+    with states_in_bucket() as (settings, ports):
+        settings |= {"DRIFT_CHECKS_PER_MINUTE": "30"}
+        return await with_platform(("--log-requests",), partial(_measure, sizes, settings), settings, ports)
 
 
-def states_in_bucket() -> tuple[dict[str, str], Ports]:
-    """Return control plane settings that store state in the platform's bucket, and the ports."""
-    with socket.socket() as probe:  # the settings need the storage's port before it starts
-        probe.bind(("127.0.0.1", 0))
-        storage = probe.getsockname()[1]
-    settings = {
-        **UNLIMITED,
-        "PULUMI_BACKEND_URL": f"s3://{CONTEXT_BUCKET}/{STATES}?endpoint=http://127.0.0.1:{storage}"
-        "&use_path_style=true&region=local",
-        "AWS_ACCESS_KEY_ID": ACCESS_KEY,
-        "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
-    }
-    return settings, Ports(storage=storage)
+@contextmanager
+def states_in_bucket() -> Iterator[tuple[dict[str, str], Ports]]:
+    """Yield control plane settings that store state in the platform's bucket, and the ports."""
+    with reserve_port() as storage:  # the settings need the storage's port before it starts
+        settings = {
+            **UNLIMITED,
+            "PULUMI_BACKEND_URL": f"s3://{CONTEXT_BUCKET}/{STATES}?endpoint=http://127.0.0.1:{storage}"
+            "&use_path_style=true&region=local",
+            "AWS_ACCESS_KEY_ID": ACCESS_KEY,
+            "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
+        }
+        yield settings, Ports(storage=storage)
 
 
 async def _measure(sizes: Sequence[int], settings: Mapping[str, str], bench: Bench) -> Measured:

@@ -18,7 +18,7 @@ from typing import IO
 
 import psutil
 
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 
 ROUNDS = 120
 REQUESTS = 160
@@ -198,15 +198,15 @@ def measure_starts(sides: Mapping[str, Start], count: int = STARTS) -> dict[str,
 @contextlib.contextmanager
 def serving(start: Start) -> Iterator[tuple[subprocess.Popen[str], int]]:
     """Run a server until the block ends. Yield its process and port."""
-    port = free_port(0)
-    process = start(port)
-    try:
-        yield process, port
-    finally:
-        for pid in reversed(_process_tree(process.pid)):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
-        process.wait()
+    with reserve_port() as port:
+        process = start(port)
+        try:
+            yield process, port
+        finally:
+            for pid in reversed(_process_tree(process.pid)):
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+            process.wait()
 
 
 def connect(port: int, connections: int = 1, request: bytes = EVENT) -> Client:

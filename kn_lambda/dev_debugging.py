@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Final
 
 from components.manifests.function import OWN_SERVER, WEB
+from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
-from kn_lambda.dev_ports import LOCALHOST, Ports
+from kn_lambda.dev_ports import Ports
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.output import Output
 

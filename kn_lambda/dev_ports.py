@@ -1,33 +1,40 @@
-"""Chooses free local ports for `kn-lambda dev`."""
+"""Reserves local ports for `kn-lambda dev`."""
 
+import contextlib
 import threading
 from typing import Final
 
-from kn_common.free_ports import free_port, is_free, try_reserve
+from kn_common.ports import reserve_port
 from kn_lambda.errors import CommandError, Exit
 
-LOCALHOST: Final = "127.0.0.1"
 _MAX_CANDIDATES: Final = 100
 
 
 class Ports:
-    """Hands out each port once, because a function binds its port only later. Thread-safe."""
+    """Holds ports until it is closed, so that functions keep their addresses over restarts. Thread-safe."""
 
     def __init__(self) -> None:
-        self._taken: set[int] = set()
+        self._reservations = contextlib.ExitStack()
+        self._taken: set[int] = set()  # Only Linux rejects a second reservation of a port.
         self._lock = threading.Lock()
 
     def take(self, preferred: int, *, is_required: bool = False) -> int:
         """Return the first free port from `preferred` upwards, or any for 0. Raises CommandError."""
+        count = 1 if is_required or not preferred else _MAX_CANDIDATES
         with self._lock:
-            for offset in range(1 if is_required and preferred else _MAX_CANDIDATES):
-                port = preferred + offset if preferred else free_port(0)
-                # Whoever requires a port may have reserved it for this process.
-                if port not in self._taken and is_free(port) and (try_reserve(port) or is_required):
-                    self._taken.add(port)
-                    return port
+            for candidate in range(preferred, preferred + count):
+                if candidate not in self._taken:
+                    with contextlib.suppress(OSError, OverflowError):
+                        port = self._reservations.enter_context(reserve_port(candidate))
+                        self._taken.add(port)
+                        return port
         raise CommandError(
             f"port {preferred} is not available: it is in use, or this user cannot listen on it",
             Exit.USAGE_ERROR,
             "choose another port with --port",
         )
+
+    def close(self) -> None:
+        """Release all ports."""
+        with self._lock:
+            self._reservations.close()

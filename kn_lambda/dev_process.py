@@ -53,10 +53,10 @@ from automation.source.language_versions import Toolchain
 from automation.source.start_commands import apply_command
 from components.manifests.function import COMMAND_PREFIX, OWN_SERVER, WEB, health_path
 from components.manifests.function_variables import RESERVED
+from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes, platform_code
 from kn_lambda.dev_debugging import Debugger
 from kn_lambda.dev_packages import find_venv_python, install_packages, reject_uninstalled_workspace
-from kn_lambda.dev_ports import LOCALHOST
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_yaml import read_manifest
 from kn_lambda.gitignore import MODULES, folders_up_to_root

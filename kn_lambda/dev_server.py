@@ -12,8 +12,8 @@ from urllib.parse import unquote, urlsplit
 from automation.errors import InvalidEvent
 from automation.events.http_binding import STRUCTURED, media_type
 from components.manifests import invocation_records
+from kn_common.ports import LOCALHOST
 from kn_lambda.dev_debugging import Terminal
-from kn_lambda.dev_ports import LOCALHOST
 from kn_lambda.dev_router import TENANT, Router
 
 _START_TIMEOUT_SECONDS: Final = 30

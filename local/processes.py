@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from kn_lambda import restoration
 from kn_lambda.child_processes import with_parent_death_signal
 from kn_lambda.client import Service
@@ -71,6 +71,7 @@ class Session:
     token: str = ""
     _children: dict[str, asyncio.subprocess.Process] = field(default_factory=dict)
     _lock_file: TextIO | None = None
+    _reservations: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
 
     async def start(
         self, report: Callable[[str], None] = lambda text: None, *, fresh: bool = False
@@ -94,10 +95,10 @@ class Session:
         self.addresses = await self._start_platform()
         self.token = admin_token(self.addresses)
         report("environment stack")
-        port = free_port(self.ports.service)
+        port = self._reserve_port(self.ports.service)
         self.addresses = replace(self.addresses, service=f"http://127.0.0.1:{port}")
         if self.dead_letter_api:
-            url = f"http://127.0.0.1:{free_port(self.ports.dead_letter_api)}"
+            url = f"http://127.0.0.1:{self._reserve_port(self.ports.dead_letter_api)}"
             self.addresses = replace(self.addresses, dead_letter_api=url)
         self.announce(self.addresses)
         self.addresses.save()
@@ -112,6 +113,16 @@ class Session:
         if self.dead_letter_api:
             await self._start_dead_letter_api()
         return self.addresses
+
+    def _reserve_port(self, preferred: int = 0) -> int:
+        """Return the preferred port or a free one, and hold it until `stop`.
+
+        A child's address is stored in objects before the child starts, and must stay valid when it restarts.
+        """
+        try:
+            return self._reservations.enter_context(reserve_port(preferred))
+        except OSError:
+            return self._reservations.enter_context(reserve_port())
 
     def _reuse_previous_addresses(self) -> Addresses | None:
         """Return the addresses in the stored objects, and reuse their ports.
@@ -212,7 +223,7 @@ class Session:
         session, and is not listed in `addresses`.
         """
         assert self.addresses is not None
-        port = free_port(0)
+        port = self._reserve_port()
         await self._start_service(port, name, settings)
         return replace(self.addresses, service=f"http://127.0.0.1:{port}")
 
@@ -287,6 +298,7 @@ class Session:
         while self._children:
             _, child = self._children.popitem()
             await self._terminate(child)
+        self._reservations.close()
         if self._lock_file is not None:
             self._lock_file.close()
 

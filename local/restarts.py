@@ -8,6 +8,7 @@ from typing import Final
 
 from local.processes import LABELS, PLATFORM, Session, StartFailed
 
+FIRST_BACKOFF_SECONDS: Final = 1.0
 MAX_BACKOFF_SECONDS: Final = 60.0
 STABLE_SECONDS: Final = 60.0
 """Seconds after which a process counts as stable, not as crash-looping."""
@@ -22,8 +23,8 @@ class PlatformEnded(Exception):
 class Backoff:
     """The delay before a restart. It increases while a process keeps exiting soon after it starts."""
 
-    def __init__(self, first_seconds: float = 1.0) -> None:
-        self._initial_delay = self._next_delay = first_seconds
+    def __init__(self) -> None:
+        self._next_delay = FIRST_BACKOFF_SECONDS
         self._started_at = time.monotonic()
 
     async def wait(self) -> None:
@@ -37,7 +38,9 @@ class Backoff:
     def seconds(self) -> float:
         """Next delay in seconds."""
         return (
-            self._initial_delay if time.monotonic() - self._started_at > STABLE_SECONDS else self._next_delay
+            FIRST_BACKOFF_SECONDS
+            if time.monotonic() - self._started_at > STABLE_SECONDS
+            else self._next_delay
         )
 
 

@@ -18,6 +18,7 @@ from components.manifests import stores
 from components.stores import _render_docker_config, _render_htpasswd
 from tests.components.manifest_assertions import variables
 from tests.image_registry import LAYER, MANIFEST, digest_of
+from tests.loopback import own_address
 from tests.waiting import eventually
 
 CACHE = "team/cache"
@@ -92,12 +93,17 @@ class Distribution:
 
 @contextlib.contextmanager
 def run_registry(folder: Path) -> Iterator[Distribution]:
+    """Run the registry on a loopback address of its own."""
+    with own_address(15000) as (host, (port,)), _run_container(folder, f"{host}:{port}") as registry:
+        yield registry
+
+
+@contextlib.contextmanager
+def _run_container(folder: Path, address: str) -> Iterator[Distribution]:
     """Run the container's own command and variables, except that it looks for garbage ten times a second."""
     program = shutil.which("docker-registry") or pytest.skip("docker-registry is not on the PATH")
     args = stores.StoresArgs(client_namespace="n", unused_image_minutes=1440, cache_repository=CACHE)
     (container,) = stores.deployment(stores.REGISTRY, args, "1")["spec"]["template"]["spec"]["containers"]
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        address = f"127.0.0.1:{listener.getsockname()[1]}"
     folder.mkdir()
     (folder / "registry").symlink_to(program)
     (folder / "sleep").write_text(f"#!/bin/sh\necho >>{folder}/pauses\nexec {shutil.which('sleep')} 0.1\n")

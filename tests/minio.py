@@ -3,21 +3,20 @@
 import os
 import shutil
 import subprocess
-import time
 import urllib.request
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
 import boto3
 import pytest
 
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
+from tests.waiting import eventually
 
 USER: Final = "local"
 SECRET: Final = "local-secret"
-_SECONDS: Final = 60
 
 
 @contextmanager
@@ -28,15 +27,18 @@ def running(
     program = program or shutil.which("minio")
     if program is None:
         pytest.skip("no MinIO here: put `minio` on the PATH, such as from conda-forge's minio-server")
-    address = f"{host}:{free_port(0)}"
     # Disable the console and the update check.
     options = {"MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
     environment = {**os.environ, **options, "MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": SECRET}
-    command = [program, "server", "--quiet", "--address", address, str(folder / "data")]
-    with (folder / "minio.log").open("wb") as log:
+    # MinIO always listens on 127.0.0.1 too, so a loopback address of its own would not prevent conflicts.
+    with reserve_port() as port, (folder / "minio.log").open("wb") as log:
+        address = f"{host}:{port}"
+        command = [program, "server", "--quiet", "--address", address, str(folder / "data")]
         server = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
         try:
-            _wait(f"http://{address}/minio/health/ready", server, folder / "minio.log")
+            read_log = (folder / "minio.log").read_text
+            eventually(lambda: server.poll() is not None or _is_ready(address), describe=read_log)
+            assert server.poll() is None, read_log()
             keys = {"aws_access_key_id": USER, "aws_secret_access_key": SECRET}
             client = boto3.client("s3", endpoint_url=f"http://{address}", region_name="us-west-2", **keys)
             for bucket in buckets:
@@ -48,13 +50,7 @@ def running(
             server.wait()
 
 
-def _wait(url: str, server: subprocess.Popen[bytes], log: Path) -> None:
-    deadline = time.monotonic() + _SECONDS
-    while True:
-        try:
-            with urllib.request.urlopen(url, timeout=5):
-                return
-        except OSError:
-            assert server.poll() is None, log.read_text()
-            assert time.monotonic() < deadline, log.read_text()
-            time.sleep(0.05)
+def _is_ready(address: str) -> bool:
+    with suppress(OSError), urllib.request.urlopen(f"http://{address}/minio/health/ready", timeout=5):
+        return True
+    return False

@@ -20,7 +20,7 @@ from components import naming
 from components.event_paths import FOREIGN_EVENTS_PATH
 from components.manifests import consumer
 from components.settings.delivery import EVENT_TYPES, DeliverySettings
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from local.client import TRIGGERS, Client
 from local.processes import ROOT, SERVICE, Session
 from local.settings import service_environment
@@ -119,9 +119,10 @@ async def _run_service(setup: Setup, root: Path, broker_url: str) -> AsyncIterat
         await session.restart_service()
         yield session.addresses.service, session.pids[SERVICE]
         return
-    port = free_port(0)
-    async with _run(setup, root, "service", service_environment(session.addresses, port) | variables) as pid:
-        yield f"http://127.0.0.1:{port}", pid
+    with reserve_port() as port:
+        variables = service_environment(session.addresses, port) | variables
+        async with _run(setup, root, "service", variables) as pid:
+            yield f"http://127.0.0.1:{port}", pid
 
 
 @asynccontextmanager
@@ -129,14 +130,14 @@ async def amqp_path(
     setup: Setup, *, root: Path = ROOT, replicas: int = 1, tls: bool = True
 ) -> AsyncIterator[Target]:
     """Run the control plane and the consumers of the release in `root`, as a new stack configures them."""
-    ports = [free_port(0) for _ in range(replicas)]
-    urls = [f"http://127.0.0.1:{port}" for port in ports]
     async with AsyncExitStack() as stack:
+        ports = [stack.enter_context(reserve_port()) for _ in range(replicas)]
+        urls = [f"http://127.0.0.1:{port}" for port in ports]
         vhost = stack.enter_context(setup.virtual_host())
         service_url, service = await stack.enter_async_context(_run_service(setup, root, urls[0]))
         variables = _consumer_variables(setup, vhost, service_url, is_baseline=root != ROOT)
         if not tls:
-            variables["RABBITMQ_URL"] = f"amqp://127.0.0.1:{setup.rabbit.amqp_port}/{vhost}"
+            variables["RABBITMQ_URL"] = f"amqp://{setup.rabbit.host}:{setup.rabbit.amqp_port}/{vhost}"
             del variables["RABBITMQ_CA_FILE"]
         consumers = [
             await stack.enter_async_context(
@@ -154,7 +155,7 @@ def _consumer_variables(setup: Setup, vhost: str, service_url: str, *, is_baseli
     return {
         "PATH": os.environ["PATH"],
         "HOST": "127.0.0.1",
-        "RABBITMQ_URL": f"amqps://127.0.0.1:{setup.rabbit.tls_port}/{vhost}",
+        "RABBITMQ_URL": f"amqps://{setup.rabbit.host}:{setup.rabbit.tls_port}/{vhost}",
         "RABBITMQ_CA_FILE": str(setup.rabbit.authority),
         "RABBITMQ_USERNAME_FILE": str(setup.folder / "guest"),
         "RABBITMQ_PASSWORD_FILE": str(setup.folder / "guest"),

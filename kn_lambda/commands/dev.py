@@ -16,9 +16,10 @@ from typing import Any, Final
 
 from components.manifests.function import WEB
 from kn_common.interruptible_waits import wait_for_item
+from kn_common.ports import LOCALHOST
 from kn_lambda import child_processes
 from kn_lambda.dev_debugging import Debugger, Terminal
-from kn_lambda.dev_ports import LOCALHOST, Ports
+from kn_lambda.dev_ports import Ports
 from kn_lambda.dev_process import RunningFunction, read_code, read_spec, resolve_handler
 from kn_lambda.dev_router import Router, Target
 from kn_lambda.dev_runner import FunctionRunner
@@ -59,10 +60,11 @@ def dev(args: Namespace, output: Output) -> int:
     args.stage = _select_stage(args)
     folders = [] if args.handler else _find_application(root)
     child_processes.exit_on_signals()
-    if folders:
-        _run_application(root, _name_functions(folders, args.stage, output), args, output)
-    else:
-        _run_function(root, args, output)
+    with contextlib.closing(Ports()) as ports:
+        if folders:
+            _run_application(root, _name_functions(folders, args.stage, output), ports, args, output)
+        else:
+            _run_function(root, ports, args, output)
     return Exit.DONE
 
 
@@ -90,8 +92,8 @@ def _find_application(root: Path) -> list[Path]:
     return [] if len(folders) == 1 or try_detect(read_code(files)) else folders
 
 
-def _run_function(folder: Path, args: Namespace, output: Output) -> None:
-    name, ports = _function_name(folder), Ports()
+def _run_function(folder: Path, ports: Ports, args: Namespace, output: Output) -> None:
+    name = _function_name(folder)
     event = read_data(args.event) if args.event else None
     port = ports.take(_DEFAULT_PORT if args.port is None else args.port, is_required=args.port is not None)
     if _is_durable(folder, args.handler, args.stage):  # Fail now, because no file change can fix this.
@@ -136,7 +138,9 @@ def _invoke(router: Router, name: str, event: Any, output: Output) -> None:
         output.line(response, json.dumps(result, ensure_ascii=False))
 
 
-def _run_application(root: Path, folders: Mapping[str, Path], args: Namespace, output: Output) -> None:
+def _run_application(
+    root: Path, folders: Mapping[str, Path], ports: Ports, args: Namespace, output: Output
+) -> None:
     if args.event:
         first_folder = os.path.relpath(next(iter(folders.values())))
         raise CommandError(
@@ -144,7 +148,7 @@ def _run_application(root: Path, folders: Mapping[str, Path], args: Namespace, o
             Exit.USAGE_ERROR,
             f"dev {shlex.quote(first_folder)} --event {shlex.quote(args.event)}",
         )
-    ports, first_port = Ports(), _DEFAULT_PORT if args.port is None else args.port
+    first_port = _DEFAULT_PORT if args.port is None else args.port
     debuggers = _create_debuggers(list(folders), args, ports)
     router = Router({name: Target(ports.take(first_port)) for name in folders}, output)
     server = DevServer(ports.take(first_port), router, Terminal(output))

@@ -8,7 +8,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from kn_lambda.client import Service, connect_service, function_path
 from kn_lambda.errors import CommandError, Exit
 from kn_lambda.function_names import folder_of
@@ -78,8 +78,8 @@ def _replay_locally(folder: Path, calls: Sequence[Any], output: Output) -> list[
     """Run a folder's function and return its results for replay requests. Raises CommandError."""
     from kn_lambda.dev_process import build_invocation, post_event, serve, wait_until_ready
 
-    port = free_port(0)
     with (
+        reserve_port() as port,
         tempfile.TemporaryDirectory(prefix="kn-lambda-") as work_dir,
         serve(folder, Path(work_dir).resolve(), port, "", output, _VARIABLES) as process,
     ):

@@ -18,7 +18,7 @@ _ACCEPT_ITERATIONS = 3
 class HttpServer:
     """Serves requests with one handler between `start` and `stop`. `options` go to aiohttp's server.
 
-    Port 0 selects a free port, which is known after `start`.
+    If the port is 0 or unavailable, the server selects a free one, which is known after `start`.
     """
 
     def __init__(
@@ -43,13 +43,17 @@ class HttpServer:
         return f"{'https' if self._tls else 'http'}://{self._host}:{self.port}"
 
     async def start(self) -> None:
-        """Listen. Raises OSError if the port is in use."""
+        """Listen."""
         server = self._server()
         self._runner = web.ServerRunner(server, shutdown_timeout=1.0)
         await self._runner.setup()
-        self._listener = await asyncio.get_running_loop().create_server(
-            server, self._host, self.port, ssl=self._tls, backlog=_BACKLOG
+        listen = partial(
+            asyncio.get_running_loop().create_server, server, self._host, ssl=self._tls, backlog=_BACKLOG
         )
+        try:
+            self._listener = await listen(self.port)
+        except OSError:
+            self._listener = await listen(0)
         self.port = self._listener.sockets[0].getsockname()[1]
 
     async def stop(self) -> None:

@@ -13,7 +13,7 @@ import httpx
 import pytest
 import yaml
 
-from kn_common.free_ports import free_port
+from tests.loopback import own_address
 
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400}
 _DURATION = re.compile(r"(?:^|(?<=\[)|(?<=\d[smhd]:)|(?<=offset ))(\d+)([smhd])\b")
@@ -193,13 +193,14 @@ def running(
     if not shutil.which("prometheus"):
         pytest.skip("prometheus is not installed: apt-get install prometheus")
     folder.mkdir()
-    command, address = configure(folder, scraped, groups), f"127.0.0.1:{free_port(0)}"
-    with (folder / "log").open("w") as log:
-        process = subprocess.Popen([*command, f"--web.listen-address={address}"], cwd=folder, stderr=log)
-    try:
-        with connect(f"http://{address}", folder) as instance:
-            yield instance
-    finally:
-        process.terminate()
-        process.wait()
-        shutil.rmtree(folder / "data", ignore_errors=True)
+    with own_address(19090) as (host, (port,)):
+        command = [*configure(folder, scraped, groups), f"--web.listen-address={host}:{port}"]
+        with (folder / "log").open("w") as log:
+            process = subprocess.Popen(command, cwd=folder, stderr=log)
+        try:
+            with connect(f"http://{host}:{port}", folder) as instance:
+                yield instance
+        finally:
+            process.terminate()
+            process.wait()
+            shutil.rmtree(folder / "data", ignore_errors=True)

@@ -5,6 +5,7 @@ WATCH_SPEED is the factor by which Prometheus' time is sped up. At 1, the tests 
 
 import contextlib
 import logging
+import math
 import os
 import re
 import shutil
@@ -98,9 +99,7 @@ def fired(environment: Environment, since: float) -> set[tuple[str, str]]:
 def within(minutes: float, probe: Callable[[], Any], seconds: float = ROUNDS_SECONDS) -> Any:
     """Polls `probe` for `minutes` of Prometheus time plus real `seconds`. Returns its last result."""
     deadline = time.monotonic() + 60 * (minutes + 1) / SPEED + seconds
-    while not (result := probe()) and time.monotonic() < deadline:
-        time.sleep(1)
-    return result
+    return eventually(probe, math.inf, until=lambda result: result or time.monotonic() >= deadline)
 
 
 def test_no_alerts_without_user_impact(

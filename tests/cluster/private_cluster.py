@@ -6,7 +6,6 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from kn_common.free_ports import free_port
 from kn_common.kubernetes_client.kubeconfig import Source, connect
 from kn_common.kubernetes_client.rest import Client
 from tests.cluster.server import Server
@@ -14,7 +13,10 @@ from tests.cluster.stand_ins import run_stand_ins
 from tests.infrastructure import control_plane
 from tests.infrastructure.layout import Layout
 from tests.infrastructure.processes import Supervisor
+from tests.loopback import own_address
 
+_API_PORT = 6444
+"""Not the port of the test cluster, whose API server binds all addresses."""
 _CONTROLLER_FLAGS = (
     "--controllers=*,-node-lifecycle-controller",  # The stand-in node sends no heartbeats.
     "--kube-api-qps=1000",  # Deleting a namespace takes a request for each kind.
@@ -33,20 +35,21 @@ def run_private_cluster(folder: Path) -> Iterator[Server]:
 
 @contextlib.contextmanager
 def run_control_plane(folder: Path) -> Iterator[str]:
-    """Run etcd, an API server and the controller manager on free loopback ports. Yield the kubeconfig.
+    """Run etcd, an API server and the controller manager on a new loopback address. Yield the kubeconfig.
 
     It shares only the cached programs with the test cluster.
     """
     shared = Layout.from_environment()
     control_plane.prepare(shared)
-    layout = Layout(folder, free_port(0), (free_port(0), free_port(0)), "127.0.0.1")
-    layout.bin.symlink_to(shared.bin)
-    supervisor = Supervisor(layout.run)
-    try:
-        control_plane.start(layout, supervisor, *_CONTROLLER_FLAGS)
-        yield str(layout.kubeconfig)
-    finally:
-        for name in reversed(control_plane.COMPONENTS):
-            if process := supervisor.find(name):
-                process.stop(grace_seconds=0)
-                os.waitpid(process.pid, 0)
+    with own_address(_API_PORT, *shared.etcd_ports) as (host, (api_port, client_port, peer_port)):
+        layout = Layout(folder, api_port, (client_port, peer_port), bind_address=host, host=host)
+        layout.bin.symlink_to(shared.bin)
+        supervisor = Supervisor(layout.run)
+        try:
+            control_plane.start(layout, supervisor, *_CONTROLLER_FLAGS)
+            yield str(layout.kubeconfig)
+        finally:
+            for name in reversed(control_plane.COMPONENTS):
+                if process := supervisor.find(name):
+                    process.stop(grace_seconds=0)
+                    os.waitpid(process.pid, 0)

@@ -124,22 +124,19 @@ class Terminal:
 
     async def wait_for_output(self, text, line):
         """Repeat a command until its output contains the text."""
-        async with asyncio.timeout(60):
-            while containing(text) != "".join(
-                (result := await asyncio.to_thread(self.run_blocking, line))[1:]
-            ):
-                await asyncio.sleep(0.2)
-        return result
+        return await eventually_async(
+            lambda: asyncio.to_thread(self.run_blocking, line),
+            until=lambda result: containing(text) == result.out + result.err,
+        )
 
     async def wait_for_run(self, run_id, state):
         """Wait until a run has the state, and return its JSON. The runs in its trace have states too."""
 
-        async def fetch_matching_run():
+        async def fetch_run():
             result = await asyncio.to_thread(self.run_blocking, f"runs show {run_id} -o json")
-            run = json.loads(result.out) if result.status == Exit.DONE else {}
-            return run if run.get("state") == state else None
+            return json.loads(result.out) if result.status == Exit.DONE else {}
 
-        return await eventually_async(fetch_matching_run)
+        return await eventually_async(fetch_run, until=lambda run: run.get("state") == state)
 
 
 @pytest.fixture

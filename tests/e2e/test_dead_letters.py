@@ -1,11 +1,11 @@
 """Tests that a permanently rejected event becomes a dead letter that can be replayed."""
 
-import asyncio
 import uuid
 
 import pytest
 
 from local.deploy import LEGACY_TYPE_PREFIX, TENANT
+from tests.waiting import eventually_async
 
 pytestmark = pytest.mark.asyncio(loop_scope="session")
 
@@ -23,12 +23,15 @@ class DeadLetterClient:
     async def wait_for_dead_letter(self, replays):
         """Return the event's dead letter once it has this replay count."""
         query = {"filter": f"id={self._event}"}
-        while True:
+
+        async def list_dead_letters():
             async with self._http.get(self._letters, params=query, headers=self._headers) as response:
-                matches = (await response.json()).get("letters", [])  # the service may not be running yet
-            if matches and matches[0]["replays"] == replays:
-                return matches[0]
-            await asyncio.sleep(0.1)
+                return (await response.json()).get("letters", [])  # the service may not be running yet
+
+        letters = await eventually_async(
+            list_dead_letters, until=lambda letters: letters and letters[0]["replays"] == replays
+        )
+        return letters[0]
 
     async def replay(self, letter):
         url = f"{self._letters}/{letter['id']}/replay"
@@ -49,10 +52,9 @@ async def test_lists_and_replays_dead_letters(function, http, session):
         assert response.status == 202
     letters = DeadLetterClient(http, session, event)
 
-    async with asyncio.timeout(60):
-        letter = await letters.wait_for_dead_letter(replays=0)
-        report = await letters.replay(letter)
-        again = await letters.wait_for_dead_letter(replays=1)
+    letter = await letters.wait_for_dead_letter(replays=0)
+    report = await letters.replay(letter)
+    again = await letters.wait_for_dead_letter(replays=1)
 
     assert (letter["error_code"], letter["cause"], letter["category"]) == (
         "422",

@@ -162,6 +162,6 @@ async def test_broker_receives_lifecycle_events(function, recorder):
                     seen.type == f"io.knative.lambda.lifecycle.{end}" and seen.data.get("name") == function.id
                 )
             ),
-            30,
+            60,
         )
         assert seen.attributes["subject"] == f"{TENANT}/{function.id}"

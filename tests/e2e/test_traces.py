@@ -1,7 +1,5 @@
 """Tests the spans of a function's build, deployment and invocation on the local platform."""
 
-import asyncio
-import contextlib
 import datetime
 import json
 import secrets
@@ -62,30 +60,27 @@ async def invoke_when_ready(client, http, session, parser, traceparent):
         "Ce-Source": "tests",
         "Ce-Traceparent": traceparent,
     }
-    async with asyncio.timeout(60):
-        while True:
-            async with http.post(session.addresses.gateway, json={}, headers=headers) as response:
-                text = await response.text()
-                assert response.status in (200, 404, 502, 503), text
-                if response.status == 200:
-                    return json.loads(text)
-            await asyncio.sleep(0.05)
+
+    async def post():
+        async with http.post(session.addresses.gateway, json={}, headers=headers) as response:
+            text = await response.text()
+            assert response.status in (200, 404, 502, 503), text
+            return response.status, text
+
+    _, text = await eventually_async(post, until=lambda response: response[0] == 200)
+    return json.loads(text)
 
 
 async def wait_for_spans(collector, sender, names):
     """Wait until spans with these names exist under the sender's span."""
-    async with asyncio.timeout(120):
-        while not names <= {name for name, _ in flat(collector.tree(sender))}:
-            await asyncio.sleep(0.05)
+    await eventually_async(
+        lambda: {name for name, _ in flat(collector.tree(sender))}, 120, until=names.issubset
+    )
 
 
 async def wait_for_tree(collector, parent, wanted):
-    """Return the span tree under a parent once it is as expected, or after a timeout."""
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(20):
-            while collector.tree(parent) != wanted:
-                await asyncio.sleep(0.05)
-    return collector.tree(parent)
+    """Wait until the span tree under a parent is as expected."""
+    await eventually_async(lambda: collector.tree(parent), until=lambda tree: tree == wanted)
 
 
 def span_named(collector, trace, name):
@@ -120,7 +115,7 @@ async def test_lifecycle_is_one_trace(session, client, collector, http, parser):
     building = [("wait in queue", []), ("process event", leaves(*BUILDING))]
     # The Broker delivers the control plane's build.completed event back to it.
     life = [*building, ("build", leaves(*STEPS)), (complete, [*rollout, (lifecycle, [])])]
-    assert await wait_for_tree(collector, sender, [(start, life)]) == [(start, life)]
+    await wait_for_tree(collector, sender, [(start, life)])
     began = span_named(collector, trace, start)
     assert f"00-{trace}-{began.span_id.hex()}-01" in json.dumps(job["spec"]["template"])
     assert STATE in json.dumps(job["spec"]["template"])
@@ -128,7 +123,7 @@ async def test_lifecycle_is_one_trace(session, client, collector, http, parser):
     assert ended.parent_span_id == began.span_id
     assert values(began.attributes)["build.job_name"] == job["metadata"]["name"]
     call = [("receive_cloudevent", leaves(*CALL))]
-    assert await wait_for_tree(collector, caller, call) == call
+    await wait_for_tree(collector, caller, call)
     handler = span_named(collector, trace, "handler_execution")
     assert response["result"]["body"] == {"traceparent": f"00-{trace}-{handler.span_id.hex()}-01"}
     assert {span.trace_id.hex() for _, span in descendants_of(collector, sender)} == {trace}

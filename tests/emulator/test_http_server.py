@@ -1,4 +1,4 @@
-"""Tests the shutdown of the local platform's HTTP servers."""
+"""Tests the startup and shutdown of the local platform's HTTP servers."""
 
 import asyncio
 import contextlib
@@ -8,11 +8,22 @@ import pytest
 import uvloop
 from aiohttp import web
 
+from kn_common.ports import reserve_port
 from local.emulator.http_server import HOST, HttpServer
 
 
 async def respond(request):
     return web.Response()
+
+
+@pytest.mark.parametrize("is_taken", [False, True])
+async def test_uses_requested_port_unless_it_is_taken(is_taken):
+    with reserve_port() as port, socket.create_server((HOST, port)) if is_taken else contextlib.nullcontext():
+        server = HttpServer(respond, port)
+        await server.start()
+        await server.stop()
+
+    assert (server.port != port) == is_taken
 
 
 async def connect_and_stop(iterations):

@@ -26,7 +26,7 @@ def start(layout: Layout, supervisor: Supervisor, *controller_flags: str) -> Non
     """Start the components that are not running, and wait until they are ready."""
     if not layout.kubeconfig.exists():
         _create_credentials(layout)
-    etcd_url, peer_url = (f"http://127.0.0.1:{port}" for port in layout.etcd_ports)
+    etcd_url, peer_url = (f"http://{layout.host}:{port}" for port in layout.etcd_ports)
     supervisor.start(
         "etcd",
         "etcd",

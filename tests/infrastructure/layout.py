@@ -27,9 +27,11 @@ class Layout:
     home: Path
     api_port: int = API_PORT
     etcd_ports: tuple[int, int] = (12379, 12380)
-    """Ports for etcd's clients and peers. They are outside the range from which `free_port` chooses."""
+    """Ports for etcd's clients and peers."""
     bind_address: str = "0.0.0.0"
     """Address of the API server. Pods connect to HOST_IP, which exists only after a node is added."""
+    host: str = "127.0.0.1"
+    """The loopback address of etcd, at which this machine also reaches the API server."""
 
     @classmethod
     def from_environment(cls) -> "Layout":
@@ -38,7 +40,7 @@ class Layout:
 
     @property
     def api_url(self) -> str:
-        return f"https://127.0.0.1:{self.api_port}"
+        return f"https://{self.host}:{self.api_port}"
 
     @property
     def bin(self) -> Path:

@@ -100,7 +100,11 @@ def archive(*files):
 
 
 class Clock:
-    """A clock that advances only on sleep. `events` maps a second to a callback."""
+    """A clock that advances only on sleep. `events` maps a second to a callback.
+
+    Unlike the virtual clock, it runs callbacks in the sleeping thread, where they can raise Ctrl-C, and it
+    works for commands that wait for child processes.
+    """
 
     def __init__(self):
         self.now, self.events = 0.0, {}

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from kn_common.ports import reserve_port
 from kn_lambda import responses
 from kn_lambda.client import Service, build_event
 from kn_lambda.errors import Exit
@@ -151,8 +152,8 @@ def test_stream_resumes_from_last_event(server, service):
     (json_response(429, RETRY_NOW, error="16 logs are being read"), "16 logs are being read"),
     (json_response(503, RETRY_NOW, error="busy"), "busy"),
 )
-def test_retries_request_and_reports_reason(first, why, ends, last, server, service, monkeypatch):
-    monkeypatch.setattr(responses, "RETRY_NOTICE_SECONDS", -1)
+def test_retries_request_and_reports_reason(first, why, ends, last, server, service, clock):
+    clock.events[0] = lambda: clock.sleep(responses.RETRY_NOTICE_SECONDS + 1)
     server.answers = [first, first, last]
     assert ends(service)
     assert service.said == [f"{why.format(server.url)}; retrying for 60 s"]
@@ -174,12 +175,13 @@ def test_does_not_retry_possibly_delivered_invocation(first, status, tries, line
 @pytest.mark.parametrize("away", [20, 61])
 @cases(**REQUEST_KINDS)
 def test_tolerates_one_minute_outage(ends, last, away, clock):
-    with serving() as before:
-        before.answers, messages = [DONE], []
-        (service := Service(Settings(server=before.url), messages.append)).get("/whoami")
-    with contextlib.ExitStack() as later, raises_command_error("is not responding" if away > 60 else ""):
-        clock.events[away] = lambda: later.enter_context(serving(before.server_port)).answers.append(last)
-        assert ends(service)
+    with reserve_port() as port, contextlib.ExitStack() as later:
+        with serving(port) as before:
+            before.answers, messages = [DONE], []
+            (service := Service(Settings(server=before.url), messages.append)).get("/whoami")
+        clock.events[away] = lambda: later.enter_context(serving(port)).answers.append(last)
+        with raises_command_error("is not responding" if away > 60 else ""):
+            assert ends(service)
     assert min(away, 55) < clock.now <= 60
     assert messages == [f"{before.url} is not responding; retrying for 60 s"]
 

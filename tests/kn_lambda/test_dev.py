@@ -1,11 +1,11 @@
 """Tests `dev`, which runs a function locally and reloads it after each change."""
 
+import contextlib
 import fcntl
 import functools
 import json
 import os
 import signal
-import socket
 import subprocess
 import sys
 import venv
@@ -14,8 +14,9 @@ from pathlib import Path
 import pytest
 
 from automation.source.nodejs import COMPILER
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from kn_lambda import child_processes
+from kn_lambda.dev_ports import Ports
 from kn_lambda.dev_process import wait_until_ready
 from kn_lambda.errors import Exit
 from kn_lambda.file_changes import FolderWatcher
@@ -44,7 +45,7 @@ def dev(cli, clock, monkeypatch):
         write_files(".", files)
         steps = [*(functools.partial(write_files, ".", change) for change in changes), ctrl_c]
         clock.events = {clock.now + second: step for second, step in enumerate(steps)}
-        _, out, err = cli(f"dev --event {{}} --port {free_port(0)}")
+        _, out, err = cli("dev --event {} --port 0")
         return [json.loads(line) for line in out.splitlines()], err
 
     return run
@@ -132,8 +133,8 @@ def test_no_process_outlives_dev(by, status, tmp_path):
         pytest.skip("only Linux tells a process that its parent was killed")
     code = f"import fcntl, subprocess\nfcntl.flock(lock := open('{tmp_path}/lock', 'w'), fcntl.LOCK_EX)\n"
     child = "" if by == signal.SIGKILL else "subprocess.Popen(['sleep', '600'], pass_fds=[lock.fileno()])"
-    folder, port = write_files(tmp_path / "hello", returning(1, code + child)), free_port(0)
-    command = [sys.executable, "-c", AS_A_SHELL, "dev", folder, "-o", "json", "--event={}", f"--port={port}"]
+    folder = write_files(tmp_path / "hello", returning(1, code + child))
+    command = [sys.executable, "-c", AS_A_SHELL, "dev", folder, "-o", "json", "--event={}", "--port=0"]
     with subprocess.Popen(command, env=os.environ | {"TMPDIR": tmp_path}, stdout=subprocess.PIPE) as running:
         try:
             assert json.loads(running.stdout.readline())["result"]["body"] == 1
@@ -142,7 +143,6 @@ def test_no_process_outlives_dev(by, status, tmp_path):
     assert running.returncode == status
     with (tmp_path / "lock").open() as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # The kernel releases it when the last process has ended.
-    socket.create_server(("127.0.0.1", port)).close()
 
 
 def test_child_ignores_modules_in_current_folder(here):
@@ -267,11 +267,20 @@ def test_watcher_detects_only_relevant_changes(steps, here, clock):
         assert not watched.has_changed(), commands
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux rejects a second reservation of a port")
 def test_skips_port_that_another_process_will_use():
-    port = free_port(0)
-    code = f"from kn_lambda.dev_ports import Ports; print(Ports().take({port}))"
-    root = Path(__file__).parents[2]
-    assert int(subprocess.check_output([sys.executable, "-c", code], cwd=root)) > port
+    with reserve_port() as port, contextlib.closing(Ports()) as ports:
+        assert ports.take(port) > port
+
+
+def test_skips_port_of_a_running_server(server):
+    with contextlib.closing(Ports()) as ports:
+        assert ports.take(server.server_port) > server.server_port
+
+
+def test_rejects_port_that_does_not_exist(cli):
+    write_files(".", handlers("parser.py"))
+    assert cli("dev --port 65536") == (Exit.USAGE_ERROR, "", containing("port 65536 is not available"))
 
 
 def test_restarts_after_a_change_during_a_failing_start(dev, here, monkeypatch):

@@ -12,6 +12,7 @@ import threading
 import urllib.error
 import urllib.request
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import psutil
 import pytest
@@ -24,6 +25,7 @@ from tests.on_the_path import needs
 from tests.waiting import eventually
 
 ROOT = Path(__file__).parents[2]
+AVAILABLE = r"is available at (\S+);"
 SHOP = {
     ".env": "GREETING='from the root'\nCURRENCY=EUR\nPORT=1\n",
     "webhook/function.yaml": "spec: {http: {}, connections: [functions]}",
@@ -62,10 +64,11 @@ def handler(payment):
 class Dev:
     """A running `kn-lambda dev`, whose output is collected."""
 
-    def __init__(self, folder, *arguments):
+    def __init__(self, folder, *arguments, has_default_port=False):
         path = os.pathsep.join((str(Path(sys.executable).parent), os.environ["PATH"]))
+        port_flags = () if has_default_port else ("--port=0",)
         self.process = subprocess.Popen(
-            [sys.executable, "-c", AS_A_SHELL, "dev", folder, "--port=0", *arguments],
+            [sys.executable, "-c", AS_A_SHELL, "dev", folder, *port_flags, *arguments],
             env=os.environ | {"PATH": path, "PYTHONPATH": str(ROOT), "no_proxy": "*"},
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
@@ -82,8 +85,10 @@ class Dev:
 
     def expect(self, pattern, times=1):
         """Wait for output, and return the last match."""
-        with contextlib.suppress(AssertionError):
-            eventually(lambda: len(re.findall(pattern, self.text)) >= times or not self._reader.is_alive())
+        eventually(
+            lambda: len(re.findall(pattern, self.text)) >= times or not self._reader.is_alive(),
+            describe=lambda: self.text,
+        )
         assert len(re.findall(pattern, self.text)) >= times, self.text
         return re.findall(pattern, self.text)[-1]
 
@@ -137,9 +142,30 @@ def test_runs_application_and_restarts_only_the_changed_function(start, cli):
     post(f"{webhook}/pay")
     dev.expect(r"fixed \['tea', 'GBP'")
 
+    functions = psutil.Process(dev.process.pid).children()
     dev.close()
     assert dev.process.returncode == Exit.INTERRUPTED
-    socket.create_server(("127.0.0.1", int(webhook.rpartition(":")[2]))).close()
+    assert psutil.wait_procs(functions, timeout=60)[1] == []
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux rejects a second reservation of a port")
+def test_concurrent_commands_get_own_ports_and_keep_them_over_a_restart(tmp_path, home):
+    def write_function(name, response):
+        code = f"def handler(request): return {response!r}"
+        return write_files(tmp_path / name, {"function.yaml": "spec: {http: {}}", "parser.py": code})
+
+    with (
+        contextlib.closing(Dev(write_function("first", "one"), has_default_port=True)) as first,
+        contextlib.closing(Dev(write_function("second", "two"), has_default_port=True)) as second,
+    ):
+        urls = [dev.expect(AVAILABLE) for dev in (first, second)]
+        assert [post(url)[1] for url in urls] == ["one", "two"]
+        assert all(8080 <= urlsplit(url).port < 8180 for url in urls)
+
+        write_function("first", "changed")
+
+        assert first.expect(AVAILABLE, 2) == urls[0]
+        assert post(urls[0])[1] == "changed"
 
 
 def test_stops_loops_and_rejects_invalid_requests(start):
@@ -205,9 +231,8 @@ def connect(port):
 @pytest.mark.long
 def test_debugpy_stops_at_a_line_of_the_project(start):
     dev = start({"parser.py": "def handler(event):\n    return 42\n"}, "--debug", "--event={}")
-    port, connections = int(dev.expect(r"debugpy client to attach to 127.0.0.1:(\d+)")), []
-    eventually(lambda: connections.append(connect(port)) or connections[-1])
-    with connections[-1] as connection:
+    port = int(dev.expect(r"debugpy client to attach to 127.0.0.1:(\d+)"))
+    with eventually(lambda: connect(port)) as connection:
         send_request(connection, "initialize", adapterID="test")
         send_request(connection, "attach", justMyCode=True)
         receive_until(connection, b'"initialized"')
@@ -249,8 +274,8 @@ def test_applies_stage_and_names_missing_secrets(start, monkeypatch):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux accepts a thread ID in `kill`")
 def test_stops_if_another_thread_receives_ctrl_c(start):
-    dev = start(SHOP)
-    dev.url("webhook")
+    dev = start(handlers("a/parser.py b/parser.py") | {"a/function.yaml": "spec: {}"})
+    dev.url("a")
     thread_ids = {thread.id for thread in psutil.Process(dev.process.pid).threads()} - {dev.process.pid}
 
     for thread_id in thread_ids:

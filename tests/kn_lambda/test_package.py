@@ -8,7 +8,6 @@ import signal
 import subprocess
 import sys
 import sysconfig
-import time
 from importlib.metadata import PathDistribution
 
 import pytest
@@ -18,6 +17,7 @@ from kn_lambda.commands import env
 from tests.automation.tables import cases
 from tests.kn_lambda.cli_helpers import ROOT, write_files
 from tests.kn_lambda.installation import UV, Installed, build_wheel
+from tests.waiting import eventually
 
 
 @pytest.fixture(scope="module")
@@ -56,11 +56,9 @@ def test_installed_platform_deploys_and_invokes(wheel, tmp_path):
         options = {"stdout": log, "stderr": log, "start_new_session": True}
         platform = subprocess.Popen(["kn-lambda", "run"], **options, **installed.place)
     try:
-        deadline = time.monotonic() + 60
-        while installed.run("ls").status:
-            assert platform.poll() is None, (tmp_path / "log").read_text()
-            assert time.monotonic() < deadline, (tmp_path / "log").read_text()
-            time.sleep(1)
+        read_log = (tmp_path / "log").read_text
+        eventually(lambda: platform.poll() is not None or installed.run("ls").status == 0, describe=read_log)
+        assert platform.poll() is None, read_log()
 
         assert installed.run("init", "mine").status == 0
         assert installed.run("deploy", "mine").status == 0

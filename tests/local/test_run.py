@@ -81,8 +81,8 @@ async def test_compiled_examples_deploy_one_at_a_time(monkeypatch):
     assert (len(seen), max(len(GO & snapshot) for snapshot in seen), seen[0] > PYTHON) == (4, 1, True)
 
 
-async def test_example_waits_for_other_builds(monkeypatch):
-    monkeypatch.setattr(commands, "_POLL_SECONDS", 0)
+@pytest.mark.virtual_clock
+async def test_example_waits_for_other_builds():
     example, platform = Example.load(commands.EXAMPLES / "hello"), mock.AsyncMock()
     platform.is_building.side_effect = [True, False]
     platform.steps.return_value = {example.folder: Step.LEAVE}
@@ -127,6 +127,7 @@ async def test_dead_letter_includes_response_message(world, client):  # noqa: F8
 @pytest.mark.parametrize(
     ("name", "label", "starts"), [("service", "control plane", 2), ("platform", "local platform", 0)]
 )
+@pytest.mark.virtual_clock
 async def test_exited_process_is_reported_and_restarted(name, label, starts):
     session, messages = (
         mock.AsyncMock(log=lambda name: "/a.log", log_tail=lambda name, lines: "last words"),
@@ -134,8 +135,8 @@ async def test_exited_process_is_reported_and_restarted(name, label, starts):
     )
     session.ended.side_effect = [-signal.SIGKILL, 3, EOFError]
     with pytest.raises(EOFError if starts else PlatformEnded):
-        await supervise(session, name, messages.append, Backoff(0.001))
+        await supervise(session, name, messages.append, Backoff())
     assert messages[0] == f"the {label} exited (signal SIGKILL); the last lines of /a.log:\nlast words"
     assert session.restart.mock_calls == [mock.call(name)] * starts
-    assert messages[1::3] == [f"restarting the {label} in {wait} s" for wait in (0.001, 0.002)][:starts]
+    assert messages[1::3] == [f"restarting the {label} in {wait} s" for wait in (1, 2)][:starts]
     assert not starts or "(exit status 3)" in messages[3]

@@ -16,7 +16,7 @@ import urllib3
 
 from automation.adapters.registry_client import ImageName, Repository, create_repository_client
 from components import naming
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from tests.infrastructure.layout import Layout
 from tests.waiting import eventually
 
@@ -68,22 +68,22 @@ class PrivateRegistry:
 @contextlib.contextmanager
 def running(folder: Path, host: str) -> Iterator[PrivateRegistry]:
     """Start a registry that pods reach at this host."""
-    port, password = free_port(0), secrets.token_hex(16)
+    password = secrets.token_hex(16)
     login = base64.b64encode(f"builder:{password}".encode()).decode()
     hashed = bcrypt.hashpw(password.encode(), bcrypt.gensalt(4)).decode()
     (folder / "htpasswd").write_text(f"builder:{hashed}\n")
     config = {
         "version": 0.1,
-        "http": {"addr": f":{port}"},
         "storage": {"filesystem": {"rootdirectory": str(folder / "registry")}},
         "auth": {"htpasswd": {"realm": "tests", "path": str(folder / "htpasswd")}},
     }
-    (folder / "registry.yml").write_text(json.dumps(config))
     program = (
         shutil.which("docker-registry") or Layout.from_environment().home / "debian/usr/bin/docker-registry"
     )
     log_file = folder / "registry.log"
-    with log_file.open("wb") as log:
+    # The node and the pods reach the registry at different addresses, so it binds all of them.
+    with reserve_port() as port, log_file.open("wb") as log:
+        (folder / "registry.yml").write_text(json.dumps(config | {"http": {"addr": f":{port}"}}))
         server = subprocess.Popen([program, "serve", folder / "registry.yml"], stdout=log, stderr=log)
         try:
             eventually(lambda: "listening on" in log_file.read_text())

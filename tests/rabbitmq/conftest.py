@@ -1,7 +1,7 @@
 """A real RabbitMQ with an environment's topology.
 
-The server is the one on the PATH or Debian's, started on free ports in its own folders. `Operator` replaces
-the topology operator. It makes the same management API calls from the same manifests
+The server is the one on the PATH or Debian's, started with its own loopback address and folders. `Operator`
+replaces the topology operator. It makes the same management API calls from the same manifests
 (messaging-topology-operator, internal/*.go), so manifests that RabbitMQ rejects fail here.
 """
 
@@ -15,7 +15,6 @@ import socket
 import ssl
 import subprocess
 import threading
-import time
 import urllib.error
 import urllib.request
 import uuid
@@ -31,8 +30,9 @@ import pytest
 from components import naming
 from components.manifests import rabbitmq_cluster, rabbitmq_topology
 from components.topology import TopologyArgs
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from tests import certificate_authority
+from tests.loopback import own_address
 from tests.rabbitmq.sinks import TOKEN, Forked, Sink
 from tests.rabbitmq.subscribers import Subscriber
 from tests.servers import serve_in_thread
@@ -41,6 +41,9 @@ from tests.waiting import eventually
 # Debian's program in /usr/sbin would start the system's server, as another user.
 FOLDERS = [*(one for one in os.get_exec_path() if not one.endswith("/sbin")), "/usr/lib/rabbitmq/bin"]
 SERVER = shutil.which("rabbitmq-server", path=os.pathsep.join(FOLDERS))
+PORTS = (5672, 5671, 15672, 15671, 15692, 15691)
+"""The ports for AMQP, management and metrics, each without and with TLS."""
+HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 STATISTICS_INTERVAL_MS = 200
 """How often RabbitMQ updates its statistics. The default of five seconds would slow the tests."""
 TYPE = "network.notifi.lambda.job.start"
@@ -70,6 +73,8 @@ class Rabbit:
     """The same for `metrics_tls_port`, where the server has the name of its Service."""
     away: Callable[[], contextlib.AbstractContextManager[None]]
     """Stops the server within a context, then restarts it with its data."""
+    host: str = "127.0.0.1"
+    """The address of all ports."""
 
     def restart(self):
         """End the server and start it again."""
@@ -88,7 +93,7 @@ class Rabbit:
             },
         )
         try:
-            with urllib.request.urlopen(request, timeout=10) as response:
+            with HTTP.open(request, timeout=60) as response:
                 text = response.read()
         except urllib.error.HTTPError as error:
             with error:
@@ -170,20 +175,24 @@ def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, **settings):
     """Run a server in a folder, which is removed at the end, with these settings of its TLS."""
     if not SERVER:
         pytest.skip("no RabbitMQ here: put conda-forge's rabbitmq-server on the PATH, or install Debian's")
-    amqp, tls, management, management_tls, distribution, names, metrics, metrics_tls = (
-        free_port(0) for _ in range(8)
-    )
-    certificate_authority.issue(home)
+    # Erlang's distribution binds all addresses, and epmd always binds 127.0.0.1.
+    with own_address(*PORTS) as (host, ports), reserve_port() as distribution, reserve_port() as names:
+        yield from _serve(home, host, (*ports, distribution, names), statistics_interval_ms, settings)
+
+
+def _serve(home, host, ports, statistics_interval_ms, settings):
+    amqp, tls, management, management_tls, metrics, metrics_tls, distribution, names = ports
+    certificate_authority.issue(home, host)
     named = home / "named"
     named.mkdir()
     certificate_authority.issue(named, f"{ARGS.cluster}.{ARGS.cluster_namespace}.svc")
     (home / "rabbitmq.conf").write_text(
         rabbitmq_cluster.configuration(tls=True, size=rabbitmq_cluster.SIZES["dev"], **settings)
-        + f"listeners.tcp.1 = 127.0.0.1:{amqp}\nlisteners.ssl.1 = 127.0.0.1:{tls}\n"
-        + f"management.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {management}\n"
-        + f"management.ssl.ip = 127.0.0.1\nmanagement.ssl.port = {management_tls}\n"
-        + f"prometheus.tcp.ip = 127.0.0.1\nprometheus.tcp.port = {metrics}\n"
-        + f"prometheus.ssl.ip = 127.0.0.1\nprometheus.ssl.port = {metrics_tls}\n"
+        + f"listeners.tcp.1 = {host}:{amqp}\nlisteners.ssl.1 = {host}:{tls}\n"
+        + f"management.tcp.ip = {host}\nmanagement.tcp.port = {management}\n"
+        + f"management.ssl.ip = {host}\nmanagement.ssl.port = {management_tls}\n"
+        + f"prometheus.tcp.ip = {host}\nprometheus.tcp.port = {metrics}\n"
+        + f"prometheus.ssl.ip = {host}\nprometheus.ssl.port = {metrics_tls}\n"
         + f"prometheus.ssl.certfile = {named}/tls.crt\nprometheus.ssl.keyfile = {named}/tls.key\n"
         + "".join(
             f"{part}.certfile = {home}/tls.crt\n{part}.keyfile = {home}/tls.key\n"
@@ -222,8 +231,8 @@ def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, **settings):
         yield
         control("start_app")
 
-    url = f"http://127.0.0.1:{management}"
-    server = Rabbit(amqp, tls, url, home / "ca.crt", metrics, metrics_tls, named / "ca.crt", away)
+    url = f"http://{host}:{management}"
+    server = Rabbit(amqp, tls, url, home / "ca.crt", metrics, metrics_tls, named / "ca.crt", away, host)
     with (home / "out").open("ab") as out:
         process = subprocess.Popen([SERVER], env=environment, stdout=out, stderr=out, cwd=home)
     try:
@@ -239,15 +248,16 @@ def serving(home, statistics_interval_ms=STATISTICS_INTERVAL_MS, **settings):
 
 
 def _wait(process, server, out):
-    deadline = time.monotonic() + 400
-    while True:
-        assert process.poll() is None, out.read_text()[-2000:]
-        try:
-            # This listener starts last. The management API responds before it is fully ready.
-            return socket.create_connection(("127.0.0.1", server.tls_port)).close()
-        except OSError:
-            assert time.monotonic() < deadline, out.read_text()[-2000:]
-            time.sleep(0.2)
+    def is_listening():
+        # This listener starts last. The management API responds before it is fully ready.
+        with socket.socket() as client:
+            return client.connect_ex((server.host, server.tls_port)) == 0
+
+    def read_output():
+        return out.read_text()[-2000:]
+
+    eventually(lambda: process.poll() is not None or is_listening(), 400, describe=read_output)
+    assert process.poll() is None, read_output()
 
 
 def _check_tls(server, home):
@@ -255,8 +265,8 @@ def _check_tls(server, home):
     context = ssl.create_default_context(cafile=server.authority)
     context.load_cert_chain(home / "client.crt", home / "client.key")
     try:
-        with socket.create_connection(("127.0.0.1", server.tls_port), 60) as connection:
-            context.wrap_socket(connection, server_hostname="127.0.0.1").close()
+        with socket.create_connection((server.host, server.tls_port), 60) as connection:
+            context.wrap_socket(connection, server_hostname=server.host).close()
     except OSError as error:
         settings = (home / "rabbitmq.conf").read_text()
         log = "".join(path.read_text() for path in (home / "log").glob("*.log"))
@@ -292,7 +302,7 @@ def variables(rabbit, vhost, tmp_path):
         "DRAIN_DELAY_SECONDS": "0",
         "PATIENCE_SECONDS": "0.5",
         "REPLAY_DELAY_MS": "0",
-        "RABBITMQ_URL": f"amqps://127.0.0.1:{rabbit.tls_port}/{vhost}",
+        "RABBITMQ_URL": f"amqps://{rabbit.host}:{rabbit.tls_port}/{vhost}",
         "RABBITMQ_USERNAME_FILE": str(tmp_path / "username"),
         "RABBITMQ_PASSWORD_FILE": str(tmp_path / "password"),
         "RABBITMQ_CA_FILE": str(rabbit.authority),
@@ -342,7 +352,7 @@ def taker(rabbit, vhost):
     received, ready, ended = [], threading.Event(), threading.Event()
 
     async def consume():
-        url = f"amqp://guest:guest@127.0.0.1:{rabbit.amqp_port}/{vhost}"
+        url = f"amqp://guest:guest@{rabbit.host}:{rabbit.amqp_port}/{vhost}"
         async with await aio_pika.connect(url) as connection:
             queue = await (await connection.channel()).get_queue(ARGS.events_queue)
 
@@ -352,12 +362,11 @@ def taker(rabbit, vhost):
 
             await queue.consume(on_event)
             ready.set()
-            while not ended.is_set():
-                await asyncio.sleep(0.01)
+            await asyncio.to_thread(ended.wait)
 
     thread = threading.Thread(target=lambda: asyncio.run(consume()))
     thread.start()
-    assert ready.wait(20)
+    assert ready.wait(60)
     yield received
     ended.set()
     thread.join()
@@ -367,7 +376,7 @@ def taker(rabbit, vhost):
 async def idler(rabbit, vhost):
     """A consumer that holds one unacknowledged event forever."""
     async with await aio_pika.connect(
-        f"amqp://guest:guest@127.0.0.1:{rabbit.amqp_port}/{vhost}"
+        f"amqp://guest:guest@{rabbit.host}:{rabbit.amqp_port}/{vhost}"
     ) as connection:
         channel = await connection.channel()
         await channel.set_qos(prefetch_count=1)

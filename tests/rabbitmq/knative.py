@@ -13,7 +13,7 @@ from typing import Any
 
 import httpx
 
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from local.emulator.eventing.retries import parse_duration
 from tests.rabbitmq.conftest import Rabbit
 
@@ -36,7 +36,7 @@ class Broker:
         self._delivery: dict[str, str] = {}
         self._timeout = ""
         self._exchange(_EXCHANGE)
-        port = free_port(0)
+        port = self._running.enter_context(reserve_port())  # The ingress binds all addresses.
         self.url = f"http://127.0.0.1:{port}"
         self._run("ingress", "ingress", PORT=str(port), EXCHANGE_NAME=_EXCHANGE, BROKER_URL=self._server)
 
@@ -90,7 +90,7 @@ class Broker:
 
     @property
     def _server(self) -> str:
-        return f"amqp://guest:guest@127.0.0.1:{self._rabbit.amqp_port}"
+        return f"amqp://guest:guest@{self._rabbit.host}:{self._rabbit.amqp_port}"
 
     def is_listening(self) -> bool:
         """Return whether the ingress accepts events."""

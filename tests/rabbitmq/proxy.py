@@ -6,10 +6,10 @@ import threading
 
 
 class Proxy:
-    """Listens on `port` of this machine; a thread of its own."""
+    """Listens on `port` of the target's host, which its certificate names. It runs in its own thread."""
 
-    def __init__(self, target_port):
-        self._target_port = target_port
+    def __init__(self, host, target_port):
+        self.host, self._target_port = host, target_port
         self._loop = asyncio.new_event_loop()
         self._open = asyncio.Event()
         self._open.set()
@@ -17,7 +17,7 @@ class Proxy:
         self._started = threading.Event()
         self._thread = threading.Thread(target=self._run)
         self._thread.start()
-        self._started.wait(10)
+        self._started.wait()
 
     def cut(self):
         """Reset all connections. New ones are still accepted."""
@@ -49,7 +49,7 @@ class Proxy:
 
     async def _serve(self):
         self._end = asyncio.Event()
-        server = await asyncio.start_server(self._join, "127.0.0.1", 0)
+        server = await asyncio.start_server(self._join, self.host, 0)
         self.port = server.sockets[0].getsockname()[1]
         self._started.set()
         await self._end.wait()
@@ -63,7 +63,7 @@ class Proxy:
 
     async def _join(self, reader, writer):
         try:
-            far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self._target_port)
+            far_reader, far_writer = await asyncio.open_connection(self.host, self._target_port)
         except OSError:
             writer.transport.abort()
             return

@@ -21,7 +21,7 @@ def login(rabbit, folder, certificates=None):
     (folder / "guest").write_text("guest")
     files = {"certificate_file": "client.crt", "key_file": "client.key"}
     return rabbitmq.Server(
-        url=f"amqps://127.0.0.1:{rabbit.tls_port}",
+        url=f"amqps://{rabbit.host}:{rabbit.tls_port}",
         username_file=folder / "guest",
         password_file=folder / "guest",
         ca_file=rabbit.authority,

@@ -132,7 +132,7 @@ def test_service_ends_on_sigterm(consume, publish, subscriber):
 @pytest.fixture
 def proxy(rabbit):
     """Between a consumer and RabbitMQ."""
-    tcp_proxy = Proxy(rabbit.tls_port)
+    tcp_proxy = Proxy(rabbit.host, rabbit.tls_port)
     yield tcp_proxy
     tcp_proxy.close()
 
@@ -250,7 +250,7 @@ def test_rejects_posted_non_event(consume):
 
 
 def test_reset_connections_lose_no_event(consume, publish, subscriber, look, rabbit, vhost, proxy):
-    consume(RABBITMQ_URL=f"amqps://127.0.0.1:{proxy.port}/{vhost}")
+    consume(RABBITMQ_URL=f"amqps://{proxy.host}:{proxy.port}/{vhost}")
     names = [f"e-{number}" for number in range(30)]
     for number, name in enumerate(names):
         publish(name)
@@ -264,7 +264,7 @@ def test_reset_connections_lose_no_event(consume, publish, subscriber, look, rab
 
 def test_detects_and_recovers_from_partition(consume, publish, subscriber, look, vhost, proxy):
     impatient = partial(Forked, heartbeat_seconds=1)
-    consumer = consume(launch=impatient, RABBITMQ_URL=f"amqps://127.0.0.1:{proxy.port}/{vhost}")
+    consumer = consume(launch=impatient, RABBITMQ_URL=f"amqps://{proxy.host}:{proxy.port}/{vhost}")
     eventually(lambda: consumer.client.get("/ready").status_code == 200)
     subscriber.answers["e-0"] = [503, 503, 503, 200]
     publish("e-0")

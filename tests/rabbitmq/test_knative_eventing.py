@@ -22,7 +22,7 @@ from tests.node import relay
 from tests.rabbitmq.conftest import ARGS
 from tests.rabbitmq.knative import PROGRAMS, Broker
 from tests.runtimes.toolchains import toolchains
-from tests.waiting import eventually
+from tests.waiting import eventually, eventually_async
 
 ABSENT = f"{PROGRAMS} names no folder with `ingress` and `dispatcher` of eventing-rabbitmq"
 pytestmark = pytest.mark.skipif(not os.environ.get(PROGRAMS), reason=ABSENT)
@@ -141,10 +141,7 @@ async def build_and_wait(client, broker, folder, code):
     (folder / "parser.py").write_text(code)
     await client.put_code(folder, PARSER)
     await send(broker, "build.start")
-    async with asyncio.timeout(90):
-        while ready(current := await service()) in (None, before):
-            await asyncio.sleep(0.1)
-    return current
+    return await eventually_async(service, 90, until=lambda current: ready(current) not in (None, before))
 
 
 async def test_builds_invokes_and_rebuilds_function(platform, broker, witness, tmp_path):
@@ -157,16 +154,12 @@ async def test_builds_invokes_and_rebuilds_function(platform, broker, witness, t
             broker.subscribe(platform_trigger, platform_trigger["spec"]["subscriber"]["uri"])
         function = await build_and_wait(client, broker, folder, CODE.format(1))
         path = f"{TRIGGERS}?labelSelector={selector(TENANT, PARSER)}"
-        async with asyncio.timeout(30):
-            while not (function_triggers := (await client.api("GET", path))["items"]):
-                await asyncio.sleep(0.1)
-        broker.subscribe(function_triggers[0], function["status"]["url"], proxy=platform.addresses.gateway)
+        triggers = await eventually_async(lambda: client.api("GET", path), until=lambda found: found["items"])
+        broker.subscribe(triggers["items"][0], function["status"]["url"], proxy=platform.addresses.gateway)
         broker.subscribe(trigger_for_type("answers", RESPONSE_TYPE), dead_letters)
 
         await send(broker, "parser.start", traceparent=TRACE)
-        async with asyncio.timeout(30):
-            while not witness.delivered:
-                await asyncio.sleep(0.1)
+        await eventually_async(lambda: witness.delivered)
         await build_and_wait(client, broker, folder, CODE.format(2))
 
     (response,) = witness.delivered
@@ -197,9 +190,7 @@ async def test_subscribed_event_invokes_function(platform, broker, witness, tmp_
 
         paid = {"Ce-Type": "order.paid", "Ce-Source": "shop", "Ce-Subject": "grün 17", "traceparent": TRACE}
         await send(broker, "", **paid)
-        async with asyncio.timeout(60):
-            while not witness.delivered:
-                await asyncio.sleep(0.1)
+        await eventually_async(lambda: witness.delivered)
 
     (invoice,) = witness.delivered
     assert (invoice.type, invoice.data["from"], invoice.data["about"]) == ("invoice.made", "shop", "grün 17")

@@ -30,7 +30,7 @@ def test_all_queried_metrics_exist(rabbit, vhost, tmp_path, ca_secret):
     scraped = [*prometheus.scrapes(monitor, 10, rabbit.metrics_authority)]
 
     with prometheus.running(tmp_path / "prometheus", scraped) as watching:
-        watching.discover(monitor, {f"127.0.0.1:{port}": node})
+        watching.discover(monitor, {f"{rabbit.host}:{port}": node})
 
         assert len(wanted) >= 6
         eventually(lambda: all(watching.find(str(selector)) for selector in wanted), seconds=120)

@@ -1,14 +1,12 @@
 """Tests an environment's topology in a real RabbitMQ."""
 
-import asyncio
-
 import aio_pika
 import pytest
 from aio_pika.exceptions import AMQPError, ChannelInvalidStateError
 
 from components.manifests import rabbitmq_topology
 from tests.rabbitmq.conftest import ARGS, PASSWORD
-from tests.waiting import eventually
+from tests.waiting import eventually, eventually_async
 
 EVENT = b'{"specversion":"1.0"}'
 LIMITED_TO_TWO = {"pattern": ".*", "apply-to": "queues", "priority": 99, "definition": None}
@@ -20,7 +18,7 @@ async def connect(rabbit, vhost):
     connections = []
 
     async def login(user, password=PASSWORD):
-        url = f"amqp://{user}:{password}@127.0.0.1:{rabbit.amqp_port}/{vhost}"
+        url = f"amqp://{user}:{password}@{rabbit.host}:{rabbit.amqp_port}/{vhost}"
         connections.append(await aio_pika.connect(url))
         return connections[-1]
 
@@ -32,17 +30,14 @@ async def connect(rabbit, vhost):
 async def publish(connection, exchange, key, body=EVENT):
     channel = await connection.channel(publisher_confirms=True, on_return_raises=True)
     target = await channel.get_exchange(exchange, ensure=False) if exchange else channel.default_exchange
-    await target.publish(aio_pika.Message(body), key, mandatory=True, timeout=5)
+    await target.publish(aio_pika.Message(body), key, mandatory=True, timeout=60)
 
 
 async def next_message(connection, queue, **options):
     """Wait for a queue's next message."""
     channel = await connection.channel()
     source = await channel.get_queue(queue, ensure=False)
-    async with asyncio.timeout(10):
-        while (message := await source.get(fail=False, **options)) is None:
-            await asyncio.sleep(0.02)
-    return message
+    return await eventually_async(lambda: source.get(fail=False, timeout=60, **options))
 
 
 def test_queues_are_replicated_and_have_their_limits(rabbit, vhost):

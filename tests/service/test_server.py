@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 import httpx
 import pytest
 
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from service import __main__ as program
 from service.http_settings import TlsSettings, read_http
 from service.server import _KEEP_ALIVE_SECONDS, Certificate, CertificateUnusable, Server
@@ -170,9 +170,10 @@ async def run_server(app, folder, **ports):
     assert not variables.problems
     running = asyncio.create_task(server.serve())
     try:
-        while len(getattr(server, "servers", ())) != 2 + len(ports):
-            assert not running.done()
-            await asyncio.sleep(0.01)
+        await eventually_async(
+            lambda: running.done() or len(getattr(server, "servers", ())) == 2 + len(ports)
+        )
+        assert not running.done()
         yield server
     finally:
         server.should_exit = True
@@ -186,9 +187,16 @@ async def status_of(method, url, folder):
         return (await client.request(method, url)).status_code
 
 
-async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged, tmp_path):
+@pytest.fixture
+def restricted_ports():
+    """Values for DURABLE_PORT and BROKER_PORT, where 0 does not select a free port."""
+    with reserve_port() as functions, reserve_port() as broker:
+        yield functions, broker
+
+
+async def test_serves_logs_and_distinguishes_all_ports(serve, automation, logged, restricted_ports, tmp_path):
     issue(tmp_path)
-    functions, broker = free_port(0), free_port(0)
+    functions, broker = restricted_ports
     automation.foreign_events = None
     app = serve(durable_port=functions, broker_port=broker).app
     async with run_server(app, tmp_path, DURABLE_PORT=str(functions), BROKER_PORT=str(broker)) as server:

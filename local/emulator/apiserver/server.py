@@ -67,7 +67,7 @@ class ApiServer(HttpServer):
         }
 
     async def start(self) -> None:
-        """Listen. Raises OSError if the port is in use."""
+        """Listen on both ports."""
         await super().start()
         await self._secure.start()
 

@@ -51,7 +51,7 @@ class Eventing(HttpServer):
         super().__init__(Ingress(self._controller.brokers, dead_letters, max_body_bytes).handle, port)
 
     async def start(self) -> None:
-        """Listen, then start the Brokers and Triggers. Raises OSError if the port is in use."""
+        """Listen, then start the Brokers and Triggers."""
         await super().start()
         self._controller.start()
         self._schedules.start()

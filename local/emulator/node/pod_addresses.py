@@ -1,7 +1,7 @@
 """Gives each pod its own loopback address, so that containers can listen on their declared ports.
 
 On Linux, all of 127.0.0.0/8 is loopback. On systems with only 127.0.0.1, such as macOS, pods share that
-address and each port is mapped to a free one. The process reads the mapped port from PORT, and other
+address and each port is mapped to a reserved one. The process reads the mapped port from PORT, and other
 components read it from the pod's annotation. A port is also mapped if another host program listens on it on
 all addresses, or if the pod's own program may do so.
 """
@@ -13,12 +13,11 @@ import socket
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from kn_common import free_ports
+from kn_common.ports import LOCALHOST, reserve_port
 from local.emulator.objects import Json
 
 PORTS_ANNOTATION = "node.local/ports"
 """A pod annotation with a JSON object that maps declared ports to host ports, if they differ."""
-SHARED = "127.0.0.1"
 
 
 @dataclass(frozen=True)
@@ -27,6 +26,7 @@ class PodAddress:
 
     ip: str
     ports: Mapping[int, int] = field(default_factory=dict)
+    reservations: contextlib.ExitStack = field(default_factory=contextlib.ExitStack)
 
     def port(self, port: int) -> int:
         """Return the host port of a declared port."""
@@ -71,14 +71,15 @@ class Addresses:
             self._used.add(ip)
             mapped = {*wildcard_ports, *(port for port in ports if not _can_bind(ip, port))}
         else:
-            ip, mapped = SHARED, set(ports)
-        return PodAddress(ip, {port: free_ports.free_port(0) for port in sorted(mapped)})
+            ip, mapped = LOCALHOST, set(ports)
+        reservations = contextlib.ExitStack()
+        host_ports = {port: reservations.enter_context(reserve_port()) for port in sorted(mapped)}
+        return PodAddress(ip, host_ports, reservations)
 
     def release(self, address: PodAddress) -> None:
         """Release an address and its mapped ports."""
         self._used.discard(address.ip)
-        for port in address.ports.values():
-            free_ports.release(port)
+        address.reservations.close()
 
     def _pick_unused_address(self) -> str:
         while True:

@@ -19,10 +19,10 @@ from automation.rollout_watcher import InvocationCounts
 from components.manifests.function import METRICS_PATH
 from components.manifests.observability.promql import FUNCTION_PODS
 from components.settings.functions import FunctionSettings
-from kn_common.free_ports import free_port
 from tests.automation.environments import settings
 from tests.automation.factories import FUNCTION
 from tests.automation.tables import cases, expect_error
+from tests.loopback import own_address
 from tests.on_the_path import needs
 from tests.tinyserver import Response
 from tests.waiting import eventually
@@ -164,12 +164,13 @@ def prometheus(faults, tmp_path):
         "GET", "/metrics", faults.respond_with(200, EXPOSED, Content_Type="text/plain; version=0.0.4")
     )
     (tmp_path / "prometheus.yml").write_text(SCRAPES % faults.address)
-    address = f"127.0.0.1:{free_port(0)}"
     # By default, Debian's build stores its data in /var/lib, which has the series of earlier runs.
-    options = ["--config.file=prometheus.yml", "--storage.tsdb.path=data", f"--web.listen-address={address}"]
-    command = ["prometheus", *options]
-    with subprocess.Popen(command, cwd=tmp_path) as process:
-        yield f"http://{address}"
+    command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data"]
+    with (
+        own_address(19090) as (host, (port,)),
+        subprocess.Popen([*command, f"--web.listen-address={host}:{port}"], cwd=tmp_path) as process,
+    ):
+        yield f"http://{host}:{port}"
         process.terminate()
 
 

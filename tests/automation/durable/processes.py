@@ -16,7 +16,7 @@ from collections import defaultdict
 import urllib3
 
 from automation.durable.journal import HEARTBEAT_TIMEOUT_SECONDS
-from kn_common.free_ports import free_port
+from kn_common.ports import reserve_port
 from tests.automation.storage import CONTEXTS
 
 AHEAD = 4 / 3
@@ -89,7 +89,7 @@ def _shut_down(connection):
 class Processes:
     """Starts replicas and the function, and injects faults into them."""
 
-    def __init__(self, folder, silent, storage=""):
+    def __init__(self, folder, silent, function_port, storage=""):
         self.balancer = Balancer()
         self.gate = Balancer()
         """The proxy between the replicas and the object store."""
@@ -98,7 +98,7 @@ class Processes:
         self.kills = []
         """The times before and after each kill or pause. A step may start while the signal is in flight."""
         self.silent = silent
-        self._answered, self._running, self._port = set(), {}, free_port(0)
+        self._answered, self._running, self._port = set(), {}, function_port
         self._errors = (folder / "errors").open("ab")
         """Collects stderr, because peers of a killed process log many errors."""
         storage = storage or self._start("store", "store", folder / "objects")
@@ -222,18 +222,19 @@ def processes(folder, replicas=3, silent=HEARTBEAT_TIMEOUT_SECONDS, storage=""):
     Their leases expire after `silent` seconds without a heartbeat.
     """
     (folder / "objects" / CONTEXTS).mkdir(parents=True)
-    running = Processes(folder, silent, storage)
-    try:
-        for number in range(replicas):
-            running.start(f"replica-{number}")
-        yield running
-    except AssertionError:
-        for file in sorted((folder / "objects").rglob("durable/**/*")):
-            if file.is_file():  # a journal entry or a lease
-                sys.stdout.write(f"{file.parent.name}/{file.name} {file.read_text()[:300]}\n")
-        raise
-    finally:
-        running.close()
+    with (
+        reserve_port() as function_port,
+        contextlib.closing(Processes(folder, silent, function_port, storage)) as running,
+    ):
+        try:
+            for number in range(replicas):
+                running.start(f"replica-{number}")
+            yield running
+        except AssertionError:
+            for file in sorted((folder / "objects").rglob("durable/**/*")):
+                if file.is_file():  # a journal entry or a lease
+                    sys.stdout.write(f"{file.parent.name}/{file.name} {file.read_text()[:300]}\n")
+            raise
 
 
 def anomalies(running, runs):

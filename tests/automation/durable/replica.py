@@ -31,6 +31,7 @@ from service.routing import build_routes
 from service.tokens import Holder
 from tests.automation.durable.handlers import Platform, begin_data
 from tests.automation.storage import s3_settings
+from tests.waiting import eventually_async
 
 EVENT = {"content-type": "application/json", "ce-specversion": "1.0"}
 EVENT |= {"ce-id": "1", "ce-source": "shop", "ce-type": "order.paid"}
@@ -124,8 +125,7 @@ async def main(storage, function, silent, ahead):
     app = Starlette(routes=served, lifespan=lifespan, exception_handlers={PlatformError: unavailable})
     server = uvicorn.Server(uvicorn.Config(app, port=0, log_level="warning", timeout_graceful_shutdown=1))
     serving = asyncio.create_task(server.serve())
-    while not server.started:
-        await asyncio.sleep(0.01)
+    await eventually_async(lambda: server.started)
     sys.stdout.write(f"{server.servers[0].sockets[0].getsockname()[1]}\n")
     sys.stdout.flush()
     await serving

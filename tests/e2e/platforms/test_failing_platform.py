@@ -16,8 +16,10 @@ from local.emulator.addresses import ACCESS_KEY, CONTEXT_BUCKET, NAMESPACE, SECR
 from local.event_recorder import EventRecorder
 from local.processes import Session
 from tests.e2e.platforms.flaky_proxy import FlakyProxy
+from tests.waiting import eventually_async
 
 SHARE = 0.3
+SECONDS = 240
 THIRD_PARTY = "chaos"
 BUILT = ["build.started", "function.created", "service.created", "build.completed"]
 EXPECTED_EVENTS = {
@@ -52,13 +54,15 @@ class FlakyPlatform:
             "Ce-Source": f"network.notifi.{THIRD_PARTY}",
         }
         body = {"third_party_id": THIRD_PARTY, "parser_id": parser}
-        while True:
+
+        async def send():
             async with self.http.post(self.session.addresses.service, json=body, headers=headers) as response:
                 reply = await response.json()
-            if response.status == 200:
-                return reply
-            assert response.status in (409, 500, 503), reply
-            await asyncio.sleep(0.2)
+            assert response.status in (200, 409, 500, 503), reply
+            return response.status, reply
+
+        _, reply = await eventually_async(send, SECONDS, until=lambda response: response[0] == 200)
+        return reply
 
     async def build(self, parser, version):
         """Build a version of the code, and wait until the function serves it."""
@@ -66,8 +70,7 @@ class FlakyPlatform:
         started = await self.send_until_accepted("build.start", parser)
         jobs = await self.objects(JOBS, parser)
         assert started["job_name"] in [job["metadata"]["name"] for job in jobs], "it said that it has started"
-        while await self.invoke(parser) != version:
-            await asyncio.sleep(0.2)
+        await eventually_async(lambda: self.invoke(parser), SECONDS, until=lambda served: served == version)
 
     async def invoke(self, parser):
         """Return the function's result, or None if it is not available yet."""
@@ -173,7 +176,7 @@ async def test_no_acknowledged_event_is_lost(world):
     world.fail(SHARE)
     replays = asyncio.create_task(world.replay_dead_letters())
     try:
-        async with asyncio.timeout(240):
+        async with asyncio.timeout(SECONDS):
             await asyncio.gather(*(run_lifecycle(world, parser) for parser in EXPECTED_EVENTS))
             world.fail(0)
             await asyncio.gather(

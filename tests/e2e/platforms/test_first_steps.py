@@ -15,7 +15,6 @@ import sys
 import pytest
 import yaml
 
-from kn_common.free_ports import free_port
 from service.console.starter_code import TEMPLATES
 from tests.docs.pages import ROOT, blocks, read_page, section
 from tests.kn_lambda.cli_helpers import isolate_home, run_command_line
@@ -125,7 +124,7 @@ def running_dev(home, folder):
     log = folder.with_suffix(".log")
     with log.open("w") as output:
         # Other tests may use the default ports.
-        command = [f"{sys.prefix}/bin/kn-lambda", "dev", ".", "--port", str(free_port(0))]
+        command = [f"{sys.prefix}/bin/kn-lambda", "dev", ".", "--port", "0"]
         process = subprocess.Popen(
             command, cwd=folder, env=variables(home), stdin=subprocess.DEVNULL, stdout=output, stderr=output
         )

@@ -1,5 +1,7 @@
 """Tests concurrent clients while replicas are killed. `make bench-events` runs a larger version."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from benchmarks import kills
@@ -9,7 +11,9 @@ from local.emulator.ports import Ports
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("states", [lambda: (UNLIMITED, Ports()), states_in_bucket], ids=["folder", "bucket"])
+@pytest.mark.parametrize(
+    "states", [lambda: nullcontext((UNLIMITED, Ports())), states_in_bucket], ids=["folder", "bucket"]
+)
 async def test_latest_event_wins_despite_kills(states, monkeypatch):
     # As many clients per function as in the benchmark, but replicas are killed sooner.
     for name, value in {
@@ -20,7 +24,8 @@ async def test_latest_event_wins_despite_kills(states, monkeypatch):
     }.items():
         monkeypatch.setattr(kills, name, value)
 
-    report = await with_platform((), kills.kills(5), *states())
+    with states() as (settings, ports):
+        report = await with_platform((), kills.kills(5), settings, ports)
 
     assert report["kills"] >= 1
     assert report["kills_locks_left"] == 0

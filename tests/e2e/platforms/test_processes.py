@@ -4,13 +4,13 @@ import os
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 
 import psutil
 import pytest
 
 from tests.runtimes.toolchains import GO_SETTINGS
+from tests.waiting import eventually
 
 ROOT = Path(__file__).resolve().parents[3]
 COMMAND = ("-m", "local")
@@ -45,15 +45,17 @@ def start_demo(work: Path, *command: str) -> subprocess.Popen:
 
 
 def wait_for_children(demo: subprocess.Popen, count: int, seconds: float = 100) -> list[psutil.Process]:
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        if demo.poll() is not None:
-            raise AssertionError(f"it ended with {demo.returncode} before that:\n{demo.stdout.read()}")
-        if len(children := descendants(demo.pid)) >= count:
-            return children
-        time.sleep(0.05)
-    demo.kill()
-    raise AssertionError(f"{count} processes were not started within {seconds} s:\n{demo.stdout.read()}")
+    def list_children():
+        assert demo.poll() is None, demo.stdout.read()
+        return descendants(demo.pid)
+
+    def kill_and_read_output():
+        demo.kill()
+        return demo.stdout.read()
+
+    return eventually(
+        list_children, seconds, until=lambda found: len(found) >= count, describe=kill_and_read_output
+    )
 
 
 @pytest.mark.long

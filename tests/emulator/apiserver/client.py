@@ -1,13 +1,14 @@
 """A minimal Kubernetes API client, and factories for test objects."""
 
 import json
-import time
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlencode
 
 import urllib3
+
+from tests.waiting import eventually
 
 RBAC, UNKNOWN_UID = "rbac.authorization.k8s.io/v1", "00000000-0000-4000-8000-000000000000"
 JOBS, DEPLOYMENTS, KSERVICES = "batch/v1/jobs", "apps/v1/deployments", "serving.knative.dev/v1/services"
@@ -104,11 +105,7 @@ class Api:
 
     def until(self, resource, condition=lambda answer: answer.status == 200):
         """Poll until the condition holds. A real server's controllers are asynchronous."""
-        end = time.monotonic() + 100
-        while not condition(response := self.get(resource)):
-            assert time.monotonic() < end, response
-            time.sleep(0.05)
-        return response
+        return eventually(lambda: self.get(resource), 100, until=condition)
 
     def wait_until_gone(self, *resources):
         for resource in resources:
