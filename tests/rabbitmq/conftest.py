@@ -46,6 +46,11 @@ PORTS = (5672, 5671, 15672, 15671, 15692, 15691)
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 STATISTICS_INTERVAL_MS = 200
 """How often RabbitMQ updates its statistics. The default of five seconds would slow the tests."""
+FREQUENT_SAMPLES = "".join(
+    f"management.sample_retention_policies.{policy}.minute = 1\n"
+    for policy in ("global", "basic", "detailed")
+)
+"""The management API's counts are only as recent as its samples, which it takes every 5 s by default."""
 TYPE = "network.notifi.lambda.job.start"
 PASSWORD = "not-a-secret-in-a-test"
 ARGS = TopologyArgs(
@@ -201,6 +206,7 @@ def _serve(home, host, ports, statistics_interval_ms, settings):
         # As RabbitMQ's operator has it where a cluster names its authority (internal/resource/configmap.go).
         + f"ssl_options.cacertfile = {home}/ca.crt\nssl_options.verify = verify_peer\n"
         + f"collect_statistics_interval = {statistics_interval_ms}\n"
+        + (FREQUENT_SAMPLES if statistics_interval_ms < 1000 else "")
     )
     (home / "enabled_plugins").write_text("[rabbitmq_management,rabbitmq_prometheus].\n")
     environment = {

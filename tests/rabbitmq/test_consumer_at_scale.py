@@ -59,7 +59,7 @@ def wait_for_acknowledgements(rabbit, vhost, count):
     """Wait until RabbitMQ has received this many acknowledgements for the events queue.
 
     A consumer counts an event before it sends the acknowledgement. A kill in between duplicates the event.
-    RabbitMQ updates this count only every five seconds, so nothing may be acknowledged in the meantime.
+    RabbitMQ updates this count only once a second, so nothing may be acknowledged in the meantime.
     """
 
     def is_acknowledged():
