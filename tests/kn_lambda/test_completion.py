@@ -4,6 +4,7 @@ import os
 import pty
 import subprocess
 import sys
+from unittest.mock import Mock
 
 import pytest
 
@@ -39,14 +40,17 @@ def scripts(cli, here, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("shell", "start"),
+    ("shell", "start", "typed"),
     [
-        pytest.param("bash --norc -i", "source ./script.bash", marks=needs("bash")),
-        pytest.param("zsh -f -i", "source ./script.zsh", marks=needs("zsh")),
-        pytest.param("zsh -f -i", BY_NAME, marks=needs("zsh")),
+        pytest.param("bash --norc -i", "source ./script.bash", TYPED, marks=needs("bash")),
+        pytest.param("zsh -f -i", "source ./script.zsh", TYPED, marks=needs("zsh")),
+        # The same script is only loaded in another way.
+        pytest.param(
+            "zsh -f -i", BY_NAME, {"dep": "deploy", "deploy pl": "deploy place"}, marks=needs("zsh")
+        ),
     ],
 )
-def test_shell_completes_input(shell, start, scripts):
+def test_shell_completes_input(shell, start, typed, scripts):
     def seen_after(keys, until):
         os.write(controller, keys.encode())
         seen = ""
@@ -59,7 +63,7 @@ def test_shell_completes_input(shell, start, scripts):
         os.close(terminal)
         try:
             seen_after(f"{start}; echo rea''dy\n", "ready")
-            for prefix, completed in TYPED.items():
+            for prefix, completed in typed.items():
                 assert f"<{completed}" in seen_after(f"kn-lambda {prefix}\t\n", ">")
         finally:
             process.kill()
@@ -92,7 +96,9 @@ def test_fish_completes_input(begun, offered, scripts):
     ("env pre", "preview"),
     ("nothing ''", ""),
 )
-def test_completes_resource_names(words, offered, cli, server):
+def test_completes_resource_names(words, offered, cli, server, monkeypatch):
+    # The command's alarm would end this process, and replace that of pytest-timeout.
+    monkeypatch.setattr("kn_lambda.commands.completion.signal", Mock())
     names = [("shop", "hello"), ("shop", "other"), ("acme", "hello")]
     asks, done = ({"name": name, "state": name} for name in ("asks", "done"))
     run = json_response(waits_for=[asks], steps=[done, asks, {"name": None}])

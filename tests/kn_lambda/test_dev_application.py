@@ -203,6 +203,7 @@ def test_rejects_flags_that_need_one_function(flags, message, cli, monkeypatch):
     assert cli(f"dev . {flags}") == (Exit.USAGE_ERROR, "", containing(message))
 
 
+@pytest.mark.real_time  # The handler must reach its breakpoint within its timeout.
 def test_breakpoint_reads_the_terminal_and_lifts_the_timeout(start):
     code = "import time\ndef handler(event):\n    total = 6\n    breakpoint()\n    return total\n"
     dev = start({"parser.py": code, "function.yaml": "spec: {timeoutSeconds: 1}"}, "--event={}")

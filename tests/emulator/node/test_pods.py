@@ -113,6 +113,7 @@ async def test_sidecar_starts_first_and_ends_last(world, tmp_path):
 
 
 async def test_probes_control_readiness_startup_and_liveness(tmp_path, monkeypatch):
+    # The containers are other processes, so time is real. No assertion depends on the period.
     monkeypatch.setattr(probes, "_period", lambda probe: 0.05)
 
     def run_with_probes(**probe_specs):
